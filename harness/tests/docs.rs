@@ -326,7 +326,7 @@ fn every_word_of_the_reports_is_explained() {
     // The samples lack some kinds of operation and some failure reasons, so add those.
     let source = |file: &str| fs::read_to_string(root().join(file)).unwrap();
     words.extend(splitbrain_workloads::operation::OpKind::ALL.map(|kind| kind.to_string()));
-    for client in ["answer", "driver", "http"] {
+    for client in ["answer", "driver", "http", "response", "exchange"] {
         let client = source(&format!("harness/src/store/client/{client}.rs"));
         let reasons = client.split("Reason::new(\"").skip(1);
         words.extend(reasons.filter_map(|rest| Some(rest.split_once('"')?.0.to_string())));

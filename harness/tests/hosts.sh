@@ -87,12 +87,15 @@ END
 [ "$(uname -m)" != x86_64 ] || run 0 "2 of 2 faults took effect" traced.yaml
 
 # A daemon on a could carry data between the nodes, past every partition.
-cat >daemon.yaml <<'END'
+# Its script reaches the hosts as one of the description's `copies`.
+# shellcheck disable=SC2016 # The script expands this.
+echo 'while sleep 0.1; do bash -c "exec 3<>/dev/tcp/$1/$2; sleep 0.3"; done &' >daemon.sh
+cat >daemon.yaml <<END
 suite: daemon
 hosts: [a, b, c]
 target:
   like: store
-  files: { daemon.sh: 'while sleep 0.1; do bash -c "exec 3<>/dev/tcp/$1/$2; sleep 0.3"; done &' }
+  copies: { daemon.sh: $PWD/daemon.sh }
   after: ["sh {folder}/daemon.sh {n2.client.host} {n2.client.port}"]
 runs:
   - { name: cut, workload: set, clients: 3, rate: 50, duration: 2s, faults: [{ partition: { isolate: n2, at: 500ms, for: 500ms } }] }

@@ -209,7 +209,7 @@ fn the_answer_knows_the_other_suites_of_a_store_and_their_weak_settings() {
     let suite = splitbrain::suite::parse(file, text, &kinds).unwrap();
     let (suite, _) = settings::apply(suite, &["wait=1".parse().unwrap()], &kinds).unwrap();
 
-    let scenarios = scenarios::of(&suite, &kinds);
+    let scenarios = scenarios::list(&suite, &kinds);
     for scenario in &scenarios {
         assert_eq!(scenario.is_left_out, scenario.suite != "redis", "{scenario:?}");
     }
@@ -223,7 +223,7 @@ fn the_answer_knows_the_other_suites_of_a_store_and_their_weak_settings() {
 fn every_store_with_a_driver_has_a_valid_conformance_test() {
     let kinds = kinds();
     for kind in kinds.iter().filter(|kind| kind.client.driver.is_some()) {
-        let suite = conformance::suite(&TargetSpec::of_kind(kind.name()), &kinds);
+        let suite = conformance::suite(&TargetSpec::named(kind.name()), &kinds);
         assert_eq!(suite.err(), None, "{}", kind.name());
     }
 }

@@ -2,8 +2,10 @@
 
 use std::fmt::Display;
 
+use serde::{Deserialize, Serialize};
+
 /// An error with a message and a help text. It prints as the message, and `= help: ...` in a line below.
-#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, thiserror::Error)]
 #[error("{message}\n  = help: {help}")]
 pub struct Diagnostic {
     /// What is wrong, and where.

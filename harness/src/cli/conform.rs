@@ -35,7 +35,7 @@ pub(super) fn main(args: &Args, verbose: bool) -> CommandResult {
     let suite = conformance::suite(&target, &kinds).map_err(|why| {
         Failure::usage(Diagnostic::new(
             format!("the conformance test of `{}` is invalid: {why}", target.kind),
-            "docs/drivers.md explains the key `conformance`",
+            "docs/guides/drivers.md explains the key `conformance`",
         ))
     })?;
 
@@ -45,18 +45,18 @@ pub(super) fn main(args: &Args, verbose: bool) -> CommandResult {
     with_pool(1, &|pool| {
         let targets = Targets::open(&runs, 1)?;
         let batch = args.output.batch(pool, targets, suite.suite.clone(), seed, None)?;
-        batch.directory.be_latest().context("cannot link `latest` to the new results")?;
+        batch.directory.link_as_latest().context("cannot link `latest` to the new results")?;
 
         let summary = batch.run(&runs, args.output.progress())?;
         args.output.publish_suite(&batch.directory, &summary, verbose)?;
-        Ok(ExitCode::of(summary.result))
+        Ok(ExitCode::from_result(summary.result))
     })
 }
 
 /// A target wins over a shipped suite of the same name.
 fn load_target(path: &Path, kinds: &KnownTargets) -> Result<TargetSpec, Failure> {
     if let Some(kind) = path.to_str().and_then(|name| kinds.get(name)) {
-        return Ok(TargetSpec::of_kind(kind.name()));
+        return Ok(TargetSpec::named(kind.name()));
     }
     if let Some(text) = standalone::text_of(path) {
         return standalone::parse(path, &text, kinds)

@@ -68,7 +68,7 @@ pub(super) fn main(
         let targets = Targets::open(std::slice::from_ref(&plan), 1)?;
         let mut batch = output.batch(pool, targets, suite.suite.clone(), seed, None)?;
         batch.origin.command = command_line(arguments_without_secrets())?;
-        batch.directory.be_latest().context("cannot link `latest` to the new results")?;
+        batch.directory.link_as_latest().context("cannot link `latest` to the new results")?;
 
         eprint(&format!(
             "the test uses only tables or keys whose names begin with {}, and removes them at its end",
@@ -80,7 +80,7 @@ pub(super) fn main(
         if !pool.signals.is_interrupted() {
             print_answers(&batch.directory, &summary);
         }
-        Ok(ExitCode::of(summary.result))
+        Ok(ExitCode::from_result(summary.result))
     })
 }
 

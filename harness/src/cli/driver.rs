@@ -10,7 +10,7 @@ use crate::run::probe::driver;
 
 #[derive(clap::Subcommand)]
 pub(super) enum Command {
-    /// Start a driver and check its responses (see docs/drivers.md)
+    /// Start a driver and check its responses (see docs/guides/drivers.md)
     Test(Args),
     /// Run every operation under contention on one healthy node, and check the histories
     Conform(super::conform::Args),
@@ -35,7 +35,7 @@ pub(super) fn main(args: &Args) -> CommandResult {
         Err(driver::Defect { problem, log }) => {
             let log: String = log.lines().map(|line| format!("\n  | {line}")).collect();
             let message = format!("the driver failed: {problem}{log}");
-            let help = "docs/drivers.md explains every line";
+            let help = "docs/guides/drivers.md explains every line";
             Err(Failure::error(ExitCode::Fail, Diagnostic::new(message, help)))
         }
     })

@@ -75,7 +75,7 @@ fn has_topic(topics: &[Topic<'_>], name: &str) -> bool {
 
 /// Returns the entries of the glossary, without links to other pages.
 fn glossary() -> impl Iterator<Item = (&'static str, String)> {
-    include_str!("../../../docs/glossary.md").lines().filter_map(|line| {
+    include_str!("../../../docs/reference/glossary.md").lines().filter_map(|line| {
         let (word, text) = line.strip_prefix("- **")?.split_once("**: ")?;
         Some((word, without_links(text)))
     })
@@ -197,7 +197,7 @@ fn explain_workload(name: &str, summary: &str) -> String {
     if let Ok(spec) = config::from_json::<WorkloadSpec>(&json!({ name: {} })) {
         text += &describe_default_workload(&spec);
     }
-    text + "\nParameters: docs/suite-reference.md\n"
+    text + "\nParameters: docs/reference/suites.md\n"
 }
 
 /// Lists what a workload does and needs, and shows its parameters as a line of a suite.
@@ -340,7 +340,7 @@ fn explain_bug(bug: &Bug) -> String {
     text += &paragraph("Causes    ", anomaly);
     text += &paragraph("Code      ", &format!("node/src/{place}"));
     text + &format!(
-        "\n  target: {{ store: {{ bug: {name} }} }}\n\nWhich test catches it: docs/seeded-bugs.md\n"
+        "\n  target: {{ store: {{ bug: {name} }} }}\n\nWhich test catches it: docs/internals/seeded-bugs.md\n"
     )
 }
 
@@ -419,7 +419,8 @@ fn unknown(name: &str, topics: &[Topic<'_>]) -> Failure {
     let help = match most_similar {
         Some((_, known)) => format!("a similar name exists: {}", known.name),
         None => {
-            "`splitbrain list` prints the names; docs/glossary.md has the other words".to_string()
+            "`splitbrain list` prints the names; docs/reference/glossary.md has the other words"
+                .to_string()
         }
     };
     Failure::usage(Diagnostic::new(format!("unknown name \"{name}\""), help))
@@ -440,7 +441,7 @@ mod tests {
 
           workload: { set: { lists: 20 } }
 
-        Parameters: docs/suite-reference.md
+        Parameters: docs/reference/suites.md
         ");
         for (name, summary) in WORKLOADS {
             assert!(explain_workload(name, summary).contains("Checkers"), "{name} has defaults");

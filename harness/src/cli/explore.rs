@@ -262,7 +262,7 @@ impl Search<'_> {
 
         if self.resume.is_none() {
             // Only the link is lost if this fails.
-            batch.directory.be_latest().ok();
+            batch.directory.link_as_latest().ok();
         }
         Ok(batch)
     }

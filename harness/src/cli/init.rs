@@ -106,7 +106,7 @@ fn describe_probe(target: &Json, pointers: &Pointers, file: &Path) -> String {
     for (key, pointer) in pointers {
         text += &match pointer {
             Some(pointer) => format!("  {key:9}  at {pointer:?} in the answer\n"),
-            None => format!("  {key:9}  not found; see docs/targets.md\n"),
+            None => format!("  {key:9}  not found; see docs/reference/targets.md\n"),
         };
     }
     if target["leaders"] == "many" {

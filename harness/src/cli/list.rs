@@ -286,7 +286,7 @@ mod tests {
     /// Returns the output of `list CATEGORY [STORE]` on a screen of 100 columns, or its error.
     fn list(category: Category, store: Option<&str>) -> Result<String, String> {
         let args = Args { category: Some(category), store: store.map(String::from) };
-        text::of_width(Some(100), || render(&args)).map_err(|failure| {
+        text::with_width(Some(100), || render(&args)).map_err(|failure| {
             assert_eq!(failure.code, ExitCode::Usage);
             failure.text
         })
@@ -325,7 +325,8 @@ mod tests {
 
     #[test]
     fn a_long_description_is_cut_after_a_word() {
-        let cut = |meaning: &str| text::of_width(Some(60), || cut_to_one_line("  name  ", meaning));
+        let cut =
+            |meaning: &str| text::with_width(Some(60), || cut_to_one_line("  name  ", meaning));
         assert_eq!(cut("short, and whole"), ["  name  short, and whole"]);
         assert_eq!(
             cut(&"abcdefghijklmn, ".repeat(9)),

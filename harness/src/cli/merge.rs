@@ -42,7 +42,7 @@ pub(super) fn main(args: &Args) -> CommandResult {
     let directory = output.create_directory(&parts[0].summary.suite)?;
     let summary = merge::merge(&parts, &directory)?;
     output.publish_suite(&directory, &summary, false)?;
-    Ok(ExitCode::of(summary.result))
+    Ok(ExitCode::from_result(summary.result))
 }
 
 fn merge_campaign(paths: &[PathBuf], output: &Output) -> CommandResult {
@@ -50,7 +50,7 @@ fn merge_campaign(paths: &[PathBuf], output: &Output) -> CommandResult {
     let whole = campaign::merge::merge(&parts, output.create_directory(&parts[0].summary.suite)?)?;
     if whole.log.header.kind != Kind::Explore {
         output.publish_suite(&whole.directory, &whole.summary, false)?;
-        return Ok(ExitCode::of(whole.summary.result));
+        return Ok(ExitCode::from_result(whole.summary.result));
     }
 
     let (report, code) = outcome::save_merged(&whole)?;

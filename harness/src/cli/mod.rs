@@ -301,7 +301,7 @@ fn start_logging(verbosity: u8) {
 
 /// Runs the command with the width of the screen, and prints its error if it fails.
 fn execute(cli: Cli) -> ExitCode {
-    match std::panic::catch_unwind(|| text::of_width(style::columns(), || dispatch(cli))) {
+    match std::panic::catch_unwind(|| text::with_width(style::columns(), || dispatch(cli))) {
         Ok(Ok(code)) => code,
         Ok(Err(failure)) => {
             eprint(&failure.text);

@@ -123,7 +123,7 @@ impl Output {
 
     /// Writes a report without colors and independent of the terminal's width.
     fn write(&self, path: &Path, render: &dyn Fn(&Style) -> String) -> anyhow::Result<()> {
-        directory::write(path, text::of_width(None, || render(&style::file(self.style))))
+        directory::write(path, text::with_width(None, || render(&style::file(self.style))))
     }
 
     /// Writes the report of a suite and the counterexample of each run. Prints the report in full if
@@ -154,7 +154,7 @@ impl Output {
         let Some(detail) = report::detail(suite, run) else { return Ok(()) };
 
         let render = || text::counterexample(run, &detail, &style::file(self.style));
-        if let Some(counterexample) = text::of_width(None, render) {
+        if let Some(counterexample) = text::with_width(None, render) {
             directory::write(&suite.run(&run.directory).counterexample(), counterexample)?;
         }
         Ok(())

@@ -277,5 +277,5 @@ impl Progress for Lines {
 
 /// Prints a line for the terminal's width, which the threads of a run do not inherit.
 fn print_fitted(line: impl FnOnce() -> String) {
-    eprint(&text::of_width(style::columns(), line));
+    eprint(&text::with_width(style::columns(), line));
 }

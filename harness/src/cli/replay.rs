@@ -40,9 +40,6 @@ pub(super) struct Args {
     resume: Option<PathBuf>,
     #[command(flatten)]
     output: Output,
-    /// Also keep the nodes' data of replays that pass
-    #[arg(long)]
-    keep_data: bool,
 }
 
 pub(super) fn main(args: &Args) -> CommandResult {
@@ -78,17 +75,16 @@ impl Replayer<'_> {
         let targets = Targets::open(&plans, self.jobs)?;
         let name = format!("{}-replay", self.replay.plan.name);
         let mut batch = args.output.batch(pool, targets, name, self.replay.plan.seed, resume)?;
-        batch.keep_data = args.keep_data;
 
         if args.runs == 1 {
             let summary = batch.run(&plans, args.output.progress())?;
             self.publish_comparison(&batch.directory, &summary)?;
-            Ok(ExitCode::of(summary.result))
+            Ok(ExitCode::from_result(summary.result))
         } else {
             let campaign = Campaign::new(&batch, log, Parallelism::fixed(self.jobs))?;
             let summary = repetitions.run(campaign)?;
             self.publish_failure_rate(&batch.directory, &summary)?;
-            Ok(ExitCode::of(summary.result))
+            Ok(ExitCode::from_result(summary.result))
         }
     }
 

@@ -130,7 +130,7 @@ fn open_run(path: &Path) -> anyhow::Result<(SuiteDirectory, SuiteRecord)> {
     summary.runs.retain(|run| directory.run(&run.directory).path() == canonical);
     let [run] = &summary.runs[..] else { return Err(not_a_suite(path)) };
 
-    let code = ExitCode::of(run.result);
+    let code = ExitCode::from_result(run.result);
     summary.result = run.result;
     summary.exit_code = code as u8;
     summary.planned = None;

@@ -117,7 +117,7 @@ fn run_suites(args: &Args, verbose: bool, pool: &Pool) -> CommandResult {
     }
 
     suggest_pruning(&args.output);
-    Ok(ExitCode::of(judge::worst(results.into_iter())))
+    Ok(ExitCode::from_result(judge::worst(results.into_iter())))
 }
 
 /// Prints a note if the directory of results has grown large.
@@ -156,7 +156,7 @@ fn prepare(
     // The report of a named suite begins with an answer: what the given settings lose. The default
     // suite has none: the release gate shows how a failure is explained, also under `--set`.
     let has_answer = !args.set.is_empty() && !args.suite.is_empty();
-    let scenarios = if has_answer { scenarios::of(&suite, kinds) } else { Vec::new() };
+    let scenarios = if has_answer { scenarios::list(&suite, kinds) } else { Vec::new() };
     let alternatives = has_answer.then_some(alternatives);
 
     let mut part_record = None;
@@ -234,7 +234,7 @@ fn run_suite(
     batch.origin.given_settings = args.set.iter().map(|given| given.name().to_string()).collect();
 
     // Without the link, `splitbrain report runs/latest` would show other results than these.
-    if let Err(error) = batch.directory.be_latest() {
+    if let Err(error) = batch.directory.link_as_latest() {
         batch.directory.remove()?;
         let link = args.output.out.join("latest");
         bail!(Diagnostic::new(
@@ -278,7 +278,7 @@ fn try_alternatives(
         let plans: Vec<PlannedRun> = runs
             .iter()
             .filter(|run| needs_alternative(run, summary))
-            .filter_map(|run| alternatives.of(run, kinds).into_iter().nth(attempt))
+            .filter_map(|run| alternatives.for_run(run, kinds).into_iter().nth(attempt))
             .filter(has_usable_target)
             .collect();
         if plans.is_empty() || batch.pool.signals.is_interrupted() {

@@ -2,7 +2,7 @@
 
 use std::path::PathBuf;
 
-use splitbrain_reports::export::{overview, verdicts};
+use splitbrain_reports::export::verdicts;
 use splitbrain_reports::judge::ExitCode;
 use splitbrain_reports::text;
 
@@ -21,16 +21,13 @@ pub(super) struct Args {
     /// Print the verdicts of each store over all runs as a Markdown table, for the documentation
     #[arg(long, hide = true)]
     verdicts: bool,
-    /// Print what the default settings of each store lose as a Markdown table, for the documentation
-    #[arg(long, hide = true, conflicts_with = "verdicts")]
-    overview: bool,
 }
 
 pub(super) fn main(args: &Args) -> CommandResult {
     let runs = stored::list(&args.out)?;
-    if args.verdicts || args.overview {
+    if args.verdicts {
         let suites: Vec<_> = runs.into_iter().filter_map(|run| run.summary).collect();
-        print(&if args.verdicts { verdicts::table(&suites) } else { overview::table(&suites) });
+        print(&verdicts::table(&suites));
     } else {
         print(&text::fitted(&text::stored_runs(&runs)));
     }

@@ -78,7 +78,8 @@ impl ValidationReport {
         // The number of runs does not depend on the seed.
         let planned = plan::expand(suite, kinds, Seed(0), None).map_err(Failure::usage)?;
         if let Some(why) = planned.iter().find_map(|run| refusal_of_hosts(run, kinds)) {
-            let refusal = Diagnostic::new(format!("{}: {why}", suite.suite), "see docs/hosts.md");
+            let refusal =
+                Diagnostic::new(format!("{}: {why}", suite.suite), "see docs/guides/hosts.md");
             self.errors.push(Failure::usage(refusal).text);
             return Ok(());
         }

@@ -19,7 +19,7 @@ pub fn parse<T: DeserializeOwned + JsonSchema>(
     text: &str,
 ) -> Result<(T, Document), DocumentError> {
     let mut document = Document::parse(file, text)?;
-    let value = document.read(&Format { schema: &Schema::of::<T>, refine: |_, _| () });
+    let value = document.read(&Format { schema: &Schema::generate::<T>, refine: |_, _| () });
     document.finish(value).map(|value| (value, document))
 }
 

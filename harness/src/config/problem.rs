@@ -34,7 +34,7 @@ impl Problem {
                 continue;
             }
 
-            let mut problem = Problem::new(Path::of(keys), message);
+            let mut problem = Problem::new(Path::from_keys(keys), message);
             if !help.is_empty() {
                 problem.help(help);
             }
@@ -79,7 +79,7 @@ impl Path {
     }
 
     /// Returns the path through these nested keys.
-    pub fn of(keys: &[impl AsRef<str>]) -> Path {
+    pub fn from_keys(keys: &[impl AsRef<str>]) -> Path {
         Path(keys.iter().map(|key| Step::Key(key.as_ref().to_string())).collect())
     }
 
@@ -150,7 +150,7 @@ impl Problems {
         }
 
         let expected = format!("expected {} to {}", range.start(), range.end());
-        let help = "docs/suite-reference.md lists all limits";
+        let help = "docs/reference/suites.md lists all limits";
         Some(self.add(path, message).label(expected).help(help))
     }
 }

@@ -13,7 +13,7 @@ pub struct Schema(pub Json);
 
 impl Schema {
     /// Generates the schema of a type.
-    pub fn of<T: JsonSchema>() -> Schema {
+    pub fn generate<T: JsonSchema>() -> Schema {
         let settings =
             SchemaSettings::draft07().with_transform(RecursiveTransform(accept_any_scalar));
         Schema(settings.into_generator().into_root_schema_for::<T>().to_value())

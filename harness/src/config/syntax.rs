@@ -53,7 +53,7 @@ pub(super) fn explain(text: &str, error: &ScanError) -> Box<LocatedProblem> {
     }
 
     let help = "compare colons, quotes, braces and indentation with an example in \
-                docs/suite-reference.md";
+                docs/reference/suites.md";
     Box::new(context.error(at, format!("this is not valid YAML: {}", error.info()), help))
 }
 

@@ -1,5 +1,5 @@
 //! Parses YAML into a tree with saphyr-parser, and writes it with serde_yaml
-//! (docs/decisions/0001-serde-yaml.md).
+//! (docs/internals/decisions/0001-serde-yaml.md).
 
 use std::collections::HashMap;
 

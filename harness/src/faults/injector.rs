@@ -210,7 +210,7 @@ impl SharedState {
 
     /// Returns the nodes to which `processes` belong.
     fn nodes_of(&self, processes: &[NodeId]) -> BTreeSet<NodeId> {
-        processes.iter().map(|process| self.injector.testbed.owner(*process)).collect()
+        processes.iter().map(|process| self.injector.testbed.parent(*process)).collect()
     }
 }
 
@@ -516,7 +516,7 @@ impl FaultTask {
         let Some(selector) = self.fault.fault.role() else { return };
 
         if let Some(key) = selector.key() {
-            self.group = owners.of(key);
+            self.group = owners.get(key);
         } else if selector.is_role() && self.group.is_none() {
             let groups = owners.groups();
             let index = self.rng.random_range(0..groups.len().max(1));

@@ -12,7 +12,7 @@
 //! (`reservations.rs`). A fault that cannot start yet waits up to [`MAX_WAIT`], and is then skipped.
 //!
 //! To add a fault, implement [`Fault`] in a new file of its group, and add an entry to
-//! `registry.rs`, a section to docs/faults.md, and a suite to workloads/suites/faults.
+//! `registry.rs`, a section to docs/reference/faults.md, and a suite to workloads/suites/faults.
 
 mod acknowledgements;
 mod action;

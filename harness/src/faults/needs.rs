@@ -194,7 +194,7 @@ impl Needs {
     /// Returns why this machine cannot meet the needs for `target`, if it cannot.
     pub fn unavailable_here(&self, target: &Description) -> Option<String> {
         if self.has(Feature::Packets) {
-            return Placement::of(target, &[])
+            return Placement::choose(target, &[])
                 .require_switch("it")
                 .err()
                 .map(|error| error.message);
@@ -318,7 +318,7 @@ fn refuse_unknown_task(fault: &AnyFault, target: &Description) -> Option<Refusal
 
     let names: Vec<&str> = target.admin.tasks.keys().map(String::as_str).collect();
     let help = if names.is_empty() {
-        "add it to `tasks` of the description; see docs/targets.md".to_string()
+        "add it to `tasks` of the description; see docs/reference/targets.md".to_string()
     } else {
         format!("it has the tasks {}", names.join(", "))
     };

@@ -9,7 +9,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use splitbrain_reports::record::{
-    Event, EventRecord, FaultId, FaultStep, GroupId, Role, TriggerRecord,
+    CallRecord, Event, EventRecord, FaultId, FaultStep, GroupId, Role, TriggerRecord,
 };
 use splitbrain_workloads::history::Micros;
 use splitbrain_workloads::operation::NodeId;
@@ -43,8 +43,17 @@ pub(super) struct Occurrence {
 impl Occurrence {
     /// Creates an event that happens now, and for which nothing waits.
     fn new(node: NodeId, what: String, clock: Clock) -> Occurrence {
-        let record = TriggerRecord { node, what, at: clock.now() };
+        let record = TriggerRecord { node, what, at: clock.now(), call: None };
         Occurrence { record, call: None, client: None }
+    }
+
+    /// Creates the event of a system call that waits.
+    fn from_call(call: HeldCall, clock: Clock) -> Occurrence {
+        let files = call.files.iter().map(|file| file.display().to_string()).collect();
+        let mut began = Occurrence::new(call.node, format!("began the {call}"), clock);
+        began.record.call = Some(CallRecord { name: call.call.name().to_string(), files });
+
+        Occurrence { call: Some(call), ..began }
     }
 }
 
@@ -361,8 +370,7 @@ impl<'a> Occurrences<'a> {
             }
             Observer::Calls(calls) => {
                 let call = calls.recv().await?;
-                let began = Occurrence::new(call.node, format!("began the {call}"), clock);
-                self.seen.push_back(Occurrence { call: Some(call), ..began });
+                self.seen.push_back(Occurrence::from_call(call, clock));
             }
         }
         Some(())

@@ -1,13 +1,13 @@
-//! The sections of docs/faults.md, which `splitbrain explain` prints.
+//! The sections of docs/reference/faults.md, which `splitbrain explain` prints.
 
 use splitbrain_reports::text::wrapped;
 
 use super::Kind;
 
-const PAGE: &str = include_str!("../../../docs/faults.md");
+const PAGE: &str = include_str!("../../../docs/reference/faults.md");
 
 impl Kind {
-    /// Returns this fault's section of docs/faults.md as wrapped plain text.
+    /// Returns this fault's section of docs/reference/faults.md as wrapped plain text.
     pub fn reference(&self) -> String {
         let blocks: Vec<String> = self.markdown().split("\n\n").map(render_block).collect();
         blocks.join("\n")

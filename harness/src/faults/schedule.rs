@@ -18,52 +18,56 @@ use crate::testbed::FileCall;
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(default)]
 pub struct Schedule {
-    /// The start time, counted from the start of the load. With `every` it is the first start; with
-    /// `when` or `trigger` it is the earliest.
+    /// The start time, counted from the start of the load. With `every` it is the first start, and with
+    /// `when` or `trigger` the earliest; in these cases the default is 1s.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub at: Option<Time>,
-    /// The interval at which the fault is repeated.
+    /// The interval at which the fault is repeated. It must be longer than the fault and its `jitter`
+    /// together.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub every: Option<Time>,
     /// With `every`: the largest random delay that is added to each start.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub jitter: Option<Time>,
-    /// The condition on which the fault starts. Requires `at_most`.
+    /// The condition on which the fault starts. It is checked from `at` on, and requires `at_most`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub when: Option<Condition>,
-    /// The event on which the fault starts.
+    /// The event on which the fault starts. Events count from `at` on.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub trigger: Option<Trigger>,
-    /// How long the fault is active.
+    /// The time after which the fault is healed, at most the length of the load.
     #[serde(rename = "for", skip_serializing_if = "Option::is_none")]
     pub lasts: Option<Time>,
     /// The condition on which the fault is healed. Requires `at_most`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub until: Option<Condition>,
-    /// The longest wait for `when` or `trigger`, and the longest active time with `until`.
+    /// The longest wait for `when` or `trigger`, after which the fault is skipped. With `until`, it is
+    /// the longest time that the fault is active.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub at_most: Option<Time>,
-    /// The latest time of the heal, counted from the start of the load. A fault that has not
-    /// started by then is skipped.
+    /// With `at`, `when` or `trigger`: the latest time of the heal, counted from the start of the load.
+    /// A fault that has not started by then is skipped.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub before: Option<Time>,
-    /// In a mix: the relative probability of this fault.
+    /// Only in a mix: the relative probability of this fault, from 1 to 1000; 1 by default.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub weight: Option<u32>,
-    /// The part of the cluster that must stay free of faults. Otherwise this fault is skipped.
+    /// The part of the cluster that must stay free of faults. The fault waits up to 5s until that is
+    /// possible, and is then skipped.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub keep: Option<KeepRule>,
-    /// Moves the fault to the new leader whenever the leader changes.
+    /// For a fault on the leader: moves the fault to the new leader whenever the leader changes.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub follow: Option<FollowRule>,
-    /// The node to hit if no node with the selected role can be hit at the planned time.
+    /// For a fault on `leader` or `follower`: the node to hit if no node with that role can be hit at
+    /// the planned time. `replay` writes this key.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub otherwise: Option<NodeId>,
     /// A name by which the triggers of other faults can refer to this one.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub label: Option<String>,
-    /// Whether the fault was chosen at random from a mix. Such a fault may be skipped without
-    /// making the run undecided.
+    /// Whether the fault was chosen at random from a mix; plans contain this key. Such a fault may be
+    /// skipped without making the run undecided.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub drawn: bool,
 }
@@ -109,13 +113,16 @@ pub struct Condition {
     /// `until` since the fault became active.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub acknowledged: Option<u64>,
-    /// The victims acknowledged at least this many writes since the fault became active.
+    /// Only in `until`: the victims acknowledged at least this many writes since the fault became
+    /// active. It is refused if the fault keeps clients from the victims.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub acknowledged_by_victim: Option<u64>,
-    /// A node other than the victims is the leader.
+    /// Only in `until`: a node other than the victims is the leader. One that had already been replaced
+    /// when the fault began does not count.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub other_leader: bool,
-    /// With `until`: this event has happened since the fault became active, and its `delay` is over.
+    /// Only in `until`: this event has happened since the fault became active, and its `delay` is over.
+    /// It cannot be a system call.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub trigger: Option<Trigger>,
 }

@@ -25,16 +25,19 @@ pub struct Trigger {
     /// pattern for the file, relative to the data directory.
     #[serde(default, rename = "match", skip_serializing_if = "Option::is_none")]
     pub pattern: Option<String>,
-    /// For the events of faults: only the fault with this label counts.
+    /// With `fault-active` and `fault-healed`: only the fault with this label counts, also if its event
+    /// came before the wait. If that fault is skipped, the wait ends at once.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub label: Option<String>,
-    /// Only events at this node count: `leader`, `follower`, or a name such as `n2`.
+    /// Only events at this node count: `leader`, `follower`, or a name such as `n2`. With `after` it
+    /// can be `source`, the node of the previous event.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub node: Option<Selector>,
     /// The number of the event that fires, counted over all nodes. Default: 1.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub nth: Option<u32>,
-    /// The time between the event and the fault. A system call is held meanwhile.
+    /// The time between the event and the fault; none by default. A system call is held meanwhile, and
+    /// its delay can be at most 10s.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub delay: Option<Time>,
     /// Events that must happen first, in this order. Only then are the events of the trigger counted.
@@ -57,7 +60,8 @@ pub struct Awaited {
     /// For the events of faults: only the fault with this label counts.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub label: Option<String>,
-    /// Only events at this node count. `source` is the node of the previous event.
+    /// Only events at this node count. From the second event on, `source` is the node of the previous
+    /// one.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub node: Option<Selector>,
     /// The number of the event that ends the wait. Default: 1.
@@ -125,7 +129,7 @@ impl EventKind {
     }
 
     /// Returns the event of a family of system calls.
-    pub fn of_call(call: FileCall) -> EventKind {
+    pub fn for_call(call: FileCall) -> EventKind {
         match call {
             FileCall::Write => EventKind::FileWrite,
             FileCall::Sync => EventKind::FileSync,

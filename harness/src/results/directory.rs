@@ -128,7 +128,7 @@ impl SuiteDirectory {
     /// # Errors
     ///
     /// When the link cannot be made, or when `latest` exists and is not one of our links.
-    pub fn be_latest(&self) -> io::Result<()> {
+    pub fn link_as_latest(&self) -> io::Result<()> {
         let latest = self.path.with_file_name("latest");
         let is_ours = |target: PathBuf| target.to_str().and_then(created_at).is_some();
         if latest.symlink_metadata().is_ok() && !fs::read_link(&latest).is_ok_and(is_ours) {
@@ -277,7 +277,7 @@ impl RunDirectory {
     }
 
     /// Creates the link `name` to the directory of a sidecar or service.
-    pub fn call(&self, process: NodeId, name: &str) -> io::Result<()> {
+    pub fn link_name(&self, process: NodeId, name: &str) -> io::Result<()> {
         let entry = self.location.join(NODES).open()?.entry(name)?;
         let link = entry.path();
         if link.is_symlink() { Ok(()) } else { symlink(process.to_string(), link) }

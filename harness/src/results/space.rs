@@ -19,7 +19,7 @@ const BYTES_MIN: u64 = 24 << 20;
 const INTERVAL: Duration = Duration::from_millis(100);
 
 /// Returns an error if there is too little space to start a run with `nodes` nodes.
-pub(crate) fn enough(folder: &Path, nodes: u16) -> anyhow::Result<()> {
+pub(crate) fn require_for_start(folder: &Path, nodes: u16) -> anyhow::Result<()> {
     require(folder, BYTES_AT_START * (u64::from(nodes) + 1))
 }
 

@@ -82,7 +82,7 @@ pub(crate) fn empty(result: splitbrain_reports::record::RunResult) -> SuiteRecor
         given_settings: Vec::new(),
         scenarios: Vec::new(),
         result,
-        exit_code: splitbrain_reports::judge::ExitCode::of(result) as u8,
+        exit_code: splitbrain_reports::judge::ExitCode::from_result(result) as u8,
         exit_reason: String::new(),
     }
 }

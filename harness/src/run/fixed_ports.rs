@@ -26,7 +26,7 @@ pub(super) async fn lock(
     interrupt: &watch::Receiver<bool>,
 ) -> anyhow::Result<Vec<PortLock>> {
     let mut locks = Vec::new();
-    if Placement::of(description, hosts).shares_localhost() {
+    if Placement::choose(description, hosts).shares_localhost() {
         for port in description.fixed_local_ports() {
             locks.push(PortLock::acquire(port, interrupt).await?);
         }

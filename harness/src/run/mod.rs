@@ -141,12 +141,12 @@ fn prepare_directory(
     plan: &PlannedRun,
     target: &Target,
 ) -> anyhow::Result<()> {
-    space::enough(directory.path(), target.nodes())?;
+    space::require_for_start(directory.path(), target.nodes())?;
 
     let cannot_create = || format!("cannot create {}", directory.path().display());
     directory.create(target.processes()).with_context(cannot_create)?;
     for (process, sidecar) in target.sidecars() {
-        directory.call(process, &sidecar.to_string()).with_context(cannot_create)?;
+        directory.link_name(process, &sidecar.to_string()).with_context(cannot_create)?;
     }
 
     if plan.faults.iter().any(|planned| planned.fault.needs().program == Some(Replacement::Copy)) {

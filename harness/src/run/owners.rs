@@ -13,7 +13,7 @@ use crate::testbed::status::ClusterStatus;
 /// The number of the workload's keys whose owners must be known before the load.
 const FIRST_KEYS: usize = 64;
 
-const HELP: &str = "docs/targets.md explains `group`, `replicas` and `owner`";
+const HELP: &str = "docs/reference/targets.md explains `group`, `replicas` and `owner`";
 
 impl ActiveRun<'_> {
     /// Waits until the keys that faults name and the first keys of the workload have owners, and those are

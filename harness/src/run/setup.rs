@@ -19,7 +19,7 @@ pub(super) fn subdirectory(workload: &WorkloadSpec) -> String {
 pub fn setup(plan: &PlannedRun, target: &Target, record: TargetRecord) -> RunSetup {
     let now = chrono::Local::now();
     let first_workload = plan.by_workload().remove(0);
-    let placement = Placement::of(target.description(), &plan.hosts);
+    let placement = Placement::choose(target.description(), &plan.hosts);
 
     RunSetup {
         name: plan.name.clone(),

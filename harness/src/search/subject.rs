@@ -65,7 +65,7 @@ impl Subject {
         let exploration = describe(&plan.target, kinds)?.general.explore;
         check(&exploration).map_err(|problem| {
             let message = format!("`explore` of the description: {problem}");
-            usage(Diagnostic::new(message, "see docs/exploring.md"))
+            usage(Diagnostic::new(message, "see docs/reference/search.md"))
         })?;
 
         let known = KnownBugs::new(exploration.known, &plan.known);
@@ -130,7 +130,7 @@ impl Subject {
         set: &BTreeMap<String, String>,
     ) -> TargetSpec {
         let mut change =
-            TargetSpec { nodes: target.nodes, set: set.clone(), ..TargetSpec::of_kind("") };
+            TargetSpec { nodes: target.nodes, set: set.clone(), ..TargetSpec::named("") };
         change.set.retain(|name, _| !self.is_chosen_by_user(name, target));
         change.over(target, &self.kinds)
     }

@@ -1,5 +1,5 @@
 //! The control protocol of a node's disk fault layer: two JSON files in a control directory
-//! (docs/store-on-disk.md).
+//! (docs/internals/store-on-disk.md).
 //!
 //! The built-in store has its own layer. Any other store is started on splitbrain's FUSE file
 //! system, which uses the same protocol.
@@ -45,7 +45,7 @@ fn find_mount_obstacle() -> Option<String> {
 /// Wraps a node's command line so that it runs with the FUSE layer mounted on `data`. Returns it
 /// unchanged if the layer cannot be mounted. `forwards_calls` says whether the harness intercepts
 /// the calls that FUSE does not get.
-pub fn under(
+pub fn wrap_command(
     data: &Path,
     orders: &Path,
     forwards_calls: bool,
@@ -77,7 +77,7 @@ const UNSYNCED: [&str; 2] = ["unsynced", "unsynced.kept"];
 
 /// Returns whether a path, relative to the data directory, belongs to the layer and not to the
 /// store.
-pub fn is_of_the_layer(file: &Path) -> bool {
+pub fn belongs_to_layer(file: &Path) -> bool {
     UNSYNCED.iter().any(|own| file.starts_with(own))
 }
 

@@ -500,7 +500,7 @@ mod tests {
             ..Endpoints::at(address(node.0 * 10), address(node.0 * 10 + 1))
         };
         let nodes: BTreeMap<_, _> = NodeId::first(7).map(|node| (node, endpoints(node))).collect();
-        let sidecar = |name: &str, of| Sidecar { name: name.to_string(), of };
+        let sidecar = |name: &str, parent| Sidecar { name: name.to_string(), parent };
         let sidecars = BTreeMap::from([
             (NodeId(4), sidecar("locks", None)),
             (NodeId(5), sidecar("agent", Some(NodeId(1)))),
@@ -510,7 +510,7 @@ mod tests {
         let kinds = NodeId::first(3).zip(["router", "shard", "shard"].map(String::from)).collect();
         let topology =
             Topology { token: "it".to_string(), nodes, sidecars, kinds, ..Topology::default() };
-        let mut spec = TargetSpec::of_kind("kv");
+        let mut spec = TargetSpec::named("kv");
         let settings = [("bug", ""), ("options", "--sync=no --name 'a b'")];
         let settings = settings.map(|(name, value)| (name.to_string(), value.to_string()));
         spec.settings = BTreeMap::from(settings);

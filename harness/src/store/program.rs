@@ -16,7 +16,7 @@ const BOUND: Duration = Duration::from_secs(60);
 
 /// Finds a program by its path, on `PATH`, or in splitbrain's own directory, which contains the
 /// drivers.
-pub(crate) fn program_of(word: &str) -> Result<PathBuf, Diagnostic> {
+pub(crate) fn find_program(word: &str) -> Result<PathBuf, Diagnostic> {
     let is_path = word.contains('/');
     let candidate = if is_path { Some(PathBuf::from(word)) } else { on_path(word) };
     if let Some(candidate) = candidate
@@ -47,7 +47,7 @@ fn on_path(program: &str) -> Option<PathBuf> {
 /// Runs a command and returns its standard output. The error quotes the output of a failed command.
 pub(super) fn output(words: &[String]) -> Result<String, String> {
     let name = &words[0];
-    let program = program_of(name).map_err(|error| error.message)?;
+    let program = find_program(name).map_err(|error| error.message)?;
     let Finished { status, stdout, stderr } =
         run(&program, &words[1..]).map_err(|error| format!("{name}: {error}"))?;
     if status.success() {

@@ -28,7 +28,7 @@ const NOT_LEADER: [&str; 14] = [
 
 /// Parses a role. If `leader_roles` is not empty, it lists the exact values for a leader. Otherwise
 /// a leader is `true`, or has one of [`LEADER`] as a whole word that is not negated.
-pub(crate) fn of(text: &str, leader_roles: &[String]) -> Role {
+pub(crate) fn parse(text: &str, leader_roles: &[String]) -> Role {
     let text = text.trim();
     let is_in_name = |c: char| c.is_alphanumeric() || "-_".contains(c);
     let names: Vec<Vec<String>> = text.split(|c| !is_in_name(c)).map(parts).collect();
@@ -80,22 +80,22 @@ mod tests {
     fn only_a_whole_word_names_a_leader() {
         let leaders = ["leader", "PRIMARY", "StateLeader", "RAFT_LEADER", "true", "Mode: leader"];
         for text in leaders.into_iter().chain(["role:master\nconnected_slaves:2"]) {
-            assert_eq!(of(text, &[]), Role::Leader, "{text}");
+            assert_eq!(parse(text, &[]), Role::Leader, "{text}");
         }
         let others = ["non-Primary", "not-leader", "standby_leader", "Standby Leader", "NotLeader"];
         let more = ["not leader", "leaderless", "untrue", "role:slave\nmaster_host:a", "", "false"];
         for text in others.into_iter().chain(more) {
-            assert_eq!(of(text, &[]), Role::Follower, "{text}");
+            assert_eq!(parse(text, &[]), Role::Follower, "{text}");
         }
         for text in ["candidate", "pre-candidate", "StatePreCandidate"] {
-            assert_eq!(of(text, &[]), Role::Candidate, "{text}");
+            assert_eq!(parse(text, &[]), Role::Candidate, "{text}");
         }
     }
 
     #[test]
     fn a_description_can_list_the_roles_of_its_leader() {
         let listed = ["1".to_string(), "active".to_string()];
-        assert_eq!(of("active", &listed), Role::Leader);
-        assert_eq!(of("primary", &listed), Role::Follower);
+        assert_eq!(parse("active", &listed), Role::Leader);
+        assert_eq!(parse("primary", &listed), Role::Follower);
     }
 }

@@ -185,7 +185,7 @@ impl ReplicaReader<'_> {
     /// Returns the reported role, or else the one that follows from the leader that the replica names.
     fn role(&self, names_itself_as_leader: bool) -> Role {
         match self.text(&self.pointers.role) {
-            Some(text) => role::of(&text, &self.pointers.leader_roles),
+            Some(text) => role::parse(&text, &self.pointers.leader_roles),
             None if self.pointers.leader.is_none() => Role::Up,
             None if names_itself_as_leader => Role::Leader,
             None => Role::Follower,

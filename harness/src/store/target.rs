@@ -23,11 +23,11 @@ use super::client::driver::{DriverClient, DriverNode};
 use super::client::http::{self, HttpClient};
 use super::client::prefix::{KeyPrefix, PrefixedClient};
 use super::description::node_kinds::{self, NodeKind};
-use super::description::request::{Check, Request, Response};
+use super::description::request::{Request, Response, ResponseCheck};
 use super::description::{Description, Launch, Status, VARS_FILE, keys, to_json};
 use super::loading::spec::TargetSpec;
 use super::names::Names;
-use super::program::{output, program_of};
+use super::program::{find_program, output};
 use super::template::{self, shell};
 use super::{Client, MemberChange, Members, RequestError, Sidecar, Topology};
 use crate::results::nofollow::Dir;
@@ -190,7 +190,7 @@ impl Target {
         topology: &Topology,
         is_first_start: bool,
     ) -> anyhow::Result<Vec<String>> {
-        let names = self.names(topology, topology.owner(node));
+        let names = self.names(topology, topology.parent(node));
         let mut words = Vec::new();
         if let Some(line) = self.command_template(node, topology) {
             words.extend(names.words(line).map_err(anyhow::Error::msg)?);
@@ -203,7 +203,7 @@ impl Target {
         }
 
         let program = words.first_mut().context("there is no command that starts a node")?;
-        *program = program_of(program)?.display().to_string();
+        *program = find_program(program)?.display().to_string();
         Ok(words)
     }
 
@@ -211,7 +211,7 @@ impl Target {
     fn command_template(&self, process: NodeId, topology: &Topology) -> Option<&String> {
         let Launch { run, spare, services, sidecars, .. } = &self.description.launch;
         match topology.sidecars.get(&process) {
-            Some(Sidecar { name, of: None }) => Some(&services[name].run),
+            Some(Sidecar { name, parent: None }) => Some(&services[name].run),
             Some(Sidecar { name, .. }) => Some(&sidecars[name]),
             None if process.0 > self.spec.nodes || topology.has_rejoined(process) => spare.as_ref(),
             None => self.kind(process).and_then(|kind| kind.run.as_ref()).or(run.as_ref()),
@@ -220,7 +220,7 @@ impl Target {
 
     /// Returns the environment variables of a node, sidecar or service.
     pub fn environment(&self, node: NodeId, topology: &Topology) -> BTreeMap<String, String> {
-        let names = self.names(topology, topology.owner(node));
+        let names = self.names(topology, topology.parent(node));
         let env = self.description.launch.env.iter();
         let own = env.map(|(name, text)| (name.clone(), names.expand(text).join(",")));
         topology.environment().into_iter().chain(own).collect()
@@ -286,7 +286,7 @@ impl Target {
         let services = &self.description.launch.services;
         let request = match topology.sidecars.get(&node) {
             // A sidecar need not listen anywhere.
-            Some(Sidecar { of: Some(_), .. }) => return Ok(()),
+            Some(Sidecar { parent: Some(_), .. }) => return Ok(()),
             Some(Sidecar { name, .. }) => match services.get(name) {
                 Some(service) => service.ready.as_ref(),
                 // A container, which has no address on this machine.
@@ -352,7 +352,7 @@ impl Target {
         &self,
         topology: &Topology,
         step: &Request,
-        ok: &Check,
+        ok: &ResponseCheck,
         node: NodeId,
         limit: Duration,
     ) -> Result<String, RequestError> {
@@ -428,7 +428,7 @@ impl Target {
 
 /// Returns the error for a description that cannot be used.
 fn unusable(message: String) -> Diagnostic {
-    let help = "see the keys of a target description in docs/targets.md";
+    let help = "see the keys of a target description in docs/reference/targets.md";
     Diagnostic::new(secret::masked(&message), help)
 }
 
@@ -442,7 +442,7 @@ fn with_install_help(error: Diagnostic, description: &Description) -> Diagnostic
 fn find_programs(spec: &TargetSpec, description: &Description) -> Result<PathBuf, Diagnostic> {
     let find = |line: &str| -> Result<PathBuf, Diagnostic> {
         let words = expand_early(line, spec).map_err(unusable)?;
-        program_of(&words[0]).map_err(|error| with_install_help(error, description))
+        find_program(&words[0]).map_err(|error| with_install_help(error, description))
     };
 
     let mut programs = Vec::new();

@@ -69,7 +69,7 @@ impl Endpoints {
     }
 
     /// Records the current ends of the logs, before the process is started.
-    pub fn begins_log(&self) {
+    pub fn mark_log_start(&self) {
         for (log, before) in LOGS.iter().zip(&self.logged_before) {
             let length = std::fs::metadata(self.folder.join(log)).map_or(0, |file| file.len());
             before.store(length, Ordering::Relaxed);
@@ -143,13 +143,13 @@ pub struct Sidecar {
     /// Its name in the description.
     pub name: String,
     /// The node that it belongs to; `None` for a service.
-    pub of: Option<NodeId>,
+    pub parent: Option<NodeId>,
 }
 
 /// Formats a service as `locks`, and a sidecar of `n1` as `agent-1`.
 impl fmt::Display for Sidecar {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self.of {
+        match self.parent {
             Some(of) => write!(f, "{}-{}", self.name, of.0),
             None => f.write_str(&self.name),
         }
@@ -163,21 +163,22 @@ impl Topology {
     }
 
     /// Returns the node that a sidecar belongs to. For any other process, returns that process.
-    pub fn owner(&self, process: NodeId) -> NodeId {
-        self.sidecars.get(&process).and_then(|sidecar| sidecar.of).unwrap_or(process)
+    pub fn parent(&self, process: NodeId) -> NodeId {
+        self.sidecars.get(&process).and_then(|sidecar| sidecar.parent).unwrap_or(process)
     }
 
     /// Returns the addresses at which a process listens, each with the node that it belongs to.
     pub(crate) fn ports_of(&self, process: NodeId) -> Vec<(NodeId, SocketAddr)> {
         let Endpoints { client, peer, ports, .. } = &self.nodes[&process];
         let all = [*client, *peer].into_iter().chain(ports.values().map(|port| port.listen));
-        all.map(|address| (self.owner(process), address)).collect()
+        all.map(|address| (self.parent(process), address)).collect()
     }
 
     /// Finds a service, or one of `node`'s sidecars, by name.
     pub(super) fn sidecar(&self, name: &str, node: NodeId) -> Option<NodeId> {
-        let matches =
-            |sidecar: &Sidecar| sidecar.name == name && sidecar.of.is_none_or(|of| of == node);
+        let matches = |sidecar: &Sidecar| {
+            sidecar.name == name && sidecar.parent.is_none_or(|parent| parent == node)
+        };
         self.sidecars.iter().find(|(_, sidecar)| matches(sidecar)).map(|(id, _)| *id)
     }
 

@@ -175,15 +175,18 @@ fn unknown(
 /// Returns help that says where a misplaced key belongs.
 fn proper_place(failure: &Failure<'_>, key: &str) -> Option<String> {
     let has_key = |path: &Path| failure.schema.at(path).keys().contains(&key);
-    let run = Path::of(&["runs"]).index(0);
+    let run = Path::from_keys(&["runs"]).index(0);
     let fault = run.key("faults").index(0);
 
     let workload = workload_at(failure).unwrap_or_default();
     let own_workload =
         format!("to the workload, as in `workload: {{ {workload}: {{ {key}: ... }} }}`");
     let places = [
-        (Path::of(&["defaults"]), "in a run, or in `defaults` for all runs"),
-        (Path::of(&["target", "store"]), "to the target, as in `target: { store: { nodes: 3 } }`"),
+        (Path::from_keys(&["defaults"]), "in a run, or in `defaults` for all runs"),
+        (
+            Path::from_keys(&["target", "store"]),
+            "to the target, as in `target: { store: { nodes: 3 } }`",
+        ),
         (run.clone(), "in a run, which begins with `- name: ` under `runs`"),
         (fault.clone(), "under `faults` of a run, after `- `"),
         (run.key("gates"), "under `gates` of a run"),

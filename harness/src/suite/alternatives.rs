@@ -44,7 +44,7 @@ impl Prediction {
         let weak = self.own.all_settings();
         let mut set = self.safe.all_settings();
         set.retain(|name, value| weak.get(name) != Some(value));
-        TargetSpec { nodes: 0, set, ..TargetSpec::of_kind("") }.over(target, kinds)
+        TargetSpec { nodes: 0, set, ..TargetSpec::named("") }.over(target, kinds)
     }
 }
 
@@ -56,7 +56,7 @@ impl Alternatives {
     /// Returns `run` with the same seed, workload and faults, but with other settings, in the order in
     /// which to try them: first the user's settings with only the protection added, then all settings
     /// of the suite.
-    pub fn of(&self, run: &PlannedRun, kinds: &KnownTargets) -> Vec<PlannedRun> {
+    pub fn for_run(&self, run: &PlannedRun, kinds: &KnownTargets) -> Vec<PlannedRun> {
         let predictions = self.predictions_for(&run.name);
         let protected = predictions.iter().map(|prediction| prediction.protect(&run.target, kinds));
         let whole = predictions

@@ -27,8 +27,7 @@ pub fn suite(target: &TargetSpec, kinds: &KnownTargets) -> Result<Suite, String>
         // The size of an external cluster is fixed.
         let smallest = if kind.has_own_processes() { 1 } else { target.nodes };
         let nodes = configuration.nodes.unwrap_or(smallest);
-        let change =
-            TargetSpec { nodes, set: configuration.set.clone(), ..TargetSpec::of_kind("") };
+        let change = TargetSpec { nodes, set: configuration.set.clone(), ..TargetSpec::named("") };
         let target = change.over(target, kinds);
         let description = kind.with(&target.with_defaults(kinds).all_settings())?;
 
@@ -84,7 +83,7 @@ mod tests {
     fn runs(description: &str) -> Result<Vec<Run>, String> {
         let description = Description::parse(&format!("run: kv\n{description}")).unwrap();
         let kinds = KnownTargets::default();
-        let target = TargetSpec::of_kind("").with_description(description, &kinds);
+        let target = TargetSpec::named("").with_description(description, &kinds);
         suite(&target, &kinds).map(|suite| suite.runs)
     }
 

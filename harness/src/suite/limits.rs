@@ -1,4 +1,4 @@
-//! The defaults and limits of a suite. A test compares them with docs/suite-reference.md.
+//! The defaults and limits of a suite. A test compares them with docs/reference/suites.md.
 
 use crate::config::units::{Rate, Time};
 

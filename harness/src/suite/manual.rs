@@ -1,7 +1,7 @@
-//! The sections of docs/manual.md, which `splitbrain explain` prints.
+//! The sections of docs/reference/manual.md, which `splitbrain explain` prints.
 
 fn manual() -> &'static str {
-    include_str!("../../../docs/manual.md")
+    include_str!("../../../docs/reference/manual.md")
 }
 
 /// Returns the name and the text of each section, in the order of the page.

@@ -14,14 +14,15 @@ const WEIGHT: u32 = 1;
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct Mix {
-    /// The mean time from the end of one fault to the start of the next.
+    /// The mean time from the end of one fault to the start of the next. Each pause is random, from 0
+    /// to twice this.
     pub pause: Time,
-    /// The maximum number of faults to draw.
+    /// The number of faults to draw, from 1 to 1000. There are fewer if the load ends first.
     pub at_most: u16,
     /// Recurring windows without any fault.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub quiet: Option<Quiet>,
-    /// The faults to draw from, each with a length and a `weight`, but without a start time.
+    /// The faults to draw from. Each has `for` or `until`, may have a `weight`, and has no start time.
     pub faults: Vec<FaultSpec>,
 }
 

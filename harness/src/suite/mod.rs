@@ -6,7 +6,7 @@
 //!  +----------------------------- plan.yaml ---------------------------+
 //! ```
 //!
-//! docs/suite-reference.md describes every key. The doc comments of the fields are the descriptions
+//! docs/reference/suites.md describes every key. The doc comments of the fields are the descriptions
 //! in the JSON Schema, so they address users. A planned run can be written as a suite of its own,
 //! which is how a run is repeated.
 
@@ -63,14 +63,15 @@ pub const FORMAT_VERSION: u32 = 1;
 /// A Splitbrain suite: a store to test, and the runs that test it.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
-#[schemars(extend("x-docs" = "docs/suite-reference.md"))]
+#[schemars(extend("x-docs" = "docs/reference/suites.md"))]
 pub struct Suite {
     /// The version of the suite format. Splitbrain writes it into plans; you can leave it out.
     #[serde(default = "format_version")]
     pub version: u32,
-    /// The name of the suite.
+    /// The name of the suite: up to 64 letters, digits, `-`, `_` and `.`.
     pub suite: String,
-    /// The seed of all random choices, such as `42` or `0x5eed`. `--seed` overrides it.
+    /// The seed of all random choices, such as `42` or `0x5eed`; random by default. `--seed` overrides
+    /// it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub seed: Option<Seed>,
     /// The store to test in every run that names no target of its own.
@@ -88,12 +89,13 @@ pub struct Suite {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub regions: Option<Regions>,
     /// The machines on which the nodes run, as `ssh` names them. By default the nodes run on this one.
+    /// `--hosts` overrides it.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub hosts: Vec<HostName>,
     /// The load of every run that does not set its own, and the checks of every run.
     #[serde(default, skip_serializing_if = "is_default")]
     pub defaults: Defaults,
-    /// The runs, in the order of execution.
+    /// The runs, at most 200, in the order of execution.
     pub runs: Vec<Run>,
 }
 
@@ -105,13 +107,14 @@ fn format_version() -> u32 {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields, default)]
 pub struct Defaults {
-    /// The number of clients.
+    /// The number of clients, from 1 to 1000.
     pub clients: u16,
-    /// The operations per second of all clients together, or `max`.
+    /// The operations per second of all clients together, from 1 to 100000, or `max`.
     pub rate: Rate,
-    /// The length of the load. Faults happen during this time.
+    /// The length of the load, from 1s to 1h. Faults happen during this time.
     pub duration: Time,
-    /// The time after which a client gives up an operation, whose outcome is then unknown.
+    /// The time after which a client gives up an operation, whose outcome is then unknown. It is from
+    /// 10ms to 60s, and at most `duration`.
     pub timeout: Time,
     /// Your own checks, by name: commands that run after the final reads of every run.
     #[serde(skip_serializing_if = "Checks::is_empty")]
@@ -134,7 +137,8 @@ impl Default for Defaults {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct Run {
-    /// The name of the run and of its directory, unique in the suite.
+    /// The name of the run and of its directory, unique in the suite: up to 64 letters, digits, `-`,
+    /// `_` and `.`.
     pub name: String,
     /// The store to test. By default that of the suite.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -150,22 +154,27 @@ pub struct Run {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub consistency: Option<Level>,
     /// Which of several writes of a key the target may keep under `eventual` and `regular`. By default
-    /// the rule of the suite.
+    /// the rule of the suite, or else `any-concurrent` and `last-writer-wins`, respectively.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub conflicts: Option<Conflicts>,
     /// Simulated distances between groups of nodes. By default those of the suite.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub regions: Option<Regions>,
-    /// The number of clients. Each talks to one node.
+    /// The number of clients, from 1 to 1000. They are distributed over the nodes in turn. By default
+    /// that of `defaults`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub clients: Option<u16>,
-    /// The operations per second of all clients together, or `max`.
+    /// The operations per second of all clients together, from 1 to 100000, whether or not the target
+    /// keeps up. With `max`, each client sends its next operation as soon as the last one has ended. By
+    /// default that of `defaults`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub rate: Option<Rate>,
-    /// The length of the load. Faults happen during this time.
+    /// The length of the load, from 1s to 1h. Faults happen during this time. By default that of
+    /// `defaults`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub duration: Option<Time>,
-    /// The time after which a client gives up an operation, whose outcome is then unknown.
+    /// The time after which a client gives up an operation, whose outcome is then unknown. It is from
+    /// 10ms to 60s, and at most `duration`. By default that of `defaults`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub timeout: Option<Time>,
     /// The seed of this run. By default derived from the seed of the suite and the name of the run.
@@ -177,11 +186,12 @@ pub struct Run {
     /// Further faults, drawn at random.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub mix: Option<Mix>,
-    /// Whether a fault waits until all earlier ones have begun or were skipped. The plan of a
-    /// repeated run has this key.
+    /// Whether a fault waits until all faults with an earlier time have begun or were skipped; `false`
+    /// by default. `replay` writes this key into its plan.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub in_order: bool,
-    /// Whether all files are synced before the load, so that no power cut loses what the first start wrote.
+    /// Whether all files are synced before the load, so that no power cut loses what the first start
+    /// wrote; `false` by default.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub sync_before_load: bool,
     /// Thresholds on measured values, such as `recovery: "<= 3s"`.
@@ -190,10 +200,14 @@ pub struct Run {
     /// Your own checks, by name: commands that run after the final reads, besides those of `defaults`.
     #[serde(default, skip_serializing_if = "Checks::is_empty")]
     pub checks: Checks,
-    /// The longest time that a connected majority may leave writes unanswered.
+    /// The longest time that a connected majority may leave writes unanswered; it must be shorter than
+    /// the load. For a target that promises progress, the default is half of the load, but at least 5s
+    /// and at most `timeouts.settle`. With `leaders: many` it is 3s, or twice the `timeout` if that is
+    /// longer.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub liveness: Option<Time>,
-    /// The time at which the store is backed up. A restored copy is compared with the history.
+    /// The time at which the store is backed up, counted from the start of the load. A restored copy is
+    /// compared with the history.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub backup: Option<Time>,
     /// The situations that the faults must hit, or else the run is undecided.
@@ -207,13 +221,14 @@ pub struct Run {
     )]
     #[schemars(with = "Either<KnownBug, Vec<KnownBug>>")]
     pub known: Vec<KnownBug>,
-    /// Whether the run ends as soon as a violation is proven.
+    /// The condition that ends the run; `at-end` by default.
     #[serde(default, skip_serializing_if = "is_default")]
     pub stop: Stop,
-    /// The expected verdict. Anything but `pass` makes the run a canary.
+    /// The expected verdict; `pass` by default. Anything else makes the run a canary.
     #[serde(default = "pass", skip_serializing_if = "is_pass")]
     pub expect: Expectation,
-    /// In a canary: the target that differs in one setting and must pass.
+    /// The target of a canary's control run, which differs in one setting and must pass. It is required
+    /// in a canary, and allowed only there.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub control: Option<TargetSpec>,
 }
@@ -359,10 +374,10 @@ fn complete_targets(
     document: &Document,
     kinds: &KnownTargets,
 ) -> Result<(), DocumentError> {
-    complete_target(&mut suite.target, Path::of(&["target"]), document, kinds)?;
+    complete_target(&mut suite.target, Path::from_keys(&["target"]), document, kinds)?;
 
     for (index, run) in suite.runs.iter_mut().enumerate() {
-        let path = Path::of(&["runs"]).index(index);
+        let path = Path::from_keys(&["runs"]).index(index);
         complete_target(&mut run.target, path.key("target"), document, kinds)?;
         complete_target(&mut run.control, path.key("control"), document, kinds)?;
 
@@ -387,7 +402,7 @@ fn complete_target(
     let Some(spec) = target else { return Ok(()) };
 
     let whole = match &spec.own {
-        Some(own) => Some(like::Source { document, at, own }.whole(kinds, &[])?),
+        Some(own) => Some(like::Source { document, at, own }.resolve(kinds, &[])?),
         None => {
             let file = std::path::Path::new(&document.file).with_file_name(&spec.kind);
             like::in_file(&file, kinds, &[])?

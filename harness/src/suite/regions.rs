@@ -30,9 +30,10 @@ const ROUND_TRIP_MAX: Time = Time::from_secs(2);
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields, rename_all = "kebab-case")]
 pub struct Regions {
-    /// The nodes of each region.
+    /// The nodes of each region. Every node is in one region.
     pub nodes: BTreeMap<String, Vec<NodeId>>,
-    /// The round-trip time between each pair of regions, such as `eu-us: 80ms`.
+    /// The round-trip time between each pair of regions, such as `eu-us: 80ms`, from 1ms to 2s. Each
+    /// direction takes half of it.
     pub round_trip: BTreeMap<String, Time>,
     /// The bytes per second of each link between two regions, such as `eu-us: 10MB`. Unlimited by
     /// default.

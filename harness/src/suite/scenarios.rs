@@ -9,7 +9,7 @@ use crate::store::KnownTargets;
 
 /// Returns the shipped scenarios of the store that `selected` tests; none for a user's own store.
 /// `selected` has only the runs that will be executed.
-pub fn of(selected: &Suite, kinds: &KnownTargets) -> Vec<Scenario> {
+pub fn list(selected: &Suite, kinds: &KnownTargets) -> Vec<Scenario> {
     let of_runs = selected.runs.iter().flat_map(|run| &run.target);
     let Some(target) = selected.target.iter().chain(of_runs).next() else { return Vec::new() };
 

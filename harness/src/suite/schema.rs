@@ -16,7 +16,7 @@ use crate::store::loading::spec::TargetSpec;
 
 /// Returns the schema of suites that may name these kinds of target.
 pub fn schema(kinds: &KnownTargets) -> Schema {
-    static DERIVED: LazyLock<Schema> = LazyLock::new(Schema::of::<Suite>);
+    static DERIVED: LazyLock<Schema> = LazyLock::new(Schema::generate::<Suite>);
     let mut schema = DERIVED.0.clone();
 
     let named = json!({

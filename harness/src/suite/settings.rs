@@ -91,7 +91,7 @@ pub fn apply(
 
 /// Returns the assignments as a change of a target. Its `nodes` is 0 if they do not change that.
 fn combine(assignments: &[Assignment]) -> Result<TargetSpec, Diagnostic> {
-    let mut change = TargetSpec { nodes: 0, ..TargetSpec::of_kind("") };
+    let mut change = TargetSpec { nodes: 0, ..TargetSpec::named("") };
     for assignment in assignments {
         let is_new = match assignment {
             Assignment::Nodes(nodes) => mem::replace(&mut change.nodes, *nodes) == 0,
@@ -251,7 +251,7 @@ runs:
         let runs = plan::expand(&suite, &kinds(), Seed(1), None).unwrap();
         let tried = |name: &str| -> Vec<String> {
             let run = runs.iter().find(|run| run.name == name).unwrap();
-            let others = alternatives.of(run, &kinds());
+            let others = alternatives.for_run(run, &kinds());
             assert!(
                 others.iter().all(|other| other.seed == run.seed && other.faults == run.faults)
             );

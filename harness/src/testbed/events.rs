@@ -58,7 +58,8 @@ impl EventLog {
 
     /// Returns for how long since `from` the harness or a node wanted a processor and got none.
     pub fn starved_since(&self, from: Micros) -> Micros {
-        Starvation::of(&self.state.lock().records, from).within(Window { from, to: self.now() })
+        Starvation::from_events(&self.state.lock().records, from)
+            .within(Window { from, to: self.now() })
     }
 
     /// Timestamps an event and appends it to the stream, and to those of the further workloads. Waits for

@@ -190,7 +190,7 @@ pub trait Testbed: Send + Sync {
     }
 
     /// Returns the node of a sidecar, and any other process itself.
-    fn owner(&self, process: NodeId) -> NodeId {
+    fn parent(&self, process: NodeId) -> NodeId {
         process
     }
 

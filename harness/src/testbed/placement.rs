@@ -27,7 +27,7 @@ pub(super) enum Kind {
 
 impl Placement {
     /// Places the nodes on `hosts`, or on this machine if there are none.
-    pub fn of(description: &Description, hosts: &[HostName]) -> Placement {
+    pub fn choose(description: &Description, hosts: &[HostName]) -> Placement {
         Placement(if !hosts.is_empty() {
             Kind::Hosts(hosts.to_vec())
         } else if description.containers.compose.is_some() {

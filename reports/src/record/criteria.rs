@@ -263,13 +263,13 @@ pub struct Requirement {
     /// The form of the fault, such as `isolate` for a partition. Default: any.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub form: Option<String>,
-    /// The role that one of the victims must have had. Default: any.
+    /// The role that one of the victims must have reported just before the fault. Default: any.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub hits: Option<VictimRole>,
-    /// The state that the cluster must have been in. Default: any.
+    /// The state that the cluster must have been in just before the fault. Default: any.
     #[serde(default, rename = "while", skip_serializing_if = "Option::is_none")]
     pub cluster: Option<ClusterState>,
-    /// The number of such faults.
+    /// The minimum number of such faults, from 1 to 1000.
     #[serde(default = "one")]
     pub at_least: u64,
 }

@@ -216,6 +216,18 @@ pub struct TriggerRecord {
     pub what: String,
     /// The time at which the harness saw it.
     pub at: Micros,
+    /// The system call, if the event was one.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub call: Option<CallRecord>,
+}
+
+/// A system call on files.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct CallRecord {
+    /// Its family, such as `sync`.
+    pub name: String,
+    /// Its files, relative to the data directory: one, or the old and the new name.
+    pub files: Vec<String>,
 }
 
 /// The effect of a fault on its links.

@@ -187,7 +187,7 @@ fn effect(fault: &FaultRecord) -> Vec<String> {
 
 /// Describes the event that a fault waited for, and how soon the fault followed it.
 fn describe_trigger(fault: &FaultRecord) -> Option<String> {
-    let TriggerRecord { node, what, at } = fault.trigger.as_ref()?;
+    let TriggerRecord { node, what, at, .. } = fault.trigger.as_ref()?;
     let mut text = format!("trigger: {node} {what} at {}", units::moment(*at));
     if let Some(active) = fault.in_force {
         let delay = active.saturating_sub(*at);

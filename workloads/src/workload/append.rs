@@ -19,18 +19,19 @@ use consistency_checker::counted;
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields, rename_all = "kebab-case", default)]
 pub struct AppendSpec {
-    /// The number of lists, named from `l0`. Clients stop when all are full. Default: no limit.
+    /// The number of lists in all, from 1 to 10000, named from `l0`. Clients stop when all are full.
+    /// Default: no limit.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub keys: Option<u32>,
-    /// The number of lists in use at a time. Default: 4, so that transactions conflict.
+    /// The number of lists in use at a time, from 1 to 100. Default: 4, so that transactions conflict.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub open: Option<u32>,
-    /// The maximum number of elements per list.
+    /// The maximum number of elements per list, from 1 to 5000.
     pub elements: u32,
-    /// The percentage of steps that are reads.
+    /// The percentage of steps that are reads, up to 99.
     pub reads: u8,
-    /// The maximum number of steps per transaction. With 1, clients issue single operations
-    /// instead.
+    /// The maximum number of steps per transaction, from 1 to 16. With 1, clients issue single
+    /// operations instead.
     pub steps: u8,
 }
 

@@ -24,9 +24,9 @@ use crate::seed::{Seed, Stream};
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields, rename_all = "kebab-case", default)]
 pub struct BankSpec {
-    /// The number of accounts, named from `a0`.
+    /// The number of accounts, from 2 to 64, named from `a0`. Each starts with 100.
     pub accounts: u8,
-    /// The percentage of operations that read all accounts.
+    /// The percentage of operations that read all accounts, from 1 to 99.
     pub reads: u8,
 }
 

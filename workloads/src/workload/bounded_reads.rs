@@ -15,11 +15,11 @@ use consistency_checker::counted;
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields, rename_all = "kebab-case", default)]
 pub struct BoundedReadsSpec {
-    /// The number of registers in use at a time. The first are named from `r0`.
+    /// The number of registers in use at a time, from 1 to 10000. The first are named from `r0`.
     pub keys: u32,
-    /// The percentage of operations that are reads.
+    /// The percentage of operations that are reads, from 1 to 99.
     pub reads: u8,
-    /// The maximum staleness of a read, in milliseconds.
+    /// The maximum staleness of a read in milliseconds, from 1 to 3600000.
     pub within_ms: u32,
 }
 

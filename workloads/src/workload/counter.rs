@@ -18,13 +18,14 @@ use consistency_checker::counted;
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields, rename_all = "kebab-case", default)]
 pub struct CounterSpec {
-    /// The number of counters in use at a time: by default 4, or 32 without sums. The first are named
-    /// from `n0`.
+    /// The number of counters in use at a time, from 1 to 10000: by default 4, or 32 without sums. The
+    /// first are named from `n0`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub keys: Option<u32>,
-    /// The percentage of operations that are reads.
+    /// The percentage of operations that are reads, up to 99.
     pub reads: u8,
-    /// Whether clients send `increment`, which returns the sum, or `add`, which does not.
+    /// Whether clients send `increment`, which returns the sum. With `false` they send `add`, which
+    /// does not.
     pub sums: bool,
 }
 

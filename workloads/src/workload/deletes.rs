@@ -17,11 +17,12 @@ use consistency_checker::counted;
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields, rename_all = "kebab-case", default)]
 pub struct DeletesSpec {
-    /// The number of keys in use at a time. The first are named from `r0`.
+    /// The number of keys in use at a time, from 1 to 10000. The first are named from `r0`.
     pub keys: u32,
-    /// The percentage of operations that are reads.
+    /// The percentage of operations that are reads, from 1 to 98.
     pub reads: u8,
-    /// The percentage of operations that are deletes. The rest are writes.
+    /// The percentage of operations that are deletes: at least 1, and at most 99 together with `reads`.
+    /// The rest are writes.
     pub deletes: u8,
 }
 

@@ -21,17 +21,19 @@ use consistency_checker::counted;
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields, rename_all = "kebab-case", default)]
 pub struct IdempotentRetrySpec {
-    /// The number of lists, named from `l0`. Clients stop when all are full. Default: no limit.
+    /// The number of lists in all, from 1 to 10000, named from `l0`. Clients stop when all are full.
+    /// Default: no limit.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub keys: Option<u32>,
-    /// The maximum number of elements per list.
+    /// The maximum number of elements per list, from 1 to 5000.
     pub elements: u32,
-    /// The percentage of operations that read a list.
+    /// The percentage of operations that read a list, up to 90.
     pub reads: u8,
-    /// The percentage of acknowledged requests that are sent again.
+    /// The percentage of acknowledged requests that are sent again. Unless it is 0, so is the last one
+    /// before each fault and heal.
     pub again: u8,
-    /// The minimum number of new requests between an acknowledged request and its repetition,
-    /// unless the lists are full.
+    /// The minimum number of new requests, up to 10000, between an acknowledged request and its
+    /// repetition. It does not apply once the lists are full.
     pub apart: u32,
 }
 

@@ -22,9 +22,9 @@ use crate::seed::{Seed, Stream};
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields, rename_all = "kebab-case", default)]
 pub struct JobsSpec {
-    /// The time to live of a lease, in milliseconds.
+    /// The time to live of a lease in milliseconds, from 100 to 60000.
     pub ttl_ms: u32,
-    /// The percentage of workers that crash while they hold a lease.
+    /// The percentage of workers that crash while they hold a lease, from 1 to 50.
     pub crashes: u8,
 }
 

@@ -22,14 +22,16 @@ use consistency_checker::counted;
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields, rename_all = "kebab-case", default)]
 pub struct LockSpec {
-    /// The number of locks, named from `l0`. Each protects one resource, named from `g0`.
+    /// The number of locks, from 1 to 1000, named from `l0`. Each protects one resource, named from
+    /// `g0`.
     pub locks: u32,
-    /// The time to live of a lock, in milliseconds.
+    /// The time to live of a lock in milliseconds, from 100 to 60000.
     pub ttl_ms: u32,
     /// Whether writes carry the fencing token. If not, a resource is a plain key, and no client
     /// sleeps, because nothing could reject a late write.
     pub fencing: bool,
-    /// The percentage of holders that sleep past their time to live before their last write.
+    /// The percentage of holders that sleep for 1.5 to 3 times the time to live before their last
+    /// write, up to 50. Unless it is 0, retired resources also get writes with outdated tokens.
     pub late: u8,
 }
 

@@ -19,11 +19,12 @@ use consistency_checker::counted;
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields, rename_all = "kebab-case", default)]
 pub struct LogSpec {
-    /// The number of logs, named from `p000`.
+    /// The number of logs, from 1 to 1000, named from `p000`.
     pub logs: u32,
-    /// The percentage of operations that are polls.
+    /// The percentage of operations that are polls, up to 90. The rest are sends.
     pub polls: u8,
-    /// Whether a message may be stored more than once, as with a producer that delivers at least once.
+    /// Whether a message may be stored more than once, as with a producer that sends it again after a
+    /// lost answer. The report counts such messages.
     pub duplicates: bool,
 }
 

@@ -21,7 +21,7 @@ use consistency_checker::counted;
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields, rename_all = "kebab-case", default)]
 pub struct QueueSpec {
-    /// The number of queues, named from `q0`.
+    /// The number of queues, from 1 to 1000, named from `q0`.
     pub queues: u32,
 }
 

@@ -17,13 +17,15 @@ use consistency_checker::counted;
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields, rename_all = "kebab-case", default)]
 pub struct RegisterSpec {
-    /// The number of registers in use at a time. The first are named from `r0`.
+    /// The number of registers in use at a time, from 1 to 10000. The first are named from `r0`.
     pub keys: u32,
-    /// The percentage of operations that are reads.
+    /// The percentage of operations that are reads, up to 99.
     pub reads: u8,
-    /// The percentage of operations that are compare-and-sets. The rest are writes.
+    /// The percentage of operations that are compare-and-sets, at most 100 together with `reads`. The
+    /// rest are writes.
     pub compare_and_sets: u8,
-    /// The percentage of operations that go to `r0`, in addition to its share of the others.
+    /// The percentage of operations that go to `r0`. The rest are spread evenly over all keys,
+    /// including that one.
     pub hot: u8,
 }
 

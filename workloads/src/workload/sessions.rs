@@ -16,10 +16,12 @@ use crate::seed::{Seed, Stream};
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields, rename_all = "kebab-case", default)]
 pub struct SessionsSpec {
-    /// The number of sessions that may write. Further clients only read. Default: no limit.
+    /// The number of sessions that may write, from 1 to 5000; no limit by default. Further clients only
+    /// read. A client whose operation had an unknown outcome continues as a new session, and counts
+    /// again.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub sessions: Option<u32>,
-    /// The percentage of operations that are reads.
+    /// The percentage of operations that are reads, from 1 to 99.
     pub reads: u8,
     /// The consistency that reads request.
     pub consistency: Reads,

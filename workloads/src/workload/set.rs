@@ -22,17 +22,19 @@ const SET_SIZE: u32 = 50_000;
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields, rename_all = "kebab-case", default)]
 pub struct SetSpec {
-    /// The maximum number of whole-set reads during the load. A fixed number keeps the history's
-    /// size linear. With 0, a set without removes is read only at the end, also `by-key`.
+    /// The maximum number of whole-set reads during the load, up to 1000. A fixed number keeps the
+    /// history's size linear. With 0, a set without removes is read only at the end, also `by-key`.
     pub lists: u32,
-    /// The maximum number of elements. Once all are added, clients only perform the remaining
-    /// whole-set reads. Default: no limit.
+    /// The maximum number of elements, from 1 to 1000000. Once all are added, clients only perform the
+    /// remaining whole-set reads. By default there is no limit, and a new set begins after every 50000.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub elements: Option<u32>,
-    /// The percentage of elements that are removed. Some of those are added again. Implies `by-key`.
+    /// The percentage of elements that are removed, up to 90; 0 by default. Some of those are added
+    /// again. It needs the operation `delete`, and implies `by-key`.
     #[serde(skip_serializing_if = "is_zero")]
     pub removes: u8,
-    /// Whether each element is read by itself, which is so anyway if the target has no `list`.
+    /// Whether each element is read by itself; `false` by default. That is automatic if the target has
+    /// no `list`, and with `disk-flip`, because a list does not show a damaged key.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub by_key: bool,
     /// The most elements of each final list that the final audit also reads by their keys. Default: 5000.

@@ -22,9 +22,9 @@ use consistency_checker::counted;
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields, rename_all = "kebab-case", default)]
 pub struct SiblingsSpec {
-    /// The number of keys in use at a time. The first are named from `k0`.
+    /// The number of keys in use at a time, from 1 to 10000. The first are named from `k0`.
     pub keys: u32,
-    /// The percentage of writes that have no read before them.
+    /// The percentage of writes that have no read before them, up to 80.
     pub blind: u8,
 }
 

@@ -22,11 +22,12 @@ use consistency_checker::counted;
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields, rename_all = "kebab-case", default)]
 pub struct WatchSpec {
-    /// The number of watches that can be open at once. Each occupies a client.
+    /// The number of watches that can be open at once, from 1 to 1000. Each occupies a client.
     pub watchers: u32,
-    /// The longest time for which a watch stays open, in milliseconds. Then it reconnects.
+    /// The longest time for which a watch stays open in milliseconds, from 10 to 60000. Then it
+    /// reconnects.
     pub wait_ms: u32,
-    /// The percentage of changes that delete a key.
+    /// The percentage of changes that delete a key, up to 50.
     pub deletes: u8,
 }
 

@@ -1,4 +1,4 @@
-//! The driver of the test store. `docs/drivers.md` defines its requests and answers.
+//! The driver of the test store. `docs/guides/drivers.md` defines its requests and answers.
 
 use std::io::{self, Write as _};
 use std::net::SocketAddr;

@@ -345,7 +345,7 @@ impl BriefResult {
 fn check_briefly(path: &Path, args: &Args, timer: &mut Timer) -> Result<BriefResult, Failure> {
     if let Some((run, _)) = runs::rejudge_run(path, args)? {
         let line = runs::line(&run, &path.display().to_string(), &run.why);
-        return Ok(BriefResult { line, code: ExitCode::of(run.result), operations: 0 });
+        return Ok(BriefResult { line, code: ExitCode::from_result(run.result), operations: 0 });
     }
 
     let judged = judge_file(&Source::open(path)?, args, timer)?;

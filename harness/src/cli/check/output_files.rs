@@ -54,7 +54,7 @@ fn write_witness(
     written: &mut OutputFiles,
     budget: Budget<'_>,
 ) -> Result<(), Failure> {
-    let line = match Witness::of(parsed, budget) {
+    let line = match Witness::find(parsed, budget) {
         Ok(witness) => {
             let out = BufWriter::new(create(path)?);
             witness.write(out).with_context(|| format!("cannot write {}", path.display()))?;

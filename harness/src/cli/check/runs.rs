@@ -116,7 +116,7 @@ fn judge_with_recorded_controls(mut run: RunRecord, path: &Path) -> Result<RunRe
 
 /// Prints the report of one run.
 pub(super) fn print_run(run: &RunRecord, detail: &RunDetail, args: &Args) -> ExitCode {
-    let code = ExitCode::of(run.result);
+    let code = ExitCode::from_result(run.result);
     let reason = judge::exit_reason(code, std::slice::from_ref(run), 1);
     print(&text::checked_run(run, detail, code as u8, &reason, &style::stdout(args.style)));
     code
@@ -158,7 +158,7 @@ pub(super) fn check_suite(suite: &SuiteDirectory, args: &Args) -> CommandResult 
         results.push(RunResult::Undecided);
     }
 
-    let code = ExitCode::of(judge::worst(results.into_iter()));
+    let code = ExitCode::from_result(judge::worst(results.into_iter()));
     print(&format!("{lines}\nexit {}: {}\n", code as u8, judge::exit_reason(code, &runs, planned)));
     Ok(code)
 }

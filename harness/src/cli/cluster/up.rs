@@ -56,7 +56,7 @@ pub(in crate::cli) fn main(args: &Args, verbose: bool) -> CommandResult {
 
         output.note(&format!("starting {}", plan.target));
         let terminal = SavedTerminal::new();
-        let scheme = scheme(batch.targets.of(&plan).0.description());
+        let scheme = scheme(batch.targets.get(&plan).0.description());
         let (prompt, exited) = prompt::start(scheme);
         let record = batch.run_by_hand(plan, prompt)?;
         drop(terminal);
@@ -66,13 +66,13 @@ pub(in crate::cli) fn main(args: &Args, verbose: bool) -> CommandResult {
             return Ok(code);
         }
 
-        batch.directory.be_latest().context("cannot link `latest` to the new results")?;
+        batch.directory.link_as_latest().context("cannot link `latest` to the new results")?;
         let summary = batch.conclude(vec![record], 1)?;
         output.publish_suite(&batch.directory, &summary, verbose)?;
         if summary.result == RunResult::Undecided {
             print(TOO_LITTLE);
         }
-        Ok(ExitCode::of(summary.result))
+        Ok(ExitCode::from_result(summary.result))
     })
 }
 

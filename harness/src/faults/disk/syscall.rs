@@ -10,8 +10,8 @@ use splitbrain_reports::units;
 use splitbrain_workloads::seed::Stream;
 
 use crate::faults::{
-    Action, ClusterView, Evidence, Fault, FaultContext, Feature, HasSelector, Needs, ResolvedFault,
-    Resource, Selector, Skip,
+    Action, ClusterView, Evidence, Fault, FaultContext, Feature, HasSelector, Needs, Prerequisite,
+    ResolvedFault, Resource, Selector, Skip,
 };
 use crate::testbed::clock::micros;
 use crate::testbed::{HeldCall, NodeChange};
@@ -54,6 +54,10 @@ impl Fault for Syscall {
     /// None, because the fault means nothing without a trigger.
     fn examples() -> Vec<Self> {
         Vec::new()
+    }
+
+    fn prerequisite() -> Option<Prerequisite> {
+        Some(Prerequisite::Feature(Feature::OwnProcesses))
     }
 
     fn needs(&self) -> Needs {

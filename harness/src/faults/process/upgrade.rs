@@ -17,7 +17,7 @@ use crate::faults::{
     Action, ActivePeriod, ClusterView, Evidence, Fault, FaultContext, Feature, InRandomPlans,
     Needs, Problem, ResolvedFault, Resource, Selector, Skip,
 };
-use crate::store::program::program_of;
+use crate::store::program::find_program;
 use crate::testbed::{ExitStatus, NodeChange};
 use crate::testbed::{Program, Replacement};
 
@@ -57,7 +57,7 @@ impl Upgrade {
             COPY => Replacement::Copy,
             path if Path::new(path).exists() => Replacement::File(PathBuf::from(path)),
             // If no such file exists, search `PATH` and the directory of splitbrain.
-            name => Replacement::File(program_of(name).unwrap_or_else(|_| PathBuf::from(name))),
+            name => Replacement::File(find_program(name).unwrap_or_else(|_| PathBuf::from(name))),
         }
     }
 }

@@ -8,6 +8,7 @@ use splitbrain_reports::Diagnostic;
 use splitbrain_reports::record::TargetRecord;
 
 use super::Targets;
+use crate::config::usage::find_diagnostic;
 use crate::faults::Feature;
 use crate::faults::schedule::PlannedFault;
 use crate::store::Target;
@@ -19,27 +20,16 @@ use crate::testbed::ssh::{HostName, Inspection, Inspector};
 /// Logs in to all hosts, copies this program to them, and inspects them once for each target.
 pub(crate) fn check(runs: &[PlannedRun], targets: &Targets) -> Result<(), Diagnostic> {
     let on_hosts: Vec<&PlannedRun> = runs.iter().filter(|run| !run.hosts.is_empty()).collect();
-    check_all(&on_hosts, targets).map_err(|error| to_diagnostic(&error))
-}
-
-/// Returns the [`Diagnostic`] in an error, with the contexts above it in front of its message. Any other
-/// error gets a general help.
-fn to_diagnostic(error: &anyhow::Error) -> Diagnostic {
-    let mut messages = Vec::new();
-    for cause in error.chain() {
-        if let Some(diagnostic) = cause.downcast_ref::<Diagnostic>() {
-            messages.push(diagnostic.message.clone());
-            return Diagnostic::new(messages.join(": "), &diagnostic.help);
-        }
-        messages.push(cause.to_string());
-    }
-    Diagnostic::new(messages.join(": "), "see docs/hosts.md")
+    check_all(&on_hosts, targets).map_err(|error| {
+        find_diagnostic(&error)
+            .unwrap_or_else(|| Diagnostic::new(format!("{error:#}"), "see docs/guides/hosts.md"))
+    })
 }
 
 fn check_all(runs: &[&PlannedRun], targets: &Targets) -> anyhow::Result<()> {
     // These refusals need no login, so they come first.
     for run in runs {
-        let (target, _) = targets.of(run);
+        let (target, _) = targets.get(run);
         if let Some(why) = run.refusal_of_hosts(target.description()) {
             bail!(why);
         }
@@ -47,7 +37,7 @@ fn check_all(runs: &[&PlannedRun], targets: &Targets) -> anyhow::Result<()> {
 
     let mut inspections = Inspections::default();
     for &run in runs {
-        let (target, record) = targets.of(run);
+        let (target, record) = targets.get(run);
         for (host, inspection) in inspections.inspect(run, target, record)? {
             check_faults(run, target, host, inspection)?;
         }

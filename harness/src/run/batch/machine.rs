@@ -10,7 +10,7 @@ use crate::testbed::local::intercept;
 
 /// Returns the reason why this machine cannot execute `run`, if there is one.
 pub fn obstacle(run: &PlannedRun, description: &Description) -> Option<Diagnostic> {
-    let placement = Placement::of(description, &run.hosts);
+    let placement = Placement::choose(description, &run.hosts);
     if !placement.is_on_this_machine() {
         return None;
     }

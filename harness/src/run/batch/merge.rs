@@ -167,15 +167,15 @@ fn check_compatible(parts: &[StoredPart]) -> Result<(), Diagnostic> {
 
         for target in part.summary.runs.iter().map(|run| &run.target) {
             let entry = programs.entry((&target.name, &target.settings));
-            let (earlier, expected) = entry.or_insert_with(|| (part, program_of(target)));
-            check_equal(earlier, expected, part, &program_of(target))?;
+            let (earlier, expected) = entry.or_insert_with(|| (part, find_program(target)));
+            check_equal(earlier, expected, part, &find_program(target))?;
         }
     }
     Ok(())
 }
 
 /// Returns the version and the hash of the program that a run tested.
-fn program_of(target: &TargetRecord) -> Property {
+fn find_program(target: &TargetRecord) -> Property {
     Property {
         name: format!("program of {}", target.name),
         value: format!("{} {}", target.version, target.binary),
@@ -227,7 +227,7 @@ fn merge_summaries(parts: &[StoredPart], directory: &Path) -> SuiteRecord {
         result = result.max(RunResult::Undecided);
     }
 
-    let code = ExitCode::of(result);
+    let code = ExitCode::from_result(result);
     let mut exit_reason = judge::exit_reason(code, &runs, planned);
     exit_reason += &describe_missing_runs(&missing_runs);
     exit_reason += &incomplete_parts;

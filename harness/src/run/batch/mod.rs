@@ -96,7 +96,7 @@ impl Batch<'_> {
 
     /// Returns a job that executes `plan` in a subdirectory of `parent` that is named after it.
     pub fn job(&self, plan: PlannedRun, parent: &SuiteDirectory) -> Job {
-        let (target, record) = self.targets.of(&plan).clone();
+        let (target, record) = self.targets.get(&plan).clone();
         let Origin { seed, started, command, .. } = &self.origin;
         let header = vec![
             format!("splitbrain {}, seed {seed}, {started}", crate::VERSION),
@@ -182,7 +182,7 @@ impl Batch<'_> {
 
     /// Returns the record of a run whose job ended with an error of the environment.
     fn record_of_error(&self, plan: &PlannedRun, error: &anyhow::Error) -> RunRecord {
-        let (target, target_record) = self.targets.of(plan);
+        let (target, target_record) = self.targets.get(plan);
         let setup = setup(plan, target, target_record.clone());
         RunRecord::new(&setup, RunResult::Environment, format!("{error:#}"))
     }
@@ -192,7 +192,7 @@ impl Batch<'_> {
         let mut summary = self.save(runs, planned)?;
 
         // The last line of the report must show the code with which the process exits.
-        let code = self.pool.signals.exit_code(ExitCode::of(summary.result));
+        let code = self.pool.signals.exit_code(ExitCode::from_result(summary.result));
         if code as u8 != summary.exit_code {
             summary.exit_code = code as u8;
             summary.exit_reason = judge::exit_reason(code, &summary.runs, planned);
@@ -230,7 +230,7 @@ impl Batch<'_> {
             result = result.max(RunResult::Undecided);
         }
 
-        let code = ExitCode::of(result);
+        let code = ExitCode::from_result(result);
         let mut exit_reason = judge::exit_reason(code, &runs, planned);
         if let Some(PartRecord { number, of, .. }) = &part {
             exit_reason.push_str(&format!("; this is only part {number}/{of} of the suite"));

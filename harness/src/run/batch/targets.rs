@@ -38,7 +38,7 @@ impl Targets {
 
         let targets = Targets::open_each_once(runs)?;
         for run in runs {
-            let (target, _) = targets.of(run);
+            let (target, _) = targets.get(run);
             check_support(run, target)?;
             if let Some(obstacle) = machine::obstacle(run, target.description()) {
                 return Err(obstacle);
@@ -46,7 +46,7 @@ impl Targets {
         }
 
         for run in runs {
-            let (target, _) = targets.of(run);
+            let (target, _) = targets.get(run);
             check_file_limit(run, target, jobs)?;
         }
 
@@ -79,7 +79,7 @@ impl Targets {
     }
 
     /// Returns the target of a run. Panics if [`Targets::open`] did not get a run with that target.
-    pub fn of(&self, run: &PlannedRun) -> &OpenTarget {
+    pub fn get(&self, run: &PlannedRun) -> &OpenTarget {
         let same = self.opened.iter().find(|(spec, _)| *spec == run.target);
         same.map(|(_, opened)| opened).expect("it was among those that were opened")
     }
@@ -238,7 +238,7 @@ mod tests {
         let suite = suite::parse("two.yaml", &text, &KnownTargets::default()).unwrap();
         let runs = plan::expand(&suite, &KnownTargets::default(), Seed(1), None).unwrap();
         let targets = Targets::open(&runs, 1).unwrap();
-        let numbers = runs.iter().map(|run| &targets.of(run).0.description().launch.env["N"]);
+        let numbers = runs.iter().map(|run| &targets.get(run).0.description().launch.env["N"]);
         assert_eq!(numbers.collect::<Vec<_>>(), ["1", "2"]);
     }
 }

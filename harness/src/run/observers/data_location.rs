@@ -75,7 +75,7 @@ impl ActiveRun<'_> {
     /// of the load, unless some data directory has them too. The cluster must be stopped.
     pub(crate) async fn locate_keys(&self) {
         let has_disk_fault = self.planned_effects_on_data().any(OnData::is_in_data_directory);
-        let placement = Placement::of(self.target.description(), &self.plan.hosts);
+        let placement = Placement::choose(self.target.description(), &self.plan.hosts);
         if !has_disk_fault || !placement.is_on_this_machine() {
             return;
         }

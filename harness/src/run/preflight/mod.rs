@@ -33,7 +33,10 @@ impl ActiveRun<'_> {
         let topology = self.cluster.topology();
         let limit = self.target.description().timeouts().settle;
         if let Some(diagnosis) = self.target.diagnose_status(&topology, false, limit).await {
-            bail!(Diagnostic::new(diagnosis, "docs/targets.md explains the keys of a description"));
+            bail!(Diagnostic::new(
+                diagnosis,
+                "docs/reference/targets.md explains the keys of a description"
+            ));
         }
 
         self.try_process_command().await?;
@@ -129,14 +132,17 @@ impl ActiveRun<'_> {
     fn explain(&self, trial: &Trial, rejection: &Rejection) -> Diagnostic {
         let node = rejection.node;
         let (subject, help) = match self.target.description().client.driver {
-            Some(_) => (format!("for {node}, the driver"), "docs/drivers.md explains the answers"),
+            Some(_) => {
+                (format!("for {node}, the driver"), "docs/guides/drivers.md explains the answers")
+            }
             None if rejection.is_unmet_condition() => (
                 node.to_string(),
-                "an answer counts as a mismatch unless it has what `done` says; see docs/targets.md",
+                "an answer counts as a mismatch unless it has what `done` says; see docs/reference/targets.md",
             ),
-            None => {
-                (node.to_string(), "docs/targets.md explains the pointers and checks of `http`")
-            }
+            None => (
+                node.to_string(),
+                "docs/reference/targets.md explains the pointers and checks of `http`",
+            ),
         };
 
         let message = format!(
@@ -171,7 +177,7 @@ impl ActiveRun<'_> {
                     "`process: {line}` printed no ID for {node}, which is running (exit code {code}): {}",
                     secret::masked(&output)
                 );
-                let help = "docs/targets.md explains the commands of an external cluster";
+                let help = "docs/reference/targets.md explains the commands of an external cluster";
                 bail!(Diagnostic::new(message, help));
             }
         }

@@ -54,7 +54,7 @@ pub fn probe(pool: &Pool, target: &mut Json) -> anyhow::Result<Pointers> {
 
     let (stop, interrupt) = watch::channel(false);
     let context = RunContext {
-        target: targets.of(&plan).0.clone(),
+        target: targets.get(&plan).0.clone(),
         processes: pool.worker().clone(),
         directory: SuiteDirectory::at(directory.path()).run("init"),
         listener: listener(Arc::new(())),
@@ -201,7 +201,7 @@ fn claims_to_lead(node: &Endpoint, status: &Response, fields: &Pointers) -> bool
         .filter(|(field, _)| ["leader", "role"].contains(field))
         .filter_map(|(_, pointer)| pointer.as_ref())
         .map(|pointer| template::plain(&status.find(pointer)))
-        .any(|text| text == node.name || role::of(&text, &[]) == Role::Leader)
+        .any(|text| text == node.name || role::parse(&text, &[]) == Role::Leader)
 }
 
 /// Sends a request of the description to a node. `{key}` becomes `key`, and any other placeholder the
@@ -250,7 +250,7 @@ pub fn first_suite(target: &Json) -> String {
     let consistency = if target["leaders"] == "many" { "consistency: eventual\n" } else { "" };
 
     format!(
-        "# Written by `splitbrain init`. docs/targets.md explains every key of `target`.\n\
+        "# Written by `splitbrain init`. docs/reference/targets.md explains every key of `target`.\n\
          # `splitbrain schema --help` says how an editor completes and checks them.\n\
          suite: first\n\
          target:\n{}  \

@@ -85,7 +85,7 @@ pub fn merge(parts: &[Results], directory: SuiteDirectory) -> anyhow::Result<Res
         summary.result = RunResult::Undecided;
         summary.exit_reason = format!("only {} of {of} parts were given", parts.len());
     }
-    summary.exit_code = ExitCode::of(summary.result) as u8;
+    summary.exit_code = ExitCode::from_result(summary.result) as u8;
 
     whole.log.write(whole.directory.path())?;
     whole.directory.write_summary(&whole.summary)?;

@@ -94,7 +94,7 @@ impl Parallelism {
         let Some(meter) = &mut self.meter else { return };
 
         let run = Window { from: Micros(0), to: events.last().map_or(Micros(0), |last| last.us) };
-        if Starvation::of(events, run.from).explains(run).is_some() {
+        if Starvation::from_events(events, run.from).explains(run).is_some() {
             self.limit = (self.limit * 3 / 4).max(1);
             meter.limit_min = 1;
         } else {

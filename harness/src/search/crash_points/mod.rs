@@ -185,7 +185,7 @@ impl<'a> Sweep<'a> {
             findings,
             took: summary.took,
             directory: summary.directory,
-            exit: batch.pool.signals.exit_code(ExitCode::of(summary.result)),
+            exit: batch.pool.signals.exit_code(ExitCode::from_result(summary.result)),
         })
     }
 

@@ -118,7 +118,7 @@ pub(super) fn outcome(log: &Log, plan: &str) -> text::Trial {
 /// Returns what happened instead, unless the last of the faults crashed a node at `site`.
 fn miss(faults: &[FaultRecord], site: &Site) -> Option<String> {
     match faults.last().and_then(|crash| crash.trigger.as_ref()) {
-        Some(fired) if site.is_described_by(&fired.what) => None,
+        Some(fired) if fired.call.as_ref().is_some_and(|call| site.matches(call)) => None,
         Some(fired) => Some(format!("{} crashed when it {} instead", fired.node, fired.what)),
         None => Some("no node made this call in time".to_string()),
     }
@@ -126,7 +126,7 @@ fn miss(faults: &[FaultRecord], site: &Site) -> Option<String> {
 
 #[cfg(test)]
 mod tests {
-    use splitbrain_reports::record::{FaultId, TriggerRecord};
+    use splitbrain_reports::record::{CallRecord, FaultId, TriggerRecord};
     use splitbrain_workloads::operation::NodeId;
 
     use super::*;
@@ -139,12 +139,18 @@ mod tests {
         let node = NodeId(1);
         let site =
             RecordedCall { at, node, call: FileCall::Sync, files: vec!["wal/1".into()] }.site();
-        let fault = |what: Option<&str>| FaultRecord {
-            trigger: what.map(|what| TriggerRecord { node, what: what.into(), at }),
+        let sync_of = |file: &str| TriggerRecord {
+            node,
+            what: String::new(),
+            at,
+            call: Some(CallRecord { name: "sync".into(), files: vec![file.into()] }),
+        };
+        let fault = |file: Option<&str>| FaultRecord {
+            trigger: file.map(sync_of),
             ..FaultRecord::pending(FaultId(1), "kill")
         };
-        assert_eq!(miss(&[fault(None), fault(Some("began the sync of wal/2"))], &site), None);
-        assert!(miss(&[fault(Some("began the sync of wal/2.tmp"))], &site).is_some());
+        assert_eq!(miss(&[fault(None), fault(Some("wal/2"))], &site), None);
+        assert!(miss(&[fault(Some("wal/2.tmp"))], &site).is_some());
         assert!(miss(&[fault(None)], &site).is_some());
     }
 }

@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 
 use glob::Pattern;
+use splitbrain_reports::record::CallRecord;
 use splitbrain_workloads::history::Micros;
 use splitbrain_workloads::operation::NodeId;
 
@@ -45,13 +46,14 @@ impl Site {
         Awaited {
             pattern: Some(self.files[0].clone()),
             nth: Some(calls.filter(matches).count() as u32).filter(|nth| *nth > 1),
-            ..Awaited::first(EventKind::of_call(self.call))
+            ..Awaited::first(EventKind::for_call(self.call))
         }
     }
 
-    /// Returns whether a trigger's description of a call, which ends as in "sync of wal/7", has this site.
-    pub(super) fn is_described_by(&self, what: &str) -> bool {
-        pattern(what).ends_with(&self.to_string())
+    /// Returns whether a recorded call has this site.
+    pub(super) fn matches(&self, call: &CallRecord) -> bool {
+        let files: Vec<String> = call.files.iter().map(|file| pattern(file)).collect();
+        call.name == self.call.name() && files == self.files
     }
 }
 

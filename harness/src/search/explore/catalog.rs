@@ -206,7 +206,7 @@ impl Catalog {
             format!(
                 "`except-parts` of the description: expected a shape or a part, got `{unknown}`"
             ),
-            "docs/exploring.md lists them",
+            "docs/reference/search.md lists them",
         )))
     }
 

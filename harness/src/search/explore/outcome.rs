@@ -51,7 +51,7 @@ pub(super) fn save(
 ) -> anyhow::Result<(ExploreReport, ExitCode)> {
     let batch = campaign.batch;
     let (mut report, result) = report(&campaign.log, &batch.directory, doubt);
-    let code = batch.pool.signals.exit_code(ExitCode::of(result));
+    let code = batch.pool.signals.exit_code(ExitCode::from_result(result));
     report.exit.0 = code as u8;
     report.seconds = campaign.seconds();
     report.cut_short = campaign.cut_short;
@@ -67,7 +67,7 @@ pub fn save_merged(whole: &Results) -> anyhow::Result<(ExploreReport, ExitCode)>
     let (report, result) = report(log, directory, doubt);
 
     write(&report, result, summary.clone(), directory)?;
-    Ok((report, ExitCode::of(result)))
+    Ok((report, ExitCode::from_result(result)))
 }
 
 fn write(
@@ -122,7 +122,7 @@ pub(super) fn report(
         undecided_runs: kept_runs(&undecided, directory),
         command: log.header.command.clone(),
         directory: directory.path().display().to_string(),
-        exit: (ExitCode::of(result) as u8, reason),
+        exit: (ExitCode::from_result(result) as u8, reason),
     };
     (report, result)
 }

@@ -390,7 +390,7 @@ fn variables_of(variant: &Variant, nodes: u16, calibration: Calibration) -> Choi
     let tasks = description.admin.tasks.keys().map(|name| json!(name)).collect();
 
     let others = description.numbered_sidecars(nodes + variant.base.target.spares());
-    let services = others.iter().filter(|(_, process)| process.of.is_none());
+    let services = others.iter().filter(|(_, process)| process.parent.is_none());
     let services: Vec<Json> = services.map(|(node, _)| json!(node.to_string())).collect();
 
     // An option that is listed twice is drawn twice as often.

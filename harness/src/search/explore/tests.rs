@@ -134,7 +134,7 @@ fn a_slow_election_removes_no_part() {
 
 #[test]
 fn the_documentation_lists_every_part() {
-    let page = include_str!("../../../../docs/exploring.md");
+    let page = include_str!("../../../../docs/reference/search.md");
     let catalog = Catalog::load(&subject(full(), Given::default()), None).unwrap();
     for part in catalog.parts.iter().filter(|part| part.dimension < catalog::Dimension::Promise) {
         assert!(page.contains(&format!("`{}`", part.name)), "{}", part.name);

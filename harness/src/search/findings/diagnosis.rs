@@ -126,7 +126,7 @@ fn observe_anomaly(record: &RunRecord, kind: AnomalyKind) -> Observation {
 
     // The reason of the run describes only one kind.
     let what = match anomalies.find(|anomaly| anomaly.kind == kind) {
-        Some(anomaly) if Symptom::of(record) != symptom => anomaly.explanation.join(" "),
+        Some(anomaly) if Symptom::from_run(record) != symptom => anomaly.explanation.join(" "),
         _ => record.why.clone(),
     };
     Observation { symptom, what, fatal_line: None }

@@ -53,7 +53,7 @@ impl RecordedRun {
 
     /// Returns the failure that a repetition must show to count as the same one.
     pub fn symptom(&self) -> Symptom {
-        self.record.as_ref().map_or(Symptom::Anything, Symptom::of)
+        self.record.as_ref().map_or(Symptom::Anything, Symptom::from_run)
     }
 }
 

@@ -167,7 +167,7 @@ impl<'a> StallSweep<'a> {
         let findings = findings::from_log(log, &batch.directory);
         let is_interrupted = batch.pool.signals.is_interrupted();
         let (result, reason) = decide(log, &rows, &findings, is_any_selected, is_interrupted);
-        let exit = batch.pool.signals.exit_code(ExitCode::of(result));
+        let exit = batch.pool.signals.exit_code(ExitCode::from_result(result));
 
         let mut summary = batch.summarize(campaign.records.clone(), 0);
         summary.result = result;

@@ -7,7 +7,7 @@
 //! < {"id":7,"ok":true}    or {"id":7,"failed":"not leader"}    or {"id":7,"unknown":"timeout"}
 //! ```
 //!
-//! docs/drivers.md has the protocol. A protocol violation makes the outcome unknown and is blamed
+//! docs/guides/drivers.md has the protocol. A protocol violation makes the outcome unknown and is blamed
 //! on the driver. The contents of a successful answer are attributed to the store.
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
@@ -33,7 +33,7 @@ use tokio::task::AbortHandle;
 use super::answer::{Answer, malformed};
 use crate::results::secret;
 use crate::store::description::request::Response;
-use crate::store::program::program_of;
+use crate::store::program::find_program;
 use crate::store::{Child, Client, Launcher, RequestError, Topology};
 
 /// Extra time after a request's timeout, in which the driver can still report `unknown`.
@@ -287,7 +287,7 @@ fn create_fifo(path: &Path) -> anyhow::Result<()> {
 /// Wraps a driver's command line in a shell that connects its input and output to the FIFOs.
 fn redirected_command(argv: &[String]) -> Vec<String> {
     // A shell would not look for the program in splitbrain's own directory.
-    let program = program_of(&argv[0]).map_or(argv[0].clone(), |at| at.display().to_string());
+    let program = find_program(&argv[0]).map_or(argv[0].clone(), |at| at.display().to_string());
     // A connection string can name a certificate by a path that is relative to the user's directory.
     let cwd = format!("SPLITBRAIN_CWD={}", std::env::current_dir().unwrap_or_default().display());
 

@@ -10,7 +10,9 @@ use super::answer::{Answer, malformed};
 use super::http::HttpClient;
 use crate::results::secret;
 use crate::store::description::REDIRECT_BY_LOCATION;
-use crate::store::description::request::{Check, NO_CONTENT, Request, Response, find, pointer};
+use crate::store::description::request::{
+    NO_CONTENT, Request, Response, ResponseCheck, find, pointer,
+};
 use crate::store::template;
 
 impl HttpClient {
@@ -126,7 +128,7 @@ impl ResponseReader<'_> {
     }
 
     /// Returns the request's own `ok`, or else that of the description.
-    fn success_check(&self) -> &Check {
+    fn success_check(&self) -> &ResponseCheck {
         let own = &self.request.ok;
         if own.is_given() { own } else { &self.client.description.client.ok }
     }

@@ -12,7 +12,8 @@ use super::task::Task;
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields, default, rename_all = "kebab-case")]
 pub struct Administration {
-    /// The command line of an interactive client.
+    /// The command line of an interactive client, such as `kv-cli --port {client.port}`.
+    /// `splitbrain cluster up` prints it.
     pub console: Option<String>,
     /// The command that backs up the store, restores a copy, and prints the copy's data.
     pub backup: Option<String>,
@@ -21,17 +22,19 @@ pub struct Administration {
     pub progress: Option<bool>,
     /// `false` for a store that accepts no write after a fault until an operator acts.
     pub final_write: Option<bool>,
-    /// The request that makes a node the leader.
+    /// The request that makes a node the leader, for the fault `promote`.
     pub promote: Option<Request>,
-    /// The request that makes `{member}` a member.
+    /// The request that makes the node `{member}` a member.
     pub add: Option<Request>,
     /// The request that gives the learner `{member}` a vote, if the store does not do that by itself.
     pub promote_learner: Option<Request>,
-    /// The request that removes `{member}`.
+    /// The request that removes the node `{member}` from the members.
     pub remove: Option<Request>,
-    /// The exit codes with which a member may end when it is removed.
+    /// The exit codes with which a member may end after its removal was requested. Any other exit fails
+    /// the gate `no-crash`.
     pub exits_when_removed: Vec<i32>,
-    /// Whether a removed member can only join again without its data, as a spare does.
+    /// Whether a removed member cannot come back with its data. It then loses its data, and starts with
+    /// the command line of `spare`.
     pub rejoin_empty: bool,
     /// The operator's tasks that the fault `task` can run, by name.
     pub tasks: BTreeMap<String, Task>,

@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields, default, rename_all = "kebab-case")]
 pub struct Containers {
-    /// The Docker Compose file that starts the nodes; see docs/compose.md.
+    /// The Docker Compose file that starts the nodes; see docs/guides/compose.md.
     pub compose: Option<String>,
     /// The port for clients inside a node's container, unless its service has only one.
     pub client_port: Option<u16>,

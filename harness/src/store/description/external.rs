@@ -21,7 +21,9 @@ pub struct External {
     pub pause: Option<String>,
     /// The command that resumes an external node.
     pub resume: Option<String>,
-    /// The command that prints an ID of an external node's current process, and nothing if it has none.
+    /// The command that prints an ID of an external node's current process, such as a container ID, on
+    /// its standard output. It prints nothing if the node has no process. A kill is proven if the ID
+    /// has changed.
     pub process: Option<String>,
     /// The command that succeeds only while an external node is paused.
     pub paused: Option<String>,

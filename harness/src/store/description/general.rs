@@ -18,13 +18,14 @@ use crate::store::template;
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields, default, rename_all = "kebab-case")]
 pub struct General {
-    /// The name in reports.
+    /// The name in reports; by default that of the file or the program.
     pub name: Option<String>,
     /// Another description, by name or file, from which all other keys are inherited.
     pub like: Option<String>,
     /// One line for `splitbrain list targets`.
     pub about: Option<String>,
-    /// The default number of nodes.
+    /// The number of nodes, from 1 to 9, unless a suite sets it. By default 3, or the number that
+    /// `kinds`, `addresses`, `urls` or the `services` of a Compose file imply.
     pub nodes: Option<u16>,
     /// The number of leaders. With `many` or `none`, roles and positions in the status are ignored.
     pub leaders: Leaders,
@@ -39,14 +40,15 @@ pub struct General {
     pub start_timeout: Option<Time>,
     /// Another spelling of `settle` in `timeouts`.
     pub convergence_timeout: Option<Time>,
-    /// The command that prints the version.
+    /// The command that prints the version, for the report.
     pub version: Option<String>,
     /// Installation instructions, shown when the program is missing.
     pub install: Option<String>,
-    /// A command that fails if the settings are invalid. It may print `{"progress": true}`, and
-    /// `{"invariants": false}` if they do not hold with these settings.
+    /// A command that fails if the settings are invalid. It runs before the first run, and not in
+    /// `validate`. It may print `{"progress": true}`, and `{"invariants": false}` if they do not hold
+    /// with these settings.
     pub check: Option<String>,
-    /// The settings, promises and known bugs for `splitbrain explore`; see docs/exploring.md.
+    /// The settings, promises and known bugs for `splitbrain explore`; see docs/reference/search.md.
     pub explore: Exploration,
     /// Faults that the store does not support, with the reason.
     pub refuses: BTreeMap<String, String>,

@@ -19,15 +19,18 @@ use crate::config::Either;
 pub struct Launch {
     /// The command line of a node, at its first start and after every kill.
     pub run: Option<String>,
-    /// Extra arguments for the very first start of the first node.
+    /// Extra arguments for the very first start of `n1`, such as `--bootstrap`.
     pub first: Option<String>,
-    /// The command line of a spare node, which joins later.
+    /// The command line of a spare node, which joins later. The description also needs the setting
+    /// `spares`, which is their number.
     pub spare: Option<String>,
     /// The kinds of nodes, such as routers and data nodes, in the order in which they are numbered.
     pub kinds: Vec<NodeKind>,
-    /// The names of the ports that each process has in addition to `{client}` and `{peer}`.
+    /// The names of the ports that each node, sidecar and service has in addition to `{client}` and
+    /// `{peer}`, such as `[gossip, bus]`.
     pub ports: Vec<String>,
-    /// The command lines of extra processes of each node, such as an agent, by name.
+    /// The command lines of extra processes of each node, such as an agent, by name. A fault on the
+    /// node also hits its sidecars.
     pub sidecars: BTreeMap<String, String>,
     /// Processes that all nodes share, by name, such as a lock service. With `compose`, the list of
     /// the services that are the nodes.
@@ -35,38 +38,46 @@ pub struct Launch {
     pub services: Services,
     /// Environment variables of the nodes, sidecars and services, or of the Compose file.
     pub env: BTreeMap<String, String>,
-    /// Files to write into each node's directory before its first start, by name.
+    /// Files to write into each node's directory before its first start, from name to contents. The
+    /// contents can have names in braces.
     pub files: BTreeMap<String, String>,
-    /// Files from the description's directory, which are moved into `files` when it is loaded.
+    /// More files for `files`, read from the directory of the description, such as
+    /// `[start.sh, kv.conf]`. Paths and symbolic links are not allowed. `plan.yaml` contains them as
+    /// `files`.
     pub include: Vec<String>,
     /// Files to copy unchanged into each node's directory, from name to absolute path. The input files
     /// in a node's command line are added when the description is loaded.
     pub copies: BTreeMap<String, String>,
     /// Shell variables for scripts. They are written to `vars.sh` in each node's directory.
     pub vars: BTreeMap<String, String>,
-    /// Commands that run once for each node, before its first start.
+    /// Commands that run once for each node, before its first start. Their output is in `before.log`.
     pub before: Vec<String>,
-    /// Requests and commands that run once, after the first start of all nodes.
+    /// Requests and commands that run once, for `n1`, after the first start of all nodes. Each is
+    /// repeated until it succeeds or times out. Their output is in `after.log`.
     #[serde(deserialize_with = "request::steps")]
     #[schemars(with = "Vec<Either<String, Request>>")]
     pub after: Vec<Request>,
-    /// Requests and commands that run once for each node, after `after`.
+    /// Like `after`, but each step runs for every node, after all steps of `after`.
     #[serde(deserialize_with = "request::steps")]
     #[schemars(with = "Vec<Either<String, Request>>")]
     pub after_each: Vec<Request>,
     /// Whether a node's first start waits until the previous node is ready.
     pub one_by_one: bool,
-    /// A fixed listen address. By default each run has its own loopback address.
+    /// A fixed listen address, such as `127.0.0.1` for a program that can listen only there. By default
+    /// each run has its own loopback address.
     pub host: Option<Ipv4Addr>,
     /// How nodes reach each other.
     pub links: Links,
-    /// The signal for a graceful shutdown; SIGTERM by default.
+    /// The signal for a graceful shutdown by the faults `stop`, `rolling-restart` and `upgrade`;
+    /// `SIGTERM` by default.
     pub stop: Option<String>,
-    /// The allowed exit codes after that signal; any by default.
+    /// The allowed exit codes after the signal `stop`, such as `[0, 143]`. Any other fails the gate
+    /// `no-crash`. By default every code is allowed that does not indicate a crash.
     pub exits: Vec<i32>,
     /// The exits that are the store's intended reaction to a disk error or a partition.
     pub exits_by_design: ExitsByDesign,
-    /// Strings in a node's log that indicate a crash or a failed assertion.
+    /// Strings in a node's log that indicate a crash or a failed assertion. They fail the gate
+    /// `no-crash`.
     pub crash: Vec<String>,
     /// Arguments that enable the store's own disk fault layer, controlled through `{folder}`.
     pub disk: Option<String>,

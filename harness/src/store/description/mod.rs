@@ -1,5 +1,5 @@
 //! The description of a store: how to start its processes, probe them and send requests.
-//! docs/targets.md explains every key.
+//! docs/reference/targets.md explains every key.
 //!
 //! A description needs `run` (or `compose`, or `addresses` for an external cluster) and a client
 //! (`http` or `driver`). The other keys enable more faults, workloads and gates.
@@ -69,10 +69,10 @@ pub(super) const REDIRECT_BY_DRIVER: &str = "driver";
 pub(super) const LOCAL_KEYS: [&str; 8] =
     ["run", "first", "spare", "ports", "sidecars", "one-by-one", "links", "disk"];
 
-/// The description of a store under test. Its strings are templates; docs/targets.md lists the
+/// The description of a store under test. Its strings are templates; docs/reference/targets.md lists the
 /// names in braces.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, JsonSchema)]
-#[schemars(deny_unknown_fields, extend("x-docs" = "docs/targets.md"))]
+#[schemars(deny_unknown_fields, extend("x-docs" = "docs/reference/targets.md"))]
 pub struct Description {
     /// The name, size and settings of the store, and the limits of waits on it.
     #[serde(flatten)]
@@ -211,9 +211,10 @@ impl Description {
 
     /// Returns the services and then the sidecars, numbered after `members` members and spares.
     pub fn numbered_sidecars(&self, members: u16) -> BTreeMap<NodeId, Sidecar> {
-        let services = self.service_names().map(|name| Sidecar { name: name.clone(), of: None });
+        let services =
+            self.service_names().map(|name| Sidecar { name: name.clone(), parent: None });
         let sidecars = self.launch.sidecars.keys().flat_map(|name| {
-            NodeId::first(members).map(|node| Sidecar { name: name.clone(), of: Some(node) })
+            NodeId::first(members).map(|node| Sidecar { name: name.clone(), parent: Some(node) })
         });
         (members + 1..).map(NodeId).zip(services.chain(sidecars)).collect()
     }

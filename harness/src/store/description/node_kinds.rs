@@ -12,9 +12,11 @@ use super::request::Request;
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct NodeKind {
-    /// The value of `{kind}`, and the name of the list of these nodes in templates.
+    /// The value of `{kind}`. It is also a list like `all` in templates: `{server.id}` has the IDs of
+    /// all nodes of the kind `server`.
     pub name: String,
-    /// The number of nodes. One kind may omit it, and gets the rest of the cluster.
+    /// The number of nodes of this kind. One kind may omit it, and gets the rest of the cluster. If
+    /// none does, the size of the cluster is their sum.
     pub nodes: Option<u16>,
     /// The command line of these nodes.
     pub run: Option<String>,
@@ -22,10 +24,12 @@ pub struct NodeKind {
     pub ready: Option<Request>,
     /// The request that returns the status of such a node.
     pub status: Option<Request>,
-    /// `false` if clients send no operations to these nodes.
+    /// `false` if clients send no operations to these nodes. They get no final reads either, so their
+    /// data is not compared.
     #[serde(default = "yes")]
     pub clients: bool,
-    /// `false` if these nodes hold no replica, and therefore have no role or position.
+    /// `false` if these nodes hold no replica. They must answer, but have no role or position. They get
+    /// the description's `status` only to test readiness, if there is no other request for that.
     #[serde(default = "yes")]
     pub data: bool,
 }

@@ -55,30 +55,34 @@ pub struct Request {
     pub driver: Option<String>,
     /// A string that must appear in the node's log since its last start.
     pub log: Option<String>,
-    /// Additional headers.
+    /// Headers of this request, in addition to those of the description.
     pub headers: BTreeMap<String, String>,
     /// The body. A string is sent unchanged, and any other value as JSON.
     pub body: Option<Json>,
-    /// A form, instead of a body.
+    /// The fields of a form, which is sent instead of a body.
     pub form: BTreeMap<String, String>,
-    /// A check that a successful answer must pass, in addition to a status of 2xx.
-    pub ok: Check,
+    /// A check that a successful answer must pass. The status must also be 2xx, unless the check has
+    /// `status`. It replaces the `ok` of the description.
+    pub ok: ResponseCheck,
     /// Answers that mean that the operation did not and will not take effect.
-    pub fails: Vec<Check>,
-    /// The answer for an absent key; status 404 by default.
-    pub absent: Check,
-    /// The check that tells an applied operation from a refused one, if both have a successful
-    /// status.
-    pub done: Check,
-    /// The answer for a refused operation, if that has an error status.
-    pub refused: Check,
-    /// A pointer to the value; by default the whole answer.
+    pub fails: Vec<ResponseCheck>,
+    /// The answer for an absent key. By default status 404, or a `value` that is `null`, empty or
+    /// missing.
+    pub absent: ResponseCheck,
+    /// The answer to a compare-and-set, lock or transaction that took effect. It tells an applied
+    /// operation from a refused one, if both have a successful status.
+    pub done: ResponseCheck,
+    /// The answer to a refused operation, such as a compare-and-set that did not match, if that is not
+    /// a success. For a compare-and-set the default is status 409 or 412.
+    pub refused: ResponseCheck,
+    /// A pointer to the value; by default the whole answer. `:base64` at its end decodes the value.
     pub value: Option<String>,
-    /// A pointer to the values of a list; `*` matches every item.
+    /// A pointer to the values of a list, such as `/kvs/*/value`; `*` matches every item. `:base64` at
+    /// its end decodes them.
     pub values: Option<String>,
-    /// A pointer to the value's version, for a compare-and-set that uses `{version}`.
+    /// In `read`: a pointer to the value's version, for a compare-and-set that uses `{version}`.
     pub version: Option<String>,
-    /// A pointer to the context in the answer to `read-siblings`.
+    /// In `read-siblings`: a pointer to the context, which `write-siblings` sends back as `{context}`.
     pub context: Option<String>,
     /// A pointer to the fencing token of a lock.
     pub token: Option<String>,
@@ -97,14 +101,16 @@ pub struct Request {
     pub compacted: Option<String>,
     /// A pointer to the offset in the answer to `send`, or within each message of a poll.
     pub offset: Option<String>,
-    /// Overrides for a compare-and-set that expects an absent key. Without them, none is sent.
+    /// The keys that differ in a compare-and-set that expects an absent key; `{}` if none does. Without
+    /// `create`, no such compare-and-set is sent.
     pub create: Option<Box<Request>>,
-    /// A condition of a transaction, on `{key}` and `{value}`.
+    /// The JSON of one condition of a transaction: `{key}` has `{value}`.
     pub condition: Option<Json>,
-    /// The condition that `{key}` is absent, if it has another form.
+    /// The JSON of a transaction's condition that `{key}` is absent; by default `condition` with the
+    /// value `null`.
     pub missing: Option<Json>,
-    /// The steps of a transaction by kind: `read`, `write`, `delete`, `increment`, `append` and
-    /// `read-list`.
+    /// The JSON of one step of a transaction, by kind: `read`, `write`, `delete`, `increment`, `append`
+    /// and `read-list`.
     pub steps: BTreeMap<String, Json>,
 }
 
@@ -142,9 +148,9 @@ pub(crate) fn step<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Request
 /// non-empty value (`*`), or to none (an empty string).
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(transparent)]
-pub struct Check(pub BTreeMap<String, Json>);
+pub struct ResponseCheck(pub BTreeMap<String, Json>);
 
-impl Check {
+impl ResponseCheck {
     /// Returns whether there is any condition.
     pub(crate) fn is_given(&self) -> bool {
         !self.0.is_empty()
@@ -401,14 +407,14 @@ mod tests {
 
     #[test]
     fn a_star_does_not_match_an_empty_string() {
-        let check = Check([("/leader".to_string(), Json::from("*"))].into());
+        let check = ResponseCheck([("/leader".to_string(), Json::from("*"))].into());
 
         assert!(check.holds(&Response::new(200, r#"{"leader":"n1"}"#.into())));
         assert!(!check.holds(&Response::new(200, r#"{"leader":""}"#.into())));
     }
 
     fn check(check: Json, answer: &Response) -> bool {
-        serde_json::from_value::<Check>(check).unwrap().holds(answer)
+        serde_json::from_value::<ResponseCheck>(check).unwrap().holds(answer)
     }
 
     #[test]

@@ -16,18 +16,21 @@ pub struct Status {
     /// The request that returns a node's status.
     #[serde(rename = "status")]
     pub request: Option<Request>,
-    /// A pointer into the status of a sharded store: the name of the replica's group.
+    /// A pointer into the status of a sharded store: the name of the replica's group, a string or a
+    /// number. It must not change with the leader.
     pub group: Option<String>,
-    /// A pointer into the status: the list of replicas, if a node is in several groups. The pointers
-    /// to groups, roles and positions are then relative to each item.
+    /// A pointer into the status: the list of replicas, if a node can be in several groups. `group` and
+    /// the pointers to the leader, the role, the epoch and positions are then relative to each item.
     pub replicas: Option<String>,
-    /// The request that returns the group that owns `{key}`.
+    /// The request that returns the group that owns `{key}` now. It can also be a `command`, or
+    /// `driver: owner`.
     pub owner: Option<Request>,
     /// A pointer into the status: the leader's name, number, address or `id`.
     pub leader: Option<String>,
-    /// A pointer into the status: the node's role, such as `leader`, `primary` or `candidate`.
+    /// A pointer into the status: the node's role. `leader`, `primary`, `master` and `true` mean the
+    /// leader, as whole words and in any case.
     pub role: Option<String>,
-    /// The values of `role` that mean the leader, if the store has other words for it.
+    /// The exact values of `role` that mean the leader, if the store has other words for it.
     pub leader_roles: Vec<String>,
     /// A pointer into the status: the node's own ID, if `leader` uses IDs that the store generates.
     pub id: Option<String>,
@@ -39,16 +42,16 @@ pub struct Status {
     pub committed: Option<String>,
     /// A pointer into the status: the replication lag, for a store without positions.
     pub lag: Option<String>,
-    /// A pointer into the status: the replication delay in seconds, for the report and the gate
-    /// `lag`.
+    /// A pointer into the status: the replication delay in seconds, for the report.
     pub seconds_behind: Option<String>,
     /// The invariants that `epoch` and `committed` satisfy; by default all that the status has fields
     /// for. A store without consensus needs `[]`.
     pub invariants: Option<Vec<Invariant>>,
-    /// The request that lists the members, if the status does not.
+    /// The request that lists the members; by default `status`.
     pub members: Option<Request>,
-    /// A pointer into the answer to `members`, or into the status: the voting members.
+    /// A pointer into the answer to `members`: the list of voting members. A member is a name, a number
+    /// or an address.
     pub voters: Option<String>,
-    /// A pointer into the same answer: the non-voting members.
+    /// A pointer into the answer to `members`: the list of non-voting members.
     pub learners: Option<String>,
 }

@@ -30,7 +30,7 @@ pub(crate) struct Source<'a> {
 impl Source<'_> {
     /// Returns the resolved description. `including` lists the files that lead here through `like`,
     /// to detect cycles.
-    pub(crate) fn whole(
+    pub(crate) fn resolve(
         &self,
         kinds: &KnownTargets,
         including: &[PathBuf],
@@ -39,8 +39,9 @@ impl Source<'_> {
             Some(like) => self.inherit(&self.base(like, kinds, including)?)?,
             None => self.resolve_files(to_json(self.own))?,
         };
-        from_json(&whole)
-            .map_err(|why| self.error("like", why, "docs/targets.md explains `like`".into()))
+        from_json(&whole).map_err(|why| {
+            self.error("like", why, "docs/reference/targets.md explains `like`".into())
+        })
     }
 
     /// Returns `base`, patched with the keys that are written here.
@@ -168,7 +169,7 @@ pub(crate) fn in_file(
     let text = std::fs::read_to_string(file).unwrap_or_default();
     let (own, document) = config::parse::<Description>(&file.display().to_string(), &text)?;
     let source = Source { document: &document, at: config::Path::root(), own: &own };
-    let mut whole = source.whole(kinds, including)?;
+    let mut whole = source.resolve(kinds, including)?;
 
     let stem = file.file_stem().map(|stem| stem.to_string_lossy().into_owned());
     whole.general.name = own.general.name.or(stem);

@@ -44,7 +44,7 @@ pub(crate) fn problems(
             }
 
             // The new problems are reported inside the patch that causes them.
-            let at = config::Path::of(&["when", name, value]);
+            let at = config::Path::from_keys(&["when", name, value]);
             all.extend(found.into_iter().map(|new| Problem { path: at.join(&new.path), ..new }));
         }
     }
@@ -118,7 +118,7 @@ fn problem(keys: &[&str], message: String) -> Problem {
         _ => path.key(key),
     });
     Problem {
-        help: Some("docs/targets.md explains every key".into()),
+        help: Some("docs/reference/targets.md explains every key".into()),
         ..Problem::new(path, message)
     }
 }
@@ -495,6 +495,9 @@ impl Validator<'_> {
                 ("revision", &request.revision),
                 ("compacted", &request.compacted),
                 ("offset", &request.offset),
+                ("token", &request.token),
+                ("holder", &request.holder),
+                ("results", &request.results),
             ];
             for (key, pointer) in pointers {
                 self.check_pointer(&[&path[..], &[key]].concat(), pointer.as_deref());
@@ -550,6 +553,11 @@ fn requests(description: &Description) -> Vec<(Vec<&str>, &Request)> {
         ("ready", &status.ready),
         ("status", &status.request),
         ("promote", &admin.promote),
+        ("add", &admin.add),
+        ("promote-learner", &admin.promote_learner),
+        ("remove", &admin.remove),
+        ("members", &status.members),
+        ("owner", &status.owner),
         ("login", &client.login),
     ];
     for (key, request) in single {

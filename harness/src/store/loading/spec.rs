@@ -51,7 +51,7 @@ impl TargetSpec {
     }
 
     /// Returns a named target with the default size and settings.
-    pub fn of_kind(kind: impl Into<String>) -> TargetSpec {
+    pub fn named(kind: impl Into<String>) -> TargetSpec {
         TargetSpec {
             kind: kind.into(),
             nodes: DEFAULT_NODES,
@@ -70,13 +70,13 @@ impl TargetSpec {
 
         let nodes = description.general.nodes.unwrap_or(0);
         if description != only_set {
-            let named = TargetSpec::of_kind(description.name());
+            let named = TargetSpec::named(description.name());
             return TargetSpec { nodes, own: Some(Arc::new(description)), ..named };
         }
 
         let set =
             description.general.set.into_iter().map(|(name, setting)| (name, setting.default));
-        TargetSpec { nodes, set: set.collect(), ..TargetSpec::of_kind("") }
+        TargetSpec { nodes, set: set.collect(), ..TargetSpec::named("") }
     }
 
     /// Replaces the description by its resolved form.
@@ -215,7 +215,7 @@ impl<'de> Visitor<'de> for TargetVisitor {
     fn visit_seq<A: SeqAccess<'de>>(self, mut passes: A) -> Result<TargetSpec, A::Error> {
         let target = match passes.next_element()? {
             Some(TargetForm::Name(kind)) => {
-                Some(TargetSpec { nodes: 0, ..TargetSpec::of_kind(kind) })
+                Some(TargetSpec { nodes: 0, ..TargetSpec::named(kind) })
             }
             Some(TargetForm::NameWithSettings) => {
                 passes.next_element()?.map(|NamedTarget(target)| target)
@@ -291,7 +291,7 @@ impl<'de> Visitor<'de> for NamedVisitor {
         let (kind, (CommonSettings { nodes, set }, settings)) =
             entry.ok_or_else(|| A::Error::invalid_length(0, &self))?;
 
-        Ok(NamedTarget(TargetSpec { nodes, settings, set, ..TargetSpec::of_kind(kind) }))
+        Ok(NamedTarget(TargetSpec { nodes, settings, set, ..TargetSpec::named(kind) }))
     }
 }
 

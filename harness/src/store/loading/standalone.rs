@@ -38,10 +38,10 @@ pub(crate) fn parse(
 ) -> Result<TargetSpec, DocumentError> {
     let (own, mut document) = config::parse::<Description>(&file.display().to_string(), text)?;
     let source = Source { document: &document, at: config::Path::root(), own: &own };
-    let whole = source.whole(kinds, &[])?;
+    let whole = source.resolve(kinds, &[])?;
 
     let nodes = whole.size().unwrap_or(DEFAULT_NODES);
-    let spec = TargetSpec { nodes, ..TargetSpec::of_kind("") }.with_description(whole, kinds);
+    let spec = TargetSpec { nodes, ..TargetSpec::named("") }.with_description(whole, kinds);
     let kind = spec.kind_in(kinds).expect("the target has its own description");
     let switches = kind.general.switches.as_deref().unwrap_or_default();
 

@@ -71,16 +71,16 @@ pub(super) fn parsed(text: &str) -> Suite {
 #[test]
 fn a_bare_word_takes_every_default() {
     let suite = parsed("suite: s\ntarget: store\nruns:\n- { name: a, workload: set }\n");
-    assert_eq!(suite.target, Some(TargetSpec::of_kind("store")));
+    assert_eq!(suite.target, Some(TargetSpec::named("store")));
     let text = "suite: s\ntarget: { store: {} }\nruns:\n- { name: a, workload: { set: {} } }\n";
     assert_eq!(suite, parsed(text));
 }
 
 #[test]
 fn absent_settings_equal_their_defaults() {
-    let mut full = TargetSpec::of_kind("store");
+    let mut full = TargetSpec::named("store");
     full.settings = BTreeMap::from([("profile".to_string(), "raft".to_string())]);
-    assert_eq!(TargetSpec::of_kind("store").with_defaults(&kinds()), full);
+    assert_eq!(TargetSpec::named("store").with_defaults(&kinds()), full);
 }
 
 #[test]
@@ -92,12 +92,13 @@ fn the_built_in_suite_is_valid() {
 #[test]
 fn the_reference_names_every_key_default_and_limit() {
     let reference = concat!(
-        include_str!("../../../../docs/suite-reference.md"),
-        include_str!("../../../../docs/faults.md")
+        include_str!("../../../../docs/reference/suites.md"),
+        include_str!("../../../../docs/reference/keys.md"),
+        include_str!("../../../../docs/reference/faults.md")
     );
     use super::limits;
     let schema = super::schema::schema(&kinds());
-    let run = Path::of(&["runs"]).index(0);
+    let run = Path::from_keys(&["runs"]).index(0);
     let maps = [Path::root(), run.key("faults").index(0).key("kill"), run];
     let keys = maps.iter().flat_map(|map| schema.at(map).keys());
     let mut words: Vec<String> = keys.map(|key| format!("`{key}`")).collect();
@@ -153,7 +154,7 @@ fn the_reference_names_every_key_default_and_limit() {
         format!("waits {} s at most", crate::faults::MAX_WAIT.as_secs()),
     ]);
     let missing: Vec<&String> = words.iter().filter(|word| !reference.contains(*word)).collect();
-    assert!(missing.is_empty(), "docs/suite-reference.md lacks {missing:#?}");
+    assert!(missing.is_empty(), "docs/reference/suites.md lacks {missing:#?}");
 }
 
 /// Returns the keys of a YAML text, each in backticks.
@@ -169,7 +170,7 @@ fn keys_of(text: &str) -> Vec<String> {
 
 #[test]
 fn the_examples_of_the_reference_are_valid() {
-    let reference = include_str!("../../../../docs/suite-reference.md");
+    let reference = include_str!("../../../../docs/reference/suites.md");
     let examples: Vec<&str> = reference
         .split("```yaml\n")
         .skip(1)

@@ -52,7 +52,7 @@ fn check_definition(
     }
     problems.add_under(path, Vec::from_iter(operators::problem(&check.command)));
     for problem in known.unknown_in(&check.command, keys::CHECK) {
-        problems.add(path.clone(), problem).help("docs/targets.md lists the names");
+        problems.add(path.clone(), problem).help("docs/reference/targets.md lists the names");
     }
 
     let message = format!("a timeout of {} is out of range", check.timeout);

@@ -252,7 +252,7 @@ fn check_backup(
         (label, "choose the workload `set` or `register`")
     } else if description.is_some_and(|known| known.admin.backup.is_none()) {
         let label = format!("the description of {} has no `backup` command", target.kind);
-        (label, "add `backup` to the description; docs/targets.md explains it")
+        (label, "add `backup` to the description; docs/reference/targets.md explains it")
     } else {
         return;
     };

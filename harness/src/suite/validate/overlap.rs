@@ -22,7 +22,7 @@ pub(super) fn check(problems: &mut Problems, run_path: &Path, run: &Run) {
                 format!("this {kind} cannot hit a node while an earlier {other} is active on it"),
             )
             .label(format!("it would wait {} s for the heal, and be skipped", MAX_WAIT.as_secs()))
-            .help("begin it later, or on another node; docs/faults.md says which faults combine");
+            .help("begin it later, or on another node; docs/reference/faults.md says which faults combine");
     }
 }
 

@@ -53,7 +53,7 @@ fn last_selectable(spec: &FaultSpec, target: &TargetSpec, description: &Descript
     // Sidecars and services are numbered after the nodes. A sidecar has no links of its own.
     if let Some(Selector::Node(node)) = spec.fault.selector()
         && let Some(process) = description.numbered_sidecars(members).get(&node)
-        && (process.of.is_none() || victims == VictimKinds::Processes)
+        && (process.parent.is_none() || victims == VictimKinds::Processes)
     {
         return node.0;
     }

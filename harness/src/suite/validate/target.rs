@@ -41,7 +41,9 @@ pub(super) fn check(problems: &mut Problems, path: &Path, spec: &TargetSpec, kin
     let known = NameChecker { description: kind, spec, switches };
     for (name, value) in spec.all_settings() {
         for problem in known.unknown_in(&value, Scope::Setting) {
-            problems.add(keys_path.key(&name), problem).help("docs/targets.md explains settings");
+            problems
+                .add(keys_path.key(&name), problem)
+                .help("docs/reference/targets.md explains settings");
         }
     }
     check_settings(problems, &keys_path, spec, kind);
@@ -72,7 +74,7 @@ fn report_unknown_target(problems: &mut Problems, path: Path, name: &str, kinds:
 
     let is_address = name.rsplit_once(':').is_some_and(|(_, port)| port.parse::<u16>().is_ok());
     let fallback = if is_address {
-        "docs/targets.md says how to test a cluster that you start yourself"
+        "docs/reference/targets.md says how to test a cluster that you start yourself"
     } else {
         "describe your own store in a file and name that: `splitbrain init` writes one"
     };
@@ -246,7 +248,9 @@ pub(super) fn check_commands(
         for (key, line) in &spec.fault.needs().commands {
             problems.add_under(&path.key(key), Vec::from_iter(operators::problem(line)));
             for problem in known.unknown_in(line, keys::FAULT) {
-                problems.add(path.key(key), problem).help("docs/targets.md lists the names");
+                problems
+                    .add(path.key(key), problem)
+                    .help("docs/reference/targets.md lists the names");
             }
         }
     }

@@ -12,9 +12,9 @@ use crate::suite::Suite;
 
 /// Checks the settings to which the suite or one of its runs gives another value than the default.
 pub(super) fn check_changed(problems: &mut Problems, suite: &Suite, kinds: &KnownTargets) {
-    let mut targets = vec![(Path::of(&["target"]), &suite.target)];
+    let mut targets = vec![(Path::from_keys(&["target"]), &suite.target)];
     for (index, run) in suite.runs.iter().enumerate() {
-        let path = Path::of(&["runs"]).index(index);
+        let path = Path::from_keys(&["runs"]).index(index);
         targets.extend([(path.key("target"), &run.target), (path.key("control"), &run.control)]);
     }
 
@@ -43,7 +43,7 @@ pub(in crate::suite) fn of_declared(written: Option<&TargetSpec>, suite: &Suite)
         |name| kind.general.set.get(name).is_some_and(|setting| !setting.default.is_empty());
     let unused =
         written.general.set.keys().filter(|name| has_value(*name) && !is_used(name, kind, suite));
-    unused.map(|name| problem(&Path::of(&["target"]), name)).collect()
+    unused.map(|name| problem(&Path::from_keys(&["target"]), name)).collect()
 }
 
 fn is_used(name: &str, kind: &Description, suite: &Suite) -> bool {

@@ -19,14 +19,16 @@ use parking_lot::Mutex;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use serde_json::Value as Json;
+use splitbrain_reports::Diagnostic;
 use splitbrain_reports::record::TargetFailure;
 use tokio::sync::{oneshot, watch};
 
+use crate::config::usage::find_diagnostic;
 use frame::{Heartbeat, Sender, Timed};
 
 /// A message to a helper.
 #[derive(Serialize, Deserialize)]
-pub(crate) struct Request<C> {
+pub(crate) struct NumberedCall<C> {
     pub(crate) number: u64,
     pub(crate) call: C,
 }
@@ -39,15 +41,19 @@ pub(crate) enum Message<R> {
     Report(R),
 }
 
-/// The error of a call. A finding about the store keeps its type.
+/// The error of a call. A finding about the store and an error with a help text keep their types.
 #[derive(Serialize, Deserialize)]
 pub(crate) enum Failure {
     Target(TargetFailure),
+    Diagnostic(Diagnostic),
     Other(String),
 }
 
 impl From<anyhow::Error> for Failure {
     fn from(error: anyhow::Error) -> Failure {
+        if let Some(diagnostic) = find_diagnostic(&error) {
+            return Failure::Diagnostic(diagnostic);
+        }
         error.downcast().map_or_else(|other| Failure::Other(format!("{other:#}")), Failure::Target)
     }
 }
@@ -185,7 +191,7 @@ impl<C: Serialize + 'static> Channel<C> {
             calls.insert(number, answer);
         }
 
-        self.sender.send(&Request { number, call }, bytes)?;
+        self.sender.send(&NumberedCall { number, call }, bytes)?;
         Ok(answered)
     }
 
@@ -193,6 +199,11 @@ impl<C: Serialize + 'static> Channel<C> {
         match answer.with_context(|| self.failure().unwrap_or_default())? {
             (Ok(json), bytes) => Ok((serde_json::from_value(json)?, bytes)),
             (Err(Failure::Target(failure)), _) => Err(failure.into()),
+            (Err(Failure::Diagnostic(diagnostic)), _) => Err(Diagnostic::new(
+                format!("{}: {}", self.name, diagnostic.message),
+                diagnostic.help,
+            )
+            .into()),
             (Err(Failure::Other(why)), _) => Err(anyhow!("{}: {why}", self.name)),
         }
     }

@@ -73,7 +73,7 @@ async fn make_namespaces(
 ) -> anyhow::Result<()> {
     let mut pending = Vec::new();
     for node in NodeId::first(target.processes()) {
-        if topology.owner(node) == node {
+        if topology.parent(node) == node {
             pending.push((node, spawn_blocking(Namespace::make)));
         }
     }
@@ -92,7 +92,7 @@ fn allocate_endpoints(
     node: NodeId,
 ) -> anyhow::Result<Endpoints> {
     let description = target.description();
-    let parent = topology.owner(node);
+    let parent = topology.parent(node);
     let namespaces = proxies.namespaces();
     let address = namespaces.get(&parent).map_or(proxies.address(), Namespace::address);
 
@@ -124,9 +124,9 @@ fn open_ports(
     endpoints: &mut Endpoints,
 ) -> anyhow::Result<Port> {
     let launch = &target.description().launch;
-    let parent = topology.owner(node);
+    let parent = topology.parent(node);
     let callers: Vec<(NodeId, NodeId)> = NodeId::first(target.processes())
-        .map(|caller| (caller, topology.owner(caller)))
+        .map(|caller| (caller, topology.parent(caller)))
         .filter(|(_, callers_parent)| *callers_parent != parent)
         .collect();
 

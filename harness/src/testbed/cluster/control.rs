@@ -252,12 +252,13 @@ impl Testbed for Cluster {
     }
 
     fn services(&self) -> Vec<NodeId> {
-        let shared = self.target.sidecars().into_iter().filter(|(_, process)| process.of.is_none());
+        let shared =
+            self.target.sidecars().into_iter().filter(|(_, process)| process.parent.is_none());
         shared.map(|(service, _)| service).collect()
     }
 
-    fn owner(&self, process: NodeId) -> NodeId {
-        self.topology.owner(process)
+    fn parent(&self, process: NodeId) -> NodeId {
+        self.topology.parent(process)
     }
 
     fn task(&self, name: &str) -> Option<Task> {
@@ -321,7 +322,7 @@ impl Cluster {
         join_all(sent).await.into_iter().collect::<anyhow::Result<()>>()?;
 
         if let Signal::Kill | Signal::Terminate = signal {
-            self.proxies.refresh(self.owner(node)).await?;
+            self.proxies.refresh(self.parent(node)).await?;
         }
         Ok(())
     }

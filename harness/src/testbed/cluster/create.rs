@@ -54,7 +54,7 @@ impl Cluster {
         events: Arc<EventLog>,
         token: String,
     ) -> anyhow::Result<Cluster> {
-        let placement = Placement::of(target.description(), &spec.hosts);
+        let placement = Placement::choose(target.description(), &spec.hosts);
         let proxies = open_proxies(events.clone())?;
         let mut topology =
             addresses::assign(&target, &proxies, &directory, token, &placement).await?;
@@ -182,7 +182,7 @@ impl Parts {
         let proxies = self.proxies.clone();
         Box::new(move |node, pid, roots| {
             // The proxies must recognize the node's very first connection.
-            proxies.set_processes(topology.owner(node), roots);
+            proxies.set_processes(topology.parent(node), roots);
             exits.expected().started(node, pid);
         })
     }

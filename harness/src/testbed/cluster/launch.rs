@@ -299,7 +299,7 @@ impl Cluster {
             tokio::time::sleep(POLL_INTERVAL).await;
         }
 
-        self.proxies.refresh(self.owner(node)).await?;
+        self.proxies.refresh(self.parent(node)).await?;
         Ok(true)
     }
 }

@@ -290,7 +290,7 @@ impl Cluster {
     /// Returns a node followed by its sidecars.
     fn with_sidecars(&self, node: NodeId) -> Vec<NodeId> {
         let sidecars =
-            self.topology.sidecars.iter().filter(|(_, sidecar)| sidecar.of == Some(node));
+            self.topology.sidecars.iter().filter(|(_, sidecar)| sidecar.parent == Some(node));
         std::iter::once(node).chain(sidecars.map(|(id, _)| *id)).collect()
     }
 }

@@ -23,7 +23,7 @@ pub async fn preview(target: &Target, directory: &RunDirectory) -> anyhow::Resul
     let address = Arc::new(RunAddress::take()?);
     let (proxies, _) = Proxies::new(address);
     let token = "splitbrain-preview".to_string();
-    let placement = Placement::of(target.description(), &[]);
+    let placement = Placement::choose(target.description(), &[]);
     let assigned = addresses::assign(target, &proxies, directory, token, &placement).await;
     proxies.shutdown().await;
     let topology = assigned?;

@@ -52,7 +52,7 @@ fn serve(mut input: impl Read, mut output: impl Write + Send + 'static) -> anyho
     let sender = Sender::start(output, Heartbeat::On)?;
     let mut agent = Agent { switch: None, main: None, added: AddedAddresses::subscribe()? };
     loop {
-        let (channel::Request { number, call }, _) = match frame::receive(&mut input) {
+        let (channel::NumberedCall { number, call }, _) = match frame::receive(&mut input) {
             Err(error) if error.kind() == ErrorKind::UnexpectedEof => return Ok(()),
             received => received?,
         };

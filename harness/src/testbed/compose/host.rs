@@ -232,7 +232,7 @@ impl ComposeHost {
         let finished = value_of(&previous.finished, ENGINE_TIMEOUT).await;
         let finished = finished.with_context(|| format!("the container of {node} did not end"))?;
 
-        self.topology.nodes[&node].begins_log();
+        self.topology.nodes[&node].mark_log_start();
         self.docker(&["start", &self.container(node)], ENGINE_TIMEOUT).await?;
         Ok(finished)
     }

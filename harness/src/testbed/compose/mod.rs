@@ -1,4 +1,4 @@
-//! A [`Host`](super::host::Host) for nodes that Docker Compose starts. docs/compose.md describes its use.
+//! A [`Host`](super::host::Host) for nodes that Docker Compose starts. docs/guides/compose.md describes its use.
 //!
 //! Each node gets an [`agent`]: a container that runs this program, and whose network and PID namespaces
 //! the node's container joins, as in a Kubernetes pod. So addresses and cuts outlast a restart of the node,

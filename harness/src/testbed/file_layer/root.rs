@@ -10,7 +10,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use nix::errno::Errno;
 use procfs::process::Process;
 
-use crate::store::disk::is_of_the_layer;
+use crate::store::disk::belongs_to_layer;
 
 /// The real directory under the mount.
 pub(super) struct Root {
@@ -30,7 +30,7 @@ impl Root {
 
     fn has_files(&self) -> bool {
         let mut entries = fs::read_dir(&self.path).into_iter().flatten().flatten();
-        entries.any(|entry| !is_of_the_layer(Path::new(&entry.file_name())))
+        entries.any(|entry| !belongs_to_layer(Path::new(&entry.file_name())))
     }
 
     /// Gives it the owner and the mode that mkdir(2) by this thread would.

@@ -192,7 +192,7 @@ fn list(data: &Path) -> io::Result<Option<Listing>> {
             }
 
             listing.bytes += metadata.len();
-            if metadata.is_file() && !disk::is_of_the_layer(&name) {
+            if metadata.is_file() && !disk::belongs_to_layer(&name) {
                 listing.modified = listing.modified.max(metadata.modified().ok());
                 listing.files.push(FileName(name));
             } else if metadata.is_symlink()

@@ -77,7 +77,7 @@ impl Host for LocalHost {
         }
 
         let spec = self.spec(node, program)?;
-        self.topology.nodes[&node].begins_log();
+        self.topology.nodes[&node].mark_log_start();
         self.supervise_calls(node, &spec.cwd)?;
 
         // The proxies and the tracer must know the process before its program runs.
@@ -240,10 +240,10 @@ impl LocalHost {
 
     /// Returns the roots of the other processes that use the same links: a node and its sidecars do.
     fn roots_sharing_links(&self, node: NodeId) -> Vec<Root> {
-        let parent = self.topology.owner(node);
+        let parent = self.topology.parent(node);
         let mut roots = Vec::new();
         for (&other, process) in self.state.latest.lock().iter() {
-            if other != node && self.topology.owner(other) == parent {
+            if other != node && self.topology.parent(other) == parent {
                 roots.push(process.root().clone());
             }
         }
@@ -335,11 +335,13 @@ impl LocalHost {
                 .with_context(|| format!("cannot make {}", orders.display()))?;
             argv = match self.target.disk_layer(&orders) {
                 Some(arguments) => [argv, arguments].concat(),
-                None => disk::under(&absolute(run.data(node))?, &orders, forwards_calls, argv)?,
+                None => {
+                    disk::wrap_command(&absolute(run.data(node))?, &orders, forwards_calls, argv)?
+                }
             };
         }
 
-        if let Some(namespace) = self.namespaces.get(&self.topology.owner(node)) {
+        if let Some(namespace) = self.namespaces.get(&self.topology.parent(node)) {
             argv = namespace.wrap(argv);
         }
         Ok(argv)

@@ -217,7 +217,7 @@ fn identify(
 /// Returns the path of an operand relative to `data`, unless it is outside or belongs to the file layer.
 fn file_in_data(notification: &seccomp_notif, operand: Operand, data: &Path) -> Option<PathBuf> {
     let path = resolve(notification.pid, &notification.data.args, operand)?;
-    let file = path.strip_prefix(data).ok().filter(|file| !disk::is_of_the_layer(file))?;
+    let file = path.strip_prefix(data).ok().filter(|file| !disk::belongs_to_layer(file))?;
     Some(if file.as_os_str().is_empty() { ".".into() } else { file.to_path_buf() })
 }
 

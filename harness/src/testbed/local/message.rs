@@ -30,11 +30,7 @@ pub(crate) enum ReaperCall {
 #[derive(Debug, Serialize, Deserialize)]
 pub(crate) enum Report {
     /// The process was forked. This precedes the answer and all other reports about it.
-    Forked {
-        pid: u32,
-        #[serde(rename = "owner")]
-        purpose: Purpose,
-    },
+    Forked { pid: u32, purpose: Purpose },
     /// The kernel reported the process stopped.
     Stopped { pid: u32 },
     /// The kernel reported the process continued.
@@ -74,7 +70,6 @@ impl fmt::Display for Purpose {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ProcessSpec {
     /// What the process is for.
-    #[serde(rename = "owner")]
     pub purpose: Purpose,
     /// The program: a path, or a name that is looked up on `PATH`.
     pub program: PathBuf,

@@ -416,7 +416,6 @@ impl Process {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Exit {
     /// What the process is for.
-    #[serde(rename = "owner")]
     pub purpose: Purpose,
     /// The process ID.
     pub pid: u32,

@@ -34,7 +34,7 @@ use super::namespace;
 use super::process_table::{DIRECTORY_VARIABLE, ProcessStat, ProcessTable, Root};
 use super::stopping::StopRequest;
 use crate::results::nofollow::{self, Access};
-use crate::testbed::channel::{Message, Request, frame};
+use crate::testbed::channel::{Message, NumberedCall, frame};
 use crate::testbed::host::ExitStatus;
 use crate::testbed::host::exit_kind::ExitKind;
 use crate::testbed::tracer;
@@ -184,7 +184,10 @@ impl Supervisor {
         }
     }
 
-    fn answer(&mut self, Request { number, call }: Request<ReaperCall>) -> io::Result<()> {
+    fn answer(
+        &mut self,
+        NumberedCall { number, call }: NumberedCall<ReaperCall>,
+    ) -> io::Result<()> {
         let result = match call {
             ReaperCall::Prepare(spec) => self.prepare(&spec),
             ReaperCall::Run { pid } => self.run(pid),

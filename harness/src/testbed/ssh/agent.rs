@@ -35,7 +35,7 @@ use crate::results::hash::hash;
 use crate::results::space;
 use crate::store::{Target, Topology, disk, template};
 use crate::testbed::channel::frame::{self, Heartbeat, MARKER, Sender, Timed};
-use crate::testbed::channel::{Message, Request};
+use crate::testbed::channel::{Message, NumberedCall};
 use crate::testbed::clock::Clock;
 use crate::testbed::events::{EventLog, Subscription};
 use crate::testbed::host::breakpoints::HeldCall;
@@ -136,7 +136,7 @@ impl HostRun {
 
     async fn signal(&self, node: NodeId, signal: Signal) -> anyhow::Result<()> {
         self.host.signal(node, signal).await?;
-        self.proxies.refresh(self.host.topology.owner(node)).await?;
+        self.proxies.refresh(self.host.topology.parent(node)).await?;
         Ok(())
     }
 
@@ -151,12 +151,18 @@ impl HostRun {
         self.host.run(node, &argv, limit).await
     }
 
-    /// Expands and writes one of the description's `files`.
-    async fn configure(&self, node: NodeId, name: &str, is_private: bool) -> anyhow::Result<()> {
+    /// Writes one of the description's `files` with the paths of this host, or else `copy` unchanged.
+    async fn configure(
+        &self,
+        node: NodeId,
+        name: &str,
+        is_private: bool,
+        copy: &[u8],
+    ) -> anyhow::Result<()> {
         let files = self.host.target.files(node, &self.host.topology)?;
-        let text = files.get(name).with_context(|| format!("there is no file {name}"))?;
+        let contents = files.get(name).map_or(copy, String::as_bytes);
         let file = if is_private { NodeFile::PrivateConfig(name) } else { NodeFile::Config(name) };
-        self.host.files().write(node, file, text.as_bytes()).await
+        self.host.files().write(node, file, contents).await
     }
 
     /// Reads a file in a node's directory; `None` if it does not exist.
@@ -181,7 +187,7 @@ impl Agent {
         let mut input = BufReader::new(Timed(input, SILENCE));
         loop {
             match frame::receive(&mut input) {
-                Ok((Request { number, call }, bytes)) => {
+                Ok((NumberedCall { number, call }, bytes)) => {
                     runtime.spawn(self.clone().answer(number, call, bytes));
                 }
                 Err(error) if error.kind() == io::ErrorKind::UnexpectedEof => return Ok(()),
@@ -287,7 +293,7 @@ impl Agent {
 
             // Files.
             SshCall::Configure { node, name, is_private } => {
-                json(self.run()?.configure(node, &name, is_private).await?)
+                json(self.run()?.configure(node, &name, is_private, &std::mem::take(bytes)).await?)
             }
             SshCall::Read(node, name) => {
                 let Some(contents) = self.run()?.read_file(node, &name)? else {
@@ -337,7 +343,7 @@ impl Agent {
         for (node, endpoints) in &mut topology.nodes {
             endpoints.folder = directory.node(*node);
             // The links of a sidecar are those of its node.
-            if topology.sidecars.get(node).is_none_or(|sidecar| sidecar.of.is_none()) {
+            if topology.sidecars.get(node).is_none_or(|sidecar| sidecar.parent.is_none()) {
                 proxies.add_node(*node, endpoints.peer, endpoints.client);
             }
         }
@@ -369,7 +375,7 @@ impl Agent {
         *self.files.lock() = Some(root);
 
         directory.create(target.processes())?;
-        space::enough(directory.path(), u16::try_from(own.len())?).map_err(full_disk)?;
+        space::require_for_start(directory.path(), u16::try_from(own.len())?).map_err(full_disk)?;
         Ok(directory)
     }
 
@@ -411,7 +417,7 @@ impl Agent {
     fn on_fork(self: &Arc<Self>, topology: Arc<Topology>, proxies: Proxies) -> OnFork {
         let agent = self.clone();
         Box::new(move |node, pid, roots| {
-            proxies.set_processes(topology.owner(node), roots);
+            proxies.set_processes(topology.parent(node), roots);
             agent.report(Report::Forked(node, pid));
         })
     }
@@ -493,7 +499,7 @@ fn inspect(target: PortableTarget, programs: &[PathBuf]) -> anyhow::Result<Inspe
     for program in programs {
         ensure!(program.is_file(), "there is no program {}", program.display());
     }
-    space::enough(&parent_directory(), 1).map_err(full_disk)?;
+    space::require_for_start(&parent_directory(), 1).map_err(full_disk)?;
 
     let is_builtin = target.program() == std::env::current_exe()?;
     let sha256 = if is_builtin { None } else { Some(hash(target.program())?) };

@@ -4,9 +4,13 @@ use std::io;
 use std::net::SocketAddr;
 use std::sync::Arc;
 
+use anyhow::bail;
+use splitbrain_reports::Diagnostic;
+
 use super::HostName;
 use super::message::{Report, SILENCE, SshCall};
 use super::session::Session;
+use crate::config::usage::find_diagnostic;
 use crate::testbed::channel::{Channel, Observer};
 
 pub(super) type Connection = Channel<SshCall>;
@@ -84,12 +88,16 @@ impl Connections {
         for thread in threads {
             match thread.join().expect("connecting does not panic") {
                 Ok(connection) => connections.0.push(connection),
-                Err(error) => errors.push(format!("{error:#}")),
+                Err(error) => errors.push(error),
             }
         }
 
-        anyhow::ensure!(errors.is_empty(), "{}", errors.join("\n"));
-        Ok(connections)
+        let Some(last) = errors.pop() else { return Ok(connections) };
+        let earlier: String = errors.iter().map(|error| format!("{error:#}\n")).collect();
+        match find_diagnostic(&last) {
+            Some(Diagnostic { message, help }) => bail!(Diagnostic::new(earlier + &message, help)),
+            None => bail!("{earlier}{last:#}"),
+        }
     }
 }
 

@@ -137,7 +137,8 @@ impl NodeFiles for SshHost {
             self.copies.write(node, file, contents).await?;
             let name = name.to_string();
             let is_private = matches!(file, NodeFile::PrivateConfig(_));
-            return self.call(node, SshCall::Configure { node, name, is_private }).await;
+            let call = SshCall::Configure { node, name, is_private };
+            return self.hosts.agent_of(node).call_with::<()>(call, contents).await.map(drop);
         }
 
         let call = SshCall::Write(node, self.copies.name(node, file)?);

@@ -193,7 +193,7 @@ impl RemoteNodes for Hosts {
 
 /// Returns the index of the host of each process. The nodes take turns, and a sidecar stays with its node.
 fn place_nodes(topology: &Topology, hosts: usize) -> BTreeMap<NodeId, usize> {
-    let place = |node: NodeId| usize::from(topology.owner(node).0 - 1) % hosts;
+    let place = |node: NodeId| usize::from(topology.parent(node).0 - 1) % hosts;
     topology.nodes.keys().map(|&node| (node, place(node))).collect()
 }
 

@@ -54,7 +54,7 @@ pub(super) enum SshCall {
     Run(NodeId, String, Duration),
     SetCleanup(NodeId, Option<String>),
     Ask(Box<Question>),
-    /// Expands and writes one of the description's `files`.
+    /// Expands and writes one of the description's `files`, or writes the bytes as one of its `copies`.
     Configure {
         node: NodeId,
         name: String,

@@ -121,7 +121,7 @@ impl ClusterStatus {
 
     /// Returns the group that owns a key; `None` if the store has not named it yet.
     pub fn owner(&self, key: &Key) -> Option<GroupId> {
-        self.owners.as_ref().map_or(Some(GroupId::DEFAULT), |owners| owners.of(key))
+        self.owners.as_ref().map_or(Some(GroupId::DEFAULT), |owners| owners.get(key))
     }
 
     /// Returns the leader of the group that owns a key.
@@ -144,7 +144,7 @@ impl ClusterStatus {
     pub fn is_no_replica(&self, node: NodeId, key: &Key) -> bool {
         let Some(owners) = &self.owners else { return false };
         let Some(groups) = self.hosted.get(&node) else { return false };
-        owners.of(key).is_some_and(|owner| !groups.contains(&owner))
+        owners.get(key).is_some_and(|owner| !groups.contains(&owner))
     }
 
     /// Returns the groups that a node claims to lead.

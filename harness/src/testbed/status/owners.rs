@@ -80,7 +80,7 @@ impl OwnerTable {
 
 impl Owners {
     /// Returns the last known owner of a key.
-    pub fn of(&self, key: &Key) -> Option<GroupId> {
+    pub fn get(&self, key: &Key) -> Option<GroupId> {
         self.table.lock().known.get(key).map(|answer| answer.group)
     }
 

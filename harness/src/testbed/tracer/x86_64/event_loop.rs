@@ -18,7 +18,7 @@ use super::kernel::{self, Tid};
 use super::processes;
 use super::tracees::Tracees;
 use super::wrapper::READY;
-use crate::testbed::channel::{Message, Request, frame};
+use crate::testbed::channel::{Message, NumberedCall, frame};
 use crate::testbed::tracer::PRIVILEGE_HELP;
 use crate::testbed::tracer::message::{Failed, TracerCommand};
 
@@ -76,7 +76,8 @@ impl EventLoop {
             has_more_stops = self.handle_stops()?;
 
             if has_call {
-                let Ok((Request { number, call }, _)) = frame::receive(&mut self.harness) else {
+                let Ok((NumberedCall { number, call }, _)) = frame::receive(&mut self.harness)
+                else {
                     return self.await_exits();
                 };
                 let answer = self.answer(call).map_err(Into::into);
