@@ -187,7 +187,8 @@ fn the_release_gate_prints_one_screen_as_the_readme_shows_it() {
     assert!(lines <= 40, "the screen has {lines} lines");
 
     let readme = fs::read_to_string(root().join("README.md")).unwrap();
-    let shown = readme.split("```text\n").nth(1).unwrap();
+    let (_, section) = readme.split_once("## The release gate").unwrap();
+    let shown = section.split("```text\n").nth(1).unwrap();
     let (shown, _) = shown.split_once("TIMELINE").unwrap();
     let without_numbers =
         |text: &str| text.replace(|c: char| c.is_numeric() || c.is_whitespace(), "");

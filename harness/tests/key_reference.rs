@@ -68,7 +68,7 @@ fn faults(schema: &Json) -> String {
     for (name, kind) in kinds {
         let mut own = keys_of(kind);
         own.retain(|key, _| !shared.contains_key(key));
-        text += &format!("\n### `{name}`\n\n{}\n\n{}", meaning(kind), key_table(&own, kind));
+        text += &format!("\n### Fault `{name}`\n\n{}\n\n{}", meaning(kind), key_table(&own, kind));
     }
 
     text

@@ -197,7 +197,7 @@ fn explain_workload(name: &str, summary: &str) -> String {
     if let Ok(spec) = config::from_json::<WorkloadSpec>(&json!({ name: {} })) {
         text += &describe_default_workload(&spec);
     }
-    text + "\nParameters: docs/reference/suites.md\n"
+    text + "\nParameters: docs/reference/keys.md\n"
 }
 
 /// Lists what a workload does and needs, and shows its parameters as a line of a suite.
@@ -441,7 +441,7 @@ mod tests {
 
           workload: { set: { lists: 20 } }
 
-        Parameters: docs/reference/suites.md
+        Parameters: docs/reference/keys.md
         ");
         for (name, summary) in WORKLOADS {
             assert!(explain_workload(name, summary).contains("Checkers"), "{name} has defaults");

@@ -74,7 +74,7 @@ impl Replayer<'_> {
 
         let targets = Targets::open(&plans, self.jobs)?;
         let name = format!("{}-replay", self.replay.plan.name);
-        let mut batch = args.output.batch(pool, targets, name, self.replay.plan.seed, resume)?;
+        let batch = args.output.batch(pool, targets, name, self.replay.plan.seed, resume)?;
 
         if args.runs == 1 {
             let summary = batch.run(&plans, args.output.progress())?;

@@ -5,6 +5,7 @@ use std::fmt;
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
+use serde_with::skip_serializing_none;
 use splitbrain_reports::record::FaultId;
 use splitbrain_workloads::operation::NodeId;
 use splitbrain_workloads::seed::{Seed, Stream};
@@ -15,56 +16,44 @@ use crate::config::units::Time;
 use crate::testbed::FileCall;
 
 /// The keys that say when a fault starts and ends. They share one map with the fault's own keys.
+#[skip_serializing_none]
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(default)]
 pub struct Schedule {
     /// The start time, counted from the start of the load. With `every` it is the first start, and with
     /// `when` or `trigger` the earliest; in these cases the default is 1s.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub at: Option<Time>,
     /// The interval at which the fault is repeated. It must be longer than the fault and its `jitter`
     /// together.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub every: Option<Time>,
     /// With `every`: the largest random delay that is added to each start.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub jitter: Option<Time>,
     /// The condition on which the fault starts. It is checked from `at` on, and requires `at_most`.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub when: Option<Condition>,
     /// The event on which the fault starts. Events count from `at` on.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub trigger: Option<Trigger>,
     /// The time after which the fault is healed, at most the length of the load.
-    #[serde(rename = "for", skip_serializing_if = "Option::is_none")]
+    #[serde(rename = "for")]
     pub lasts: Option<Time>,
     /// The condition on which the fault is healed. Requires `at_most`.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub until: Option<Condition>,
     /// The longest wait for `when` or `trigger`, after which the fault is skipped. With `until`, it is
     /// the longest time that the fault is active.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub at_most: Option<Time>,
     /// With `at`, `when` or `trigger`: the latest time of the heal, counted from the start of the load.
     /// A fault that has not started by then is skipped.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub before: Option<Time>,
     /// Only in a mix: the relative probability of this fault, from 1 to 1000; 1 by default.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub weight: Option<u32>,
     /// The part of the cluster that must stay free of faults. The fault waits up to 5s until that is
     /// possible, and is then skipped.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub keep: Option<KeepRule>,
     /// For a fault on the leader: moves the fault to the new leader whenever the leader changes.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub follow: Option<FollowRule>,
     /// For a fault on `leader` or `follower`: the node to hit if no node with that role can be hit at
     /// the planned time. `replay` writes this key.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub otherwise: Option<NodeId>,
     /// A name by which the triggers of other faults can refer to this one.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub label: Option<String>,
     /// Whether the fault was chosen at random from a mix; plans contain this key. Such a fault may be
     /// skipped without making the run undecided.
@@ -103,19 +92,17 @@ impl Schedule {
 }
 
 /// A condition on the state of the run. All given keys must hold at the same time.
+#[skip_serializing_none]
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct Condition {
     /// This node is the leader.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub leader_is: Option<NodeId>,
     /// At least this many writes were acknowledged: with `when` since the load started, with
     /// `until` since the fault became active.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub acknowledged: Option<u64>,
     /// Only in `until`: the victims acknowledged at least this many writes since the fault became
     /// active. It is refused if the fault keeps clients from the victims.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub acknowledged_by_victim: Option<u64>,
     /// Only in `until`: a node other than the victims is the leader. One that had already been replaced
     /// when the fault began does not count.
@@ -123,7 +110,6 @@ pub struct Condition {
     pub other_leader: bool,
     /// Only in `until`: this event has happened since the fault became active, and its `delay` is over.
     /// It cannot be a system call.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub trigger: Option<Trigger>,
 }
 

@@ -4,6 +4,7 @@ use std::fmt;
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
+use serde_with::skip_serializing_none;
 
 use super::{Feature, KINDS, Problem, Selector};
 use crate::config::units::Time;
@@ -16,6 +17,7 @@ const DELAY_MAX: Time = Time::from_secs(10);
 
 /// The event on which a fault begins. The selector `source` names the node at which it happened.
 // It repeats the fields of `Awaited`, because `flatten` cannot be combined with `deny_unknown_fields`.
+#[skip_serializing_none]
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct Trigger {
@@ -23,22 +25,18 @@ pub struct Trigger {
     pub event: EventKind,
     /// Which events of that kind count: a part of the log line, the kind of the other fault, or a glob
     /// pattern for the file, relative to the data directory.
-    #[serde(default, rename = "match", skip_serializing_if = "Option::is_none")]
+    #[serde(rename = "match")]
     pub pattern: Option<String>,
     /// With `fault-active` and `fault-healed`: only the fault with this label counts, also if its event
     /// came before the wait. If that fault is skipped, the wait ends at once.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub label: Option<String>,
     /// Only events at this node count: `leader`, `follower`, or a name such as `n2`. With `after` it
     /// can be `source`, the node of the previous event.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub node: Option<Selector>,
     /// The number of the event that fires, counted over all nodes. Default: 1.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub nth: Option<u32>,
     /// The time between the event and the fault; none by default. A system call is held meanwhile, and
     /// its delay can be at most 10s.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub delay: Option<Time>,
     /// Events that must happen first, in this order. Only then are the events of the trigger counted.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
@@ -49,26 +47,23 @@ pub struct Trigger {
 }
 
 /// An event that a trigger waits for. The keys are those of a trigger.
+#[skip_serializing_none]
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct Awaited {
     /// The kind of event.
     pub event: EventKind,
     /// Which events of that kind count.
-    #[serde(default, rename = "match", skip_serializing_if = "Option::is_none")]
+    #[serde(rename = "match")]
     pub pattern: Option<String>,
     /// For the events of faults: only the fault with this label counts.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub label: Option<String>,
     /// Only events at this node count. From the second event on, `source` is the node of the previous
     /// one.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub node: Option<Selector>,
     /// The number of the event that ends the wait. Default: 1.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub nth: Option<u32>,
     /// The time until the next event is awaited.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub delay: Option<Time>,
 }
 

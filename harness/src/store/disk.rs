@@ -14,6 +14,7 @@ use nix::fcntl::{Flock, FlockArg};
 use nix::unistd::geteuid;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
+use serde_with::skip_serializing_none;
 
 use crate::results::nofollow::{Access, Dir};
 
@@ -98,19 +99,17 @@ pub fn settle(data: &Path) -> io::Result<()> {
 }
 
 /// The faults that the layer injects, from the next file system call on. The default is none.
+#[skip_serializing_none]
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "kebab-case")]
 pub struct DiskControl {
     /// The format version, 1.
     pub version: u32,
     /// A power cut: unsynced changes are undone at the next start.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub power_cut: Option<PowerCut>,
     /// The writes that fail with `ENOSPC`.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub full: Option<FullDiskMode>,
     /// The calls that fail with `EIO`.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub fail: Option<FailingCall>,
     /// The delay of every sync, in milliseconds.
     pub sync_delay_ms: u64,
@@ -122,12 +121,12 @@ pub struct DiskControl {
 }
 
 /// A loss of power.
+#[skip_serializing_none]
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
 pub struct PowerCut {
     /// One more than [`DiskReport::power_cuts`] says.
     pub number: u64,
     /// For a torn write, the seed that selects which unsynced sectors survive.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub torn: Option<u64>,
     /// For a torn write, whether all names and lengths survive.
     #[serde(rename = "only-contents", skip_serializing_if = "std::ops::Not::not")]

@@ -3,6 +3,7 @@
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
+use serde_with::skip_serializing_none;
 
 use super::fault::FaultSpec;
 use crate::config::units::Time;
@@ -11,6 +12,7 @@ use crate::config::units::Time;
 const WEIGHT: u32 = 1;
 
 /// Faults that are drawn at random, one after the other.
+#[skip_serializing_none]
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct Mix {
@@ -20,7 +22,6 @@ pub struct Mix {
     /// The number of faults to draw, from 1 to 1000. There are fewer if the load ends first.
     pub at_most: u16,
     /// Recurring windows without any fault.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub quiet: Option<Quiet>,
     /// The faults to draw from. Each has `for` or `until`, may have a `weight`, and has no start time.
     pub faults: Vec<FaultSpec>,

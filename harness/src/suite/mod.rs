@@ -34,6 +34,7 @@ pub(crate) mod validate;
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
+use serde_with::skip_serializing_none;
 use splitbrain_reports::record::{Expectation, KnownBug, Requirement};
 use splitbrain_workloads::history::level::{Conflicts, Level};
 use splitbrain_workloads::operation::Capability;
@@ -61,6 +62,7 @@ pub use crate::config::write;
 pub const FORMAT_VERSION: u32 = 1;
 
 /// A Splitbrain suite: a store to test, and the runs that test it.
+#[skip_serializing_none]
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 #[schemars(extend("x-docs" = "docs/reference/suites.md"))]
@@ -72,21 +74,16 @@ pub struct Suite {
     pub suite: String,
     /// The seed of all random choices, such as `42` or `0x5eed`; random by default. `--seed` overrides
     /// it.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub seed: Option<Seed>,
     /// The store to test in every run that names no target of its own.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub target: Option<TargetSpec>,
     /// The consistency level that the target promises, unless a run says otherwise. By default the
     /// strongest.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub consistency: Option<Level>,
     /// Which of several writes of a key the target may keep under `eventual` and `regular`, unless a
     /// run says otherwise. By default `any-concurrent` and `last-writer-wins`, respectively.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub conflicts: Option<Conflicts>,
     /// The regions of every run that has none of its own.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub regions: Option<Regions>,
     /// The machines on which the nodes run, as `ssh` names them. By default the nodes run on this one.
     /// `--hosts` overrides it.
@@ -134,6 +131,7 @@ impl Default for Defaults {
 }
 
 /// One run: a new cluster, a workload, and faults.
+#[skip_serializing_none]
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct Run {
@@ -141,7 +139,6 @@ pub struct Run {
     /// `_` and `.`.
     pub name: String,
     /// The store to test. By default that of the suite.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub target: Option<TargetSpec>,
     /// The operations of the clients, and the checkers that judge them.
     #[schemars(schema_with = "schema::workload")]
@@ -151,40 +148,31 @@ pub struct Run {
     #[schemars(schema_with = "schema::workloads")]
     pub alongside: Vec<WorkloadSpec>,
     /// The consistency level that the target promises. By default that of the suite.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub consistency: Option<Level>,
     /// Which of several writes of a key the target may keep under `eventual` and `regular`. By default
     /// the rule of the suite, or else `any-concurrent` and `last-writer-wins`, respectively.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub conflicts: Option<Conflicts>,
     /// Simulated distances between groups of nodes. By default those of the suite.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub regions: Option<Regions>,
     /// The number of clients, from 1 to 1000. They are distributed over the nodes in turn. By default
     /// that of `defaults`.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub clients: Option<u16>,
     /// The operations per second of all clients together, from 1 to 100000, whether or not the target
     /// keeps up. With `max`, each client sends its next operation as soon as the last one has ended. By
     /// default that of `defaults`.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub rate: Option<Rate>,
     /// The length of the load, from 1s to 1h. Faults happen during this time. By default that of
     /// `defaults`.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub duration: Option<Time>,
     /// The time after which a client gives up an operation, whose outcome is then unknown. It is from
     /// 10ms to 60s, and at most `duration`. By default that of `defaults`.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub timeout: Option<Time>,
     /// The seed of this run. By default derived from the seed of the suite and the name of the run.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub seed: Option<Seed>,
     /// The faults to inject, each with its schedule.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub faults: Vec<FaultSpec>,
     /// Further faults, drawn at random.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub mix: Option<Mix>,
     /// Whether a fault waits until all faults with an earlier time have begun or were skipped; `false`
     /// by default. `replay` writes this key into its plan.
@@ -204,11 +192,9 @@ pub struct Run {
     /// the load. For a target that promises progress, the default is half of the load, but at least 5s
     /// and at most `timeouts.settle`. With `leaders: many` it is 3s, or twice the `timeout` if that is
     /// longer.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub liveness: Option<Time>,
     /// The time at which the store is backed up, counted from the start of the load. A restored copy is
     /// compared with the history.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub backup: Option<Time>,
     /// The situations that the faults must hit, or else the run is undecided.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
@@ -229,7 +215,6 @@ pub struct Run {
     pub expect: Expectation,
     /// The target of a canary's control run, which differs in one setting and must pass. It is required
     /// in a canary, and allowed only there.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub control: Option<TargetSpec>,
 }
 

@@ -13,6 +13,7 @@ use std::fmt;
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
+use serde_with::skip_serializing_none;
 use splitbrain_reports::record::{DistanceRecord, Link, Party, RegionsRecord};
 use splitbrain_workloads::history::Micros;
 use splitbrain_workloads::operation::NodeId;
@@ -27,6 +28,7 @@ use crate::testbed::network::LinkProfile;
 const ROUND_TRIP_MAX: Time = Time::from_secs(2);
 
 /// The regions of nodes and clients, and the distances between them.
+#[skip_serializing_none]
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields, rename_all = "kebab-case")]
 pub struct Regions {
@@ -40,7 +42,6 @@ pub struct Regions {
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub bandwidth: BTreeMap<String, BytesPerSecond>,
     /// The region of all clients. By default each client is in the region of its node.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub clients: Option<String>,
 }
 

@@ -6,6 +6,7 @@ use std::str::FromStr;
 use chrono::NaiveDate;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
+use serde_with::skip_serializing_none;
 use splitbrain_workloads::history::Micros;
 use splitbrain_workloads::verdict::AnomalyKind;
 
@@ -219,6 +220,7 @@ pub enum Bound {
 
 /// A bug that the target is known to have. Its anomaly does not fail the run, but the run fails if
 /// the anomaly is absent or the date has passed.
+#[skip_serializing_none]
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct KnownBug {
@@ -227,7 +229,6 @@ pub struct KnownBug {
     /// A reference to the bug report.
     pub issue: String,
     /// The last day, in UTC, on which the anomaly is tolerated.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub until: Option<Day>,
 }
 
@@ -255,19 +256,18 @@ serde_as_string!(Day);
 
 /// A minimum number of faults that must take effect in given circumstances, such as
 /// `{ fault: kill, hits: leader, at_least: 2 }`. A run that falls short is undecided.
+#[skip_serializing_none]
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct Requirement {
     /// The kind of fault, such as `kill`.
     pub fault: String,
     /// The form of the fault, such as `isolate` for a partition. Default: any.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub form: Option<String>,
     /// The role that one of the victims must have reported just before the fault. Default: any.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub hits: Option<VictimRole>,
     /// The state that the cluster must have been in just before the fault. Default: any.
-    #[serde(default, rename = "while", skip_serializing_if = "Option::is_none")]
+    #[serde(rename = "while")]
     pub cluster: Option<ClusterState>,
     /// The minimum number of such faults, from 1 to 1000.
     #[serde(default = "one")]

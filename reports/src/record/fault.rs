@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
+use serde_with::skip_serializing_none;
 use splitbrain_workloads::history::Micros;
 use splitbrain_workloads::operation::NodeId;
 use thiserror::Error;
@@ -207,6 +208,7 @@ impl OnData {
 }
 
 /// The event on which a fault began.
+#[skip_serializing_none]
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct TriggerRecord {
@@ -217,7 +219,6 @@ pub struct TriggerRecord {
     /// The time at which the harness saw it.
     pub at: Micros,
     /// The system call, if the event was one.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub call: Option<CallRecord>,
 }
 
@@ -261,6 +262,7 @@ pub enum Effect {
 
 /// A failure of the target, such as a node that does not answer after a restart. Unlike an error of
 /// the machine or of a user's command, it counts against the target.
+#[skip_serializing_none]
 #[derive(Clone, Debug, PartialEq, Eq, Error, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 #[error("{summary}{details}")]
@@ -268,7 +270,6 @@ pub struct TargetFailure {
     /// One line, such as "n2 did not answer for 15 s".
     pub summary: String,
     /// The line of the node's log that most likely names the cause.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub log_line: Option<String>,
     /// Further lines, each preceded by a newline, such as the tail of the log.
     #[serde(default, skip_serializing_if = "String::is_empty")]

@@ -8,6 +8,7 @@ use std::str::FromStr;
 use std::sync::Mutex;
 
 use serde::{Deserialize, Serialize};
+use serde_with::skip_serializing_none;
 use splitbrain_workloads::operation::NodeId;
 
 use super::Role;
@@ -70,6 +71,7 @@ impl FromStr for GroupId {
 serde_as_string!(GroupId);
 
 /// The role of a node in one group.
+#[skip_serializing_none]
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct ReplicaRecord {
@@ -78,9 +80,7 @@ pub struct ReplicaRecord {
     /// The node's role in it.
     pub role: Role,
     /// Its epoch, if it reports one.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub epoch: Option<u64>,
     /// The node that it considers the leader.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub leader: Option<NodeId>,
 }

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::fmt;
 
 use serde::{Deserialize, Serialize};
+use serde_with::skip_serializing_none;
 use splitbrain_workloads::history::Micros;
 use splitbrain_workloads::operation::{Key, NodeId, OpKind, Reason};
 use splitbrain_workloads::verdict::{AnomalyKind, Judgement, Verdict};
@@ -344,6 +345,7 @@ pub struct OperationStats {
 }
 
 /// The regions of a run.
+#[skip_serializing_none]
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct RegionsRecord {
@@ -352,7 +354,6 @@ pub struct RegionsRecord {
     /// The distance of each pair of regions.
     pub distances: Vec<DistanceRecord>,
     /// The region of all clients; `None` if each client is in the region of its node.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub clients: Option<String>,
 }
 
@@ -369,17 +370,15 @@ pub struct DistanceRecord {
 }
 
 /// The findings of the live check. They are an early warning; the verdict is decided at the end.
+#[skip_serializing_none]
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct LiveCheckRecord {
     /// The first violation.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub violation: Option<EarlyViolation>,
     /// The reason why the live check ended prematurely.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub failure: Option<String>,
     /// The early stop that it caused.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub stopped: Option<StopRecord>,
 }
 
@@ -404,6 +403,7 @@ pub struct EarlyViolation {
 }
 
 /// The early stop of a run because of a violation.
+#[skip_serializing_none]
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct StopRecord {
@@ -416,7 +416,6 @@ pub struct StopRecord {
     /// The name of the cluster, which a store may need to open the copies.
     pub cluster: String,
     /// The reason why the data of other nodes was not copied.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub not_frozen: Option<String>,
 }
 

@@ -1,11 +1,13 @@
 //! The runs of the suites that ship with a store, as the answer to `--set` refers to them.
 
 use serde::{Deserialize, Serialize};
+use serde_with::skip_serializing_none;
 use splitbrain_workloads::verdict::AnomalyKind;
 
 use super::TargetRecord;
 
 /// One run of a shipped suite.
+#[skip_serializing_none]
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Scenario {
@@ -16,7 +18,6 @@ pub struct Scenario {
     /// Whether the command did not select it.
     pub is_left_out: bool,
     /// What it shows, if it is a canary whose control has another setting.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub weakness: Option<Weakness>,
 }
 

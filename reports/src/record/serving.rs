@@ -1,6 +1,7 @@
 //! The result of the probes that ask whether the healed cluster serves what it served before.
 
 use serde::{Deserialize, Serialize};
+use serde_with::skip_serializing_none;
 use splitbrain_workloads::history::Micros;
 use splitbrain_workloads::operation::NodeId;
 
@@ -27,6 +28,7 @@ pub enum Serving {
 }
 
 /// What the probes covered.
+#[skip_serializing_none]
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Probed {
@@ -40,7 +42,6 @@ pub struct Probed {
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub has_several_writes: bool,
     /// The reads of a set's elements; `None` if the run has no need or no request for them.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub key_reads: Option<KeyReads>,
 }
 

@@ -7,6 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
+use serde_with::skip_serializing_none;
 use splitbrain_workloads::history::Micros;
 use splitbrain_workloads::operation::NodeId;
 use splitbrain_workloads::verdict::AnomalyKind;
@@ -159,6 +160,7 @@ impl Expectation {
 }
 
 /// The system under test.
+#[skip_serializing_none]
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct TargetRecord {
@@ -182,7 +184,6 @@ pub struct TargetRecord {
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub hosts: Vec<String>,
     /// The path of the traffic between its nodes; `None` if that did not pass the harness.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub network: Option<super::NetworkPath>,
 }
 

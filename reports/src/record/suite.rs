@@ -1,12 +1,14 @@
 //! The record of a whole suite, which is the content of `summary.json`.
 
 use serde::{Deserialize, Serialize};
+use serde_with::skip_serializing_none;
 use splitbrain_workloads::history::Micros;
 use splitbrain_workloads::verdict::AnomalyKind;
 
 use super::{RunRecord, RunResult, Scenario};
 
 /// The results of a suite.
+#[skip_serializing_none]
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct SuiteRecord {
@@ -15,7 +17,6 @@ pub struct SuiteRecord {
     /// The name of the suite.
     pub suite: String,
     /// The SHA-256 of the suite's file, in hexadecimal.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub suite_sha256: Option<String>,
     /// The seed of the plans, in hexadecimal.
     pub seed: String,
@@ -34,13 +35,10 @@ pub struct SuiteRecord {
     /// The runs, in the order of the plan.
     pub runs: Vec<RunRecord>,
     /// The number of planned runs, if some did not take place.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub planned: Option<u32>,
     /// The part of the suite that these runs are, if it is split between machines.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub part: Option<PartRecord>,
     /// The N of `run --repeat N`, if it was given. The name of every test then ends with `-NUMBER`.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub repeat: Option<u32>,
     /// Whether the runs test the user's own settings (`run SUITE --set`), so that the report begins
     /// with what these lose. Each control then repeats a failed run with other settings.

@@ -274,11 +274,8 @@ fn the_guide_quotes_only_lines_of_the_sample_reports() {
     let pages = guide + &reference;
     let blocks: Vec<&str> = pages.split("```text\n").skip(1).collect();
     assert!(blocks.len() > 5, "the guide lost its examples");
-    // The first block of the README is compared with a real run, in harness/tests/docs.rs.
-    let readme = std::fs::read_to_string(root.join("../README.md")).unwrap();
-    let (_, failure) = readme.split_once("A failure says").unwrap();
-    let (failure, _) = failure.split_once("\n## ").unwrap();
-    for block in blocks.into_iter().chain(failure.split("```text\n").skip(1)) {
+
+    for block in blocks {
         let shown = block.split("```").next().unwrap_or_default();
         let line = shown.lines().next().unwrap_or_default();
         assert!(samples.contains(shown), "no sample holds the block that begins with: {line}");

@@ -195,6 +195,16 @@ struct RunSpec {
     why: &'static str,
 }
 
+/// Adds that every node caught up when a fault was healed.
+fn with_catch_ups(mut events: Vec<EventRecord>, faults: &[FaultRecord]) -> Vec<EventRecord> {
+    for (fault, us) in faults.iter().filter_map(|fault| Some((fault.id, fault.healed?))) {
+        let caught_up = |node| EventRecord { us, event: Event::CaughtUp { fault, node } };
+        events.extend(NodeId::first(3).map(caught_up));
+    }
+    events.sort_by_key(|record| record.us);
+    events
+}
+
 /// Builds the record of a run and computes its measures.
 fn run(
     spec: RunSpec,
@@ -206,12 +216,8 @@ fn run(
     let load = Window { from: Micros(BEGAN), to: Micros(ENDED) };
     let judgements = judge(&history, Options::default()).judgements;
     let shed = if faults.is_empty() { 0 } else { 2 };
-    let mut events = events.records();
-    for (fault, us) in faults.iter().filter_map(|fault| Some((fault.id, fault.healed?))) {
-        let caught_up = |node| EventRecord { us, event: Event::CaughtUp { fault, node } };
-        events.extend(NodeId::first(3).map(caught_up));
-    }
-    events.sort_by_key(|record| record.us);
+    let events = with_catch_ups(events.records(), &faults);
+
     let measures = RunMeasures::compute(MeasureInput {
         history: &history,
         load,
@@ -221,6 +227,7 @@ fn run(
         judgements: &judgements,
     });
     measures.fill(&mut faults);
+
     let verdict = judgements.iter().map(|j| j.verdict).reduce(Verdict::and).unwrap();
     let availability = measures.availability;
     let gates = gates(availability.ok, availability.asked);
@@ -236,6 +243,7 @@ fn run(
     let levels = (spec.result == RunResult::Fail)
         .then(|| consistency::summarize_levels(&history, &judgements))
         .flatten();
+
     let record = RunRecord {
         checks: Vec::new(),
         leaders: Default::default(),

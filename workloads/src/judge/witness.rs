@@ -18,6 +18,7 @@ use std::io::{self, Write};
 
 use rustc_hash::FxHashMap;
 use serde::Serialize;
+use serde_with::skip_serializing_none;
 
 use super::calls::show;
 use crate::checker::recheck::replay;
@@ -55,6 +56,7 @@ pub enum NoWitness {
 }
 
 /// One operation of a witness.
+#[skip_serializing_none]
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 struct Entry {
     /// The key, or `all`.
@@ -62,11 +64,9 @@ struct Entry {
     operation: usize,
     client: u32,
     began: u64,
-    #[serde(skip_serializing_if = "Option::is_none")]
     ended: Option<u64>,
     did: String,
     /// `None` for the calls of a model, where `did` includes the response.
-    #[serde(skip_serializing_if = "Option::is_none")]
     outcome: Option<Outcome>,
 }
 

@@ -8,6 +8,7 @@ use std::collections::BTreeSet;
 use rand::RngExt;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
+use serde_with::skip_serializing_none;
 
 use super::{Generator, Workload};
 use crate::history::level::Level;
@@ -16,15 +17,14 @@ use crate::seed::{Seed, Stream};
 use consistency_checker::counted;
 
 /// Parameters of the `append` workload.
+#[skip_serializing_none]
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields, rename_all = "kebab-case", default)]
 pub struct AppendSpec {
     /// The number of lists in all, from 1 to 10000, named from `l0`. Clients stop when all are full.
     /// Default: no limit.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub keys: Option<u32>,
     /// The number of lists in use at a time, from 1 to 100. Default: 4, so that transactions conflict.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub open: Option<u32>,
     /// The maximum number of elements per list, from 1 to 5000.
     pub elements: u32,

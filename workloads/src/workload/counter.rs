@@ -6,6 +6,7 @@ use rand::RngExt;
 use rustc_hash::FxHashSet;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
+use serde_with::skip_serializing_none;
 
 use super::keys::Keys;
 use super::{Generator, Workload};
@@ -15,12 +16,12 @@ use crate::seed::{Seed, Stream};
 use consistency_checker::counted;
 
 /// Parameters of the `counter` workload.
+#[skip_serializing_none]
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields, rename_all = "kebab-case", default)]
 pub struct CounterSpec {
     /// The number of counters in use at a time, from 1 to 10000: by default 4, or 32 without sums. The
     /// first are named from `n0`.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub keys: Option<u32>,
     /// The percentage of operations that are reads, up to 99.
     pub reads: u8,

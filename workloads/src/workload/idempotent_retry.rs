@@ -9,6 +9,7 @@ use rand::RngExt;
 use rustc_hash::FxHashMap;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
+use serde_with::skip_serializing_none;
 
 use super::{Generator, Workload};
 use crate::operation::{
@@ -18,12 +19,12 @@ use crate::seed::{Seed, Stream};
 use consistency_checker::counted;
 
 /// Parameters of the `idempotent-retry` workload.
+#[skip_serializing_none]
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields, rename_all = "kebab-case", default)]
 pub struct IdempotentRetrySpec {
     /// The number of lists in all, from 1 to 10000, named from `l0`. Clients stop when all are full.
     /// Default: no limit.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub keys: Option<u32>,
     /// The maximum number of elements per list, from 1 to 5000.
     pub elements: u32,

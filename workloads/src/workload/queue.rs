@@ -57,7 +57,6 @@ impl Workload for QueueSpec {
 
     fn generator(&self, seed: Seed) -> Box<dyn Generator + Send> {
         Box::new(QueueGenerator {
-            spec: self.clone(),
             random: seed.stream("workload"),
             queues: (0..self.queues).map(key).collect(),
             next_value: 1,
@@ -78,7 +77,6 @@ fn key(queue: u32) -> Key {
 }
 
 struct QueueGenerator {
-    spec: QueueSpec,
     random: Stream,
     queues: Keys,
     /// Unique across queues, so that a value identifies one operation.

@@ -6,6 +6,7 @@ use rand::RngExt;
 use rustc_hash::FxHashMap;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
+use serde_with::skip_serializing_none;
 
 use super::keys::Keys;
 use super::{Generator, Workload};
@@ -13,13 +14,13 @@ use crate::operation::{Capability, ClientId, Consistency, Key, Op, OpKind, Outco
 use crate::seed::{Seed, Stream};
 
 /// Parameters of the `sessions` workload.
+#[skip_serializing_none]
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields, rename_all = "kebab-case", default)]
 pub struct SessionsSpec {
     /// The number of sessions that may write, from 1 to 5000; no limit by default. Further clients only
     /// read. A client whose operation had an unknown outcome continues as a new session, and counts
     /// again.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub sessions: Option<u32>,
     /// The percentage of operations that are reads, from 1 to 99.
     pub reads: u8,

@@ -6,6 +6,7 @@ use std::collections::BTreeSet;
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
+use serde_with::skip_serializing_none;
 
 use super::set_by_key::ByKeyGenerator;
 use super::{Generator, Workload};
@@ -19,6 +20,7 @@ use consistency_checker::counted;
 const SET_SIZE: u32 = 50_000;
 
 /// Parameters of the `set` workload.
+#[skip_serializing_none]
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields, rename_all = "kebab-case", default)]
 pub struct SetSpec {
@@ -27,7 +29,6 @@ pub struct SetSpec {
     pub lists: u32,
     /// The maximum number of elements, from 1 to 1000000. Once all are added, clients only perform the
     /// remaining whole-set reads. By default there is no limit, and a new set begins after every 50000.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub elements: Option<u32>,
     /// The percentage of elements that are removed, up to 90; 0 by default. Some of those are added
     /// again. It needs the operation `delete`, and implies `by-key`.
@@ -38,7 +39,6 @@ pub struct SetSpec {
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub by_key: bool,
     /// The most elements of each final list that the final audit also reads by their keys. Default: 5000.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub key_reads: Option<u32>,
 }
 

@@ -8,6 +8,7 @@ use anyhow::{bail, ensure};
 use async_trait::async_trait;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
+use serde_with::skip_serializing_none;
 use splitbrain_reports::record::OnData;
 use splitbrain_workloads::operation::NodeId;
 use splitbrain_workloads::seed::Stream;
@@ -26,6 +27,7 @@ const POLL_INTERVAL: Duration = Duration::from_millis(100);
 const NOT_EXECUTED: [u16; 2] = [126, 127];
 
 /// Runs your own commands to break something and to heal it.
+#[skip_serializing_none]
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields, rename_all = "kebab-case")]
 pub struct Command {
@@ -34,11 +36,9 @@ pub struct Command {
     /// The command that injects the fault, run once for each victim.
     pub inject: String,
     /// The command that heals the fault, run once for each victim.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub heal: Option<String>,
     /// A command that succeeds only while the fault is active. Without it, the fault counts only if
     /// clients notice a failover.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub proof: Option<String>,
     /// Whether the commands may destroy synced data. The invariants are then not checked after them.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]

@@ -9,6 +9,7 @@ use async_trait::async_trait;
 use futures_util::future::join_all;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
+use serde_with::skip_serializing_none;
 use splitbrain_reports::record::TargetFailure;
 use splitbrain_workloads::operation::NodeId;
 use splitbrain_workloads::seed::Stream;
@@ -28,13 +29,13 @@ const POLL_INTERVAL: Duration = Duration::from_millis(25);
 const SEND_TIME: Duration = Duration::from_millis(500);
 
 /// Adds, removes or replaces a member of the cluster while clients use it.
+#[skip_serializing_none]
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct Membership {
     /// The kind of change.
     pub change: ChangeKind,
     /// The member to remove or replace. With `abandon`, the member that stays.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub node: Option<Selector>,
 }
 

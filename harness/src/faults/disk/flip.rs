@@ -3,6 +3,7 @@
 use rand::RngExt;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
+use serde_with::skip_serializing_none;
 use splitbrain_workloads::seed::Stream;
 
 use crate::config::is_default;
@@ -14,19 +15,18 @@ use crate::faults::{
 use crate::store::description::files::Files;
 
 /// Kills a node, flips one bit of its data, and restarts it.
+#[skip_serializing_none]
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct DiskFlip {
     /// The node whose data is damaged.
     pub node: Selector,
     /// The seed that chooses the byte and the bit. Random by default.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub seed: Option<u32>,
     /// The bytes that may be chosen.
     #[serde(default, skip_serializing_if = "is_default")]
     pub of: ByteKind,
     /// The files that may be chosen. All by default.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub files: Option<Files>,
 }
 

@@ -3,6 +3,7 @@
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
+use serde_with::skip_serializing_none;
 use splitbrain_workloads::seed::Stream;
 
 use crate::config::units::Time;
@@ -16,6 +17,7 @@ use crate::store::description::files::Files;
 const AGE_MAX: Time = Time::from_secs(30);
 
 /// Kills a node, restores an old copy of its data, and restarts it.
+#[skip_serializing_none]
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct DiskRollback {
@@ -24,7 +26,6 @@ pub struct DiskRollback {
     /// The age of the copy when it is restored, at most 30s.
     pub age: Time,
     /// The files to restore. All by default.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub files: Option<Files>,
 }
 

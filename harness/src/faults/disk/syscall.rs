@@ -6,6 +6,7 @@ use async_trait::async_trait;
 use nix::errno::Errno;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
+use serde_with::skip_serializing_none;
 use splitbrain_reports::units;
 use splitbrain_workloads::seed::Stream;
 
@@ -17,11 +18,11 @@ use crate::testbed::clock::micros;
 use crate::testbed::{HeldCall, NodeChange};
 
 /// Delays the system call that triggered the fault, or makes it fail.
+#[skip_serializing_none]
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct Syscall {
     /// The error that the call returns at once. Without it, the call waits until the heal.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub error: Option<CallError>,
 }
 

@@ -4,6 +4,7 @@
 use rand::RngExt;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
+use serde_with::skip_serializing_none;
 use splitbrain_reports::record::OnData;
 use splitbrain_workloads::seed::Stream;
 
@@ -14,6 +15,7 @@ use crate::faults::{
 };
 
 /// Cuts the power of nodes in the middle of writes, so that only some unsynced sectors survive.
+#[skip_serializing_none]
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct DiskTorn {
@@ -23,7 +25,6 @@ pub struct DiskTorn {
     #[serde(default = "power_cut::default_down")]
     pub down: Time,
     /// The seed that chooses the surviving sectors. Random by default.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub seed: Option<u32>,
     /// Whether all names and lengths of files survive, so that only their contents are torn.
     #[serde(default, rename = "only-contents", skip_serializing_if = "std::ops::Not::not")]

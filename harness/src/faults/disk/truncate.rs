@@ -3,6 +3,7 @@
 use rand::RngExt;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
+use serde_with::skip_serializing_none;
 use splitbrain_workloads::seed::Stream;
 
 use crate::faults::support::damage::{self, Damage, DamageAction};
@@ -12,16 +13,15 @@ use crate::faults::{
 use crate::store::description::files::Files;
 
 /// Kills a node, truncates one of its files, and restarts it.
+#[skip_serializing_none]
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct DiskTruncate {
     /// The node whose data is damaged.
     pub node: Selector,
     /// The seed that chooses the new length. Random by default.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub seed: Option<u32>,
     /// The files that may be chosen. All by default.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub files: Option<Files>,
 }
 

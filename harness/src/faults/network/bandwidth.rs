@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
+use serde_with::skip_serializing_none;
 use splitbrain_reports::record::{Link, OnLinks};
 use splitbrain_workloads::seed::Stream;
 
@@ -15,11 +16,11 @@ use crate::faults::{ClusterView, Evidence, Fault, Needs, Problem, ResolvedFault,
 use crate::testbed::network::{DelayStats, LinkProfile};
 
 /// Limits the bytes per second on the links of nodes.
+#[skip_serializing_none]
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct Bandwidth {
     /// The nodes whose links are limited.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub node: Option<Selector>,
     /// Single directed links such as `n1->n2`, instead of `node`.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
@@ -27,7 +28,6 @@ pub struct Bandwidth {
     /// The bytes per second on each link, shared by all its connections.
     pub limit: BytesPerSecond,
     /// The direction to limit, as seen from the victims. Both by default.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub direction: Option<Direction>,
     /// The links to limit.
     #[serde(default)]

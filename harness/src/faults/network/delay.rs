@@ -2,6 +2,7 @@
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
+use serde_with::skip_serializing_none;
 use splitbrain_reports::record::{Link, OnLinks};
 use splitbrain_workloads::seed::Stream;
 
@@ -15,11 +16,11 @@ use crate::testbed::network::{DelayStats, LinkProfile};
 const DELAY_MAX: Time = Time::from_secs(60);
 
 /// Delays the bytes on the links of nodes.
+#[skip_serializing_none]
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct Delay {
     /// The nodes whose links are delayed.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub node: Option<Selector>,
     /// Single directed links such as `n1->n2`, instead of `node`.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
@@ -33,7 +34,6 @@ pub struct Delay {
     #[serde(default)]
     pub spread: Time,
     /// The direction to delay, as seen from the victims. Both by default.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub direction: Option<Direction>,
     /// The links to delay.
     #[serde(default)]

@@ -8,6 +8,7 @@
 use async_trait::async_trait;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
+use serde_with::skip_serializing_none;
 use splitbrain_reports::record::{Link, OnLinks, Party};
 use splitbrain_reports::units;
 use splitbrain_workloads::seed::Stream;
@@ -21,11 +22,11 @@ use crate::faults::{
 use crate::testbed::LinkChange;
 
 /// Resets the connections of nodes at their own end only; the other ends do not notice.
+#[skip_serializing_none]
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct HalfOpen {
     /// The nodes that lose their connections.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub node: Option<Selector>,
     /// Single links instead of `node`. With `n1->n2`, `n1` loses its connections with `n2`.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]

@@ -7,6 +7,7 @@ use async_trait::async_trait;
 use rand_xoshiro::rand_core::Rng as _;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
+use serde_with::skip_serializing_none;
 use splitbrain_reports::record::{Link, OnLinks};
 use splitbrain_reports::units;
 use splitbrain_workloads::seed::Stream;
@@ -27,29 +28,24 @@ const HOLD: Time = Time::from_millis(150);
 const HOLD_MAX: Time = Time::from_secs(10);
 
 /// Drops, duplicates and reorders the TCP and UDP packets between nodes.
+#[skip_serializing_none]
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct Packet {
     /// The nodes whose links to other nodes are affected.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub node: Option<Selector>,
     /// Single directed links such as `n1->n2`, instead of `node`.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub links: Vec<Link>,
     /// The direction to affect, as seen from the victims. Both by default.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub direction: Option<Direction>,
     /// The share of the packets that are dropped.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub loss: Option<Percent>,
     /// The share of the packets that are delivered twice.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub duplicate: Option<Percent>,
     /// The share of the packets that are held back, so that later ones overtake them.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub reorder: Option<Percent>,
     /// How long those packets are held back, 1ms to 10s. Default: 150ms.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub hold: Option<Time>,
 }
 

@@ -3,6 +3,7 @@
 use async_trait::async_trait;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
+use serde_with::skip_serializing_none;
 use splitbrain_reports::record::{Link, OnLinks};
 use splitbrain_reports::units;
 use splitbrain_workloads::seed::Stream;
@@ -20,11 +21,11 @@ use crate::testbed::LinkChange;
 const AGAIN_MIN: Time = Time::from_millis(10);
 
 /// Resets the established connections of nodes, once or repeatedly.
+#[skip_serializing_none]
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct Reset {
     /// The nodes whose connections are reset.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub node: Option<Selector>,
     /// Single directed links such as `n1->n2`, instead of `node`.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
@@ -33,7 +34,6 @@ pub struct Reset {
     #[serde(default)]
     pub scope: Scope,
     /// The interval at which the reset is repeated, at least 10ms. By default it happens once.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub again: Option<Time>,
 }
 

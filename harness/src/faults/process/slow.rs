@@ -10,6 +10,7 @@ use async_trait::async_trait;
 use rand::RngExt as _;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
+use serde_with::skip_serializing_none;
 use splitbrain_workloads::operation::NodeId;
 use splitbrain_workloads::seed::{Seed, Stream};
 
@@ -31,6 +32,7 @@ const PHASE_MAX: Time = Time::from_secs(10);
 const STOPS_REQUIRED: u32 = 2;
 
 /// Slows nodes down by stopping and resuming them many times a second.
+#[skip_serializing_none]
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct Slow {
@@ -41,7 +43,6 @@ pub struct Slow {
     /// The length of each running phase, 5ms to 10s.
     pub running: Time,
     /// The chance of each process of a node to be stopped in a phase. Default: all are stopped.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub processes: Option<Percent>,
 }
 

@@ -250,7 +250,7 @@ pub fn first_suite(target: &Json) -> String {
     let consistency = if target["leaders"] == "many" { "consistency: eventual\n" } else { "" };
 
     format!(
-        "# Written by `splitbrain init`. docs/reference/targets.md explains every key of `target`.\n\
+        "# Written by `splitbrain init`. docs/reference/keys.md explains every key.\n\
          # `splitbrain schema --help` says how an editor completes and checks them.\n\
          suite: first\n\
          target:\n{}  \

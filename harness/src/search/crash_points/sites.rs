@@ -217,7 +217,9 @@ mod tests {
     fn calls_of_other_sites_that_match_the_pattern_are_counted() {
         let points = points(&calls("1 sync s.1.tmp, 1 sync s.1"), 1, &BTreeSet::new());
         assert_eq!(points[1].events[0].nth, Some(2));
-        assert!(points[1].site.is_described_by("began the sync of s.7"));
-        assert!(!points[1].site.is_described_by("began the sync of s.7.tmp"));
+
+        let sync_of = |file: &str| CallRecord { name: "sync".into(), files: vec![file.into()] };
+        assert!(points[1].site.matches(&sync_of("s.7")));
+        assert!(!points[1].site.matches(&sync_of("s.7.tmp")));
     }
 }

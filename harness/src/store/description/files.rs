@@ -7,6 +7,7 @@ use std::path::Path;
 use glob::Pattern;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
+use serde_with::skip_serializing_none;
 
 /// The purpose of a file in a data directory.
 #[derive(
@@ -40,13 +41,13 @@ impl FileRole {
 }
 
 /// What it takes to see a store's snapshots within seconds.
+#[skip_serializing_none]
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields, default, rename_all = "kebab-case")]
 pub struct Snapshots {
     /// The settings with which a node saves a snapshot after about 50 writes.
     pub set: BTreeMap<String, String>,
     /// The number of writes that a follower must miss to be sent a snapshot; 200 by default.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub behind: Option<u32>,
     /// Whether the other nodes are restarted meanwhile, because that makes them drop old entries.
     #[serde(skip_serializing_if = "std::ops::Not::not")]

@@ -6,6 +6,7 @@ use schemars::JsonSchema;
 use serde::de::Error as _;
 use serde::{Deserialize, Deserializer, Serialize};
 use serde_json::Value as Json;
+use serde_with::skip_serializing_none;
 use splitbrain_reports::record::Leaders;
 
 use super::exploration::Exploration;
@@ -58,6 +59,7 @@ pub struct General {
 }
 
 /// A parameter of a description. In YAML it is a map, or only the default value.
+#[skip_serializing_none]
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, JsonSchema)]
 #[schemars(default, deny_unknown_fields)]
 pub struct Setting {
@@ -66,7 +68,6 @@ pub struct Setting {
     /// The allowed values; empty for any.
     pub values: Vec<String>,
     /// The quantity that the value counts, which limits it by the cluster size.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub counts: Option<Quantity>,
     /// One line for `splitbrain list targets`.
     pub about: String,

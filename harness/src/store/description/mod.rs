@@ -1,5 +1,5 @@
 //! The description of a store: how to start its processes, probe them and send requests.
-//! docs/reference/targets.md explains every key.
+//! docs/reference/keys.md explains every key.
 //!
 //! A description needs `run` (or `compose`, or `addresses` for an external cluster) and a client
 //! (`http` or `driver`). The other keys enable more faults, workloads and gates.

@@ -118,7 +118,7 @@ fn problem(keys: &[&str], message: String) -> Problem {
         _ => path.key(key),
     });
     Problem {
-        help: Some("docs/reference/targets.md explains every key".into()),
+        help: Some("docs/reference/keys.md explains every key".into()),
         ..Problem::new(path, message)
     }
 }

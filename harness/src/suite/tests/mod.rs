@@ -146,11 +146,11 @@ fn the_reference_names_every_key_default_and_limit() {
     let set = splitbrain_workloads::workload::SetSpec::default();
     words.extend([
         format!("| `nodes` | number | {} |", crate::store::loading::spec::DEFAULT_NODES),
-        format!("| `keys` | number | {} |", register.keys),
-        format!("| `reads` | of 100 | {} |", register.reads),
-        format!("| `compare-and-sets` | of 100 | {} |", register.compare_and_sets),
-        format!("| `hot` | of 100 | {} |", register.hot),
-        format!("| `lists` | number | {} |", set.lists),
+        format!("| `keys` | whole number | `{}` |", register.keys),
+        format!("| `reads` | whole number | `{}` |", register.reads),
+        format!("| `compare-and-sets` | whole number | `{}` |", register.compare_and_sets),
+        format!("| `hot` | whole number | `{}` |", register.hot),
+        format!("| `lists` | whole number | `{}` |", set.lists),
         format!("waits {} s at most", crate::faults::MAX_WAIT.as_secs()),
     ]);
     let missing: Vec<&String> = words.iter().filter(|word| !reference.contains(*word)).collect();

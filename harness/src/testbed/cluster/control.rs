@@ -14,7 +14,7 @@ use super::launch::append;
 use super::replication::ReplicationWait;
 use crate::results::secret;
 use crate::store::description::files::{FilePattern, FileRole};
-use crate::store::description::request::{Check, Request};
+use crate::store::description::request::{Request, ResponseCheck};
 use crate::store::description::task::Task;
 use crate::store::disk::{DiskControl, DiskReport, PowerCut};
 use crate::store::{MemberChange, Members, RequestError, Timeouts};
@@ -128,7 +128,7 @@ impl Testbed for Cluster {
 
     async fn try_request(&self, node: NodeId, request: &Request) -> Result<String, RequestError> {
         // A task proves its success by `observe`, and its answers often lack what those to clients have.
-        let ok = Check::default();
+        let ok = ResponseCheck::default();
         let answer =
             self.target.try_step(&self.topology, request, &ok, node, self.timeouts().command).await;
 

@@ -13,6 +13,7 @@ mod random;
 use rand_xoshiro::rand_core::{Rng, SeedableRng};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
+use serde_with::skip_serializing_none;
 use splitbrain_reports::record::{Link, OnLinks, Party};
 use splitbrain_workloads::operation::NodeId;
 use splitbrain_workloads::seed::Stream;
@@ -35,6 +36,7 @@ use crate::testbed::network::CutAction;
 use self::members::ListOrRandom;
 
 /// Cuts links between nodes, or between nodes and clients.
+#[skip_serializing_none]
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(try_from = "PartitionKeys")]
 #[schemars(with = "PartitionKeys")]
@@ -43,7 +45,6 @@ pub struct Partition {
     #[serde(flatten)]
     pub form: PartitionForm,
     /// The direction to cut, as seen from the victims. Both by default.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub direction: Option<Direction>,
     /// The links to cut.
     pub scope: Scope,
@@ -51,7 +52,6 @@ pub struct Partition {
     #[serde(skip_serializing_if = "is_default")]
     pub action: CutAction,
     /// Cuts and heals the links repeatedly.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub flap: Option<Flap>,
 }
 
