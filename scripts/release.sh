@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 # Builds the release: the program with its drivers, completions and man pages, as an archive and
-# as a Debian package, with checksums. Then it runs the release gate with the program from the archive, and
-# keeps the packages only if the gate passes. Usage: scripts/release.sh [DIRECTORY]
+# as a Debian package, with checksums. It keeps them only if the archive passes the release gate and a run
+# of Redis, unprivileged and without Rust. Usage: scripts/release.sh [DIRECTORY]
 # It builds for the machine that it runs on, or for another one with Cargo's own variables. For Arm:
 #   CARGO_BUILD_TARGET=aarch64-unknown-linux-gnu CC_aarch64_unknown_linux_gnu=aarch64-linux-gnu-gcc \
 #   CARGO_TARGET_AARCH64_UNKNOWN_LINUX_GNU_LINKER=aarch64-linux-gnu-gcc scripts/release.sh
@@ -16,6 +16,28 @@ machine=${machine%%-*}
 name=splitbrain-$version-$machine-linux
 target=${CARGO_TARGET_DIR:-target}
 built=$target/${CARGO_BUILD_TARGET:-}
+
+# Runs a command as a new user would: in the unpacked archive, without root, and with the system's PATH.
+as_new_user() { # command...
+  local unprivileged=()
+  [ "$(id -u)" != 0 ] || unprivileged=(setpriv --reuid=65534 --regid=65534 --clear-groups --inh-caps=-all)
+  "${unprivileged[@]}" env --ignore-environment --chdir="$trial" HOME="$trial" PATH="$trial/$name/bin:/usr/bin:/bin" "$@"
+}
+try_archive() {
+  tar -C "$trial" -xzf "$staging/$name.tar.gz"
+  [ "$(id -u)" != 0 ] || chown -R 65534:65534 "$trial"
+
+  as_new_user "$name/scripts/install-targets.sh" redis &&
+    as_new_user splitbrain run --quiet &&
+    as_new_user splitbrain run redis --only canary-master-killed --quiet
+}
+
+is_native() { [ "${CARGO_BUILD_TARGET:-$host}" = "$host" ]; }
+if is_native && [ ! -x /usr/bin/redis-server ]; then
+  printf '%s\n' "error: the test of the archive needs /usr/bin/redis-server" \
+    "  = help: install Redis with your system's package manager, such as apt-get install redis-server" >&2
+  exit 4
+fi
 
 cargo build --release --locked -p splitbrain --bin splitbrain
 
@@ -34,10 +56,10 @@ install -m 644 LICENSE README.md CHANGELOG.md "$staging/$name/"
 
 tar -C "$staging" --owner=0 --group=0 -czf "$staging/$name.tar.gz" "$name"
 
-if [ "${CARGO_BUILD_TARGET:-$host}" = "$host" ]; then
-  mkdir "$staging/unpacked"
-  tar -C "$staging/unpacked" -xzf "$staging/$name.tar.gz"
-  "$staging/unpacked/$name/bin/splitbrain" run --quiet --out "$target/release-gate"
+if is_native; then
+  trial=$(mktemp -d)
+  try_archive || { echo "error: the archive failed its test; the runs are in $trial" >&2; exit 1; }
+  rm -rf "$trial"
 else
   echo "warning: this machine cannot run the program for $machine; run its gate before you publish it" >&2
 fi
