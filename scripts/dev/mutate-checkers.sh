@@ -6,7 +6,7 @@
 # Needs: cargo install cargo-mutants cargo-nextest
 #
 # Surviving mutants in part 7/600 and the first half of 17/60, and why they survive:
-#   counter/additions.rs, queue.rs  off by one in the event order; no two events share a position
+#   counter/additions.rs, queue/    off by one in the event order; no two events share a position
 #   frontier/search.rs              a term that is 0 except in a deliberately broken checker
 #   counter/additions.rs            the choice of additions listed with a read that is too low
 #   transactions/mod.rs             the count of appends in the table of checkers

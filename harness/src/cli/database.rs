@@ -52,6 +52,7 @@ fn url_help() -> String {
     )
 }
 
+/// Builds a suite for the database that the user already runs at `--url`, runs it, and prints the report.
 pub(super) fn main(
     args: &Args,
     stores: &[PathBuf],
@@ -67,6 +68,7 @@ pub(super) fn main(
     with_pool(1, &|pool| {
         let targets = Targets::open(std::slice::from_ref(&plan), 1)?;
         let mut batch = output.batch(pool, targets, suite.suite.clone(), seed, None)?;
+        // The command line is saved with the results, so it must not contain a password.
         batch.origin.command = command_line(arguments_without_secrets())?;
         batch.directory.link_as_latest().context("cannot link `latest` to the new results")?;
 

@@ -144,6 +144,8 @@ struct Search<'a> {
 }
 
 impl Search<'_> {
+    /// Searches for plans under which the store fails, prints the report, and then shrinks the worst
+    /// finding.
     fn explore(&self, subject: Subject) -> CommandResult {
         let args = self.args;
         let options = Options {
@@ -165,7 +167,7 @@ impl Search<'_> {
         let (report, code) = explorer.run(Campaign::new(&batch, log, self.parallelism())?)?;
         args.output.publish(&batch.directory.report(), &|style| text::explore(&report, style))?;
 
-        // The finding stands, however shrinking ends.
+        // An error while shrinking is only printed: the exit code remains that of the search.
         if let Some(worst) = report.findings.first()
             && let Err(failure) = self.shrink(worst, &batch, code)
             && failure.code != ExitCode::Interrupted

@@ -28,6 +28,8 @@ pub(super) struct Args {
     style: StyleArgs,
 }
 
+/// Compares the results of a suite with earlier ones, prints the report, and fails if the suite failed or
+/// got worse.
 pub(super) fn main(args: &Args) -> CommandResult {
     let read = |path: &Path| summary::open(path).map(|(_, summary)| summary);
     let now = read(&args.run)?;
@@ -42,7 +44,8 @@ pub(super) fn main(args: &Args) -> CommandResult {
     let baseline: Vec<SuiteRecord> =
         baseline_paths.into_iter().map(read).collect::<Result<_, _>>()?;
 
-    let comparison = regression::compare(&now, &baseline, f64::from(args.least) / 100.0);
+    let smallest_regression = f64::from(args.least) / 100.0;
+    let comparison = regression::compare(&now, &baseline, smallest_regression);
     let (code, reason) = judge::against_baseline(&now, &comparison);
 
     let report = RegressionReport {

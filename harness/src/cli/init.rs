@@ -118,7 +118,8 @@ fn describe_probe(target: &Json, pointers: &Pointers, file: &Path) -> String {
     text + &format!("wrote {file}\nnext: splitbrain run {file}\n")
 }
 
-/// Returns the start of a target for a Compose file. What the options leave open is taken from the file.
+/// Returns the first keys of a target for a Compose file. What the options leave open is taken from the
+/// file.
 fn compose_target(file: &str, args: &Args) -> Result<Json, Failure> {
     let project = Project::read(file, &Default::default())?;
     let nodes = if args.services.is_empty() {
@@ -134,13 +135,16 @@ fn compose_target(file: &str, args: &Args) -> Result<Json, Failure> {
         return Err(Failure::usage(Diagnostic::new(message, "add --client-port")));
     };
 
-    // A suite finds the file relative to its own directory.
+    // A suite resolves a relative path from its own directory, so a suite that is written to another
+    // directory needs the absolute path.
     let is_here = args.file.parent().is_none_or(|parent| parent.as_os_str().is_empty());
     let path =
         if is_here { file.into() } else { std::path::absolute(file).context("no such path")? };
     let mut target =
         json!({ "compose": path, "services": nodes, "nodes": nodes.len(), "client-port": port });
 
+    // Without `--like` or a `--read` of the user's own, inherit from the known target that the image is
+    // named after.
     let known = target_named_like(project.image(first))?;
     if let Some(like) = &args.like {
         target["like"] = json!(like);

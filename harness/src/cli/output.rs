@@ -40,6 +40,7 @@ impl Output {
         seed: Seed,
         resume: Option<&Path>,
     ) -> anyhow::Result<Batch<'a>> {
+        // From here on there are results to save, so a signal no longer ends the process at once.
         pool.signals.make_graceful();
         let started = chrono::Local::now().to_rfc3339_opts(chrono::SecondsFormat::Secs, false);
 
@@ -48,6 +49,7 @@ impl Output {
                 .with_context(|| format!("cannot write to {}", path.display()))?,
             None => self.create_directory(&name)?,
         };
+        // If the command ends with another exit code than its summary says, that summary is corrected.
         super::final_code::track(directory.path());
 
         let origin = Origin {

@@ -34,6 +34,7 @@ pub(super) struct Args {
     dry_run: bool,
 }
 
+/// Removes the results that no `--keep-*` option keeps. Continues if one of them cannot be removed.
 pub(super) fn main(args: &Args) -> CommandResult {
     let runs = stored::list(&args.out)?;
     let retention = Retention {

@@ -153,12 +153,14 @@ fn prepare(
         settings::check(&suite, kinds).map_err(Failure::usage)?;
     }
 
-    // The report of a named suite begins with an answer: what the given settings lose. The default
-    // suite has none: the release gate shows how a failure is explained, also under `--set`.
+    // If the user names a suite and gives `--set`, the report begins with an "answer": a table of what
+    // these settings lose. The default suite gets none, because the release gate uses it to show how a
+    // failure is explained, also under `--set`.
     let has_answer = !args.set.is_empty() && !args.suite.is_empty();
     let scenarios = if has_answer { scenarios::list(&suite, kinds) } else { Vec::new() };
     let alternatives = has_answer.then_some(alternatives);
 
+    // `--part` keeps only its share of the runs, but records the runs of all parts, which `merge` needs.
     let mut part_record = None;
     if let Some(part) = args.part {
         let selected = part.select(&suite)?;
@@ -264,8 +266,8 @@ fn run_suite(
     Ok(summary.result)
 }
 
-/// Repeats each run that showed an anomaly with its alternatives, until one of them passes. Adds these
-/// runs to `summary`.
+/// Repeats each run that showed an anomaly with alternative settings, until it passes with one of them.
+/// Adds these runs to `summary`.
 fn try_alternatives(
     args: &Args,
     batch: &mut Batch<'_>,
@@ -275,12 +277,14 @@ fn try_alternatives(
     summary: &mut SuiteRecord,
 ) -> anyhow::Result<()> {
     for attempt in 0..TRIES_MAX {
+        // Each attempt takes the next alternative of every run that still needs one.
         let plans: Vec<PlannedRun> = runs
             .iter()
             .filter(|run| needs_alternative(run, summary))
             .filter_map(|run| alternatives.for_run(run, kinds).into_iter().nth(attempt))
             .filter(has_usable_target)
             .collect();
+        // A later alternative may be usable even if none of this attempt is.
         if plans.is_empty() || batch.pool.signals.is_interrupted() {
             continue;
         }

@@ -51,7 +51,8 @@ pub(super) fn main(args: &Args) -> CommandResult {
     })
 }
 
-/// Shrinks a run and prints the report. `explored` is the exit code of `explore`, if that found it.
+/// Shrinks the plan of a failed run, and prints the report. If `explore` found the run, `explored` is the
+/// exit code of that search.
 pub(super) fn shrink(
     pool: &Pool,
     parallelism: Parallelism,

@@ -80,7 +80,7 @@ pub(super) fn plan_one(
     )))
 }
 
-/// Returns the valid suites, and the errors of the others.
+/// Returns the valid suites, and the errors of the others. Without any path, it loads the built-in suite.
 pub(super) fn load_valid(paths: &[PathBuf]) -> Result<LoadedSuites, Failure> {
     let kinds = store::kinds()?;
     let mut loaded = LoadedSuites::default();

@@ -33,6 +33,7 @@ struct ValidationReport {
     errors: Vec<String>,
 }
 
+/// Validates each file, which is a suite or the description of a store, and reports the errors of all.
 pub(super) fn main(args: &Args) -> CommandResult {
     let kinds = store::kinds()?;
     let mut report = ValidationReport::default();

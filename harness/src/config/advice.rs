@@ -172,9 +172,11 @@ impl Advice {
         }
     }
 
+    /// Sets the message, the label and the help for a value that is not of the `expected` type.
     fn explain_wrong_type(&mut self, failure: &Failure<'_>, expected: &Expected) {
         self.problem.message = failure.wrong_value();
         let node = failure.node();
+        // A whole number that is refused where one is expected must be out of range.
         self.problem.label(match (expected, &node.value) {
             (Expected::Integer, Value::Scalar(Scalar::Signed(..0), _)) => {
                 "expected a whole number, zero or greater".to_string()
@@ -198,6 +200,7 @@ impl Advice {
                     self.repair = Some(Repair::WrapInList);
                 }
             }
+            // The label already names `true` and `false`.
             (Expected::Bool, _) => self.help("write one of them"),
             _ => self.suggest_value(failure),
         }

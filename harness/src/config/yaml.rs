@@ -50,7 +50,8 @@ pub(super) fn parse(text: &str) -> YamlResult<(Node, Vec<LocatedProblem>)> {
     if builder.events.is_empty() {
         return fail(start, "the file is empty", "`splitbrain init` writes a first suite");
     }
-    let root = builder.build_node(&mut 0, 0)?;
+    let mut next_event = 0;
+    let root = builder.build_node(&mut next_event, 0)?;
     Ok((root, builder.duplicates))
 }
 
@@ -115,11 +116,13 @@ impl<'t> Builder<'t> {
     fn build_node(&mut self, next: &mut usize, depth: usize) -> YamlResult<Node> {
         let (event, span) = self.events[*next].clone();
         *next += 1;
+        // Aliases can expand a small file enormously, so count the values and bytes that are built.
         self.size += if let Event::Scalar(text, ..) = &event { 1 + text.len() } else { 1 };
         self.check_limits(span, depth)?;
 
         let collection = match event {
             Event::Alias(anchor) => {
+                // Build the anchored value again, with an index of its own so that `next` stays here.
                 let mut anchored = self.anchors[&anchor];
                 return self.build_node(&mut anchored, depth + 1);
             }
@@ -136,6 +139,7 @@ impl<'t> Builder<'t> {
         let span = match &collection {
             // A map without braces is underlined at its first key.
             Value::Map(entries) if span.is_empty() && !entries.is_empty() => entries[0].key_span,
+            // The `+ 1` includes the closing bracket or brace.
             _ => Span::new(span.start, Marker::new(end.index() + 1, end.line(), end.col() + 1)),
         };
         Ok(Node::new(collection, span))

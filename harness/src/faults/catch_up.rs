@@ -13,8 +13,8 @@ use tokio::sync::watch;
 use crate::testbed::events::EventLog;
 use crate::testbed::status::{ClusterStatus, CommitIndices};
 
-/// Spawns a task that emits [`Event::CaughtUp`] for each node, and ends with the cluster at the latest.
-/// `before` is the status from before the fault.
+/// Spawns a task that emits [`Event::CaughtUp`] once for each node, when it has applied what was committed
+/// at the heal. The task ends when all have, or the cluster stops. `before` is the status before the fault.
 pub(super) fn report(
     fault: FaultId,
     before: ClusterStatus,
@@ -28,6 +28,7 @@ pub(super) fn report(
         let mut caught_up = BTreeSet::new();
         while status.changed().await.is_ok() {
             let latest = status.borrow_and_update().clone();
+            // Ignore the answers to polls from before the heal.
             let fresh = latest.since(healed);
 
             for group in fresh.groups() {
@@ -37,7 +38,8 @@ pub(super) fn report(
             }
 
             for node in fresh.nodes() {
-                if fresh.has_caught_up(node, &goals, &before) && caught_up.insert(node) {
+                if fresh.has_caught_up(node, &goals, &before) && !caught_up.contains(&node) {
+                    caught_up.insert(node);
                     events.emit(Event::CaughtUp { fault, node });
                 }
             }

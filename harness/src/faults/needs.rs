@@ -253,7 +253,8 @@ impl Feature {
             Feature::Promote | Feature::Membership | Feature::SpareNode if target.is_sharded() => {
                 Some("it is sharded, and this fault cannot name a group".to_string())
             }
-            // Without a shared log, a node that lost its data need not wait for the others.
+            // Positions show when a node that lost its data has caught up. Without one leader there is no
+            // shared log to catch up with, so they are not needed.
             Feature::Positions if !target.general.leaders.is_one() => None,
             Feature::Leader => require_keys(
                 target.reports_leader(),

@@ -146,7 +146,8 @@ impl Observer {
                 victims: BTreeMap::new(),
             }),
             EventKind::AcknowledgedWrite => Observer::Writes(injector.acknowledgements.hold()),
-            // The remaining events are changes of a role or an epoch. The present ones do not count.
+            // The remaining events are changes of a role or an epoch. The current status is noted first, so
+            // that only later changes count.
             event => {
                 let mut updates = injector.status.clone();
                 let mut known = KnownRoles::default();
@@ -195,8 +196,9 @@ struct FaultObserver {
 }
 
 impl FaultObserver {
-    /// Takes in an entry of the event log. If it is the awaited step of a fault, returns one event for
-    /// each victim. Returns `None` if the fault with the awaited label was skipped.
+    /// Processes an entry of the event log. Returns one occurrence for each victim if the entry is the
+    /// awaited step of a fault, and else an empty list. `None` ends the wait: the fault with the awaited
+    /// label was skipped.
     fn update(
         &mut self,
         record: EventRecord,
@@ -205,7 +207,7 @@ impl FaultObserver {
         clock: Clock,
     ) -> Option<Vec<Occurrence>> {
         let Event::Fault { fault, step } = record.event else { return Some(Vec::new()) };
-        // The faults of the first start have another injector.
+        // `faults` lacks those that hit the cluster's first start, which another injector runs.
         let Some(planned) = faults.get(&fault) else { return Some(Vec::new()) };
         let awaits_label = awaited.label.is_some();
         if awaits_label && awaited.label != planned.label {

@@ -247,6 +247,8 @@ impl Awaited {
             Some(_) => false,
         };
 
+        // Each row has the condition of a problem, the keys at which it is reported, its message and its
+        // help.
         let mut problems = Problem::found(&[
             (
                 match_error.is_some(),

@@ -108,7 +108,8 @@ pub(crate) fn erase(directory: &Path, names: &[&str]) -> io::Result<()> {
     erase_in_directory(&Dir::open(directory)?, Some(names), &spellings)
 }
 
-/// Erases in all entries of a directory, or `only` in the named ones. Continues after an error.
+/// Overwrites the `spellings` of secrets in all files below a directory, or `only` below the named entries.
+/// Continues after an error, and returns the first one.
 fn erase_in_directory(
     directory: &Dir,
     only: Option<&[&str]>,

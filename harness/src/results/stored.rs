@@ -44,6 +44,7 @@ pub fn list(out: &Path) -> anyhow::Result<Vec<StoredRun>> {
         });
     }
 
+    // A name begins with the time of creation.
     runs.sort_by(|left, right| left.name.cmp(&right.name));
     Ok(runs)
 }

@@ -58,7 +58,7 @@ impl ActiveRun<'_> {
             is_serving = Ok(false);
         }
 
-        // Without a load, the faults of the load never become due.
+        // Without a load, the faults of the load never begin, so they are recorded as pending.
         if !matches!(is_serving, Ok(true)) {
             let of_load = self.plan.faults.iter().filter(|fault| !fault.start.is_in_first_start());
             faults.extend(of_load.map(|fault| FaultRecord::pending(fault.id, fault.fault.kind())));
@@ -67,8 +67,9 @@ impl ActiveRun<'_> {
         is_serving
     }
 
-    /// Launches the cluster while the faults of the first start run. Returns their records, and the error
-    /// of the start or whether the cluster became ready after the last of them.
+    /// Launches the cluster while the faults of the first start run. Returns the records of these faults,
+    /// and the result of the launch: an error, or whether the cluster became ready after the last fault.
+    /// The outer error is that of a fault that could not be injected or healed.
     async fn launch_under_faults(
         &self,
     ) -> anyhow::Result<(Vec<FaultRecord>, anyhow::Result<bool>)> {
@@ -81,6 +82,7 @@ impl ActiveRun<'_> {
             let _guard = launch_guard;
             self.launch_until_ready(&progress).await
         };
+        // The faults end by themselves, or else with the launch, which watches `progress` meanwhile.
         let end_faults = async {
             tokio::select! {
                 () = injection.ended() => {}

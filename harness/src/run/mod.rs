@@ -79,12 +79,14 @@ pub async fn execute(
     context: RunContext,
 ) -> anyhow::Result<()> {
     let interrupt = context.interrupt.clone();
+    // Only the panics from now on are recorded in this run.
     let earlier_panics = panics::count();
     let plans = plan.by_workload();
 
     let (recording, started) = begin(&plans, Some(setup), context).await?;
     let result = match started {
         Ok(run) => run.run_and_stop().await,
+        // An interrupt makes the start fail, which is no error of the cluster.
         Err(_) if *interrupt.borrow() => {
             recording.events.emit(Event::Interrupted);
             Ok(())
@@ -126,6 +128,7 @@ async fn begin<'a>(
         Err(error) => return Ok((recording, Err(error))),
     };
 
+    // Each workload has its own `ActiveRun` on the same cluster, and the first one owns the others.
     let mut alongside = Vec::new();
     for (plan, recording) in further_plans.iter().zip(&recording.alongside) {
         alongside.push(ActiveRun::new(plan, recording, &target, &cluster, clock, &interrupt));

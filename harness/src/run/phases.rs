@@ -72,6 +72,8 @@ impl ActiveRun<'_> {
         if self.plan.sync_before_load {
             self.sync_disks().await?;
         }
+        // Stalls need the names of the nodes' functions. Read them now, so that no stall has to wait for
+        // that.
         if self.plan.faults.iter().any(|planned| planned.fault.needs().has(Feature::Stalls)) {
             self.cluster.read_functions().await?;
         }
@@ -214,7 +216,7 @@ impl ActiveRun<'_> {
         unfinished: &mut CleanupState,
     ) -> anyhow::Result<()> {
         let loads = try_join_all(self.workloads().map(ActiveRun::new_load)).await?;
-        // Nodes may connect directly before this, while the cluster is set up.
+        // Only now look for traffic that no fault can affect: during the setup, nodes may connect directly.
         if self.uses_links() {
             self.cluster.links().watch_bypasses()?;
         }
@@ -257,7 +259,8 @@ impl ActiveRun<'_> {
         let mut recording_functions = pin!(self.record_functions());
         let mut outcome_is_certain = pin!(outcome_is_certain);
 
-        // Each `break` is a reason to stop the clients before the duration is over.
+        // Each `break` is a reason to stop the clients before the duration is over. Sampling and adjusting
+        // never end; they are polled only so that they run.
         loop {
             // While a branch below runs, `clients` is not polled and starts no operation.
             tokio::select! {
@@ -271,6 +274,7 @@ impl ActiveRun<'_> {
                 never = &mut sampling => match never {},
                 never = &mut adjusting => match never {},
                 recorded = &mut recording_functions, if plan.records_functions => {
+                    // A run that records the nodes' functions needs its load only for that.
                     recorded?;
                     break;
                 }

@@ -15,7 +15,8 @@ pub(super) fn subdirectory(workload: &WorkloadSpec) -> String {
     format!("alongside-{}", workload.name())
 }
 
-/// Returns the setup of a run that begins now, for its first workload.
+/// Returns the content of the first event of a run that begins now: what is tested, and by which criteria.
+/// If the run has several workloads, the clients and the rate are the share of the first.
 pub fn setup(plan: &PlannedRun, target: &Target, record: TargetRecord) -> RunSetup {
     let now = chrono::Local::now();
     let first_workload = plan.by_workload().remove(0);

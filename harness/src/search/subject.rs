@@ -56,7 +56,8 @@ pub(super) struct Variant {
 }
 
 impl Subject {
-    /// Takes the target, the level of consistency, the checks and the known bugs of `plan`.
+    /// Builds a variant of `plan`, without its faults, for each promise under `explore` in the description of
+    /// its target. A plan from a suite keeps its own settings, and is the only variant.
     ///
     /// # Errors
     ///
@@ -78,7 +79,8 @@ impl Subject {
             promises = exploration.promises;
         }
 
-        // With the user's own level, the other promises would repeat the first with weaker settings.
+        // A level that the user chose replaces that of every promise, so the others would only repeat the
+        // first with weaker settings.
         if base.consistency.is_some() {
             promises.truncate(1);
         }
@@ -159,8 +161,9 @@ impl Subject {
         base.target.nodes = sizes[0];
 
         base.consistency = base.consistency.or(promise.consistency);
-        let is_eventual = !self.given.is_suite && !description.general.leaders.is_one();
-        if is_eventual && base.consistency.is_none() {
+        // A store without a single leader is assumed to promise only eventual consistency.
+        let defaults_to_eventual = !self.given.is_suite && !description.general.leaders.is_one();
+        if defaults_to_eventual && base.consistency.is_none() {
             base.consistency = Some("eventual".parse().expect("this is a level"));
         }
 

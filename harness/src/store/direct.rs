@@ -34,7 +34,8 @@ impl Target {
         self.ask_about(None, request, topology, node, member, limit).await
     }
 
-    /// Like [`ask`](Target::ask), with a value for `{key}`.
+    /// Sends a probe or an administrative request directly to `node`. `key` is the value of `{key}`, and
+    /// `member` is the node that joins or leaves, if the request is about one.
     pub(super) async fn ask_about(
         &self,
         key: Option<&Key>,
@@ -44,6 +45,7 @@ impl Target {
         member: Option<NodeId>,
         limit: Duration,
     ) -> Result<Response, RequestError> {
+        // If the node is on another machine, commands, logs and tests of ports are handled there.
         if let Some(remote) = &topology.remote
             && request.needs_host()
         {
@@ -55,6 +57,7 @@ impl Target {
 
         let names = Names { topology, node, spec: self.spec(), member };
         let endpoints = &topology.nodes[&node];
+        // A `log` request sends nothing. It succeeds if its text is in the node's log.
         if let Some(text) = &request.log {
             if !endpoints.logged(&names.text(text)) {
                 return Err(Transient(format!("{text:?} is not in its log")));

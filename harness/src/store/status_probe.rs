@@ -23,6 +23,7 @@ impl Target {
         node: NodeId,
         limit: Duration,
     ) -> Option<NodeStatus> {
+        // Without `status` or `ready`, the empty request only tests whether the node accepts connections.
         let request = self.status_request(node).or(self.ready_request(node));
         let request = request.cloned().unwrap_or_default();
 
@@ -32,6 +33,7 @@ impl Target {
         }
 
         let pointers = &self.description().status;
+        // Remember the store's own ID of this node, by which a status may name it as the leader.
         if let Some(id) = pointers.id.as_ref().map(|at| answer.find(at))
             && !id.is_null()
         {
@@ -80,8 +82,9 @@ impl Target {
         group_named(&answer.find(at)).ok_or_else(nothing)
     }
 
-    /// Reports a status pointer that matches nothing at any node. After a start timeout (`is_late`),
-    /// falls back to quoting the last status.
+    /// Asks the nodes for their status, and returns a message if none answers, or if a pointer of the
+    /// description matches nothing at any node. Otherwise it quotes the last status if the start has timed
+    /// out (`is_late`), and returns `None` if not.
     pub async fn diagnose_status(
         &self,
         topology: &Topology,
@@ -156,18 +159,19 @@ impl ReplicaReader<'_> {
 
         let named_leader = self.text(&pointers.leader).and_then(|name| topology.node_of(&name));
         let role = self.role(named_leader == Some(node));
-        let last_leader = format!("{LAST_LEADER}{}", group.suffix());
+        let last_leader_alias = format!("{LAST_LEADER}{}", group.suffix());
         if role == Role::Leader {
-            topology.learn(last_leader.clone(), node);
+            topology.learn(last_leader_alias.clone(), node);
         }
 
         let leader = match (&pointers.leader, role) {
             // A leader need not name itself.
             (Some(_), Role::Leader) => named_leader.or(Some(node)),
             (Some(_), _) => named_leader,
+            // The status has neither a leader nor a role.
             (None, Role::Up) => None,
             // If nodes report only their role, assume that they follow the last known leader.
-            (None, _) => topology.node_of(&last_leader),
+            (None, _) => topology.node_of(&last_leader_alias),
         };
 
         let seconds_behind = self.decimal(&pointers.seconds_behind);

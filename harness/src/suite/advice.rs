@@ -34,7 +34,8 @@ const WRONG_KEY: [(&str, &str, &str); 2] = [
     ("halves", "nodes", "name the nodes on one side: `halves: [n1, n2]` separates them from the others"),
 ];
 
-/// Improves the advice on an error in a suite.
+/// Replaces the general advice on an error in a suite by more specific advice, if there is any for this kind
+/// of error at this path.
 pub(super) fn refine(failure: &Failure<'_>, advice: &mut Advice) {
     let key = failure.key();
     let help = match (failure.kind, &failure.path[..]) {
@@ -45,7 +46,7 @@ pub(super) fn refine(failure: &Failure<'_>, advice: &mut Advice) {
         (ErrorKind::SecondKey(second), _) => {
             is_fault(second).then(|| format!("write `- {second}` for another fault"))
         }
-        // Workloads have defaults for everything, so the value of `expect` or `stop` is missing.
+        // Only a name under `expect` or `stop` can lack its value, the anomaly. A workload needs no value.
         (ErrorKind::MissingValue(name), _) => Some(missing_anomaly(key, name, advice)),
         (ErrorKind::WrongType(Expected::Map), [_, ..]) => not_a_map(failure, advice),
         (ErrorKind::WrongType(Expected::List), _) => None,
@@ -54,7 +55,7 @@ pub(super) fn refine(failure: &Failure<'_>, advice: &mut Advice) {
         }
         (ErrorKind::WrongType(_), _) => lookup(&WRONG_TYPE, key),
         (ErrorKind::Invalid(_), [.., Step::Key(gates), _]) if gates == "gates" => {
-            // Read on with the example in place of the rule, so that the gate is still validated.
+            // Parse on with an example in place of the invalid rule, so that the gate is still validated.
             let example = key.parse().map(Metric::example);
             advice.repair = example.ok().map(|rule| Repair::Replace(rule.to_string()));
             None
@@ -108,16 +109,17 @@ fn not_a_map(failure: &Failure<'_>, advice: &mut Advice) -> Option<String> {
     let parent = failure.path.keys().rev().nth(1).unwrap_or_default();
 
     let keys = failure.schema.at(failure.path).keys();
-    let victims = ["node", "isolate"].into_iter().find(|victims| keys.contains(victims));
+    let victim_key = ["node", "isolate"].into_iter().find(|name| keys.contains(name));
     if parent == "faults"
-        && let Some(victims) = victims
+        && let Some(victim_key) = victim_key
     {
         advice.problem.label("expected a map with the parameters of the fault");
         return Some(format!(
-            "write for example `{key}: {{ {victims}: leader, at: 2s, for: 1s }}`"
+            "write for example `{key}: {{ {victim_key}: leader, at: 2s, for: 1s }}`"
         ));
     }
 
+    // A setting stands where the target's name belongs, as in `target: { nodes: 3 }`.
     let is_of_target = |key: &str| key == "target" || key == "control";
     if let Some(value) = failure.node().text()
         && is_of_target(parent)
@@ -127,13 +129,15 @@ fn not_a_map(failure: &Failure<'_>, advice: &mut Advice) -> Option<String> {
         return Some(format!("name the target first: `{{ store: {{ {key}: {value} }} }}`"));
     }
 
+    // Only a workload or a fault of a run gets the hint to `splitbrain explain`.
     if failure.path.keys().any(is_of_target) || !["workload", "faults"].contains(&parent) {
         return None;
     }
     Some(format!("`splitbrain explain {key}` shows its keys"))
 }
 
-/// Returns help for an unknown key or name, unless the general advice is better.
+/// Returns help for the unknown key or name `word`, unless the general advice is better. `known` are the
+/// names that are valid in its place. For a fault or a gate, it also rewords the message in `advice`.
 fn unknown(
     failure: &Failure<'_>,
     word: &str,
@@ -154,7 +158,8 @@ fn unknown(
         _ => {}
     }
 
-    // At the top of a suite, a key that is valid elsewhere is more likely misplaced than misspelled.
+    // A repair means that the general advice has found a likely typo. That advice stays, except at the top of
+    // a suite, where a key that is valid elsewhere is more likely misplaced than misspelled.
     if advice.repair.is_some() {
         let is_at_top = failure.path.len() == 1;
         return if is_at_top { proper_place(failure, word) } else { None };
@@ -174,6 +179,7 @@ fn unknown(
 
 /// Returns help that says where a misplaced key belongs.
 fn proper_place(failure: &Failure<'_>, key: &str) -> Option<String> {
+    // These paths are looked up in the schema, where index 0 stands for any item of a list.
     let has_key = |path: &Path| failure.schema.at(path).keys().contains(&key);
     let run = Path::from_keys(&["runs"]).index(0);
     let fault = run.key("faults").index(0);

@@ -53,9 +53,9 @@ impl Prediction {
 pub struct Alternatives(pub(super) BTreeMap<String, Vec<Prediction>>);
 
 impl Alternatives {
-    /// Returns `run` with the same seed, workload and faults, but with other settings, in the order in
-    /// which to try them: first the user's settings with only the protection added, then all settings
-    /// of the suite.
+    /// Returns copies of a failed `run` with other settings that the suite expects to pass, in the order in
+    /// which to try them: first the user's settings plus the protection that the canary's control adds, then
+    /// the suite's safe settings as a whole.
     pub fn for_run(&self, run: &PlannedRun, kinds: &KnownTargets) -> Vec<PlannedRun> {
         let predictions = self.predictions_for(&run.name);
         let protected = predictions.iter().map(|prediction| prediction.protect(&run.target, kinds));

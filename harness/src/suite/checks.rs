@@ -23,6 +23,7 @@ pub struct CheckSpec(#[schemars(with = "Either<String, Check>")] pub Check);
 /// A command that runs after the final reads. Exit code 0 means that it holds, and 1 that it fails.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
+#[schemars(rename = "CheckWithOptions")]
 pub struct Check {
     /// The command line. `{run}` is the run directory, and `{all.client}` lists the nodes' addresses.
     pub command: String,

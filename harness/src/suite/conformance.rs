@@ -11,7 +11,8 @@ use crate::store::description::Description;
 use crate::store::description::conformance::Configuration;
 use crate::store::loading::spec::TargetSpec;
 
-/// Returns the valid suite for `target`. The runs of the second configuration are named `2-LOAD`.
+/// Returns the conformance suite for `target`: a run for each configuration in its description and each load
+/// that is selected for it. A run is named after the number of the configuration and the load, as `2-LOAD`.
 ///
 /// # Errors
 ///
@@ -24,7 +25,7 @@ pub fn suite(target: &TargetSpec, kinds: &KnownTargets) -> Result<Suite, String>
     let kind = target.kind_in(kinds).ok_or_else(|| format!("unknown target `{}`", target.kind))?;
 
     for (number, configuration) in (1..).zip(kind.configurations()) {
-        // The size of an external cluster is fixed.
+        // One node is enough by default, but the size of an external cluster is fixed.
         let smallest = if kind.has_own_processes() { 1 } else { target.nodes };
         let nodes = configuration.nodes.unwrap_or(smallest);
         let change = TargetSpec { nodes, set: configuration.set.clone(), ..TargetSpec::named("") };

@@ -386,7 +386,8 @@ fn complete_target(
 ) -> Result<(), DocumentError> {
     let Some(spec) = target else { return Ok(()) };
 
-    let whole = match &spec.own {
+    // The description is written in the suite, or in a file beside it. For a known target, this is `None`.
+    let resolved = match &spec.own {
         Some(own) => Some(like::Source { document, at, own }.resolve(kinds, &[])?),
         None => {
             let file = std::path::Path::new(&document.file).with_file_name(&spec.kind);
@@ -394,13 +395,14 @@ fn complete_target(
         }
     };
 
+    // 0 means that the suite gives no size. A target without a kind only changes another, and keeps its size.
     if spec.nodes == 0 && !spec.kind.is_empty() {
-        let description = whole.as_ref().or_else(|| spec.kind_in(kinds));
+        let description = resolved.as_ref().or_else(|| spec.kind_in(kinds));
         spec.nodes = description.and_then(Description::size).unwrap_or(DEFAULT_NODES);
     }
 
-    if let Some(whole) = whole {
-        *spec = spec.clone().with_description(whole, kinds);
+    if let Some(description) = resolved {
+        *spec = spec.clone().with_description(description, kinds);
     } else if let Some(kind) = kinds.get(&spec.kind) {
         spec.sort_settings(kind);
     }

@@ -54,8 +54,9 @@ impl FromStr for Assignment {
     }
 }
 
-/// Gives every run these settings, and turns canaries into ordinary runs. Does nothing if there are
-/// no assignments. Call [`check`] on the result. Also returns the settings to try if a run fails.
+/// Applies the `assignments` of `--set` to every target, and turns canaries into ordinary runs. Returns the
+/// changed suite, which the caller must [`check`], and the other settings to try if a run fails. Does nothing
+/// if there are no assignments.
 ///
 /// Fails if a name is given twice, or if a new number of nodes would make a fault hit another
 /// process.
@@ -140,8 +141,9 @@ fn is_renumbered(suite: &Suite, run: &Run, nodes: u16) -> bool {
     ![0, target.nodes].contains(&nodes) && run.possible_faults().any(names_more)
 }
 
-/// Removes from each canary its expectation, its control and the settings that weaken it. Drops a
-/// canary that then equals an earlier run, which inherits its prediction.
+/// Removes from each canary its expectation, its control, the settings that weaken it and, if that name is
+/// free, the prefix `canary-`. Returns for each run the settings that the suite predicts to pass. A canary
+/// that now equals an earlier run is dropped, and that run gets its prediction.
 fn make_canaries_ordinary(suite: &mut Suite, kinds: &KnownTargets) -> Alternatives {
     let predictions = Prediction::of_runs(suite, kinds);
     let names: BTreeSet<String> = suite.runs.iter().map(|run| run.name.clone()).collect();

@@ -50,6 +50,8 @@ pub fn kept_in(data: &Path) -> PathBuf {
 }
 
 impl Journal {
+    /// Opens and locks the journal of a data directory, or creates it. The changes that earlier
+    /// processes have left unsynced are pending again.
     pub(super) fn open(data: &Path) -> Result<Journal> {
         let kept = kept_in(data);
         fs::create_dir_all(&kept).with_context(|| format!("cannot create {}", kept.display()))?;

@@ -155,7 +155,8 @@ impl Pending {
         self.undo.iter().map(|(_, undo)| undo)
     }
 
-    /// Applies an event. Returns the kept files that can now be deleted.
+    /// Applies the event with this number. Returns the unlinked files that were kept for an undo,
+    /// and can now be deleted because their removal is durable.
     pub(super) fn apply(&mut self, number: u64, event: Event) -> Vec<UnlinkedFile> {
         match event {
             // Changes that a power failure would undo.

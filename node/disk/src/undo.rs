@@ -135,7 +135,7 @@ impl Rollback {
         }
     }
 
-    /// Undoes one change, unless it survives.
+    /// Undoes one unsynced change, unless it is chosen to survive the power failure.
     fn undo(&mut self, undo: &Undo, journal: &Journal) -> io::Result<()> {
         match undo {
             Undo::Bytes(bytes) => self.undo_write(bytes)?,
@@ -158,6 +158,7 @@ impl Rollback {
                 }
             }
             Undo::Names(change) => {
+                // Changes are visited newest first, and the oldest `names_on_disk` of them survive.
                 self.names_left -= 1;
                 if self.names_left >= self.names_on_disk {
                     self.loss.names += 1;

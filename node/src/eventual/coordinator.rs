@@ -104,7 +104,7 @@ impl Engine {
             CoordinatedRequest { client: Some(client), key, deadline, targets, quorums, is_write };
         match operation {
             Operation::Write(update) if !reads => self.start_write(request, update, None),
-            then => self.start_read(request, then),
+            operation => self.start_read(request, operation),
         }
     }
 
@@ -162,6 +162,7 @@ impl Engine {
 
     /// Handles an answer of the read phase. The one that completes the quorum ends that phase.
     pub(super) fn on_found(&mut self, from: Place, round: Round, record: Option<Arc<Record>>) {
+        // This removes the request from `self.pending`; `wait_or_end` puts it back if necessary.
         let Some(mut pending) = self.take_answered(round, from) else { return };
         let Phase::Read { then, found } = &mut pending.phase else { return self.end(pending) };
         found.push((from, record));

@@ -100,6 +100,7 @@ impl Engine {
         let mut nodes = startup.initial_peers.clone().context("the members cannot change")?;
         nodes.push(startup.me);
         nodes.sort_unstable();
+        // This node's index in the sorted list.
         let me = nodes.partition_point(|node| *node < startup.me);
 
         let (disk, store) = Disk::recover(startup, settings)?;
@@ -110,6 +111,7 @@ impl Engine {
         let mut peers: Vec<Peer> = nodes.iter().map(|&id| Peer { id, ..Peer::default() }).collect();
         peers[me].boot = BootId(random.next_u64());
 
+        // Without leaders, requests wait in `early` until it is known which nodes are up.
         let (copies, early) = match settings.leaders {
             Leaders::Many(_) => (nodes.len(), None),
             Leaders::None(quorums) => (quorums.n.into(), Some(Vec::new())),
@@ -128,7 +130,8 @@ impl Engine {
             store,
             disk,
             pending: BTreeMap::new(),
-            // A late answer to an earlier process must not match a round of this one.
+            // A late answer to an earlier process must not match a round of this one. The shift
+            // leaves room to count up.
             round: random.next_u64() >> 16,
             writer: Writer::new(startup.me, settings.bugs, random),
             early,
@@ -158,6 +161,9 @@ impl Engine {
 
     /// Merges a record into the store and the log. Returns the change that must be on disk before
     /// the record counts as stored, or `None` if the result would be too large.
+    ///
+    /// `hints` are the replicas to which this node must deliver the record. `source` is the process
+    /// that has sent it, and so need not get it back.
     fn merge(
         &mut self,
         key: Arc<str>,
@@ -174,7 +180,8 @@ impl Engine {
                 }
                 merged
             }
-            // Nodes would otherwise pass the tombstone back and forth.
+            // An expired tombstone is not stored, or nodes would pass it back and forth. Changes
+            // are numbered from 1, so there is nothing to wait for.
             None if self.has_expired(incoming) => return Some(0),
             None => Arc::clone(incoming),
         };
@@ -397,6 +404,7 @@ impl Replica for Engine {
         match input {
             Input::Clock(wall) => self.clock.wall = wall,
             Input::Frame { from, payload } => self.on_frame(from, &payload),
+            // After a start, requests wait in `early` until it is known which nodes are up.
             Input::Request { id, request, deadline } => match &mut self.early {
                 Some(early) if early.len() < EARLY_MAX => {
                     early.push(EarlyRequest { id, request, deadline })

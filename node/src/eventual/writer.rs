@@ -81,19 +81,21 @@ impl Engine {
         let own = self.store.get(key).map(|entry| &entry.record);
         let merged = Record::merge_optional(own, read, self.settings.bugs);
         let base = merged.as_deref();
+
+        // The writer id for keys of other nodes changes whenever this node drops such a key.
         let id = if self.is_replica(key) { self.writer.own } else { self.writer.fallback };
-        let least = read.map(|record| record.timestamp().next()).unwrap_or_default();
+        let min_timestamp = read.map(|record| record.timestamp().next()).unwrap_or_default();
 
         let record = match update {
             Update::Put { value, context } => {
-                self.put(id, base, value.clone(), context.as_ref(), least)?
+                self.put(id, base, value.clone(), context.as_ref(), min_timestamp)?
             }
             Update::Add(by) if self.settings.counters == Counters::Crdt => {
                 add_to_share(id, base, *by)?
             }
             Update::Add(by) => {
                 let sum = add_to_value(base, *by)?;
-                self.put(id, base, Some(sum.to_string().into()), None, least)?
+                self.put(id, base, Some(sum.to_string().into()), None, min_timestamp)?
             }
             Update::Increment(by) => self.increment(base, *by)?,
         };
@@ -165,7 +167,8 @@ fn replace_siblings(
         versions.clear();
     }
 
-    // A client can invent a context that already covers the new dot.
+    // The dot (writer and counter) that identifies the new version must not count as seen, but a
+    // client can invent a context that covers it.
     let first_unseen = seen.get(version.dot.writer).saturating_add(1);
     version.dot.counter = version.dot.counter.max(first_unseen);
     seen.add(version.dot);

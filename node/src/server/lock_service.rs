@@ -153,6 +153,8 @@ impl LockService {
         }
     }
 
+    /// Tries to take the leader's lock: a key in etcd that expires with a lease. The revision at
+    /// which the key was created is the fencing token.
     async fn acquire_from_etcd(&self, base: &Url) -> Result<LockResponse> {
         let lease = self.grant_lease(base).await?;
 
@@ -178,7 +180,7 @@ impl LockService {
             return Ok(LockResponse::NotHeld);
         }
 
-        // An earlier request got the lock, and its response was lost.
+        // The key names this node: an earlier request got the lock, and its response was lost.
         let earlier_lease = held["lease"].as_str().context("expected a key under a lease")?;
         let token = parse_number(&held["create_revision"])?;
         self.leases.borrow_mut().insert(token, earlier_lease.to_string());

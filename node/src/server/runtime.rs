@@ -87,6 +87,7 @@ pub(crate) async fn serve(config: NodeConfig, open: Open) -> Result<()> {
     LocalSet::new().run_until(serve_locally(config, open)).await
 }
 
+/// Opens the node, and serves clients and peers until a signal or an error. Needs a `LocalSet`.
 async fn serve_locally(config: NodeConfig, open: Open) -> Result<()> {
     let mut terminate = signal(SignalKind::terminate()).context("cannot await SIGTERM")?;
     let mut interrupt = signal(SignalKind::interrupt()).context("cannot await SIGINT")?;
@@ -340,7 +341,8 @@ impl Node {
         self.replica.step(now, input);
     }
 
-    /// Never blocks. Adds the receipts of frames that were dropped to `unsent`.
+    /// Carries out an effect of the replica, without blocking. Adds the receipts of frames that
+    /// were dropped to `unsent`.
     fn carry_out(&mut self, effect: Effect, unsent: &mut Vec<u64>) {
         match effect {
             Effect::Send { to, payload, replaceable, receipt } => {
@@ -365,6 +367,7 @@ impl Node {
             }
             Effect::Save { number, image, stands_alone, blocks_log } => {
                 let saving = self.snapshots.save(number, move || image.run(), stands_alone);
+                // The log's writer waits for the snapshot, so no later record is written before it.
                 if blocks_log {
                     self.writer.run(move || saving.wait());
                 }
@@ -435,7 +438,8 @@ fn open_storage(
         initial_peers: config.initial_peers.clone(),
         seed: random()?,
         snapshot: stored.image,
-        // A snapshot is always synced, so it can be ahead of an unsynced log.
+        // Whether the snapshot counts even if the log does not reach it. A snapshot is always
+        // synced, so it can be ahead of an unsynced log.
         snapshot_stands_alone: stored.stands_alone || model.fsync() != Fsync::Always,
         records: recovered.records,
         purged: recovered.purged,

@@ -73,7 +73,8 @@ pub fn predict(settings: &Settings, nodes: u16) -> Vec<Prediction> {
 fn predict_failovers(settings: &Settings, nodes: u16, found: &mut Vec<Prediction>) {
     // A write is safe only if its holders overlap the nodes whose entries the next leader has.
     let holders = holders(settings, nodes);
-    if holders.saturating_add(compared(settings, nodes)) <= nodes {
+    let must_overlap = holders.saturating_add(compared(settings, nodes)) > nodes;
+    if !must_overlap {
         let why = format!(
             "an acknowledged write is certain to be on only {holders} of {nodes} nodes; a node \
              without it can become the leader"
@@ -82,7 +83,7 @@ fn predict_failovers(settings: &Settings, nodes: u16, found: &mut Vec<Prediction
         found.push(Prediction::with_faults(Anomaly::LostWrite, &switches, &why));
     }
 
-    // A deposed leader can only collect confirmations from a minority.
+    // Without fencing, a deposed leader can still get a write confirmed, unless it needs all nodes.
     if !settings.fencing && settings.majority && holders < nodes {
         found.push(Prediction::with_faults(
             Anomaly::LostWrite,

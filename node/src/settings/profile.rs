@@ -72,6 +72,7 @@ pub const PROFILES: [Profile; 8] = [
     },
 ];
 
+/// The settings with all protections on, with which the node is Raft.
 pub(super) fn raft() -> Settings {
     Settings {
         replication: Replication::Quorum,

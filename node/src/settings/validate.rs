@@ -19,8 +19,8 @@ impl Settings {
         }
     }
 
-    /// Checks the values against the numbers of all nodes, for example that each standby is one of
-    /// them.
+    /// Checks that the settings fit a cluster of the nodes with these ids, for example that each
+    /// standby is one of them.
     pub fn check_cluster(&self, nodes: &[u16]) -> Result<(), ConfigError> {
         let refuse = |name: &str, expected: String, help| {
             Err(ConfigError::Cluster { what: self.assignment(name), expected, help })
@@ -76,8 +76,8 @@ impl Settings {
         self.check_quorum_overlap(before, after.len())
     }
 
-    /// Checks that the nodes that acknowledge a write overlap every majority, while `before` voters
-    /// are changed into `count`.
+    /// Checks that the nodes that acknowledge a write overlap every majority, while the number of
+    /// voters changes from `before` to `count`.
     fn check_quorum_overlap(&self, before: usize, count: usize) -> Result<(), ConfigError> {
         // A majority of the next configuration intersects every majority of this one, but not every
         // smaller set. Settings that already allow lost writes need no check.

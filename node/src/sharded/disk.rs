@@ -106,6 +106,7 @@ impl SharedDisk {
             hosted.iter().map(|group| (*group, without_data(startup))).collect();
 
         for Record { kind, payload } in &startup.records {
+            // A record of a group has a flag in its kind, and the id of the group in its payload.
             ensure!(kind & KIND_SHARDED != 0, OTHER_GROUPS);
             let mut payload = payload.clone();
             let group = untag(&mut payload).context(OTHER_GROUPS)?;
@@ -123,7 +124,8 @@ impl SharedDisk {
             own.snapshot = Some(bytes.clone());
             own.snapshot_stands_alone |= stands_alone;
 
-            // The next file repeats the image. It is already encoded, so its job never runs.
+            // One snapshot file holds the images of all groups, so the next one needs this image
+            // again. It is already encoded, so the job that would encode it never runs.
             let bytes = Arc::new(OnceLock::from(bytes));
             disk.group(group).image = Some(Image { job: Job::new(Vec::new), bytes, stands_alone });
         }

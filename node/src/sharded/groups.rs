@@ -37,7 +37,8 @@ struct Member {
 }
 
 impl Groups {
-    /// `nodes` are all nodes of the cluster.
+    /// Recovers a replica for each group of which this node is a member. `nodes` are all nodes of
+    /// the cluster.
     pub(super) fn open(
         startup: &Startup,
         settings: &ShardedSettings,
@@ -159,7 +160,7 @@ impl Groups {
     }
 
     /// Turns the effect of a group into one of the node. Replies go to `replies` instead, and
-    /// writes to the shared disk.
+    /// writes go to the shared disk.
     fn translate(
         &mut self,
         group: GroupId,
@@ -186,6 +187,7 @@ impl Groups {
                 Effect::Compute { number: number.map(|own| own << 8 | u64::from(group.0)), job }
             }
             Effect::Log(severity, line) => Effect::Log(severity, format!("{group}: {line}")),
+            // The node is already connected to all others, and groups cannot use the lock service.
             Effect::Members(_) | Effect::Lock { .. } => return,
         };
         self.effects.push(effect);

@@ -15,7 +15,8 @@ use crate::types::Now;
 /// The most lists across groups that a node coordinates at once. Each can hold megabytes.
 const LISTS_MAX: usize = 32;
 
-/// One attempt of `request`, which lists `prefix`.
+/// Makes one attempt of `request`, which lists the keys with `prefix`. If a single group can own
+/// such keys, it gets the request as it is. Otherwise each group lists its part.
 pub(super) async fn list(
     task: &Task,
     request: &Request,

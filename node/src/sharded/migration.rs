@@ -29,14 +29,14 @@ pub(super) async fn request(task: &Task, mut range: Range, to: GroupId, deadline
         let group = task.host().map.owner(&range.start);
         let command = ShardCommand::Move { range: range.clone(), to, freezes };
         let outcome = task.propose(group, command).await;
-        if is_full(&outcome) {
+        if is_quota_exceeded(&outcome) {
             return outcome;
         }
 
         if let Some(Answer::Owner(placement)) = outcome.answer() {
             task.host().map.assign(&placement.range, placement.group);
-            // Only the target itself can confirm that it has a part. The next one starts at its
-            // end.
+            // A part has arrived only when the target itself says that it owns it. The rest of the
+            // range, if there is one, starts at the end of that part.
             if group == to && placement.group == to {
                 match placement.range.end.clone().filter(|end| range.ends_after(end)) {
                     Some(next) => range.start = next,
@@ -65,7 +65,7 @@ fn check_move(task: &Task, range: &Range, to: GroupId) -> Result<(), String> {
     }
 }
 
-fn is_full(outcome: &Outcome) -> bool {
+fn is_quota_exceeded(outcome: &Outcome) -> bool {
     outcome.answer() == Some(&Answer::Refused(Refusal::QuotaExceeded))
 }
 
@@ -106,7 +106,7 @@ async fn copy_chunk(
     let install = ShardCommand::Install { source, number, range, entries, is_last: next.is_none() };
     let outcome = task.propose(to, install).await;
 
-    if is_full(&outcome) {
+    if is_quota_exceeded(&outcome) {
         return task.propose(source, ShardCommand::Cancel { number }).await.is_written();
     }
     if outcome.is_written() {

@@ -63,7 +63,7 @@ async fn route(task: &Task, request: &Request, deadline: Now) -> Outcome {
 
 /// Repeats a request while it is refused because its keys are elsewhere, locked or frozen.
 async fn attempt_with_retries(task: &Task, request: &Request, deadline: Now) -> Outcome {
-    // The last attempt starts early enough for the client to get a definite answer.
+    // No pause reaches into the last quarter of the time, so that the client gets a definite answer.
     let give_up = deadline - deadline.saturating_sub(task.now()) / 4;
     let mut backoff = BACKOFF_FIRST;
     let mut redirects: u32 = 0;
@@ -71,10 +71,11 @@ async fn attempt_with_retries(task: &Task, request: &Request, deadline: Now) -> 
     loop {
         let outcome = attempt(task, request, deadline).await;
         match outcome.answer() {
+            // The router's map was outdated, and the group has answered with the owner that it knows.
             Some(Answer::Owner(placement)) => {
                 task.host().map.assign(&placement.range, placement.group);
                 redirects += 1;
-                // Replicas that are behind can point at each other.
+                // Retry at once, but pause now and then: replicas that are behind can point at each other.
                 if !redirects.is_multiple_of(REDIRECTS_PER_PAUSE) {
                     continue;
                 }
@@ -114,7 +115,8 @@ fn unsupported(request: &Request) -> Option<&'static str> {
     })
 }
 
-/// Sends a request once, by the current map.
+/// Sends a request once, to the group that owns its keys by the router's map. A request without a key goes
+/// to [`LOCK_GROUP`]. Lists, and transactions that span groups, are sent to several groups.
 async fn attempt(task: &Task, request: &Request, deadline: Now) -> Outcome {
     let partitioning = task.settings.partitioning;
     let owner = |key: &Arc<str>| task.host().map.owner(&partitioning.position(key));

@@ -112,6 +112,8 @@ pub(super) async fn coordinate(
 ) -> Outcome {
     task.host().last_transaction.number += 1;
     let id = task.host().last_transaction;
+    // The anchor is the participant whose log holds the decision. It must prepare first, because it
+    // reports a transaction that it does not know as aborted.
     let anchor = scopes.keys().next().copied().unwrap_or_default();
     let coordinator = Coordinator { task, id, anchor, scopes, deadline };
 

@@ -90,6 +90,7 @@ impl Clients {
             waited: Micros(0),
             invoked,
             completed: None,
+            // The outcome stays unknown unless an answer replaces it.
             outcome: Outcome::Info(Reason::new("unanswered")),
         });
         self.waiting.insert(id.into());

@@ -38,7 +38,8 @@ impl<S: Simulated, E> World<S, E> {
             return;
         }
 
-        // The sender may have noticed that it has no connection.
+        // A receipt asks for a report if the frame is dropped unsent. That happens only if the sender has
+        // noticed that it has no connection.
         let is_broken = self.replica(to).is_none() || self.network.cuts.contains(&(from, to));
         if let Some(receipt) = receipt
             && is_broken
@@ -53,6 +54,7 @@ impl<S: Simulated, E> World<S, E> {
             payload[at] = replacements[self.random.random_range(0..4)];
         }
 
+        // Frames are repeated as often as they are lost. The loss itself happens in `transmit`.
         if self.chance(self.conditions.loss) && self.model.may_repeat(&payload, receipt.is_some()) {
             let again = Input::Frame { from, payload: payload.clone() };
             self.transmit(from, to, Event::Input(to, again));

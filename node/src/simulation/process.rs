@@ -285,7 +285,7 @@ impl<S: Simulated, E> World<S, E> {
                 self.begin_sync(id);
             }
             Effect::Purge { records } => {
-                // The real log deletes only whole segments.
+                // The real log deletes only whole segments, so it may keep some of these records.
                 let records = records.saturating_sub(self.random.random_range(0..4));
                 self.disk(id).purge(records);
             }
@@ -295,6 +295,7 @@ impl<S: Simulated, E> World<S, E> {
                 self.run_in_background(id, Event::Saved);
             }
             Effect::Compute { number, job } => {
+                // The job runs at once; only the report of its end is delayed.
                 job.run();
                 if let Some(number) = number {
                     self.run_in_background(id, Event::Computed(number));

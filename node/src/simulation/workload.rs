@@ -97,12 +97,14 @@ pub(crate) fn run<S: Simulated>(
     for client in 0..run.clients.count() {
         run.world.after_micros(0..20_000, Event::Request(client));
     }
+    // `Concurrency` stands for a run with concurrent clients and no faults.
     if run.setup.faults != Cause::Concurrency {
         run.after_paced(50_000..200_000, Event::Fault);
     }
     run.after_paced(50_000..200_000, Event::Operate(OPERATOR));
     run.run_until(run.setup.phase());
 
+    // In the second phase the nodes converge, without faults and with correct clocks.
     run.world.end_faults();
     run.world.ids().for_each(|node| run.world.skew(node, 0));
     run.run_until(2 * run.setup.phase());

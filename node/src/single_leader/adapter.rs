@@ -33,6 +33,7 @@ impl SingleLeader {
         settings: &Settings,
         shard: Option<Shard>,
     ) -> Result<Self> {
+        // A purge is given as a number of records on disk, so the recovered ones must be counted too.
         let mut purge_points = PurgePoints::default();
         let mut recovered = RecoveredState::decode(startup, |record| purge_points.count(record))?;
         let Startup { me, archived, seed, .. } = *startup;
@@ -43,6 +44,7 @@ impl SingleLeader {
             }
             // The snapshot holds the shard.
             Some(_) => {}
+            // The store is not sharded, and this is the node's only log.
             None => info!(
                 "{me} has {} entries on disk, {} of them in a snapshot; {archived} removed entries \
                  are in lost+found",
@@ -92,7 +94,8 @@ impl Replica for SingleLeader {
 }
 
 impl SingleLeader {
-    /// `None` if the action leaves nothing to do: no record can be purged, or no entry archived.
+    /// Translates an action of the protocol into an effect for the server, with its data as bytes.
+    /// Returns `None` if the action leaves nothing to do: no record can be purged, or no entry archived.
     pub(super) fn encode(&mut self, action: Action) -> Option<Effect> {
         Some(match action {
             Action::Send { to, message } => encode_send(to, &message),
@@ -100,6 +103,7 @@ impl SingleLeader {
                 records.iter().for_each(|record| self.purge_points.count(record));
                 Effect::Persist { records: records.iter().map(WalRecord::encode).collect(), token }
             }
+            // The protocol names a log index, but the disk needs a number of records.
             Action::Purge { upto } => Effect::Purge { records: self.purge_points.take_upto(upto)? },
             Action::Archive { entries, committed, leader_id } => {
                 let first = entries.first()?.id;
@@ -109,6 +113,7 @@ impl SingleLeader {
             }
             Action::Save { number, snapshot, received, blocks_log } => {
                 let image = Job::new(move || snapshot.encode());
+                // A snapshot from the leader counts after a restart even if the log does not reach it.
                 Effect::Save { number, image, stands_alone: received, blocks_log }
             }
             Action::Compute { number, job } => Effect::Compute { number, job },

@@ -71,6 +71,7 @@ pub(crate) struct Jobs {
 }
 
 impl Context {
+    /// The state of a node at its start. Only the entries in the snapshot are known to be committed.
     pub(crate) fn new(
         me: NodeId,
         initial_peers: Option<Vec<NodeId>>,
@@ -82,6 +83,7 @@ impl Context {
         let mut cx = Context {
             me,
             boot_id: seed,
+            // `reload_configuration` below replaces this, once the number of voters is known.
             invariants: Invariants::promised_by(&settings, 0),
             settings,
             limits: Limits::default(),
@@ -110,6 +112,7 @@ impl Context {
             counters: Counters::default(),
         };
 
+        // The log on disk does not reach the snapshot, so it must begin anew before anything is appended.
         if recovered.needs_reset {
             cx.barrier.write(WalRecord::Reset(cx.log.base()));
         }

@@ -14,7 +14,7 @@ use crate::settings::{Bug, Demote};
 use crate::types::LeaderId;
 
 impl Core {
-    /// Decides whether to obey a leader, and follows it if it is new.
+    /// Returns whether this node obeys a leader that it has heard, and becomes its follower if it is new.
     pub(crate) fn recognize_leader(&mut self, leader_id: LeaderId) -> bool {
         let cx = &mut self.cx;
         if cx.rejects_second_leader(leader_id) {
@@ -23,6 +23,8 @@ impl Core {
 
         let epoch = cx.hard.epoch();
         let known = cx.hard.leader_id();
+        // A leader below the known one is always outdated. With fencing, so is any of an earlier epoch,
+        // even if this node knows no leader of its own epoch yet.
         let is_fenced = cx.settings.fencing && leader_id.epoch < epoch;
         let is_outdated = is_fenced || leader_id < known;
         if is_outdated && !cx.has_bug(Bug::AcceptLowerEpoch) {
@@ -35,7 +37,7 @@ impl Core {
         let keeps_role = match &mut self.role {
             Role::Follower(follower) if follower.leader_id == leader_id => return true,
             Role::Leader(leader) => leader.defies(cx, leader_id),
-            // With `resume` it leads as soon as its epoch is on disk, even beside another leader.
+            // With `resume`, this node leads as soon as its epoch is on disk, even beside another leader.
             Role::Candidate(Candidate::Persisting(_)) => {
                 cx.settings.resume && cx.settings.demote != Demote::OnContact
             }

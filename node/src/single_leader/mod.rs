@@ -86,8 +86,11 @@ impl Core {
         seed: u64,
         now: Now,
     ) -> Self {
+        // Forwarded requests are numbered from a random start, so that a response to an earlier process
+        // matches none of them.
         let first_forward = if settings.bugs.has(Bug::ReuseRequestNumber) { 0 } else { seed };
         let disk = recovered.disk.clone();
+        // Only a node without data that is not waiting to be added can help to found the cluster.
         let may_bootstrap = recovered.is_empty() && initial_peers.is_some();
 
         let mut core = Core {

@@ -121,6 +121,7 @@ impl RecoveredState {
             Point::End => end,
             Point::Index(index) => index,
             Point::Gtid(Gtid(id)) => id.index,
+            // Without a snapshot `first` is 0, and no time is too early.
             Point::Time(time) if first > 0 && time < self.snapshot.written => {
                 return Err(self.before_snapshot_error(point));
             }
@@ -136,6 +137,7 @@ impl RecoveredState {
         if index > end {
             return Err(PointError::BeyondEnd { point, last: end });
         }
+        // A GTID also names the leader that wrote the entry, and another one may have written this index.
         if let Point::Gtid(Gtid(asked)) = point
             && let Some(found) = self.log.id_at(index)
             && found != asked

@@ -95,6 +95,7 @@ fn values(replayed: &ReplayOutcome) -> Result<BTreeMap<Arc<str>, Arc<str>>> {
 /// used twice.
 fn write(into: &Path, identity: Identity, replayed: ReplayOutcome) -> Result<()> {
     let shown = into.display();
+    // A directory that cannot be read counts as one with content.
     let has_content =
         into.exists() && fs::read_dir(into).map_or(true, |mut files| files.next().is_some());
     ensure!(
@@ -110,7 +111,10 @@ fn write(into: &Path, identity: Identity, replayed: ReplayOutcome) -> Result<()>
     // The log refers to the snapshot, so the snapshot is written first.
     if base.index > 0 {
         let image = snapshot.encode();
-        snapshot_file::write(&Disk::default(), &into.join("snapshot"), identity, true, &image)
+        // Recovery accepts such a snapshot even if the log does not reach it.
+        let stands_alone = true;
+        let path = into.join("snapshot");
+        snapshot_file::write(&Disk::default(), &path, identity, stands_alone, &image)
             .with_context(context)?;
     }
 

@@ -48,7 +48,7 @@ impl Core {
         leader.into_iter().flat_map(|leader| leader.followers())
     }
 
-    /// The fields of `/status`.
+    /// The fields of `/status`. `truncated` counts the entries archived in lost+found.
     fn fields(&self, truncated: u64) -> Value {
         let cx = &self.cx;
         let last = cx.log.last();

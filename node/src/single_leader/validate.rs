@@ -28,7 +28,8 @@ const NUMBER_MAX: u64 = 1 << 62;
 pub(crate) const EPOCH_STEP_MAX: u64 = 1 << 24;
 
 impl Message {
-    /// The checks that need no state. Returns the highest epoch that the receiver may adopt.
+    /// The checks that need no state. Returns the highest epoch that the receiver may adopt from this
+    /// message, or 0 if it adopts none.
     fn validate(&self, from: NodeId) -> Result<u64, String> {
         check_node(from)?;
 

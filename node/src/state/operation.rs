@@ -14,7 +14,7 @@ use super::command::{
 use super::statement::{ApplyContext, Row};
 use super::watch::Values;
 
-/// A refused command changes nothing.
+/// Applies a command to the keys and values. A refused command changes nothing.
 pub(super) fn carry_out(
     values: &mut Values,
     command: Command,

@@ -68,11 +68,12 @@ impl<K: Ord + Clone + Default + HeapSize, V: Clone + HeapSize> Pages<K, V> {
         page.get(key)
     }
 
-    /// Returns the previous value.
+    /// Sets a key and returns its previous value. A page that grows too large is split in half.
     pub(crate) fn insert(&mut self, key: K, value: V) -> Option<V> {
         let key_bytes = key.heap_size();
         self.bytes += key_bytes + value.heap_size();
 
+        // Pages are indexed by their lower bound, so the key belongs in the last one that is not above it.
         let Some((_, page)) = self.pages.range_mut(..=&key).next_back() else {
             // The key is below every page, so it starts a page with the lowest bound.
             self.pages.insert(K::default(), Arc::new(BTreeMap::from([(key, value)])));
@@ -80,6 +81,7 @@ impl<K: Ord + Clone + Default + HeapSize, V: Clone + HeapSize> Pages<K, V> {
             return None;
         };
 
+        // This copies the page if a clone of the map shares it.
         let page = Arc::make_mut(page);
         let before = page.insert(key, value);
         match &before {

@@ -133,7 +133,8 @@ enum WriteOutcome {
 }
 
 impl SnapshotWriter {
-    /// Saves the queued snapshots until one fails or the [`SnapshotFile`] is dropped.
+    /// Saves the queued snapshots until one fails or the [`SnapshotFile`] is dropped. Each result goes to
+    /// `written`, and to the callers that wait for it.
     fn run(self, written: impl Fn(SaveResult)) {
         // The callers of the current snapshot and of those that it has superseded.
         let mut waiting = Vec::new();
@@ -143,6 +144,7 @@ impl SnapshotWriter {
             let image = encode();
             let result = match self.write_with_retries(stands_alone, &image) {
                 WriteOutcome::Finished(result) => result,
+                // A later snapshot was queued while the disk was full. It is saved instead of this one.
                 WriteOutcome::Superseded(later) => {
                     next = Some(later);
                     continue;
@@ -150,6 +152,7 @@ impl SnapshotWriter {
                 WriteOutcome::Stopped => return,
             };
 
+            // An `io::Error` cannot be cloned, so the callers get its text.
             let outcome = result.as_ref().copied().map_err(ToString::to_string);
             written(result.map(|()| SavedSnapshot { number, bytes: image.len() as u64 }));
             for done in waiting.drain(..) {

@@ -142,7 +142,8 @@ pub(crate) fn encode<T: Serialize>(payload: &T) -> Vec<u8> {
     crate::codec::frame(&crate::codec::encode(payload))
 }
 
-/// Reads one frame of at most `limit` bytes. Returns its payload and its share of the budget.
+/// Reads one frame of at most `limit` bytes. Returns its payload and the share that it has reserved of
+/// `budget`, which limits the memory of all large frames.
 pub(super) async fn read(
     stream: &mut (impl AsyncRead + Unpin),
     limit: usize,
@@ -154,7 +155,7 @@ pub(super) async fn read(
         return Err(FrameError::Length { limit, got: length });
     }
 
-    // The first piece does not count against the budget.
+    // The first piece does not count against the budget, so that small frames never wait for it.
     let mut payload = vec![0; length.min(PIECE_BYTES)];
     stream.read_exact(&mut payload).await?;
 

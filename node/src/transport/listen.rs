@@ -107,7 +107,8 @@ fn make_room(connections: &mut Vec<Rc<Connection>>) -> bool {
 }
 
 impl Listener {
-    /// Reads from one connection until it ends or is evicted.
+    /// Passes the frames of one connection to the inbox until it ends or is evicted. If it was the peer's
+    /// last connection, the inbox is told that too.
     async fn serve(self: Rc<Self>, stream: TcpStream, connection: Rc<Connection>) {
         let mut stream = BufReader::with_capacity(READ_BYTES, stream);
         let hello = match timeout(HELLO_WITHIN, self.read_hello(&mut stream)).await {
@@ -119,6 +120,7 @@ impl Listener {
 
         let from = hello.from;
         let liveness = self.register(&hello);
+        // That the peer connects anew can show that this node's own connection to it is half open.
         liveness.dialled();
         *self.open.borrow_mut().entry(from).or_default() += 1;
 
@@ -131,7 +133,8 @@ impl Listener {
         }
         drop(stream);
 
-        if self.count_closed(from) == 0 {
+        let still_open = self.count_closed(from);
+        if still_open == 0 {
             // This fails only when the process is ending.
             let _ = self.inbox.send(Event::Closed(from)).await;
         }

@@ -42,13 +42,14 @@ struct Repetitions<'a> {
     runs: Vec<&'a RunRecord>,
 }
 
-/// Renders the table of all runs that have a verdict.
+/// Renders the table of all runs of real stores that have a verdict. If the built-in store imitated a run,
+/// its result is in the same row.
 pub fn table(suites: &[SuiteRecord]) -> String {
     let mut real: BTreeMap<RowKey<'_>, Repetitions<'_>> = BTreeMap::new();
     // By the names of the suite and the run. The suite is named after the store that it imitates.
     let mut built_in: BTreeMap<(&str, &str), Repetitions<'_>> = BTreeMap::new();
 
-    // With `--set`, runs have other settings than those that their suite describes.
+    // `has_answer` marks a suite that ran with `--set`, so with other settings than those that it describes.
     for suite in suites.iter().filter(|suite| !suite.has_answer) {
         for run in suite.runs.iter().filter(|run| is_listed(run)) {
             let empty = || Repetitions { settings: settings(suite, run), runs: Vec::new() };

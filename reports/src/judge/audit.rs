@@ -152,6 +152,7 @@ fn replicas(run: &Facts<'_>, written: &BTreeSet<Key>, local_reads: &[Op]) -> Evi
         );
     }
 
+    // Find the key of which the fewest replicas were compared. A group of one node has nothing to compare.
     let members = groups.members(END);
     let is_unreplicated = |key: &Key| {
         let replicas = groups.owner(key, END).and_then(|owner| members.get(&owner));

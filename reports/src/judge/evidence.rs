@@ -199,12 +199,14 @@ fn groups(history: &History, groups: &Groups, faults: &[FaultRecord]) -> Option<
         if operations.iter().any(|op| op.reply().is_some()) {
             serving += 1;
         } else if operations.len() as u64 >= OF_EACH_KIND {
+            // A group with fewer requests is not required to have served one.
             problems.push(format!("{group} never served"));
         }
     }
 
     problems.extend(denied_replica(history, groups));
-    // Such a node is neither awaited nor compared. Only an operator has a reason to drain it.
+    // A node that has lost all its replicas is neither awaited nor compared. Only an operator's task has a
+    // reason to drain a node.
     if !faults.iter().any(FaultRecord::is_task)
         && let Some(node) = drained_node(history, groups)
     {
@@ -342,7 +344,8 @@ struct Successes {
 }
 
 /// Counts the successes up to the heal of a fault and those since its start, and returns the lower count.
-/// `last_sent` is the last invocation of the load. Returns `None` if the fault was never active.
+/// The first period begins `margin` before the fault. `last_sent` is the last invocation of the load.
+/// Returns `None` if the fault was never active.
 fn successes_around(
     fault: &FaultRecord,
     run: &Facts<'_>,
@@ -360,10 +363,12 @@ fn successes_around(
 
     let requested = fault.requested.unwrap_or(began).min(began);
     let from = requested.saturating_sub(margin);
-    // Nothing can succeed before a fault at the very start of the load.
+    // Nothing can succeed before a fault at the very start of the load, so the period then ends later.
     let to = healed.max(first_sent + margin);
     let before = coverage::succeeded_in(run.history, Window { from, to });
 
+    // Successes after the fault are required only if the load outlasted it, and never of a control, which
+    // may stop serving to protect its data.
     let is_control = matches!(run.setup.purpose, Purpose::Control { .. });
     if last_sent >= healed + margin && !is_control {
         let after = coverage::succeeded_in(run.history, Window { from: began, to: END });

@@ -122,7 +122,8 @@ impl<'a> Facts<'a> {
 
             Event::Regions(regions) => self.regions = Some(regions),
             Event::Bypass(bypass) => self.unproxied.bypasses.push(bypass),
-            // On proxies, peers connect from 127.0.0.1, so the cause is not in our network.
+            // Only the packet switch can be to blame for missing replication. With proxies, peers connect
+            // from 127.0.0.1, so the finding is ignored.
             Event::Network(NetworkFinding::NoReplication)
                 if self.setup.target.network != Some(NetworkPath::Switch) => {}
             Event::Network(finding) => self.network.push(*finding),

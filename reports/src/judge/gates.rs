@@ -119,7 +119,9 @@ fn converged(run: &Facts<'_>, measures: &RunMeasures) -> Option<GateRecord> {
     let has_gate = run.setup.gates.iter().any(|gate| gate.metric == Metric::Convergence);
     let is_known = run.setup.known.iter().any(|bug| bug.anomaly == AnomalyKind::Divergence);
     let convergence = measures.convergence.as_ref();
-    if has_gate || is_known || (convergence.is_none() && run.setup.leaders.is_one()) {
+    // With one leader, the gate is listed only if convergence was measured.
+    let is_omitted = convergence.is_none() && run.setup.leaders.is_one();
+    if has_gate || is_known || is_omitted {
         return None;
     }
 
@@ -127,6 +129,7 @@ fn converged(run: &Facts<'_>, measures: &RunMeasures) -> Option<GateRecord> {
     let observed = wording::convergence(convergence, run.setup.reads_locally);
     let reading = match convergence {
         Some(Convergence::After { at_least, at_most, .. }) => {
+            // Only bounds of the time are known, and the gate is broken only if it was certainly too long.
             Reading::decided(*at_least <= timeout, observed, Quantity::Micros(*at_most))
         }
         Some(Convergence::Never { .. }) => Reading::new(Broken, observed, None),
@@ -136,7 +139,7 @@ fn converged(run: &Facts<'_>, measures: &RunMeasures) -> Option<GateRecord> {
     let rule =
         format!("all nodes hold the same data <= {} after the heal", units::duration(timeout));
     let record = implicit(Metric::Convergence.name(), &rule, Quantity::Micros(timeout), reading);
-    // If the nodes can be compared, a run passes only if they were.
+    // A run can pass without measuring an implicit gate. If the nodes can be compared, it must not.
     let record = GateRecord { is_implicit: convergence.is_none(), ..record };
 
     let starved = run.starved_until(|event| matches!(event, Event::Compared(_)));
@@ -265,7 +268,8 @@ fn fraction(hundredths: u16) -> f64 {
     f64::from(hundredths) / 10_000.0
 }
 
-/// Returns the starved time without which the gate might not have been broken, if there is one.
+/// Returns for how long the nodes were starved of processor time, if the gate might not have been broken
+/// without that.
 fn excuse(
     gate: &Gate,
     value: &MetricValue,
@@ -286,10 +290,12 @@ fn excuse(
         }
         MetricValue::Share(share) => {
             let starved = starvation.within(load);
+            // The share is the availability. Assume that the store would have served while it was starved.
             let starved_share = starved.as_secs_f64() / load.length().as_secs_f64();
             let unstarved = MetricValue::Share((share + starved_share).min(1.0));
             (starved.0 > 0 && is_not_broken(unstarved)).then_some(starved)
         }
+        // No time can be subtracted from these. They are excused if starvation could have caused an election.
         MetricValue::Count(_) | MetricValue::Service(_) => {
             let starved = starvation.at_most_in(Micros(1_000_000));
             (starved >= ELECTION_TIMEOUT).then_some(starved)
@@ -459,6 +465,7 @@ fn compare(gate: &Gate, value: &MetricValue) -> Reading {
         (MetricValue::Share(share), Bound::Share(bound)) => {
             let holds = comparison.holds(*share, fraction(bound));
             let observed = format_share(*share, fraction(bound), comparison);
+            // In percent, with six decimal places.
             let rounded_percent = (share * 1e8).round() / 1e6;
             Reading::decided(holds, observed, Quantity::Percent(rounded_percent))
         }
@@ -480,7 +487,7 @@ fn compare(gate: &Gate, value: &MetricValue) -> Reading {
             compare_interval(*low, *high, comparison, bound)
         }
         (MetricValue::Missing(why), _) => not_measured(why),
-        // Only an edited file can have this.
+        // A value and a bound have different units only if the run's files were edited.
         _ => not_measured(format!("the bound of {} has the wrong unit", gate.metric)),
     }
 }

@@ -34,7 +34,8 @@ pub(super) fn gates(run: &Facts<'_>) -> Vec<GateRecord> {
         destructive.filter_map(|fault| Some((fault.requested?, fault.id))).min();
     let is_checked =
         |record: &&EventRecord| first_destructive.is_none_or(|(end, _)| record.us < end);
-    let events = &run.events[..run.events.iter().take_while(is_checked).count()];
+    let checked = run.events.iter().take_while(is_checked).count();
+    let events = &run.events[..checked];
 
     let mut gates = Vec::new();
     for invariant in Invariant::ALL {
@@ -43,7 +44,7 @@ pub(super) fn gates(run: &Facts<'_>) -> Vec<GateRecord> {
         }
 
         let violations = find_violations(invariant, events, &run.faults);
-        let reading = if let Some(broken) = read(&violations, &run.faults) {
+        let reading = if let Some(broken) = broken_reading(&violations, &run.faults) {
             broken
         } else if let Some((_, fault)) = first_destructive {
             not_measured(format!("not checked after fault {}, which may destroy data", fault.0))
@@ -81,7 +82,7 @@ fn find_violations(
 }
 
 /// Returns the reading of a broken gate, which describes the first violation; `None` if there is none.
-fn read(violations: &[Violation], faults: &[FaultRecord]) -> Option<Reading> {
+fn broken_reading(violations: &[Violation], faults: &[FaultRecord]) -> Option<Reading> {
     let Violation { at, what } = violations.iter().min()?;
     let mut observed = format!("{what}{}", last_fault(faults, *at));
     if violations.len() > 1 {

@@ -48,11 +48,13 @@ struct Demand {
 }
 
 impl Demand {
+    /// Says when the store had to accept writes, and how long a write may wait by default.
     fn for_run(run: &Facts<'_>, groups: &Groups) -> Demand {
         let Facts { setup, history, events, faults, .. } = run;
         let nodes = setup.target.nodes;
         let load = run.load();
-        // Half of the load, so that a short run can break the default bound too.
+        // The default is `settle_bound`. It is lowered to half of the load, so that a short run can break it
+        // too, but not to less than `BOUND_MIN`.
         let majority_bound = Micros(load.length().0 / 2).max(BOUND_MIN).min(setup.settle_bound);
 
         if groups.is_sharded() {
@@ -87,7 +89,7 @@ fn progress_gate(run: &Facts<'_>, accepts_writes: GateOutcome) -> GateRecord {
     let progress = progress::progress(run.history, &groups, &windows, bound);
     let reading = match run.stopped() {
         Some(stop) => gates::stopped_early(stop),
-        None => read(&progress, &groups, setup, accepts_writes),
+        None => progress_reading(&progress, &groups, setup, accepts_writes),
     };
 
     let rule = format!("no write waits longer than {} {condition}", units::duration(bound));
@@ -113,8 +115,9 @@ fn starved_in_stalls(run: &Facts<'_>, stalls: &[Stall], bound: Micros) -> Option
     longest
 }
 
-/// Turns the waits and stalls of a run into the reading of the gate.
-fn read(
+/// Turns the waits and stalls of a run into the reading of the gate `progress`. `accepts_writes` says
+/// whether the writes of the final audit succeeded.
+fn progress_reading(
     progress: &Progress,
     groups: &Groups,
     setup: &RunSetup,
@@ -130,7 +133,8 @@ fn read(
         return Reading::new(Broken, "no write succeeded after the load".to_string(), None);
     }
 
-    // A write of the final audit ends a wait that was still open. An explicit bound must be tested under load.
+    // The bound was tested if writes were demanded for longer than it, which `windows` counts. Unless the
+    // suite set the bound, a write of the final audit is enough too: it ends a wait that was still open.
     let is_tested = progress.windows > 0 || (!is_explicit && accepts_writes == Held);
     match progress.longest {
         Some(longest) if is_tested => {

@@ -75,18 +75,20 @@ pub struct Evaluation {
 #[error("the events do not begin with the setup of a run")]
 pub struct MissingSetup;
 
-/// Judges a run.
+/// Judges a run: combines the verdict of the checkers, the gates and the evidence into its result.
 pub fn evaluate(events: &[EventRecord], history: &History) -> Result<Evaluation, MissingSetup> {
     let mut run = Facts::collect(events, history).ok_or(MissingSetup)?;
     let setup = run.setup;
 
     let Assessment { mut verdict, mut judgements, .. } = judge(history, Options::default());
+    // The last reads of an interrupted audit may come from replicas that still had time to converge.
     if run.is_interrupted && verdict == Verdict::Fail {
         verdict = audit::withdraw_failures(&mut judgements);
     }
 
     missed_data::add_client_evidence(&mut run);
-    // An anomaly shows that the faults reached the data, wherever that is.
+    // A fault that missed the data of the load counts as without effect. But an anomaly shows that the
+    // faults reached the data, wherever that is.
     if verdict != Verdict::Fail {
         missed_data::withdraw_effects(&mut run);
     }
@@ -119,6 +121,7 @@ pub fn evaluate(events: &[EventRecord], history: &History) -> Result<Evaluation,
         evidence: &evidence,
     });
 
+    // A second, brute-force checker judges the minimal history of the anomaly that the report shows.
     let shown = main_anomaly(&judgements, setup.expectation.anomaly());
     let (recheck, minimal) = shown.map(|shown| recheck(history, shown)).unzip();
     if let Some(Recheck { opinion: Opinion::Contradicted, how, .. }) = &recheck {

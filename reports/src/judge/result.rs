@@ -80,6 +80,7 @@ fn decide_as_observed(findings: &Findings<'_>) -> Decision {
         Some(error) if failed_to_start => Some(Decision::new(Environment, error.to_string())),
         _ => findings.disturbance(decision.result),
     };
+    // If traffic bypassed the proxies, a pass becomes undecided.
     run.unproxied.correct(disturbance.unwrap_or(decision))
 }
 
@@ -117,8 +118,9 @@ impl Findings<'_> {
         }
 
         // A failed backup can explain why an expected anomaly is missing, but not a broken gate.
+        let fails_by_gate = result == Fail && find(self.gates, GateOutcome::Broken).is_some();
         if let Some(Backup::Failed(error)) = run.backup
-            && !(result == Fail && find(self.gates, GateOutcome::Broken).is_some())
+            && !fails_by_gate
         {
             return Some(Decision::new(Environment, error.clone()));
         }
@@ -300,7 +302,7 @@ impl Findings<'_> {
         }
     }
 
-    /// Decides a canary whose anomaly was not found.
+    /// Decides a canary, a run that is expected to show the anomaly `kind`, if that was not found.
     fn anomaly_missing(&self, kind: AnomalyKind) -> Decision {
         let faults = &self.run.faults;
         match self.verdict {
@@ -338,7 +340,8 @@ impl Findings<'_> {
             );
         }
 
-        // A promotion also takes effect if the wrong node becomes leader, which may explain the miss.
+        // A fault that promotes a node also takes effect if the wrong node becomes leader. That may explain
+        // why the anomaly is missing, so the message quotes the evidence of such faults.
         let promotions = faults.iter().filter_map(|fault| match &fault.effect {
             Effect::Seen(evidence) if fault.promotes => {
                 Some(format!("; fault {} ({}): {evidence}", fault.id.0, fault.kind))

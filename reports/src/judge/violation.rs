@@ -81,6 +81,7 @@ pub(crate) fn answers(
 
 /// Says when the anomalous operations were sent, in the time of the run and by the wall clock.
 fn answer_when(times: &AnomalyTimes<'_>, run: &RunRecord, history: &History) -> String {
+    // If the times are only those of lost writes, the other anomalies get a line of their own.
     let others_began =
         if times.are_lost { first_of_others(history, &run.judgements) } else { None };
     let subject = match others_began {
@@ -234,9 +235,11 @@ fn found(judgements: &[Judgement]) -> String {
     wording::row(&phrases.collect::<Vec<_>>())
 }
 
-/// Formats a number of lost writes, in relation to the acknowledged ones if a checker counted those.
+/// Formats a number of `lost-write` anomalies, in relation to the acknowledged writes if a checker counted
+/// those.
 fn describe_lost_writes(number: u64, judgements: &[Judgement]) -> String {
-    // This checker finds one anomaly for each counter, however many adds it lacks.
+    // The checker of sums finds one anomaly for each counter, however many adds that lacks. So `number`
+    // counts counters here.
     let totals = judgements
         .iter()
         .find(|judgement| judgement.checker == sums::NAME && judgement.verdict == Verdict::Fail);
@@ -257,6 +260,7 @@ fn describe_lost_writes(number: u64, judgements: &[Judgement]) -> String {
     if let Some(judgement) = lost_write
         && let Some(&acknowledged) = judgement.counts.get("acknowledged")
     {
+        // This checker found no acknowledged write missing, so all lost ones were found by others.
         if judgement.found.is_empty() {
             let writes = units::counted(number, "unacknowledged write");
             return format!("{writes} read and then lost");
@@ -362,8 +366,8 @@ impl<'h> AnomalyTimes<'h> {
         phrases.join("; ")
     }
 
-    /// Lists the leaders from the first anomaly until its faults were healed. The end of a term at
-    /// `end`, the end of the run, is omitted. All operations must be in one group.
+    /// Lists the leaders from the first anomaly until its faults were healed, with the times at which they
+    /// changed. `end` is the end of the run. All operations must be in one group.
     fn leaders(
         &self,
         faults: &[FaultRecord],
@@ -378,10 +382,13 @@ impl<'h> AnomalyTimes<'h> {
         let mut phrases = Vec::new();
         for (node, led) in &terms {
             let mut text = node.to_string();
-            if led.from > self.first() || (led.to >= end && terms.len() > 1) {
+            let began_after_anomaly = led.from > self.first();
+            let lasted_to_end = led.to >= end;
+            // Among several leaders, each gets at least one time.
+            if began_after_anomaly || (lasted_to_end && terms.len() > 1) {
                 text.push_str(&format!(" from {}", units::moment(led.from)));
             }
-            if led.to < end {
+            if !lasted_to_end {
                 text.push_str(&format!(" until {}", units::moment(led.to)));
             }
             phrases.push(text);

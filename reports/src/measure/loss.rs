@@ -98,7 +98,8 @@ pub fn still_held(history: &History, lost: &[OperationId]) -> BTreeMap<NodeId, u
     });
     let written: BTreeSet<Value> = written.collect();
 
-    // The audit repeats its reads, and a node can drop a write between two of them.
+    // The audit repeats its reads, and a node can drop a write between two of them. So a later answer of a
+    // node to the same read replaces the earlier one.
     let mut last_reads = BTreeMap::new();
     for read in history.operations.iter().filter(|read| read.is_final && read.op.is_local()) {
         if read.reply().is_some() {
@@ -220,7 +221,8 @@ pub fn blamed(
     blamed.into_values().collect()
 }
 
-/// Returns the faults that an operation is attributed to.
+/// Returns the faults that an anomalous operation is attributed to: those that were active when it was
+/// invoked, or else the nearest one in time. `is_loss` says whether it is a lost write.
 fn culprits<'a>(
     operation: &Operation,
     faults: &'a [FaultRecord],

@@ -102,7 +102,8 @@ pub fn demanded_of_groups(
             .filter_map(|(group, replicas)| majority_of_group(*group, replicas, &cluster))
             .collect();
 
-        // A group may depend on other groups, and on nodes without data.
+        // A group may depend on other groups, and on nodes without data. So writes are demanded only if all
+        // those nodes are in the majority and most groups can serve; all, if an operation spans groups.
         let needed = if spans_groups { members.len() } else { members.len() / 2 + 1 };
         let is_replica = |node: &NodeId| members.values().any(|replicas| replicas.contains(node));
         let mut without_data = NodeId::first(nodes).filter(|node| !is_replica(node));
@@ -189,6 +190,7 @@ fn windows(
         moments.into_iter().filter(|at| load.from <= *at && *at <= load.to).collect();
 
     let mut windows: Vec<MajorityWindow> = Vec::new();
+    // Adjacent intervals with the same servers are merged.
     for pair in within.windows(2) {
         let &[from, to] = pair else { continue };
         let Some(Servers { nodes, reachable }) = servers(from) else { continue };
@@ -217,6 +219,7 @@ pub fn progress(
     bound: Micros,
 ) -> Progress {
     let mut operations = groups.operations(history);
+    // The windows of a store without shards are those of the default group, which gets all operations.
     operations.insert(GroupId::DEFAULT, history.operations.iter().collect());
 
     let mut progress = Progress::default();
@@ -240,7 +243,8 @@ pub fn progress(
     progress
 }
 
-/// Returns the waits of the writes in one window.
+/// Returns the waits in one window. A wait lasts from the first write that is invoked after an
+/// acknowledgement until the next acknowledgement, without the times in which the clients were idle.
 fn waits(operations: &[&Operation], demand: &MajorityWindow) -> Vec<Window> {
     let writes: Vec<&Operation> =
         operations.iter().copied().filter(|op| is_relevant_write(op, demand)).collect();
@@ -258,6 +262,7 @@ fn waits(operations: &[&Operation], demand: &MajorityWindow) -> Vec<Window> {
     let mut waits = Vec::new();
     let mut since = demand.window.from;
     for until in ends {
+        // `first..end` are the writes that were invoked in `since..until`.
         let first = pending.partition_point(|write| write.from < since);
         let end = pending.partition_point(|write| write.from < until);
         if let Some(sent) = pending.get(first..end) {

@@ -28,8 +28,8 @@ pub struct ServiceLevel {
     pub share: f64,
 }
 
-/// Returns the service level in each second after the last heal, or the reason why there is nothing
-/// to compare.
+/// Returns the service level after the last heal, or the reason why there is nothing to compare. It is
+/// sampled in overlapping windows of one second, one every `STEP`, until the load ends.
 pub fn restored(
     history: &History,
     load: Window,
@@ -54,6 +54,7 @@ pub fn restored(
     let mut seconds = Vec::new();
     for from in starts.take_while(|from| from.0.saturating_add(SECOND) <= load.to.0) {
         let now = completed_in(&successes, Window { from, to: Micros(from.0 + SECOND) });
+        // Both are ratios to the time before the first fault, and the worse one counts.
         let throughput = now.len() as f64 / SECOND as f64 / rate_before;
         let speed =
             if now.is_empty() { 0.0 } else { latency_before / median_latency(now).max(1.0) };

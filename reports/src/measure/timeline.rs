@@ -180,7 +180,8 @@ impl Timeline {
             let Some(first) = self.column_of(from) else { continue };
             let last = self.column_of(to);
 
-            // A column in which an operation was pending has data, even if nothing succeeded in it.
+            // A column in which an operation was pending has data, even if nothing succeeded in it, so
+            // its count of successes changes from `None` to zero.
             for column in &mut self.columns[first..=last.unwrap_or(first).max(first)] {
                 column.ok.get_or_insert(0);
             }

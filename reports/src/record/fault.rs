@@ -91,10 +91,10 @@ pub struct FaultRecord {
     /// The time at which that failure ended the fault.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub failed: Option<Micros>,
-    /// The longest outage of writes that began during the fault, as `measure/recovery.rs` defines it;
+    /// The longest outage of writes that began during the fault, as `measure/recovery/` defines it;
     /// `None` if there was none or if it never ended.
     pub unavailable: Option<Micros>,
-    /// The time from `healed` and `backoff` until every node was back, as `measure/recovery.rs` defines it.
+    /// The time from `healed` and `backoff` until every node was back, as `measure/recovery/` defines it.
     pub recovered_after: Option<Micros>,
     /// The lost writes that `measure/loss.rs` attributes to this fault.
     pub lost_writes: Option<u64>,

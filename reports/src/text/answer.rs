@@ -129,6 +129,7 @@ fn store_with_settings(target: &TargetRecord, given: &[String]) -> String {
     if target.unusual_nodes().is_some() || is_given("nodes") {
         settings.push(units::counted(target.nodes.into(), "node"));
     }
+    // The profile is left out here, because it is part of the store's name below.
     for (name, value) in target.settings.iter().filter(|(name, _)| *name != "profile") {
         if !target.defaults.contains(name) {
             settings.push(format!("{name} {value}"));
@@ -137,7 +138,7 @@ fn store_with_settings(target: &TargetRecord, given: &[String]) -> String {
         }
     }
 
-    // The record has no settings whose value is empty.
+    // A given setting that the record lacks was set to an empty value, which is not recorded.
     let empty =
         given.iter().filter(|name| *name != "nodes" && !target.settings.contains_key(*name));
     settings.extend(empty.map(|name| format!("no {name}")));

@@ -137,6 +137,7 @@ fn draw(anomaly: &Anomaly, operations: &[&Operation], run: RunData<'_>) -> Vec<S
     let mut axis = Axis::new(operations);
     let faults = axis.segments(|from, to| fault_label(run.faults, from, to));
     let leaders = axis.segments(|at, _| leader_label(anomaly, run.history, &cluster, at));
+    // Space the ticks widely, with room for the labels, unless the diagram is then wider than the page.
     axis.place_ticks(axis::WIDE, &[&faults, &leaders]);
     if labels.width() + axis.width() + ANSWER > page::width() {
         axis.place_ticks(axis::NARROW, &[]);
@@ -151,11 +152,12 @@ fn draw(anomaly: &Anomaly, operations: &[&Operation], run: RunData<'_>) -> Vec<S
         }
     }
 
-    let element = element(anomaly, run.history);
+    let element = culprit_value(anomaly, run.history);
     for operation in operations {
         let bar_and_answer = format!("{}  {}", axis.bar(operation), answered(operation, element));
         let mut line = labels.row(&caller(operation), &asked(operation), &bar_and_answer);
         if operation.id == anomaly.culprit {
+            // Mark the culprit in the left margin, and name its anomaly at the right.
             line.replace_range(0..1, ">");
             line.push_str(&format!("  <- {}", words::anomaly(anomaly.kind)));
         }
@@ -253,7 +255,7 @@ fn asked(operation: &Operation) -> String {
 }
 
 /// Returns the value that the culprit wrote, so that a list can be shown as with or without it.
-fn element(anomaly: &Anomaly, history: &History) -> Option<Value> {
+fn culprit_value(anomaly: &Anomaly, history: &History) -> Option<Value> {
     let mut op = &history.operations.get(anomaly.culprit.0 as usize)?.op;
     while let Op::Once { op: inner, .. } = op {
         op = inner;
@@ -387,7 +389,7 @@ fn circumstances(anomaly: &Anomaly, run: RunData<'_>) -> Vec<String> {
     let in_force = faults::at(run.faults, at);
     let owners = key_owners(&proof(anomaly, run.history), &cluster, at);
 
-    // A store without one leader, or one that does not report it.
+    // No node ever reported to be the leader: the store has none, or does not report it.
     if roles.terms().is_empty() {
         return wrapped("  ", &format!("{when}: {in_force}.{owners}"));
     }

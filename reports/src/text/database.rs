@@ -28,9 +28,11 @@ pub fn database_answer(run: &RunRecord, history: &History) -> Option<String> {
 /// The rows of the answer, each a label and its text.
 type Rows = Vec<(&'static str, String)>;
 
-/// Judges the history at the strongest level, which the run itself did not demand.
+/// Returns the rows that say which consistency levels held and which broke. For that, the history is
+/// judged again at the strongest level, which the run itself did not demand.
 fn level_rows(history: &History) -> Rows {
     let mut history = history.clone();
+    // Without a declared level, `judge` checks the strongest one.
     history.header.consistency = None;
     let assessment = judge(&history, Options::default());
 

@@ -28,13 +28,17 @@ pub(super) fn section(run: &RunRecord, detail: Option<&RunDetail>) -> Vec<String
 
     let header = ["#", "fault", "hit", "active", "writes stopped", "nodes back", "lost"];
     let rows: Vec<Vec<String>> = faults.iter().map(|fault| row(run, fault, detail)).collect();
-    let mut table_lines = table::blank(&header, &rows, &[0], 2).into_iter();
+    let right_aligned = [0];
+    let truncated_column = 2;
+    let mut table_lines =
+        table::blank(&header, &rows, &right_aligned, truncated_column).into_iter();
 
     let (seen, planned) = words::faults_seen(run);
     let title = format!("FAULTS  {seen} of {} took effect", units::count(planned));
     let mut lines = vec![String::new(), title];
 
-    // The first line of the table is its header. The evidence goes between the others.
+    // The first line of the table is its header. Each other line is a fault, and its evidence follows
+    // it.
     lines.extend(table_lines.next());
     for (line, fault) in table_lines.zip(faults) {
         lines.push(line);

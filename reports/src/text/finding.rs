@@ -144,6 +144,8 @@ fn details(finding: &Finding) -> Vec<String> {
         add(if index == 0 { "also as" } else { "" }, &format!("{why} in {name}"));
     }
 
+    // A store that fails without a harmful fault and without a crash may never have promised this
+    // level.
     if finding.harms.is_empty() && finding.fatal_line.is_none() {
         let note = "if the store promises less than was checked, name its level with --consistency";
         add("note", note);

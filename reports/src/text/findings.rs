@@ -132,7 +132,11 @@ impl Row {
     }
 }
 
-/// The setting that the control changes, and every other changed setting that the title lacks.
+/// Formats the cell "settings" of a canary's row: those in which it differs from its control, and then
+/// its other changed settings, unless the title of the table names them already.
+///
+/// `common` is the store and the settings in that title. It is `None` if the table has several stores,
+/// and each row then names its own.
 fn settings(
     canary: &TargetRecord,
     control: Option<&TargetRecord>,

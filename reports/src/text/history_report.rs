@@ -58,6 +58,7 @@ fn verdict(judgements: &[Judgement]) -> Verdict {
     verdicts.reduce(Verdict::and).unwrap_or(Verdict::Unknown)
 }
 
+/// Renders the top of the report: the verdict, the consistency levels, and what the file contains.
 fn head(report: &HistoryReport<'_>) -> Vec<String> {
     let history = report.history;
     let (word, sentence) = headline(history, report.judgements);

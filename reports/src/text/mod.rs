@@ -123,6 +123,8 @@ pub fn unfinished(
     full_report(suite, Some(unfinished), detail, style)
 }
 
+/// Renders the report of a suite: the verdict, the overview tables, and a block for each run. An
+/// `unfinished` suite gets its state so far instead of a verdict, and no exit code.
 fn full_report(
     suite: &SuiteRecord,
     unfinished: Option<&UnfinishedSuite>,

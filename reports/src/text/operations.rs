@@ -10,7 +10,8 @@ use crate::measure::availability;
 use crate::record::{LatencyRecord, RunRecord};
 use crate::units;
 
-/// Renders one row for each kind, a total whose latencies the gates use, and the error reasons.
+/// Renders the section OPERATIONS: a row for each kind of operation, a row for all kinds together if
+/// there are several, and the reasons for the errors.
 pub(super) fn section(run: &RunRecord) -> Vec<String> {
     let mut lines = vec![String::new(), format!("OPERATIONS  {}", load(run))];
     if run.operations.is_empty() {

@@ -73,12 +73,14 @@ pub(super) fn command(label: &str, command: &str) -> Vec<String> {
     }
 }
 
-/// Distributes the arguments of a command over lines of at most `limit` columns.
+/// Distributes the arguments of a shell command over lines of at most `limit` columns. The first line
+/// begins with `label`, and all but the last end with a backslash.
 fn break_command(label: &str, arguments: &[String], limit: usize) -> Vec<String> {
     let mut lines = Vec::new();
     let mut line = label.to_string();
     for (index, argument) in arguments.iter().enumerate() {
-        // Only the last argument is certain to have no backslash after it.
+        // The line may be broken after any argument but the last, so those leave room for the
+        // backslash.
         let is_last = index + 1 == arguments.len();
         let room = if is_last { limit } else { limit - CONTINUATION.len() };
 

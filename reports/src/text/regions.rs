@@ -14,10 +14,11 @@ pub(super) fn section(run: &RunRecord, detail: &RunDetail) -> Vec<String> {
     let mut rows = Vec::new();
     for ((leader, receiver), writes) in writes(&detail.history, &cluster, regions) {
         let latency = writes.latencies.record();
+        let least_latency = at_least(regions, (leader, receiver), run.target.nodes);
         rows.push(vec![
             leader.to_string(),
             receiver.to_string(),
-            units::duration(at_least(regions, (leader, receiver), run.target.nodes)),
+            units::duration(least_latency),
             units::count(writes.count),
             words::duration_cell(latency.p50),
             words::duration_cell(latency.p99),

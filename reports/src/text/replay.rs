@@ -119,7 +119,7 @@ fn times(faults: &[ReplayedFault]) -> String {
     let mut offsets: Vec<(Micros, FaultId)> =
         timed.filter_map(|fault| Some((offset(fault)?, fault.id))).collect();
     offsets.sort();
-    let Some((most, worst)) = offsets.last() else {
+    let Some((largest, worst_fault)) = offsets.last() else {
         return format!("no fault with a time began both times{waited}");
     };
 
@@ -132,8 +132,8 @@ fn times(faults: &[ReplayedFault]) -> String {
         units::counted(offsets.len() as u64, "fault"),
         units::duration(ON_TIME),
         units::duration(median),
-        units::duration(*most),
-        worst.0
+        units::duration(*largest),
+        worst_fault.0
     )
 }
 

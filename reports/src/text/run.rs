@@ -30,7 +30,8 @@ enum Depth {
     Support,
 }
 
-/// Renders the part of the report about one run.
+/// Renders the part of the report about one run. A run that did not pass is shown whole; how much is
+/// shown of the others depends on their [`Depth`]. `detail` loads the history and the events of a run.
 pub(super) fn block(
     suite: &SuiteRecord,
     run: &RunRecord,

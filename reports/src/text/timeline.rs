@@ -34,7 +34,9 @@ pub(super) fn section(run: &RunRecord, detail: &RunDetail) -> Vec<String> {
     render(run, detail, "")
 }
 
+/// Renders the timeline of a run: rows for the faults, the nodes and the clients below one time axis.
 fn render(run: &RunRecord, detail: &RunDetail, title_prefix: &str) -> Vec<String> {
+    // A row has two blanks before its label and one after it.
     let columns = page::width() - 3 - LABEL - SCALE;
     let timeline =
         Timeline::new(&detail.history, &detail.events, &run.faults, window(run), columns);

@@ -401,7 +401,7 @@ fn parse_request(line: &str) -> OperationRequest {
     })
 }
 
-/// Answers all requests for one address.
+/// Executes the requests for one address in order, and prints each answer as a line of JSON.
 async fn serve_client<S: Store>(
     store: Arc<S>,
     mut requests: mpsc::UnboundedReceiver<(OperationRequest, Instant)>,
@@ -423,6 +423,7 @@ async fn serve_client<S: Store>(
 
         let mut answer = outcome.unwrap_or_else(error_answer);
         answer["id"] = id.into();
+        // If the operation was sent on to other nodes, name the last of them.
         if let Some(last) = route.last {
             answer["by"] = last.into();
         }
@@ -452,13 +453,14 @@ async fn execute_with_redirects<S: Store>(
 
         match outcome {
             Err(OpError::Redirect { to, reason }) if redirects < REDIRECTS_MAX => {
+                // A redirect to an unknown node cannot be followed, and counts as a refusal.
                 let Some(proxy) = route.visit(&to) else { return Err(OpError::Failed(reason)) };
                 address = proxy;
                 redirect_reason = Some(reason);
                 redirects += 1;
             }
             Err(OpError::Unknown(why)) => {
-                // A late answer would be mistaken for that of the next operation.
+                // Close the connection: a late answer would be mistaken for that of the next operation.
                 *connection = None;
                 return Err(OpError::Unknown(why));
             }
@@ -488,6 +490,7 @@ async fn connect_and_execute<S: Store>(
     redirect: Option<&str>,
     deadline: Instant,
 ) -> Result<Json, OpError> {
+    // Close a connection that is no longer usable, so that a new one is opened.
     connection.take_if(|connection| !store.is_usable(connection));
     if connection.is_none() {
         let attempt = timeout_at(deadline, store.connect(node)).await;
@@ -503,6 +506,7 @@ async fn connect_and_execute<S: Store>(
         None => timeout_at(deadline, store.execute_routed(connected, operation, route)).await,
     };
 
+    // Unlike a timeout while connecting, this one leaves open whether the operation took effect.
     let mut answer = done.unwrap_or_else(|_| Err(OpError::Unknown("timeout".to_string())))?;
     answer["ok"] = true.into();
     Ok(answer)

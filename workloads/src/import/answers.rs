@@ -64,9 +64,9 @@ impl ResponseSummary {
         }
     }
 
-    /// Normalizes an operation. Fails if the completion has another key or other steps than the
-    /// invocation.
-    pub(crate) fn take<'a>(
+    /// Rewrites an operation into the form that the models expect, and adds it to this summary. Fails if
+    /// the completion has another key or other steps than the invocation.
+    pub(crate) fn normalize<'a>(
         &mut self,
         raw: &mut RawOperation<'a>,
         choices: &Choices<'_>,
@@ -79,6 +79,7 @@ impl ResponseSummary {
 
         match (raw.function, raw.end) {
             ("txn", _) => self.reconcile_transaction(raw, choices, arena)?,
+            // A transaction under another name. `record_observation` would mistake it for a plain operation.
             ("read" | "write", _) if are_steps(&raw.argument) => {
                 return self.reconcile_transaction(raw, choices, arena);
             }
@@ -86,6 +87,7 @@ impl ResponseSummary {
                 self.reconcile_read(raw, seen, choices, arena)?
             }
             ("dequeue" | "drain", Completion::Ok(seen)) => expect_same_key(raw, seen)?,
+            // A rejected compare-and-set has written nothing.
             ("cas", Completion::Ok(Edn::Bool(false))) => {}
             ("cas", Completion::Ok(answer)) => {
                 expect_confirmed_swap(raw, answer)?;
@@ -243,6 +245,7 @@ impl ResponseSummary {
         }
 
         let answered = answer.items().get(2).copied().unwrap_or(Edn::Nil);
+        // Only Knossos's `:read` counts here. With Elle's `:r`, nil always means absent.
         if function.is_named("read") {
             if answered == Edn::Nil {
                 self.nil_read.get_or_insert(raw.end_line());
@@ -316,7 +319,7 @@ fn resolve_alias(raw: &mut RawOperation<'_>) {
 /// Interprets a status map that answers an update: `{:ok false}` means `false`, and `{:error ...}`
 /// means an unknown outcome. A map that is the written document itself is not a status.
 fn interpret_status(raw: &mut RawOperation<'_>) {
-    // Look behind the key if both events have the same one.
+    // If both events have the form `[key value]` with the same key, look only at the values.
     let (argument, answer) = match (raw.argument, raw.end) {
         (Edn::Sequence([key, argument]), Completion::Ok(Edn::Sequence([same, answer])))
             if key == same =>
@@ -328,14 +331,16 @@ fn interpret_status(raw: &mut RawOperation<'_>) {
     };
     let Edn::Map(entries) = answer else { return };
 
-    let is_update = match raw.function {
+    let may_get_status = match raw.function {
         "acquire" | "release" | "delete" => true,
+        // Without an argument, the map may be the written value. After a boolean argument, a boolean
+        // result would be taken for that value.
         "write" | "put" | "append" | "cas" | "add" | "remove" | "enqueue" | "transfer" => {
             !matches!(argument, Edn::Nil | Edn::Bool(_))
         }
         _ => false,
     };
-    if !is_update || argument.holds(&answer) {
+    if !may_get_status || argument.holds(&answer) {
         return;
     }
 
@@ -419,7 +424,8 @@ fn new_value<'a>(argument: &Edn<'a>) -> Option<Edn<'a>> {
     Some(*last.items().last().unwrap_or(last))
 }
 
-/// Returns the written value. Parts that are nil in the invocation come from the completion.
+/// Returns the value that an update wrote, given the values of its invocation and of its completion.
+/// Parts that are nil in the invocation come from the completion. If the two conflict, `--written` decides.
 fn written_value<'a>(
     raw: &RawOperation<'a>,
     argument: Edn<'a>,
@@ -445,7 +451,7 @@ fn written_value<'a>(
         // An answer of another type, such as a revision number for a string, is not the value.
         _ if discriminant(&argument) != discriminant(&answer) => argument,
         // A row count of 1, or a status such as `{:ok 1}` that shares no key with the document, is
-        // not ambiguous.
+        // not ambiguous. So these use `get`, which unlike `ask` does not report an ambiguity.
         (_, Edn::Int(1)) => value_in(choices.get()),
         (Edn::Map(sent), Edn::Map(status))
             if !sent.iter().any(|(key, _)| status.iter().any(|(other, _)| key == other)) =>

@@ -380,6 +380,7 @@ impl<'b> Parser<'b> {
                 if let Some(end) = rest.iter().position(|byte| matches!(byte, b'"' | b'\\'))
                     && rest[end] == b'"'
                 {
+                    // Skip the name and both quotes.
                     self.at += end + 2;
                     return Ok(&rest[..end]);
                 }
@@ -440,6 +441,7 @@ impl<'b> Parser<'b> {
         self.at += 1;
 
         match self.peek() {
+            // A set becomes a sorted sequence, so that equal sets compare equal.
             Some(b'{') => {
                 let elements = self.forms(b'}')?;
                 elements.sort_unstable();
@@ -568,6 +570,7 @@ impl<'b> Parser<'b> {
             return None;
         }
 
+        // If the block of input ends here, more digits may follow in the next one.
         self.hit_end |= next.is_none();
         self.at += end;
         Some(if is_negative { -number } else { number })

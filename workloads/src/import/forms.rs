@@ -175,7 +175,8 @@ impl<'a> Event<'a> {
         }
     }
 
-    /// Interprets a field that Jepsen does not define.
+    /// Interprets a field that Jepsen does not define, if its name suggests a time, a client or a success
+    /// flag. Case, `-` and `_` in the name are ignored.
     fn put_other(&mut self, name: &'a [u8], form: Edn<'a>) {
         if form == Edn::Nil || form.has_parts() {
             return;
@@ -197,6 +198,8 @@ impl<'a> Event<'a> {
             if is_one_of(&TIMES) {
                 self.timestamp.get_or_insert(form);
             }
+            // Keep the first two such names. If the file has no invocations, they may be a start and an
+            // end time, and the error message quotes them.
             if let Some(free) = self.unknown_numbers.iter_mut().find(|name| name.is_none()) {
                 *free = Some(name);
             }
@@ -438,6 +441,7 @@ fn each_in_buffer(
             return Err(text.at.malformed(format!("one value is longer than {FORM_MAX} bytes")));
         }
         if needs_more {
+            // `next` borrows the buffer that is about to be refilled.
             drop(next);
             text.read_more()?;
             continue;

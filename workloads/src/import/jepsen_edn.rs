@@ -88,6 +88,7 @@ pub fn write(history: &History, mut out: impl Write) -> Result<ExportSummary, Ex
             events.push(ExportedEvent { operation, stamp, is_invocation: false });
         }
     }
+    // If both events of an operation have the same sequence number, the invocation comes first.
     events
         .sort_unstable_by_key(|event| (event.stamp.seq, event.operation.id, !event.is_invocation));
 
@@ -128,6 +129,7 @@ impl ExportedEvent<'_> {
         let keyed = [Edn::Text(operation.op.key().as_str()), value];
         let mut fields = vec![
             ("index", Edn::Int(saturating_i64(index as u64))),
+            // Jepsen's times are in nanoseconds, ours in microseconds.
             ("time", Edn::Int(saturating_i64(self.stamp.at.0).saturating_mul(1000))),
             ("process", Edn::Int(i64::from(operation.client.0))),
             ("type", Edn::Keyword(kind)),
@@ -216,11 +218,12 @@ fn translate<'a>(
         (Op::Write { value, .. }, _) => JepsenOperation::update("write", form(Some(*value))),
         (Op::Delete { .. }, _) => JepsenOperation::update("write", form(None)),
         (Op::CompareAndSet { expect, value, .. }, reply) => match reply {
-            // The reply contradicts itself.
+            // The reply contradicts itself: it must have swapped exactly if it saw the expected value.
             Some(Reply::Compared { swapped, observed }) if *swapped != (observed == expect) => {
                 let why = "was refused because of the value that it saw, which EDN cannot express";
                 return Err(unsupported(why));
             }
+            // A refused compare-and-set has changed nothing, but it has read the value.
             Some(Reply::Compared { swapped: false, observed }) => {
                 JepsenOperation::read(form(*observed))
             }

@@ -133,11 +133,14 @@ impl LineReader {
             Err(error) => return Err(error),
         };
 
+        // If the first event names its logger, the log may have other loggers too. Otherwise every line
+        // must be an event, and an error that was held back for an earlier line applies.
         let has_other_loggers = *self.has_other_loggers.get_or_insert_with(|| names_logger(text));
         if !has_other_loggers && let Some(error) = self.held_error.take() {
             return Err(error);
         }
 
+        // The next line may continue the error message of this event; see `continues_error_message`.
         self.is_bare = begins_with_event(text);
         self.may_continue =
             event.kind.is_some_and(|kind| kind.is_named("info") || kind.is_named("fail"));
@@ -196,9 +199,10 @@ fn parse_fields<'a>(bytes: &'a [u8], arena: &'a Bump) -> ParseResult<Event<'a>> 
     let may_have_error =
         !event.kind.is_some_and(|kind| kind.is_named("invoke") || kind.is_named("ok"));
 
+    // Everything after `end` is the error message.
     let mut end = parser.at();
     match optional_form(&mut parser) {
-        // The error may take the place of the value.
+        // In a `:fail` or `:info`, a keyword or text that is not EDN is no value, but already the error.
         Ok(Some(Edn::Keyword(_))) | Err(_) if may_have_error => {}
         Ok(value) => {
             event.value = value;
@@ -212,6 +216,7 @@ fn parse_fields<'a>(bytes: &'a [u8], arena: &'a Bump) -> ParseResult<Event<'a>> 
     if rest.is_empty() {
         return Ok(event);
     }
+    // After the value of an `:invoke` or `:ok`, only text that begins with a keyword is accepted.
     if !may_have_error && !rest.starts_with(':') {
         return edn::malformed(end, format!("expected one value and nothing after it, got {rest}"));
     }

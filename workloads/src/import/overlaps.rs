@@ -93,8 +93,9 @@ impl Overlaps {
         candidates
     }
 
-    /// Fails unless the `others` are the same request as `chosen`, and such requests have all
-    /// completed in the same way. Records this completion in the others, to compare it with theirs.
+    /// Checks that it does not matter whether a completion belongs to the open operation `chosen` or to
+    /// one of the `others`: they must be the same request, and complete in the same way. The others are
+    /// still open, so this completion is stored as their `twin` and compared when they complete.
     fn expect_interchangeable(
         &mut self,
         chosen: usize,

@@ -172,6 +172,7 @@ impl ParsedHistory {
             Self::Operations(history) => match history.header.kind {
                 Kind::Set => ModelName::Set,
                 Kind::Append => ModelName::ListAppend,
+                // Plain "bank" allows overdrafts as a kind of history, but forbids them as a model.
                 Kind::Bank => ModelName::BankWithDebts,
                 Kind::SolventBank => ModelName::Bank,
                 Kind::UniqueIds => ModelName::UniqueIds,

@@ -201,6 +201,7 @@ impl TransactionCollector {
             }
             // No level constrains the reads of an aborted transaction.
             ABORTED if !line.is_write => return Ok(None),
+            // All aborted transactions have the same ID, so each of their writes becomes one of its own.
             ABORTED => new_index,
             transaction => *self.indices.entry(transaction).or_insert(new_index),
         };

@@ -211,10 +211,12 @@ enum TieRank {
     Last,
 }
 
-/// Sorts events with the same time so that as many operations as possible overlap.
+/// Sorts events with the same time so that as many operations as possible overlap: invocations go first
+/// and completions last, unless that would reorder the events of one process.
 fn break_ties<'t, 'a>(tied: &'t [TimedEvent<'a>]) -> Vec<(TieRank, &'t TimedEvent<'a>)> {
     let mut ranked: Vec<_> = tied.iter().map(|timed| (TieRank::Middle, timed)).collect();
 
+    // An invocation moves to the front unless its process has a completion before it.
     let mut completed_earlier: FxHashSet<Edn<'a>> = FxHashSet::default();
     for (rank, timed) in &mut ranked {
         let process = timed.event.process();
@@ -225,6 +227,7 @@ fn break_ties<'t, 'a>(tied: &'t [TimedEvent<'a>]) -> Vec<(TieRank, &'t TimedEven
         }
     }
 
+    // A completion moves to the back unless its process has an invocation after it.
     let mut invokes_later: FxHashSet<Edn<'a>> = FxHashSet::default();
     for (rank, timed) in ranked.iter_mut().rev() {
         let process = timed.event.process();

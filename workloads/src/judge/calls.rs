@@ -132,14 +132,16 @@ pub(super) fn judge<M: Searchable>(
     Assessment::new(vec![judgement], levels)
 }
 
-/// Judges a weaker level. A phantom refutes it, and a linearization proves it.
+/// Judges a level below linearizability. A phantom (an answer that no updates can produce) or a wrong
+/// final state refutes it, and a linearization proves it. Apart from `eventual`, the rest is undecided.
 fn judge_weaker<M: Searchable>(
     history: &Calls<M>,
     model: ModelName,
     level: Level,
     budget: Budget<'_>,
 ) -> Judgement {
-    // Read uncommitted may see failed updates, which `calls` omits. A truncated file may lack the update.
+    // A phantom proves nothing at read uncommitted, which may see the failed updates that `calls` omits.
+    // Nor does it in a truncated file (`no_pass_reason`), which may lack the update.
     if level != Level::READ_UNCOMMITTED
         && history.no_pass_reason.is_none()
         && let Some(index) = M::phantom(history)
@@ -151,6 +153,7 @@ fn judge_weaker<M: Searchable>(
         return failed(history, level.name(), &summary, AnomalyKind::Phantom, proof);
     }
 
+    // `eventual` may have a checker of its own. Without final reads, only its failure is conclusive.
     let convergence =
         if level.name() == Level::EVENTUAL.name() { judge_convergence(history) } else { None };
     let has_final_reads = !history.finals.is_empty() || history.final_doubt.is_some();
@@ -326,6 +329,7 @@ fn explain_by_search<M: Model>(
         line(refused.ended.unwrap_or(refused.began))
     )];
 
+    // `last` is a sample of the states in which the search got stuck, and `states` is their total number.
     for last in dead_end.last.iter().filter(|last| !last.refuses.is_empty()) {
         let quoted: Vec<String> = last.refuses.iter().map(|index| quote(history, *index)).collect();
         let are = if quoted.len() == 1 { "is" } else { "are" };

@@ -26,7 +26,8 @@ pub struct JudgedFile {
 
 /// Judges a file that was parsed with `options`, at `level` or else at the strongest level.
 ///
-/// `reread` parses the same file with other options.
+/// If the file is ambiguous, `reread` parses it again with the options of each other interpretation that
+/// could change the verdict. If their verdicts differ, the result is undecided.
 ///
 /// # Errors
 ///
@@ -63,7 +64,8 @@ pub fn file(
 
         let agrees = other.assessment.verdict == verdict;
         if verdict == Verdict::Unknown && affects_only_search(&ambiguity, level) {
-            // The search may have finished under the other interpretation.
+            // Both interpretations have the same true verdict, and only the search gave up. If it has
+            // finished under the other one, and no ambiguity is left there, that verdict holds.
             if !agrees && other.file.ambiguities.is_empty() {
                 return Ok(other);
             }
@@ -156,8 +158,10 @@ fn judge_interpretation(
 ) -> Result<JudgedFile, HistoryError> {
     let level = level.map(|level| apply_level(&mut file, level)).transpose()?;
 
+    // A history that Splitbrain recorded is judged like a run, with all checkers of its workload.
     let mut is_run = file.format == Format::Jsonl && options.model.is_none();
-    // As with `consistency` in a suite, the level replaces only the ordering checkers.
+    // As with `consistency` in a suite, a level replaces only the ordering checkers. The others need
+    // final reads; without any, the file is judged like an imported one.
     if is_run
         && level.is_some()
         && let ParsedHistory::Operations(history) = &mut file.history
@@ -228,7 +232,8 @@ fn suspicious_time_unit(file: &ParsedFile, level: Level, budget: Budget<'_>) -> 
     let first = times.iter().map(|(began, _)| *began).min()?;
     let span = times.iter().map(|(_, ended)| *ended).max()?.saturating_sub(first);
     let too_fast = times.iter().filter(|(began, ended)| *ended < began + FASTEST_MICROS).count();
-    let is_suspicious = file.format != Format::Jsonl && span <= age.0 && 2 * too_fast > times.len();
+    let most_are_too_fast = 2 * too_fast > times.len();
+    let is_suspicious = file.format != Format::Jsonl && span <= age.0 && most_are_too_fast;
     if !is_suspicious {
         return None;
     }

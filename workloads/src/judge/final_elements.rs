@@ -52,6 +52,7 @@ fn check_read(
         }
     }
 
+    // The read is wrong only if no agreeing update can have taken effect after the contradicting one.
     let is_last = |(element, update): &(Value, usize)| {
         agreeing.get(element).is_none_or(|until| *until < history.calls[*update].began)
     };

@@ -85,6 +85,8 @@ impl CounterCalls {
         let mut sums = SubsetSums::new(self.additions.iter().map(|(_, amount)| *amount));
         let mut result = Ok(());
 
+        // Reads are visited in the order of their ends, so the set of possible sums only grows. `added` is
+        // the sum that a read returned, less the initial value.
         for (read, added) in reads {
             let ended = history.calls[read].ended.unwrap_or(u64::MAX);
             while let Some((_, amount)) =
@@ -102,6 +104,7 @@ impl CounterCalls {
                     );
                     return Err(violation(AnomalyKind::Phantom, read, Vec::new(), sentence));
                 }
+                // Undecided. Go on, because a later read may still prove a violation.
                 None => result = Err(too_many_sums()),
             }
         }

@@ -182,11 +182,13 @@ impl Generator for RetryGenerator {
         }
     }
 
+    /// Decides whether a request is sent again with the same idempotency key, and when.
     fn completed(&mut self, _client: ClientId, op: &Op, outcome: &Outcome) {
         let Op::Once { request, .. } = op else { return };
 
-        // The repetitions that fall into an outage are the ones that test what the store remembers of
-        // the time before it. With a limited number of lists, they would keep the load from ending.
+        // A repetition that was refused, as during an outage, is tried again later: it tests whether the
+        // store remembers the key across the outage. Not so with a limited number of lists, because the
+        // load would then never end.
         let is_repetition = self.sent.contains_key(request);
         if is_repetition && matches!(outcome, Outcome::Fail(_)) && self.spec.keys.is_none() {
             let due = self.appended.saturating_add(self.spec.apart.max(1));
@@ -194,21 +196,22 @@ impl Generator for RetryGenerator {
             return;
         }
 
-        let sent = self.sent.remove(request).unwrap_or(0) + 1;
+        let attempts = self.sent.remove(request).unwrap_or(0) + 1;
         // After a lost response, retry at once, as a real client would.
         let is_lost = matches!(outcome, Outcome::Info(_));
-        // One repetition shows whether the store remembers the key.
-        let is_repeated = matches!(outcome, Outcome::Ok(_))
-            && sent == 1
+        // Some acknowledged requests are repeated once, to see whether the store remembers their keys.
+        let will_repeat = matches!(outcome, Outcome::Ok(_))
+            && attempts == 1
             && self.random.random_range(0..100) < self.spec.again;
 
-        if is_lost && sent < SENDINGS_MAX {
-            self.sent.insert(*request, sent);
+        if is_lost && attempts < SENDINGS_MAX {
+            self.sent.insert(*request, attempts);
             self.again.push_back(op.clone());
-        } else if is_repeated {
-            self.sent.insert(*request, sent);
+        } else if will_repeat {
+            self.sent.insert(*request, attempts);
             self.later.push_back((self.appended.saturating_add(self.spec.apart), op.clone()));
         } else if matches!(outcome, Outcome::Ok(_)) {
+            // `retire_keys` sends this request again at the next fault or heal.
             self.last_done = Some(op.clone());
         }
     }

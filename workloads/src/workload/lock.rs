@@ -249,11 +249,12 @@ impl Generator for LockGenerator {
             (Op::Acquire { lock, .. }, Outcome::Ok(Reply::Granted { token })) => {
                 let writes = self.random.random_range(1..=WRITES_MAX);
                 let is_late = self.spec.fencing && self.percent() < self.spec.late;
-                // The key comes from `lock_key`.
+                // The key is the letter `l` and the number of the lock; see `lock_key`.
                 let lock = lock.as_str()[1..].parse().unwrap_or(0);
                 self.holders.insert(client, Holder { lock, token: *token, writes, is_late });
             }
-            // After an unknown outcome, the client continues under a new ID, without its lock.
+            // The client has released its lock, or learned that it has lost it. After an unknown outcome,
+            // it continues under a new ID, also without the lock.
             (Op::Release { .. }, Outcome::Ok(_))
             | (Op::Renew { .. }, Outcome::Ok(Reply::WasHeld(false)))
             | (Op::WriteGuarded { .. }, Outcome::Ok(Reply::StaleToken))

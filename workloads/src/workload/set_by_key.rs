@@ -59,7 +59,8 @@ impl Generator for ByKeyGenerator {
     fn next(&mut self, client: ClientId) -> Option<Op> {
         let read = |key| Some(Op::Read { key, consistency: Consistency::Linearizable });
 
-        // Follow up on earlier operations first.
+        // Follow up on earlier operations first: delete the element that this client has just read, or
+        // add a removed one again, with a value that no first add has.
         if let Some(key) = self.removing.remove(&client) {
             return Some(Op::Delete { key });
         }
@@ -69,7 +70,8 @@ impl Generator for ByKeyGenerator {
             return Some(Op::Write { key, value });
         }
 
-        // Begin a remove with a read. Each waiting element has the same small chance.
+        // Begin a remove with a read, because a client removes only what it has seen. Each waiting
+        // element is chosen with a chance of 1 in `REMOVE_DELAY`.
         let index = self.random.random_range(0..REMOVE_DELAY);
         if index < self.to_remove.len() {
             let key = self.to_remove.swap_remove(index);
@@ -77,6 +79,7 @@ impl Generator for ByKeyGenerator {
             return read(key);
         }
 
+        // Otherwise read one of the newest elements, or add the next one.
         let is_full = Some(self.added) == self.spec.elements;
         let is_read_due =
             is_full || (self.added > 0 && self.random.random_ratio(READS, 100 + READS));

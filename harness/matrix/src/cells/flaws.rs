@@ -56,7 +56,8 @@ pub fn level(model: Model) -> Option<Level> {
     Some(name.parse().expect("the level exists"))
 }
 
-/// Returns the workload as it runs on a model, if a flaw breaks a promise that it tests.
+/// Returns the workload, adapted to a model and a flaw. The error says why the cell is excluded: the model
+/// cannot run the workload, or the flaw breaks no promise that is tested.
 pub fn applicable(
     workload: &WorkloadSpec,
     model: Model,
@@ -64,14 +65,16 @@ pub fn applicable(
 ) -> Result<WorkloadSpec, Exclusion> {
     let capabilities = capabilities(model);
     let mut workload = workload.adapted(&capabilities);
+    let supports_compare_and_set = model.groups() > 0;
     if let WorkloadSpec::Register(register) = &mut workload
-        && model.groups() == 0
+        && !supports_compare_and_set
     {
         register.compare_and_sets = 0;
     }
 
-    // A repeated write only shows if its key was written in between. With many leaders, a key that ends
-    // absent proves nothing, because a delete at any other node may have won.
+    // Use few keys, because a write that is applied twice only shows if its key was written in between. Use
+    // few deletes, because with many leaders a key that ends absent proves nothing: a delete at any other
+    // node may have won.
     if let WorkloadSpec::Deletes(deletes) = &mut workload
         && flaw == Some(Flaw::AppliesTwice)
     {
@@ -145,7 +148,7 @@ fn run_with_fault(
 ) -> Result<Json, Exclusion> {
     let workload = applicable(workload, model, flaw)?;
 
-    // The load goes on long after the fault, so that it would overwrite the damage.
+    // Each fault ends long before the load, so the harness must find damage that later writes could hide.
     let fault = match flaw {
         Some(Flaw::SkipsEntries | Flaw::NodeStaysOut) => {
             json!({ "kill": { "node": "n3", "at": "1s", "for": "1s" } })

@@ -142,7 +142,8 @@ fn description(settings: Settings, program: &Path) -> Json {
         "observe": { "driver": "status", "value": "/tasks" },
     });
 
-    // Only the data and the answers may reveal a flaw, and no flaw ends with time.
+    // The harness must find a flaw from the data and the answers alone, so the invariants of the status are
+    // off. A flaw never goes away by itself, so a long wait for the cluster to settle is useless.
     if settings.flaw.is_some() {
         description["invariants"] = json!([]);
         description["timeouts"] = json!({ "settle": "3s" });

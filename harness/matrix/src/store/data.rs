@@ -63,7 +63,8 @@ pub(super) struct Execution<'a> {
 }
 
 impl Execution<'_> {
-    /// Executes any operation but a watch. That on a queue must be encoded as a transaction.
+    /// Executes any operation but a watch. An operation on a queue must already be encoded as a
+    /// transaction.
     pub(super) fn execute(&mut self, op: &Op) -> Reply {
         let key = op.key();
         let row = self.row(key);
@@ -73,6 +74,7 @@ impl Execution<'_> {
             Op::ReadList { .. } => Reply::Listed(row.values),
             Op::List { prefix, .. } => Reply::Listed(self.list(prefix)),
             Op::ReadSiblings { .. } => {
+                // The context lists the values that were read, so that a later write can replace them.
                 let context = serde_json::to_string(&row.values).expect("numbers are JSON");
                 Reply::Siblings(Box::new(Siblings {
                     values: row.values.into_iter().collect(),

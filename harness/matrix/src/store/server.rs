@@ -64,6 +64,8 @@ struct DurableReplica {
 ///
 /// Its data cannot be read, or an address is in use.
 pub fn main(args: Args) -> anyhow::Result<ExitCode> {
+    // Block these signals before any thread starts, so that only `wait` receives them. SIGCHLD is for
+    // `supervise`.
     let signals = SigSet::from_iter([Signal::SIGTERM, Signal::SIGCHLD]);
     signals.thread_block()?;
     let variant = args.settings.variant;
@@ -160,18 +162,23 @@ impl Server {
             return forwarded.unwrap_or_else(|_| Outcome::Info(Reason::new("no-leader")));
         }
 
-        // Of three nodes, this one and any other are a quorum.
+        // Of three nodes, this one and any other are a quorum. So a read first fetches the entries of one
+        // peer, and a write is then copied to one peer.
         let needs_quorum = self.args.settings.model == Model::Leaderless && !op.is_local();
-        if needs_quorum && op.is_read() && !self.sources().any(|peer| self.copy_from(peer)) {
-            return Outcome::Fail(Reason::new("no-quorum"));
+        if needs_quorum && op.is_read() {
+            let has_fetched = self.sources().any(|peer| self.copy_from(peer));
+            if !has_fetched {
+                return Outcome::Fail(Reason::new("no-quorum"));
+            }
         }
 
         let outcome = self.execute_here(&op, is_final);
-        if needs_quorum
-            && op.is_acknowledged_write(&outcome)
-            && !self.sources().any(|peer| self.copy_to(peer))
-        {
-            return Outcome::Info(Reason::new("no-quorum"));
+        if needs_quorum && op.is_acknowledged_write(&outcome) {
+            let is_replicated = self.sources().any(|peer| self.copy_to(peer));
+            if !is_replicated {
+                // This node keeps the write, so its outcome is unknown and not a failure.
+                return Outcome::Info(Reason::new("no-quorum"));
+            }
         }
         outcome
     }

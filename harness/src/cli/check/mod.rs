@@ -243,7 +243,8 @@ fn report_model(path: &Path, args: &Args, judged: &JudgedFile, written: &OutputF
     code
 }
 
-/// Prints the report for a history of our workloads' operations. `history` is that of `judged`.
+/// Prints the report for a history of our workloads' operations, and returns the exit code. `history` is
+/// the one in `judged`, and `written` describes the output files.
 fn report_operations(
     path: &Path,
     args: &Args,
@@ -255,7 +256,8 @@ fn report_operations(
     let format = judged.file.format;
     let is_foreign = format != Format::Jsonl;
 
-    // A second opinion that contradicts the checkers reveals a bug of ours.
+    // A small counterexample is checked again by brute force. If that contradicts the checkers, or if their
+    // witness was rejected, the bug is ours.
     let shown = main_anomaly(judgements, None);
     let recheck = shown.filter(is_small).map(|shown| recheck(history, shown).0);
     let disagrees = written.witness_rejected

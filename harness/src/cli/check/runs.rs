@@ -127,7 +127,7 @@ pub(super) fn line(run: &RunRecord, name: &str, note: &str) -> String {
     format!("{:8} {name}  {note}\n", run.result)
 }
 
-/// Judges every run of a suite, and prints one line for each.
+/// Judges every run of a suite again, and prints for each how the result compares with the recorded one.
 pub(super) fn check_suite(suite: &SuiteDirectory, args: &Args) -> CommandResult {
     let summary = suite.read_summary()?;
 
@@ -153,6 +153,7 @@ pub(super) fn check_suite(suite: &SuiteDirectory, args: &Args) -> CommandResult 
         results.extend(comparison.further_result);
     }
 
+    // A suite that ended before all its planned runs cannot pass.
     let planned = summary.planned.map_or(runs.len(), |planned| planned as usize);
     if runs.len() < planned {
         results.push(RunResult::Undecided);

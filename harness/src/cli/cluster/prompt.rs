@@ -48,7 +48,7 @@ pub(super) fn start(scheme: &'static str) -> (Prompt, Receiver<Exit>) {
 /// Passes each line to the run and prints the reply, until the user or the run ends the prompt.
 fn converse(nodes: Vec<String>, commands: &Commands, exit: &Sender<Exit>) -> anyhow::Result<()> {
     let mut lines = Lines::open(nodes)?;
-    // What `quit` and the end of the input mean. That changes once a line of a pipe is refused.
+    // The reason to report for `quit` or the end of the input. It changes if a piped command is refused.
     let mut quit = Exit::Quit;
 
     let (reason, last_command) = loop {
@@ -81,6 +81,7 @@ fn converse(nodes: Vec<String>, commands: &Commands, exit: &Sender<Exit>) -> any
         }
     };
 
+    // Send the reason first, so that it is there when the last command ends the run.
     exit.send(reason).ok();
     ask(commands, last_command);
     Ok(())

@@ -200,8 +200,8 @@ impl MembershipAction {
         }
     }
 
-    /// Reads the members, and requests the next change towards the voters `wanted`. Returns true if
-    /// none is needed.
+    /// Reads the members, and requests the next change towards the voters `wanted`. Returns whether the
+    /// members already are as wanted.
     async fn reconcile(
         &mut self,
         ctx: &FaultContext<'_>,
@@ -219,7 +219,9 @@ impl MembershipAction {
         } else if let Some(node) = learners.first() {
             MemberChange::Promote(*node)
         } else if let Some(node) = wanted.difference(&voters).next() {
-            if self.joined.insert(*node) {
+            // The request may be repeated, but a node is prepared for joining only once.
+            let is_first_request = self.joined.insert(*node);
+            if is_first_request {
                 ctx.change(*node, NodeChange::Join).await?;
             }
             MemberChange::Add(*node)
@@ -354,11 +356,13 @@ impl Action for MembershipAction {
         }
     }
 
+    /// Restores the original voters, and then kills the spare node and deletes its data.
     async fn heal(&mut self, ctx: &FaultContext<'_>) -> anyhow::Result<()> {
         // A member that is cut off cannot rejoin.
         ctx.await_other_faults().await;
 
-        // The evidence is about the time before the heal, so these are put back afterwards.
+        // `restore_voters` overwrites these fields, but the evidence needs their values from before the
+        // heal. `refusal` is put back last, because the error for a timeout quotes the new one.
         let last = self.last.clone();
         let refusal = self.refusal.clone();
 

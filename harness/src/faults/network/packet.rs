@@ -85,6 +85,8 @@ impl Fault for Packet {
     fn validate(&self, nodes: u16) -> Vec<Problem> {
         let mut problems = self.links().problems(nodes);
 
+        // Each row has the condition of a problem, the keys at which it is reported, its message and its
+        // help.
         problems.extend(Problem::found(&[
             (
                 self.shares().next().is_none(),

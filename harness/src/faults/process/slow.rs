@@ -146,6 +146,8 @@ impl SlowAction {
         };
         let is_active = period.continues_after(length.duration()).await;
 
+        // The phase is confirmed if each victim that is checked is stopped or running, as the phase
+        // requires.
         let mut is_confirmed = true;
         for &node in ctx.victims {
             if self.needs_state_of(node, phase) {

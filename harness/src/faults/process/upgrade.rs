@@ -224,7 +224,8 @@ impl Action for UpgradeAction {
 }
 
 impl NodeUpgrade {
-    /// Returns the evidence for this node: the programs that the kernel reported for it.
+    /// Returns the evidence that this node restarted with another program, as the kernel reported it. With
+    /// `back`, the node must also have returned to its original program.
     async fn evidence(&self, back: bool, ctx: &FaultContext<'_>) -> Evidence {
         let node = self.node;
         let restarts = evidence_of_restarts(&[(node, self.end)], &self.process, ctx).await?;
@@ -232,19 +233,19 @@ impl NodeUpgrade {
             return Err(format!("no process of {node} was found"));
         };
 
-        let (Some(before), Some(other)) = (&self.before, &self.other) else {
+        let (Some(before), Some(new)) = (&self.before, &self.other) else {
             return Err(format!("the program of {node} could not be seen"));
         };
-        if before.path == other.path {
+        if before.path == new.path {
             return Err(format!("{node} still runs {}", before.path));
         }
 
-        let contents = if before.sha256 == other.sha256 {
+        let contents = if before.sha256 == new.sha256 {
             "the same contents".to_string()
         } else {
-            format!("sha256 {} -> {}", short_hash(before), short_hash(other))
+            format!("sha256 {} -> {}", short_hash(before), short_hash(new))
         };
-        let upgraded = format!("{restart}, {} -> {}, {contents}", before.path, other.path);
+        let upgraded = format!("{restart}, {} -> {}, {contents}", before.path, new.path);
         if !back {
             return Ok(upgraded);
         }

@@ -127,7 +127,8 @@ impl DamageAction {
         self.compare(ctx).await
     }
 
-    /// Chooses the change that realizes the damage; `None` if there is too little data.
+    /// Chooses the change that realizes the damage, and keeps the chosen byte in `self.byte`. Returns
+    /// `None` if there is too little data.
     async fn choose_change(
         &mut self,
         ctx: &FaultContext<'_>,

@@ -113,6 +113,8 @@ impl<'a> LinkSelection<'a> {
         let has_node = self.node.is_some();
         let has_list = !self.links.is_empty();
 
+        // Each row has the condition of a problem, the keys at which it is reported, its message and its
+        // help.
         let of_keys = Problem::found(&[
             (
                 !has_node && !has_list,

@@ -91,7 +91,8 @@ impl PowerCutAction {
         Ok(())
     }
 
-    /// Describes the data that the victims have lost. A cut without a trigger must have lost some.
+    /// Describes the data that the victims have lost. The error says that the fault had no effect, which is
+    /// so if a cut without a trigger found all data synced.
     async fn describe_losses(&self, ctx: &FaultContext<'_>) -> Result<Vec<String>, String> {
         let bytes = self.counters.total(ctx, |now| now.lost_bytes).await;
         let names = self.counters.total(ctx, |now| now.lost_names).await;
@@ -100,7 +101,7 @@ impl PowerCutAction {
         let mut parts = Vec::new();
         if bytes + names + kept == 0 {
             let nothing = "all data had been synced, so nothing was lost".to_string();
-            // At a chosen moment, that is an answer and not a miss.
+            // A trigger asks what a cut at that exact moment loses, and "nothing" is a valid result.
             if !self.is_triggered {
                 return Err(nothing);
             }

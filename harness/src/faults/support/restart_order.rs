@@ -29,6 +29,7 @@ pub(crate) fn problems(order: &[Selector], victims: &Selector, nodes: u16) -> Ve
     // The cluster also has a leader, even if `order` does not list it.
     let nodes_needed = order.len().max(followers + 1);
 
+    // Each row has the condition of a problem, the keys at which it is reported, its message and its help.
     let mut problems = Problem::found(&[
         (
             !order.iter().all(is_valid),

@@ -87,7 +87,8 @@ pub(crate) struct StoredByte {
 }
 
 impl StoredByte {
-    /// Chooses a byte in the matching files. Returns `None` if none of them has `minimum` non-zero bytes.
+    /// Chooses a byte of this `kind` in the matching file with the most non-zero bytes. Returns `None` if
+    /// that file has fewer than `minimum` of them, or no such byte.
     pub(crate) async fn choose(
         ctx: &FaultContext<'_>,
         node: NodeId,
@@ -100,7 +101,8 @@ impl StoredByte {
 
         let mut fullest: Option<DataFile> = None;
         for name in names.into_iter().filter(|name| name.matches(pattern)) {
-            // If the kill had no effect, the node may have deleted the file.
+            // The node was killed before this. If it survived, it may have deleted the file since the
+            // listing.
             let Some(contents) = ctx.read_data(node, DataDir::Live, &name).await? else {
                 continue;
             };

@@ -104,7 +104,8 @@ impl Comparison {
 }
 
 impl ActiveRun<'_> {
-    /// Chooses the nodes to compare, and the time that they get.
+    /// Prepares a comparison of the replicas: chooses the nodes, connects to them, and sets the time that
+    /// they get to agree. Convergence is measured from the time `healed`.
     pub(super) async fn begin_comparison(
         &self,
         healed: Micros,
@@ -117,7 +118,8 @@ impl ActiveRun<'_> {
         if convergence.is_none()
             && let Settling::Never { behind, .. } = settling
         {
-            // The gate `settled` is already broken, and what these nodes lack is no divergence.
+            // Nodes that never caught up already fail the gate `settled`. Leave them out, so that the data
+            // they lack is not also reported as a divergence.
             nodes.retain(|node| !behind.contains(node));
         }
         let timeout = self.comparison_timeout(convergence, settling);
@@ -197,7 +199,8 @@ impl ActiveRun<'_> {
         comparison.rounds.push(round);
     }
 
-    /// Sends the reads with the indices `asked` to one node.
+    /// Sends the reads with the indices `asked` to one node, and returns those answers that it gave itself.
+    /// Gives up after [`FAILURES_MAX`] failures in a row.
     async fn read_locally(&self, client: &mut Worker, reads: &[Op], asked: &[usize]) -> Answers {
         let status = self.cluster.status();
         let mut answers = Answers::new();
@@ -205,6 +208,7 @@ impl ActiveRun<'_> {
 
         for &index in asked {
             let read = &reads[index];
+            // In a sharded store, the node may have no replica of the key.
             let is_elsewhere = |key| status.borrow().is_no_replica(client.node(), key);
             if read.keys().into_iter().any(is_elsewhere) {
                 answers.insert(index, client.skip_final_read(read));

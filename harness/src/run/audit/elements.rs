@@ -66,7 +66,8 @@ impl ActiveRun<'_> {
         *self.readable_levels.lock() = Some(levels);
     }
 
-    /// Sends a read to all nodes until one returns `value`. Returns `None` if time is up.
+    /// Sends a read to all nodes, in rounds, until one returns `value`. Returns which nodes served the read
+    /// in that round and how the others refused it, or `None` if time is up.
     async fn await_value(&self, read: &Op, value: Value) -> Option<Readers> {
         let began = Instant::now();
         loop {
@@ -78,6 +79,7 @@ impl ActiveRun<'_> {
                         readers.nodes.insert(node);
                         is_found |= reply == Reply::Read(Some(value));
                     }
+                    // A node without a replica of the key neither serves nor refuses a local read.
                     other if other.is_no_replica() && read.is_local() => {}
                     other => readers.refusals.extend(refusal(&other).cloned()),
                 }
@@ -96,8 +98,9 @@ impl ActiveRun<'_> {
         }
     }
 
-    /// Returns reads of the elements of the final lists, and how much they cover; `None` if the run has no
-    /// such reads. Of a list with more than `key-reads` elements, they are evenly spaced.
+    /// Returns the requirements to read each element of a set's final lists by its key, and what they leave
+    /// out. Of a list with more than `key-reads` elements, an evenly spaced sample is read. Returns `None`
+    /// if the workload is no set, or the preflight has not tried such reads.
     pub(super) fn key_reads(&self, history: &History) -> Option<(Vec<Requirement>, KeyReads)> {
         let WorkloadSpec::Set(set) = &self.plan.workload else { return None };
         let limit = set.key_reads.unwrap_or(LIMIT);
@@ -116,7 +119,8 @@ impl ActiveRun<'_> {
             }
 
             let places = self.where_to_read(&list, readers);
-            extent.is_unsupported |= places.iter().any(|(_, refusals)| !refusals.are_excluded());
+            let may_be_refused = places.iter().any(|(_, refusals)| !refusals.are_excluded());
+            extent.is_unsupported |= may_be_refused;
 
             for &key in evenly_spaced(list.values, limit).filter_map(|value| keys.get(value)) {
                 for (scope, refusals) in places.iter().cloned() {

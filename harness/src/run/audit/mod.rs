@@ -76,6 +76,8 @@ impl ActiveRun<'_> {
         let mut comparison = self.begin_comparison(healed, settling).await?;
         self.compare(&mut comparison).await;
 
+        // If the load ended before the cluster had recovered, run more of it and compare again. The
+        // convergence that the judge measures is that after the heal, so these rounds emit no events.
         if self.needs_more_load(settling).await? {
             self.resume_load().await?;
             let again = self.begin_comparison(self.clock.now(), &Settling::NoPositions).await?;

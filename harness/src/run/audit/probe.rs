@@ -133,6 +133,7 @@ impl<'a> Prober<'a> {
         match &mut op {
             // These operations are only prepared here, and sent below.
             Op::CompareAndSet { key, expect, value } => {
+                // An example that creates its key must do so again, unless this very key is under test.
                 let must_create = expect.is_none() && requirement.scope() != ProbeScope::Key;
                 let read = Op::Read { key: key.clone(), consistency };
                 match self.prepare(node, read).await? {
@@ -168,8 +169,10 @@ impl<'a> Prober<'a> {
         }
 
         match self.send(node, op).await {
-            Err(miss) if !miss.outcome.is_no_replica() => Err(miss),
-            _ => Ok(()),
+            Ok(_) => Ok(()),
+            // A node that has no replica of the key is right to say so.
+            Err(miss) if miss.outcome.is_no_replica() => Ok(()),
+            Err(miss) => Err(miss),
         }
     }
 
@@ -210,8 +213,8 @@ impl<'a> Prober<'a> {
         Err(unserved_read(requirement, node, ProbeFailure::Differs(difference)))
     }
 
-    /// Reads a key that `writer` has changed. If another write may have replaced the change, it is made
-    /// again for the next attempt.
+    /// Checks that the read of `requirement` shows the `effect` of `write`, which the node `writer` has
+    /// acknowledged, and that the key has lost no element.
     async fn read_back(
         &mut self,
         effect: Effect,
@@ -231,6 +234,8 @@ impl<'a> Prober<'a> {
             return Ok(());
         }
 
+        // Another write may rightly have replaced ours. Then write again, so that the next attempt can
+        // succeed. This attempt fails in any case.
         let may_be_replaced = self.context.has_conflicts
             || self.context.written().shows_late_write(read.key(), &answer);
         if may_be_replaced {
@@ -302,8 +307,8 @@ impl<'a> Prober<'a> {
         self.send(node, Op::Release { lock, holder, token }).await.map(drop)
     }
 
-    /// Opens a watch and then makes a change, which the watch must show. The load cannot tell a store
-    /// that notifies no open watch, because its next watch finds the change.
+    /// Opens a watch and then makes a write, which the watch must show. The load would not notice a store
+    /// that never notifies an open watch, because its next watch finds the change anyway.
     async fn probe_watch(&mut self, node: NodeId, prefix: &Key, from: u64) -> Result<(), Miss> {
         let wait_ms = self.watch_ms;
         let from = self.next_revisions.get(&node).copied().unwrap_or(from);
@@ -316,8 +321,9 @@ impl<'a> Prober<'a> {
             return Err(Miss { op, node, outcome });
         };
         match op.continuation(reply) {
+            // The next attempt at this node continues after the events of this one.
             Some(Op::Watch { from, .. }) => _ = self.next_revisions.insert(node, from),
-            // A store need not keep a watch open.
+            // The watch ended before the write, with nothing new. A store need not keep a watch open.
             _ if !is_written => return Ok(()),
             _ => {}
         }

@@ -128,8 +128,9 @@ impl WrittenKey {
         }
     }
 
-    /// Returns the effect of an acknowledged write. Accounts, logs and locks have none here: they are never
-    /// retired, so the checkers judge the load's writes to them after the faults.
+    /// Updates the expected elements or sum of the key with an acknowledged write, and returns what a later
+    /// read must show. Returns `None` for accounts, logs and locks: the load keeps using those after the
+    /// faults, so the checkers already judge such writes.
     fn apply(&mut self, write: &Op, reply: &Reply) -> Option<Effect> {
         if let Reply::Dequeued(element) = reply {
             self.elements.retain(|kept| Some(*kept) != *element);

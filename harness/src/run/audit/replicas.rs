@@ -50,8 +50,9 @@ impl Replicas {
         })
     }
 
-    /// Adds a round in which each node was sent `asked` reads, and compares the nodes. `round` has
-    /// their answers in the order of the nodes.
+    /// Stores the answers of a round in which each node was sent `asked` reads, and compares the latest
+    /// answers of all nodes. `round` is in the order of the nodes. A node that missed a read counts as
+    /// silent.
     pub(super) fn update(
         &mut self,
         round: Vec<Answers>,

@@ -106,19 +106,21 @@ pub(super) fn of_keys(history: &History) -> Vec<Requirement> {
         }
     }
 
-    // A write that a fault has interrupted is the most likely one to leave its key locked, and a store that
-    // can create no more keys has only refused them.
+    // Add the keys of writes that were not served, if the store has acknowledged their kind. A write that a
+    // fault interrupted is the most likely one to leave its key locked. And if the store can no longer
+    // create keys, those keys appear only in refused writes.
     let kinds: BTreeSet<OpKind> = writes.keys().map(|(kind, _)| *kind).collect();
     let unserved = load(history).filter(|write| !is_served(write));
     for write in unserved.filter(|write| kinds.contains(&write.op.kind())) {
         for (key, op) in writes_by_key(&write.op) {
-            // A sharded store may refuse some combinations of keys by design.
+            // Skip a refused write of several keys: a sharded store may refuse that combination by design.
             if op.keys().len() == 1 || matches!(write.outcome, Outcome::Info(_)) {
                 writes.entry((op.kind(), key)).or_insert(op);
             }
         }
     }
 
+    // A set has one key for each element, so an evenly spaced sample stands for all of them.
     let step =
         if history.header.kind == Kind::Set { writes.len().div_ceil(NEW_ELEMENTS) } else { 1 };
     let chosen = writes.into_values().step_by(step.max(1));
@@ -171,7 +173,8 @@ pub(super) fn of_last_failures(history: &History, faults: Window) -> Vec<Require
             continue;
         }
 
-        // The node must serve the operation if it served its like before the faults, or in the audit.
+        // The node must serve the operation if it served similar ones before the faults, or a final read of
+        // this kind.
         let must_serve = baseline.served_like(node, &operation.op)
             || final_readers.contains(&(Some(node), kind));
         if !must_serve {
@@ -243,6 +246,8 @@ struct Baseline {
 }
 
 impl Baseline {
+    /// Collects what each node served, and which refusals were usual, before `first_fault`. Only
+    /// `of_all_times` covers the whole history.
     fn before(history: &History, first_fault: Micros) -> Baseline {
         let mut baseline = Baseline::default();
         let mut refusal_counts = BTreeMap::<_, usize>::new();
@@ -342,9 +347,9 @@ impl Baseline {
     }
 }
 
-/// Returns the last served operation of each kind. A compare-and-set that creates its key counts as a kind
-/// of its own, since stores have other code for it. Streams continue where the final reads ended: a watch
-/// after the last event, and a poll of each log at its last message.
+/// Returns the last served operation of each kind, as models for the probes. A compare-and-set that creates
+/// its key counts as a kind of its own, since stores have other code for it. Streams continue where the
+/// final reads ended: a watch after the last event, and a poll of each log at its last message.
 fn examples(history: &History) -> Vec<Op> {
     // The key is the kind and, for a poll, its log.
     let mut examples = BTreeMap::new();

@@ -48,7 +48,8 @@ pub(super) async fn until_done<R: Send + Sync, C: Attempt<R>>(
     queue.into_inner().into_iter().rev().filter_map(|pending| pending.last_failure).collect()
 }
 
-/// Lets one client take requests from the queue, until it is empty or the client gives up.
+/// Lets one client try the requests in the queue, and puts those that fail back at its end. Returns when
+/// the queue is empty, or when the client has had only failures for `timeout()`.
 async fn work<R, C: Attempt<R>>(
     client: &mut C,
     queue: &RequestQueue<R, C::Failure>,
@@ -66,7 +67,8 @@ async fn work<R, C: Attempt<R>>(
         };
         queue.lock().push_back(PendingRequest { request, last_failure: Some(failure) });
 
-        // Only an attempt that began after the timeout shows that the store did not recover in time.
+        // `lost_time` does not include this attempt yet: only one that began after the timeout shows that
+        // the store did not recover in time.
         if lost_time >= timeout() {
             return;
         }

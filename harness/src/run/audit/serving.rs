@@ -55,7 +55,8 @@ struct Stages {
 }
 
 impl ActiveRun<'_> {
-    /// Repeats a probe for each requirement, until it is met or time is up.
+    /// Finds out whether the healed cluster serves again. Repeats a probe for each requirement, until it is
+    /// met or time is up.
     pub(super) async fn probe_serving(&self, settling: &Settling) -> anyhow::Result<Serving> {
         if let Settling::Never { .. } = settling {
             return Ok(Serving::Skipped("the cluster did not settle".to_string()));
@@ -71,7 +72,8 @@ impl ActiveRun<'_> {
             stages.keep_only(&self.running_nodes().await);
         }
 
-        // A lost write or a divergence already explains why the answers differ.
+        // Do not probe final reads that nodes answered differently if a lost write or a divergence already
+        // explains that.
         if !stages.differences.is_empty() && self.final_state_fails().await? {
             stages.differences.clear();
         }
@@ -84,6 +86,7 @@ impl ActiveRun<'_> {
             return Ok(failed);
         }
 
+        // Only the reads were probed, which is too little to say that the cluster serves.
         if !self.may_write() {
             return Ok(Serving::Skipped("the description says `final-write: false`".to_string()));
         }
@@ -118,8 +121,9 @@ impl ActiveRun<'_> {
 
     /// Derives from the history what must be probed.
     ///
-    /// The expected anomaly of a canary may block its keys, and a control may take a node out of service
-    /// to protect its data. Neither is asked for that.
+    /// Only a test gets all stages. A canary gets no probes of keys, which its expected anomaly may block.
+    /// Neither it nor a control gets probes of single nodes, since a control may take a node out of service
+    /// to protect its data.
     fn requirements(&self, history: &History) -> Stages {
         let mut stages = Stages { kinds: requirements::of_kinds(history), ..Stages::default() };
         if self.plan.purpose != Purpose::Canary {

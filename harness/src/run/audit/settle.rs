@@ -76,13 +76,14 @@ impl ActiveRun<'_> {
         let began = Instant::now();
         let settled_at = |at: Micros| Settling::After(Micros(at.0.saturating_sub(healed.0)));
 
-        // The judge reports replicas that stay away.
+        // A timeout is no error here, because the judge reports replicas that stay away.
         let mut status = self.cluster.status();
         timeout(limit, status.wait_for(|status| has_all_replicas(status, before))).await.ok();
 
         let ready_since = self.await_stable(limit, |status| status.since(began).is_ready()).await;
 
-        // The goals are fixed once, because stores keep committing entries of their own.
+        // The goals are the commit indices of this moment. They must not move, because stores keep
+        // committing entries of their own.
         let when_ready = status.borrow().clone();
         let goals = when_ready.commit_indices();
         let Some(ready_since) = ready_since else { return self.unsettled(&goals).await };

@@ -234,6 +234,7 @@ fn merge_summaries(parts: &[StoredPart], directory: &Path) -> SuiteRecord {
 
     let first = parts.iter().min_by_key(|part| part.record.number).unwrap_or(&parts[0]);
     SuiteRecord {
+        // The parts are meant to run in parallel, so the longest one counts.
         took: parts.iter().map(|part| part.summary.took).max().unwrap_or_default(),
         command: without_part_option(&first.summary.command),
         directory: directory.display().to_string(),

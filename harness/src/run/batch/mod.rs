@@ -129,7 +129,8 @@ impl Batch<'_> {
         self.run_after(Vec::new(), plans, progress)
     }
 
-    /// Like [`Batch::run`], but the summary begins with the `earlier` runs, none of which is a canary.
+    /// Executes `plans`, and saves the summary after each run. The summary begins with the `earlier` runs,
+    /// none of which may be a canary.
     pub fn run_after(
         &self,
         earlier: Vec<RunRecord>,

@@ -217,6 +217,7 @@ impl Worker {
 
     /// Executes and records one operation.
     pub(crate) async fn call(&mut self, op: &Op, origin: Origin) -> Outcome {
+        // In a sharded store, keep the known owners of the load's keys up to date.
         let is_load = matches!(origin, Origin::Load(_));
         if is_load && let Some(owners) = &self.pool.owners {
             op.keys().into_iter().for_each(|key| owners.request(key));
@@ -230,10 +231,11 @@ impl Worker {
             Origin::Load(_) | Origin::Probe => self.client.call(op).await,
         };
 
-        // An unknown outcome becomes a definite failure if the request never reached the node.
+        // After an unknown outcome the connection is replaced. If closing it shows that the request never
+        // reached the node, the outcome becomes a definite failure.
         let route = self.route(&forwarded, &outcome);
-        let is_connection_lost = matches!(outcome, Outcome::Info(_));
-        if is_connection_lost {
+        let must_reconnect = matches!(outcome, Outcome::Info(_));
+        if must_reconnect {
             let may_have_arrived = self.disconnect(route.node, forwarded[&route.node], began).await;
             if !may_have_arrived {
                 outcome = Outcome::Fail(Reason::new(Reason::NOT_SENT));
@@ -241,12 +243,13 @@ impl Worker {
         }
         self.pool.recorder.complete(self.id, route, &outcome);
 
-        if is_connection_lost {
+        if must_reconnect {
             self.reconnect(&outcome);
         }
         if is_load {
             self.pool.recorder.count(route.node, op, &outcome);
             if op.is_acknowledged_write(&outcome) {
+                // A fault that is triggered by this write holds the client here until it is injected.
                 self.pool.acknowledgements.report(route.node).await;
             }
         }

@@ -73,7 +73,8 @@ enum WorkerState {
 
 impl Load {
     /// Runs the clients until `duration` is over or `stop` becomes true, then waits for the open
-    /// operations to complete or time out. Returns the number of shed arrivals.
+    /// operations to complete or time out. Returns the number of shed arrivals: requests that were due,
+    /// but found no free client in time.
     ///
     /// # Errors
     ///
@@ -85,6 +86,8 @@ impl Load {
     ) -> anyhow::Result<u64> {
         let end = Instant::now() + duration;
 
+        // Each client is a task that reports when it is free. It then gets a turn, which allows one
+        // operation.
         let (reports, mut states) = mpsc::unbounded_channel();
         let mut tasks = JoinSet::new();
         let mut turns = Vec::new();
@@ -124,8 +127,8 @@ impl Load {
     }
 }
 
-/// Runs one client: one operation per turn. The value of a turn is the time for which it was
-/// queued.
+/// Runs one client. It reports when it is free, and executes one operation for each turn that it receives.
+/// A turn carries the time for which its request has waited for a free client.
 async fn work(
     slot: usize,
     mut worker: Worker,
@@ -201,7 +204,9 @@ impl Arrivals {
     }
 }
 
-/// Assigns a free client to each arrival. After the end it only drains the queue.
+/// Generates requests at random times, however fast the store answers, and gives each arrival to a free
+/// client. Those that wait too long for one are dropped and counted in `shed`. After the end it only drains
+/// the queue.
 async fn open_loop(
     turns: &[mpsc::Sender<Micros>],
     states: &mut mpsc::UnboundedReceiver<WorkerState>,
@@ -228,7 +233,8 @@ async fn open_loop(
             report = states.try_recv().ok();
         }
 
-        // The wait counts from `now`, because a late timer of the harness is no latency of the store.
+        // Queue the arrivals that are due. Their wait counts from `now` and not from the planned time,
+        // because a late timer of the harness is no latency of the store.
         let now = Instant::now();
         while next_arrival < end && next_arrival <= now {
             next_arrival += arrivals.gap();

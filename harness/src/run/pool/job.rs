@@ -44,6 +44,7 @@ impl Job {
             self;
 
         let path = directory.path().display();
+        // No subdirectories for nodes yet: the run creates them when it starts.
         directory.create(0).with_context(|| format!("cannot create {path}"))?;
         write(&directory.plan(), suite::write(&plan.to_suite(&plan.name), &header))?;
 

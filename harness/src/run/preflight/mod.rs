@@ -24,15 +24,17 @@ use crate::testbed::Testbed as _;
 const DRIVER_POLL: Duration = Duration::from_millis(100);
 
 impl ActiveRun<'_> {
-    /// Tries every kind of operation of the run.
+    /// Checks that the description fits the healthy cluster: reads the status, and tries every kind of
+    /// operation of the run.
     ///
     /// # Errors
     ///
-    /// If one of them never works. The message quotes the store's answer.
+    /// If one of these never works. The message quotes the store's answer.
     pub(super) async fn preflight(&self) -> anyhow::Result<()> {
         let topology = self.cluster.topology();
         let limit = self.target.description().timeouts().settle;
-        if let Some(diagnosis) = self.target.diagnose_status(&topology, false, limit).await {
+        let is_late = false;
+        if let Some(diagnosis) = self.target.diagnose_status(&topology, is_late, limit).await {
             bail!(Diagnostic::new(
                 diagnosis,
                 "docs/reference/targets.md explains the keys of a description"
@@ -57,7 +59,8 @@ impl ActiveRun<'_> {
         }
     }
 
-    /// Runs the trials that this workload needs.
+    /// Runs the trials that this workload needs: short scripts of operations, each with its expected
+    /// answer.
     async fn try_operations(&self) -> anyhow::Result<()> {
         let target = &self.target;
         let replicas = self.replicas();
@@ -66,12 +69,14 @@ impl ActiveRun<'_> {
         usage.is_shipped = self.plan.target.own.is_none();
 
         let connect = |node| self.clients.direct(node);
+        // The runner numbers its keys from attempt 1, because attempt 0 is used below.
         let mut runner = Runner::new(&connect, target.client_nodes(), replicas, &usage, 1);
 
         for trial in TRIALS.iter().filter(|trial| (trial.is_needed)(&usage)) {
             let probes = (trial.script)(&Scratch { usage: &usage, attempt: 0 });
             self.require_local_reads(&probes)?;
 
+            // If the workload would later see the writes of the trial, send only its reads.
             let result = if self.would_be_visible(&probes) {
                 runner.send_all(reads_of(probes), self.trial_limit()).await
             } else {
@@ -80,6 +85,7 @@ impl ActiveRun<'_> {
             result.map_err(|rejection| self.explain(trial, &rejection))?;
         }
 
+        // With a description of the user's own, also check that the writes reach a second node.
         if !usage.is_shipped {
             self.await_replication(&runner.local_reads).await;
         }

@@ -31,7 +31,8 @@ pub struct Defect {
     pub log: String,
 }
 
-/// Starts a driver and sends it requests. Returns one line for each check that passed.
+/// Starts a driver and sends it requests, for `node` or else for a closed port. Returns the lines of the
+/// report, or the driver's [`Defect`]. The outer error means that the checks could not run.
 pub fn probe(
     pool: &Pool,
     command: &[String],
@@ -51,7 +52,7 @@ pub fn probe(
             Some(node) => with_node(&driver, node).await,
             None => without_node(&driver).await,
         };
-        // A malformed response explains a failed check better than the check does.
+        // If the driver exited or violated the protocol, that is the defect, whatever the checks say.
         let checks = driver.fault().map_or(checks, Err);
 
         driver.stop().await;
@@ -124,13 +125,14 @@ async fn call_closed_port(
     }
 }
 
-/// Runs every trial once, and measures the latency. A driver need not support every operation, so
-/// an error is a defect only if nothing works.
+/// Runs every preflight trial once, and measures the latency. A wrong answer is a defect. An error is one
+/// only if no trial passes, because a driver need not support every operation.
 async fn with_node(driver: &Arc<Driver>, node: SocketAddr) -> Result<Vec<String>, String> {
     let usage = Usage::unknown();
     let connect = |_| driver.client(node, TIMEOUT);
     let nodes = vec![NodeId(1)];
-    // The node may still have the keys of an earlier test.
+    // Keys are named after the number of the attempt. The node may still have the keys of an earlier test,
+    // so each process uses its own range of numbers.
     let first_attempt = std::process::id() * TRIALS.len() as u32;
     let mut runner = Runner::new(&connect, nodes.clone(), nodes, &usage, first_attempt);
 

@@ -49,12 +49,13 @@ pub type Pointers = Vec<(&'static str, Option<String>)>;
 pub fn probe(pool: &Pool, target: &mut Json) -> anyhow::Result<Pointers> {
     let plan = plan_without_faults(target)?;
     let targets = Targets::open(std::slice::from_ref(&plan), 1)?;
+    let (opened_target, _) = targets.get(&plan);
     let mut directory = tempfile::TempDir::with_prefix("splitbrain-init-")
         .context("cannot create a temporary directory")?;
 
     let (stop, interrupt) = watch::channel(false);
     let context = RunContext {
-        target: targets.get(&plan).0.clone(),
+        target: opened_target.clone(),
         processes: pool.worker().clone(),
         directory: SuiteDirectory::at(directory.path()).run("init"),
         listener: listener(Arc::new(())),
@@ -62,7 +63,7 @@ pub fn probe(pool: &Pool, target: &mut Json) -> anyhow::Result<Pointers> {
         prompt: None,
     };
 
-    // The cluster runs until the inspection, however it ends, interrupts it.
+    // The inspection begins when the cluster is ready, and stops it afterwards, even after an error.
     let (ready, endpoints) = oneshot::channel();
     let cluster = serve(&plan, context, Box::new(|nodes| drop(ready.send(nodes.to_vec()))));
     let inspection = async {
@@ -75,7 +76,7 @@ pub fn probe(pool: &Pool, target: &mut Json) -> anyhow::Result<Pointers> {
     };
     let (served, pointers) = pool.block_on(async { tokio::join!(cluster, inspection) })?;
 
-    // The error refers to logs in the directory.
+    // Keep the directory if the store did not start, because the error refers to the logs in it.
     directory.disable_cleanup(served.is_err());
     served.context("the store did not start")?;
     pointers
@@ -128,8 +129,8 @@ async fn inspect_reads(
     Ok(pointers)
 }
 
-/// Writes the [`MARKER`] and reads it, until the response has it. Returns its pointer, which is empty if
-/// it is the whole body.
+/// Writes the [`MARKER`] and reads it back, and repeats that while the store gets ready. Returns the JSON
+/// pointer to the marker in the response to the read; the empty pointer if the marker is the whole body.
 async fn find_value_pointer(
     client: &reqwest::Client,
     node: &Endpoint,
@@ -159,8 +160,8 @@ async fn find_value_pointer(
     }
 }
 
-/// Searches the status of `node` for the [`STATUS_FIELDS`]. If all `nodes` claim to lead, the description
-/// gets `leaders: many` instead of these fields.
+/// Searches the status of `node` for the [`STATUS_FIELDS`], and adds their pointers to `target`. If there
+/// are several `nodes` and all claim to lead, `target` gets `leaders: many` instead.
 async fn inspect_status(
     client: &reqwest::Client,
     node: &Endpoint,
@@ -232,9 +233,14 @@ fn find(json: &Json, matches: &dyn Fn(&str, &Json) -> bool) -> Option<String> {
     };
 
     if let Some((key, _)) = children.iter().find(|(key, value)| matches(key, value)) {
-        return Some(format!("/{key}"));
+        return Some(pointer_to(key));
     }
-    children.iter().find_map(|(key, value)| Some(format!("/{key}{}", find(value, matches)?)))
+    children.iter().find_map(|(key, value)| Some(pointer_to(key) + &find(value, matches)?))
+}
+
+/// Returns the JSON pointer to a direct child (RFC 6901).
+fn pointer_to(key: &str) -> String {
+    format!("/{}", key.replace('~', "~0").replace('/', "~1"))
 }
 
 /// Returns a suite for `target` with a run without faults, one with kills and one with a partition.
@@ -285,4 +291,16 @@ fn target_as_yaml(target: &Json) -> String {
         }
     }
     yaml
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_pointer_leads_to_a_key_with_a_slash() {
+        let answer = serde_json::json!({ "keys": { "/a~b": 7 } });
+        let pointer = find(&answer, &|_, value| value == 7).unwrap();
+        assert_eq!(answer.pointer(&pointer), Some(&Json::from(7)));
+    }
 }

@@ -144,6 +144,7 @@ impl<'a> Campaign<'a> {
                 return Ok(());
             }
 
+            // After the budget no run starts. Those in progress get some overtime, and are then cut short.
             let deadline = budget.saturating_add(budget / OVERTIME_DIVISOR);
             if self.has_results() && self.elapsed() >= deadline {
                 queue.stop();
@@ -231,6 +232,7 @@ impl<'a> Campaign<'a> {
     }
 
     /// Lets the strategy assess a job that has ended, logs its trial, and lets the strategy react to that.
+    /// A job that was cut short is discarded instead, unless it has already shown a failure.
     fn finish(
         &mut self,
         job: FinishedJob,
@@ -242,7 +244,7 @@ impl<'a> Campaign<'a> {
         let proposal = self.running.remove(index).proposal;
         let record = job.record?;
 
-        // A part of a run can prove a violation or a crash, or show that a node did not come back.
+        // Even an unfinished run can prove a violation or a crash, or show that a node did not come back.
         let has_stuck_node = record.faults.iter().any(|fault| fault.failure.is_some());
         if is_cut_short && record.result != RunResult::Fail && !has_stuck_node {
             self.cut_short += 1;

@@ -169,7 +169,7 @@ impl<'a> Sweep<'a> {
     ) -> anyhow::Result<SweepReport> {
         let Campaign { batch, log, .. } = campaign;
 
-        // A serious gap counts as one run that is missing.
+        // A serious gap counts as one planned run that is missing, so that the summary cannot pass.
         let planned = self.recordings.len() + trials + usize::from(gaps.is_serious);
         let summary = batch.conclude(campaign.records.clone(), planned)?;
         let findings = findings::from_log(log, &batch.directory);
@@ -218,11 +218,13 @@ impl<'a> Sweep<'a> {
         Ok(trials)
     }
 
-    /// Returns the kinds of crash that this target allows on this machine.
+    /// Returns the kinds of crash that this target allows on this machine, and notes in `gaps` why the others
+    /// are left out.
     fn crashes(&self, gaps: &mut Gaps) -> Vec<Crash> {
         let variant = &self.subject.variants[0];
         let description = &variant.description;
 
+        // A loss of power is one of these faults. They need the file layer, which can drop unsynced data.
         let refused = ["disk-loss", "disk-torn"]
             .into_iter()
             .find_map(|kind| description.general.refuses.get(kind));
@@ -244,6 +246,7 @@ impl<'a> Sweep<'a> {
             }
         }
 
+        // Unless the store has a file layer of its own (`disk`), ours must be mounted.
         let needs_mount = description.launch.disk.is_none()
             && crashes.iter().any(|crash| crash.needs_file_layer());
         if needs_mount && let Some(why) = disk::cannot_mount() {
@@ -258,8 +261,8 @@ impl<'a> Sweep<'a> {
         crashes
     }
 
-    /// Returns the points of all phases whose recording passed. After any other recording, a trial could
-    /// not tell what its crash has caused.
+    /// Returns the numbered crash points of all phases whose recording passed. If a phase does not pass
+    /// even without a crash, a trial could not tell what its crash has caused.
     fn rows(&self, campaign: &Campaign<'_>, gaps: &mut Gaps) -> anyhow::Result<Vec<Row>> {
         let recorded = self.read_passed_recordings(campaign)?;
         let calls = |phase: &Phase| {
@@ -268,18 +271,19 @@ impl<'a> Sweep<'a> {
 
         let mut rows = Vec::new();
         for &phase in &self.phases {
-            let Some(own) = calls(&phase) else {
+            let Some(own_calls) = calls(&phase) else {
                 gaps.notes
                     .push(format!("{} was not swept: its recording did not pass.", phase.name()));
                 continue;
             };
 
+            // Sites that belong to a phase which this one includes are not tried again.
             let included = phase.includes().iter().filter_map(calls).flatten();
             let known_sites = included.map(|call| call.site()).collect();
-            // In an election the candidate writes first, and then a voter.
+            // In an election the candidate writes first, and then a voter. Twice the depth reaches both.
             let depth = self.scope.depth * if phase == Phase::Election { 2 } else { 1 };
 
-            let points = sites::points(&own, depth, &known_sites);
+            let points = sites::points(&own_calls, depth, &known_sites);
             gaps.note_points(phase, &points);
             for point in points {
                 rows.push(Row { number: rows.len() as u32 + 1, phase, point });

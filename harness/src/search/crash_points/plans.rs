@@ -171,7 +171,7 @@ impl<'a> Planner<'a> {
         variant.first_supported(&preferred).unwrap_or_else(|| self.base.workload.clone())
     }
 
-    /// Plans a run through its text, so that it is validated like any suite.
+    /// Plans a run with `faults`. It is written as YAML and read back, to validate it like any suite.
     fn plan(
         &self,
         name: String,
@@ -194,7 +194,8 @@ impl<'a> Planner<'a> {
         let run = &mut suite.runs[0];
         run.faults = from_json(&json!(faults)).map_err(usage)?;
 
-        // Without this, the kill that brings a phase about would make up for a crash that never came.
+        // Require every kill. Otherwise the kill that brings the phase about would be evidence enough, even
+        // if the kill at the crash point never came.
         let kills = run.faults.iter().filter(|spec| spec.fault.kind() == "kill").count();
         let require =
             if kills > 1 { json!([{ "fault": "kill", "at_least": kills }]) } else { json!([]) };

@@ -44,6 +44,8 @@ impl Strategy for Runs<'_> {
             .cloned()
     }
 
+    /// Corrects the result of a run by whether it crashed at its planned site. The files are kept unless the
+    /// run will be repeated.
     fn assess(&mut self, log: &Log, run: &mut FinishedRun) -> Files {
         findings::diagnose(run, log, self.known);
 
@@ -60,7 +62,7 @@ impl Strategy for Runs<'_> {
                 trial.why = why;
             }
             (RunResult::Fail, Some(why)) => trial.why += &format!("; but {why}"),
-            // A node that a known bug keeps down cannot give the missing evidence in any run.
+            // A known bug kept a node down. No repetition could give the missing evidence, so this passes.
             (RunResult::Undecided, None) if is_known_outage(trial, &run.record) => {
                 trial.result = RunResult::Pass
             }
@@ -70,9 +72,10 @@ impl Strategy for Runs<'_> {
         run.record.result = trial.result;
         run.record.why.clone_from(&trial.why);
 
-        let is_repeated =
-            trial.result == RunResult::Undecided && log.runs_of(&trial.plan).count() + 1 < ATTEMPTS;
-        if is_repeated { Files::Remove } else { Files::Keep }
+        // This run is not in the log yet.
+        let attempts = log.runs_of(&trial.plan).count() + 1;
+        let will_be_repeated = trial.result == RunResult::Undecided && attempts < ATTEMPTS;
+        if will_be_repeated { Files::Remove } else { Files::Keep }
     }
 
     fn observe(&mut self, campaign: &Campaign<'_>, trial: &Trial) -> anyhow::Result<Next> {

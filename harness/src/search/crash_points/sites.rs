@@ -131,19 +131,22 @@ impl Point {
     }
 }
 
-/// Returns a point before each of the first `depth` calls of every site that is not `known`. After the first, the
-/// node's next call, if it has another site, is a point too: a crash there shows the state that the call leaves.
+/// Returns the crash points for every site in `calls` that is not `known`:
+///
+/// - one before each of its first `depth` calls;
+/// - one after its first call, to test the state that this call leaves. A crash can only precede a call, so
+///   this point is before the same node's next call, unless that has the same site or is a point anyway.
 pub(super) fn points(calls: &[RecordedCall], depth: u32, known: &BTreeSet<Site>) -> Vec<Point> {
     let mut points = Vec::new();
     let mut counts: BTreeMap<Site, u32> = BTreeMap::new();
-    // For each node whose last call was new: the point before that call.
+    // For each node whose last call was the first of its site: the point before that call.
     let mut previous: BTreeMap<NodeId, Point> = BTreeMap::new();
 
     for (index, call) in calls.iter().enumerate() {
         let site = call.site();
         let count = counts.entry(site.clone()).or_default();
         *count += 1;
-        let before = previous.remove(&call.node);
+        let previous_point = previous.remove(&call.node);
 
         if *count <= depth && !known.contains(&site) {
             let is_first = *count == 1;
@@ -154,10 +157,10 @@ pub(super) fn points(calls: &[RecordedCall], depth: u32, known: &BTreeSet<Site>)
                 previous.insert(call.node, point.clone());
             }
             points.push(point);
-        } else if let Some(before) = before
-            && before.site != site
+        } else if let Some(previous_point) = previous_point
+            && previous_point.site != site
         {
-            points.push(before.followed_by(call));
+            points.push(previous_point.followed_by(call));
         }
     }
     points

@@ -150,6 +150,7 @@ pub(super) struct Catalog {
 
 impl Catalog {
     /// Reads the built-in parts, and those of the user's `file`, which replace any of the same name.
+    /// Then adapts them to the store, and adds a part for each of its promises and cluster sizes.
     pub(super) fn load(subject: &Subject, file: Option<&Path>) -> anyhow::Result<Catalog> {
         let mut catalog = Catalog::default();
         catalog.read("parts.yaml", include_str!("parts.yaml"))?;
@@ -165,7 +166,8 @@ impl Catalog {
             catalog.use_own_load(subject)?;
         }
         if subject.variants[0].description.launch.snapshots.is_none() {
-            // No plan lasts until such a store writes a snapshot, so none should wait for its files.
+            // The description cannot make snapshots frequent, so no plan lasts until one is written. Without
+            // the alias `snapshots`, a state is not combined with moments that wait for a snapshot's files.
             for part in &mut catalog.parts {
                 part.is.retain(|name| name != "snapshots");
             }

@@ -67,8 +67,9 @@ fn traced_state(parts: &[String]) -> Option<&String> {
     parts.windows(2).find(|pair| pair[1] == TRACED).map(|pair| &pair[0])
 }
 
-/// Returns the kinds of call from the state of a run until its harm; `None` if it recorded none, or did not
-/// get that far. If a fault brings the state about, only the calls of its victims count.
+/// Returns the kinds of file call that a run made while its state was undisturbed, which ends with the fault
+/// labelled [`HARM`]. If an earlier fault brought the state about, only the calls of its victims count.
+/// Returns `None` if the run traced no calls, or did not get that far.
 pub(super) fn of_run(run: &FinishedRun) -> Option<BTreeSet<FileCall>> {
     if run.plan.traced_calls.is_empty() {
         return None;
@@ -79,6 +80,7 @@ pub(super) fn of_run(run: &FinishedRun) -> Option<BTreeSet<FileCall>> {
 
     let earlier = run.record.faults.iter().filter(|fault| fault.in_force.is_some_and(|at| at < to));
     let cause = earlier.min_by_key(|fault| fault.in_force);
+    // The calls of interest come during a task, but after any other fault, when its victims recover.
     let from = match cause {
         Some(task) if task.is_task() => task.in_force?,
         Some(fault) => fault.healed?,

@@ -91,7 +91,7 @@ fn write(
     Ok(())
 }
 
-/// Returns the report and the result of a search.
+/// Returns the report and the result of a search. `doubt` is a reason outside the log why it cannot pass.
 pub(super) fn report(
     log: &Log,
     directory: &SuiteDirectory,
@@ -113,6 +113,7 @@ pub(super) fn report(
         runs: log.plans().count(),
         undecided: undecided.len(),
         incomplete: log.plans().filter(is_incomplete).count(),
+        // Runs that were cut short are not in the log, so `save` fills this in.
         cut_short: 0,
         seconds: log.seconds(),
         coverage: names.map(|name| (name.clone(), coverage(log, name))).collect(),
@@ -203,8 +204,9 @@ fn decide(
     }
 }
 
-/// Returns why a search cannot pass although none of its findings counts.
+/// Returns why a search that has no confirmed finding still cannot pass, or `None` if it passes.
 fn lack_of_evidence(log: &Log, offer: &Offer, findings: &[Finding]) -> Option<&'static str> {
+    // The caller has handled confirmed findings, so these are unconfirmed.
     if !findings.is_empty() {
         return Some("a time limit was missed, and no repetition confirmed that");
     }
@@ -219,7 +221,8 @@ fn lack_of_evidence(log: &Log, offer: &Offer, findings: &[Finding]) -> Option<&'
     if passed.len() < with_known {
         return Some("known bugs left most plans undecided; `except` leaves out their faults");
     }
-    if unproven.len() > with_known && passed.len() <= unproven.len() {
+    let has_unexplained = unproven.len() > with_known;
+    if has_unexplained && passed.len() <= unproven.len() {
         return Some("most plans did not test enough");
     }
 
@@ -232,6 +235,7 @@ fn lack_of_evidence(log: &Log, offer: &Offer, findings: &[Finding]) -> Option<&'
         );
     }
 
+    // Some obstacles that kept a part from being tested prevent a pass, unless the user has waived them.
     let mut needed = offer.parts.iter().filter_map(|part| part.obstacle.as_ref()?.waiver());
     needed.find(|waiver| !offer.waived.contains(waiver)).map(|waiver| waiver.request())
 }

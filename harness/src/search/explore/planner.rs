@@ -76,7 +76,8 @@ pub(super) struct Planner {
 }
 
 impl Planner {
-    /// Prepares to continue the search of `log`, with the parts whose names match one of `patterns`.
+    /// Prepares to continue the search of `log`, with the parts whose names match one of `patterns`. Unless
+    /// `failover` is given, it is taken from the runs that measure it.
     pub(super) fn new(
         space: Space,
         log: &Log,
@@ -90,9 +91,11 @@ impl Planner {
             }
         }
 
+        // If the search is split among machines, share i of n has the plans i, i + n, i + 2n and so on.
         let (first, step) = log.header.part;
         let mut planner = Planner {
             selected: select(&space, patterns, &unsupported)?,
+            // `set_failover` computes this again once the failover is known.
             unusable: unsupported.clone(),
             seed: Seed(log.header.seed),
             next: last_plan_number(log).map_or(first, |last| last + step),
@@ -296,7 +299,8 @@ impl Planner {
         self.compose_within(ATTEMPTS, fixed, others, calibration)
     }
 
-    /// Like [`Self::compose`], but draws at most `attempts` combinations.
+    /// Draws at most `attempts` combinations of the `fixed` parts with some of the `others`, and returns a
+    /// valid plan that adds much to the coverage; `None` if no combination is valid.
     fn compose_within(
         &self,
         attempts: usize,
@@ -320,7 +324,8 @@ impl Planner {
             let Ok(mut plan) = self.space.plan(run) else { continue };
 
             if parts.iter().any(|part| part == TRACED) {
-                // A moment that awaits a call is usable only if the machine and the target allow tracing.
+                // Record the calls that usable moments wait for. There are none if the machine or the target
+                // does not allow tracing.
                 plan.traced_calls = self.usable().filter_map(Part::awaited_call).collect();
             }
             return Some(Proposal { plan, parts });

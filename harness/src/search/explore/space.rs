@@ -113,15 +113,16 @@ impl Space {
         Ok(plans.map_err(|error| error.to_string())?.remove(0))
     }
 
-    /// Fills in the templates of `parts`, which are in the order of their dimensions. It makes only the checks
-    /// that are fast; [`Space::plan`] makes the others.
+    /// Builds a run from `parts`, by drawing values for the variables in their templates. `parts` must be in
+    /// the order of their dimensions. Only the fast checks are made here; [`Space::plan`] makes the others.
     pub(super) fn draft(
         &self,
         parts: &[&Part],
         calibration: Calibration,
         rng: &mut Stream,
     ) -> Result<Run, Refusal> {
-        let variant = &self.subject.variants[constant::<usize>(parts, "promise")?];
+        let variant_index: usize = constant(parts, "promise")?;
+        let variant = &self.subject.variants[variant_index];
         let nodes: u16 = constant(parts, "nodes")?;
         check_parts(parts, variant, calibration)?;
 
@@ -384,13 +385,15 @@ fn check_need(need: Need, variant: &Variant, calibration: Calibration) -> Result
     if is_met { Ok(()) } else { Err(otherwise.to_string()) }
 }
 
-/// Returns the variables that come from the description.
+/// Returns the template variables that depend on the store's description, each with the options from which
+/// its value is drawn. The head of `parts.yaml` explains them.
 fn variables_of(variant: &Variant, nodes: u16, calibration: Calibration) -> Choices {
     let description = &variant.description;
     let tasks = description.admin.tasks.keys().map(|name| json!(name)).collect();
 
-    let others = description.numbered_sidecars(nodes + variant.base.target.spares());
-    let services = others.iter().filter(|(_, process)| process.parent.is_none());
+    // A service is a further process that belongs to no node.
+    let processes = description.numbered_sidecars(nodes + variant.base.target.spares());
+    let services = processes.iter().filter(|(_, process)| process.parent.is_none());
     let services: Vec<Json> = services.map(|(node, _)| json!(node.to_string())).collect();
 
     // An option that is listed twice is drawn twice as often.
@@ -400,6 +403,7 @@ fn variables_of(variant: &Variant, nodes: u16, calibration: Calibration) -> Choi
         scopes.extend([widest_scope.clone(), widest_scope.clone()]);
     }
 
+    // Some stores drop old log entries only at a restart. `$restart-others` is that fault in `parts.yaml`.
     let snapshots = description.launch.snapshots.as_ref();
     let restarts_others = snapshots.is_some_and(|snapshots| snapshots.restart_others);
     let drop_old_entries = if restarts_others { json!("$restart-others") } else { Json::Null };

@@ -124,7 +124,8 @@ pub(super) fn write_pages(findings: &[Finding], records: &[RunRecord], directory
     }
 }
 
-/// Turns a group into a finding, which shows the best of its runs whose files are kept.
+/// Turns the failures with one cause into a finding. Its example is the best of the runs whose files are
+/// kept, or else the most severe case.
 fn describe(group: &Group<'_>, log: &Log, directory: &SuiteDirectory) -> Finding {
     let mut kept = group.0.clone();
     kept.retain(|case| directory.run(&case.trial.name).path().exists());

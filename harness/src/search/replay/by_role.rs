@@ -16,7 +16,8 @@ use crate::config::units::Time;
 use crate::suite::plan::{PlannedFault, PlannedRun, Start};
 use crate::testbed::clock::micros;
 
-/// Rewrites a plan with the recorded times. If no fault is known to have begun, it stays unchanged.
+/// Returns `plan` with its faults at their recorded times, and renumbered in that order. If no fault is known
+/// to have begun, the plan stays unchanged.
 pub(super) fn rewrite(plan: &PlannedRun, timings: &BTreeMap<FaultId, FaultTiming>) -> ReplayPlan {
     if timings.values().all(|timing| timing.requested.is_none()) {
         return ReplayPlan::unchanged(plan);
@@ -31,7 +32,7 @@ pub(super) fn rewrite(plan: &PlannedRun, timings: &BTreeMap<FaultId, FaultTiming
             Some(FaultTiming { requested: Some(began), victims, .. }) => {
                 timed.push((*began, as_recorded(fault, *began, victims)));
             }
-            // Other faults may refer to a label.
+            // A `drawn` fault is optional. One with a label must stay, because other faults may refer to it.
             _ if fault.drawn && fault.label.is_none() => {
                 notes.push(format!("{skipped} and is left out"))
             }

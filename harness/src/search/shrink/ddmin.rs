@@ -57,8 +57,9 @@ impl<T: Clone + Ord> Ddmin<T> {
         }
     }
 
-    /// Returns the next chunk or complement, and doubles the granularity when none is left. The subset may have
-    /// been tested before.
+    /// Returns the next subset of `smallest` to try: first each chunk alone, then everything but each chunk,
+    /// and then the same with twice as many chunks. Returns `None` after chunks of one element. The subset
+    /// may have been tested before.
     fn next_subset(&mut self) -> Option<Subset<T>> {
         let length = self.smallest.len();
         // The original ddmin assumes that the empty input passes, but a run without faults can fail.
@@ -79,7 +80,8 @@ impl<T: Clone + Ord> Ddmin<T> {
                 return Some(Subset { elements, granularity: 2 });
             }
 
-            // With two chunks, the complements are the chunks themselves.
+            // The next `chunks` indices stand for the complements. With two chunks they are skipped, because
+            // each is the other chunk.
             if index < 2 * chunks && chunks > 2 {
                 let Range { start, end } = self.chunk(index - chunks, chunks);
                 let elements = [&self.smallest[..start], &self.smallest[end..]].concat();

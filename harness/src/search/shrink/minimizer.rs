@@ -110,7 +110,7 @@ impl Minimizer {
         }
     }
 
-    /// Returns the next candidate of the current pass.
+    /// Returns the next smaller plan to try in the current pass; `None` if that pass has no more.
     fn next_candidate(&mut self) -> Option<Candidate> {
         let best = &self.best;
         match &mut self.pass {

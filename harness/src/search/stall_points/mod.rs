@@ -169,6 +169,7 @@ impl<'a> StallSweep<'a> {
         let (result, reason) = decide(log, &rows, &findings, is_any_selected, is_interrupted);
         let exit = batch.pool.signals.exit_code(ExitCode::from_result(result));
 
+        // The summary would judge only the runs whose files are kept, so it gets the result of the sweep.
         let mut summary = batch.summarize(campaign.records.clone(), 0);
         summary.result = result;
         summary.exit_code = exit as u8;

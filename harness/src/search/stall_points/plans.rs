@@ -58,6 +58,7 @@ pub(super) struct Planner<'a> {
 }
 
 impl<'a> Planner<'a> {
+    /// Chooses the promise to test and the roles to stall. Fails if the store allows no role to be stalled.
     pub(super) fn new(subject: &'a Subject) -> anyhow::Result<Self> {
         let of_cluster = subject.variants.iter().find(|variant| variant.base.target.nodes > 1);
         let variant = of_cluster.unwrap_or(&subject.variants[0]);
@@ -66,6 +67,7 @@ impl<'a> Planner<'a> {
             variant,
             victims: Vec::new(),
             left_out: Vec::new(),
+            // A placeholder: the real example is built below, with this planner.
             example: variant.base.clone(),
         };
 
@@ -81,6 +83,7 @@ impl<'a> Planner<'a> {
             return Err(usage(format!("--stall-points: {}", planner.left_out.join(" "))));
         };
 
+        // Planning one stall now reports an invalid plan early. The name of the function does not matter.
         let point = Point { victim, function: "main".to_string() };
         planner.example = planner.stalls("example", &[point], WITHOUT_FAILOVER)?;
         Ok(planner)
@@ -133,7 +136,8 @@ impl<'a> Planner<'a> {
         self.in_turn(name, "pause", points.iter().map(pause).collect(), length)
     }
 
-    /// Begins each fault when the store serves again after the one before.
+    /// Plans a run with `faults` of one `kind`, each lasting `length`. A fault begins when the one before it
+    /// is healed and the store has acknowledged some writes again.
     fn in_turn(
         &self,
         name: &str,
@@ -147,10 +151,10 @@ impl<'a> Planner<'a> {
         let label = |number: usize| format!("{kind}-{number}");
 
         let mut scheduled = Vec::new();
-        for (index, mut fault) in faults.into_iter().enumerate() {
+        for (number, mut fault) in (1..).zip(faults) {
             let mut after = Vec::new();
-            if index > 0 {
-                after.push(json!({ "event": "fault-healed", "label": label(index) }));
+            if number > 1 {
+                after.push(json!({ "event": "fault-healed", "label": label(number - 1) }));
             }
 
             fault["trigger"] =
@@ -158,8 +162,8 @@ impl<'a> Planner<'a> {
             fault["at"] = json!("500ms");
             fault["at_most"] = json!(duration);
             fault["for"] = json!(length);
-            fault["label"] = json!(label(index + 1));
-            // A function may not be reached, which is no reason to doubt the other stalls.
+            fault["label"] = json!(label(number));
+            // A function may never be reached. Skipping a `drawn` fault does not make the run undecided.
             fault["drawn"] = json!(true);
             scheduled.push(json!({ kind: fault }));
         }

@@ -83,7 +83,9 @@ impl fmt::Display for Point {
     }
 }
 
-/// Returns the selected points of a recording, for all parts, in the order in which they are tried.
+/// Returns a point for each selected function that ran in the recording, and each role that ran it. They are
+/// in the order in which they are tried: those about replication first, and then by role. `scope.part` is not
+/// applied here.
 pub(super) fn from_recording(
     recorded: &[EventRecord],
     victims: &[Victim],

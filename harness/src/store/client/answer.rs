@@ -97,11 +97,14 @@ impl Answer {
         required(&self.done)?.as_bool().ok_or(Invalid::Form)
     }
 
+    /// Converts the fields of a successful answer to the reply that `op` has. Fails if a field that it needs
+    /// is missing or invalid.
     fn reply(&self, op: &Op) -> Result<Reply, Invalid> {
         Ok(match op {
             Op::Read { .. } | Op::ReadGuarded { .. } => {
                 Reply::Read(key_value(required(&self.value)?)?)
             }
+            // `done: false` means that the store rejected the fencing token. Without `done`, it has written.
             Op::WriteGuarded { .. } if self.done.is_some() && !self.is_done()? => Reply::StaleToken,
             Op::Write { .. } | Op::WriteGuarded { .. } => Reply::Written,
             Op::CompareAndSet { expect, .. } => self.compared(*expect)?,
@@ -123,6 +126,7 @@ impl Answer {
             }
             Op::Once { op, .. } => self.reply(op)?,
             Op::Enqueue { .. } | Op::Dequeue { .. } | Op::ReadQueue { .. } => {
+                // The store got this operation as a transaction or a list, so its answer is to that.
                 let sent = queue::encoded(op).expect("it is an operation on a queue");
                 queue::decoded(op, self.reply(&sent)?).ok_or(Invalid::Form)?
             }

@@ -86,7 +86,7 @@ impl Driver {
         create_fifo(&input)?;
         create_fifo(&output)?;
 
-        // Open both ends, so that neither side blocks in open(2).
+        // Open each FIFO for both reading and writing, so that neither we nor the driver block in open(2).
         let open = || pipe::OpenOptions::new().read_write(true).clone();
         let requests = open().open_sender(&input).context("cannot open a pipe")?;
         let answers = open().open_receiver(&output).context("cannot open a pipe")?;
@@ -94,7 +94,8 @@ impl Driver {
         let command = redirected_command(argv);
         let process = launcher.spawn(&command, &directory, &directory.join("driver.log")).await?;
 
-        // The driver holds the handle of its reader, so the reader gets the driver afterwards.
+        // The `Driver` and its reader task refer to each other. So the task is spawned first, and gets the
+        // `Driver` through this channel.
         let (started, when_started) = oneshot::channel();
         let reader = tokio::spawn(read_answers(answers, when_started));
         let driver = Arc::new(Driver {
@@ -215,7 +216,8 @@ impl Driver {
         }
     }
 
-    /// Sends a request, and waits for the answer until shortly after `limit`.
+    /// Sends a request, and waits for the answer until shortly after `limit`; `None` if none comes. Too many
+    /// unanswered requests in a row count as a protocol violation.
     async fn exchange(
         &self,
         address: SocketAddr,
@@ -241,7 +243,8 @@ impl Driver {
 
         let Ok(Ok(answer)) = tokio::time::timeout(limit + GRACE, asking).await else {
             self.waiting.lock().remove(&id);
-            if self.silences.fetch_add(1, Ordering::Relaxed) + 1 == SILENCES_MAX {
+            let silences = self.silences.fetch_add(1, Ordering::Relaxed) + 1;
+            if silences == SILENCES_MAX {
                 self.blame(format!("it answered none of {SILENCES_MAX} requests in a row"));
             }
             return None;
@@ -336,12 +339,12 @@ fn encode_operation(op: &Op, is_final: bool, seen: u64) -> Json {
 /// is the whole answer, for messages.
 fn decode_answer(op: &Op, mut answer: Json, text: &str) -> Option<Outcome> {
     // Remove the fields of the protocol, so that only those of an `Answer` remain.
-    let mut take = |name: &str| answer.as_object_mut().and_then(|map| map.remove(name));
-    take("id");
-    take("seen");
-    take("by");
-    let is_no_replica = take("no_replica") == Some(Json::Bool(true));
-    let results = ["ok", "failed", "unknown", "malformed"].map(take);
+    let mut remove = |name: &str| answer.as_object_mut().and_then(|map| map.remove(name));
+    remove("id");
+    remove("seen");
+    remove("by");
+    let is_no_replica = remove("no_replica") == Some(Json::Bool(true));
+    let results = ["ok", "failed", "unknown", "malformed"].map(remove);
 
     if is_no_replica {
         // Only a local read may be answered in this way.
@@ -353,6 +356,7 @@ fn decode_answer(op: &Op, mut answer: Json, text: &str) -> Option<Outcome> {
     }
 
     let reason = |why: &Json| Reason::new(secret::masked(why.as_str().unwrap_or("not-told")));
+    // An answer must have exactly one of `ok`, `failed`, `unknown` and `malformed`.
     match results {
         [Some(Json::Bool(true)), None, None, None] => {
             serde_json::from_value::<Answer>(answer).ok().map(|fields| fields.outcome(op, text))

@@ -23,8 +23,7 @@ pub(crate) async fn send(request: RequestBuilder) -> Result<Response, Outcome> {
     // RFC 9112, section 6.3.
     let is_close_delimited = response.content_length().is_none()
         && !response.headers().contains_key(reqwest::header::TRANSFER_ENCODING);
-    let location = response.headers().get(reqwest::header::LOCATION);
-    let location = location.and_then(|url| url.to_str().ok()).map(str::to_string);
+    let location = location_of(&response);
     let url = tracing::enabled!(tracing::Level::DEBUG).then(|| response.url().to_string());
 
     let bytes = response.bytes().await.map_err(|error| indefinite(&error))?;
@@ -34,6 +33,12 @@ pub(crate) async fn send(request: RequestBuilder) -> Result<Response, Outcome> {
         tracing::debug!("{}: status {status}, {}", secret::masked(&url), answer.excerpt());
     }
     Ok(Response { is_close_delimited, location, ..answer })
+}
+
+/// Returns the header `Location`, which `redirect: location` follows; `None` if it is missing or not ASCII.
+pub(super) fn location_of(response: &reqwest::Response) -> Option<String> {
+    let header = response.headers().get(reqwest::header::LOCATION)?;
+    header.to_str().ok().map(str::to_string)
 }
 
 /// Returns the outcome of a request that got no complete response.

@@ -34,7 +34,7 @@ pub(crate) fn client(
     limit: Duration,
     description: &Description,
 ) -> anyhow::Result<reqwest::Client> {
-    // reqwest needs a provider even for plain HTTP. Every call but the first is a harmless error.
+    // reqwest needs a TLS crypto provider even for plain HTTP. Installing it again is a harmless error.
     #[expect(deprecated, reason = "ring needs only a C compiler to build")]
     rustls::crypto::ring::default_provider().install_default().ok();
 
@@ -134,8 +134,8 @@ impl Client for HttpClient {
 }
 
 impl HttpClient {
-    /// Executes an operation and extracts the fields of its answer. The error is the outcome, if
-    /// that is already known without them.
+    /// Executes an operation and extracts the fields of its answer. If there is no successful answer, the
+    /// error is the outcome of the operation.
     async fn execute(&mut self, op: &Op, until: Instant) -> Result<Answer, Outcome> {
         // Do not report an earlier response for an operation that gets none.
         self.last = Response::default();
@@ -162,6 +162,7 @@ impl HttpClient {
         }
 
         let response = self.ask(request, op, &version, until).await?;
+        // Unauthorized: forget the token, so that the next operation logs in again.
         if response.status == 401 {
             self.login = None;
         }
@@ -188,7 +189,8 @@ impl HttpClient {
         Ok(())
     }
 
-    /// Reads the value and the version of a key. The error is the outcome of the compare-and-set.
+    /// Reads a key before a compare-and-set, and returns its version if it has the value `expect`. If the
+    /// read does not succeed, the error is the outcome of the compare-and-set.
     async fn read_version(
         &mut self,
         key: &Key,
@@ -196,7 +198,8 @@ impl HttpClient {
         until: Instant,
     ) -> Result<VersionRead, Outcome> {
         let not_read = || Outcome::Fail(Reason::new("not-read"));
-        // Nothing is written yet, but an invalid answer must stay in the history.
+        // Nothing is written yet, so even after a timeout the compare-and-set has definitely failed. Only an
+        // invalid answer keeps its outcome, because the history must show it.
         let failed =
             |outcome: Outcome| if outcome.as_invalid().is_some() { outcome } else { not_read() };
 
@@ -210,6 +213,7 @@ impl HttpClient {
             Outcome::Ok(Reply::Read(value)) if value == expect => {
                 let version =
                     request.version.as_ref().map(|at| response.find(at)).unwrap_or_default();
+                // A key without a version, such as an absent one, gets the version 0.
                 Ok(VersionRead::Expected(if version.is_null() { json!(0) } else { version }))
             }
             Outcome::Ok(_) => {
@@ -241,8 +245,8 @@ impl HttpClient {
 
         let mut asked = vec![self.address];
         let mut redirected_to = None;
-        while let Some(node) =
-            answer.as_ref().ok().and_then(|answer| self.redirect(request, answer))
+        while let Ok(response) = &answer
+            && let Some(node) = self.redirect(request, response)
             && let Some(&address) = self.routes.get(&node)
             && !asked.contains(&address)
         {

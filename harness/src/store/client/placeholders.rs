@@ -9,7 +9,8 @@ use super::http::{HttpClient, request_of};
 use crate::store::template;
 
 impl HttpClient {
-    /// Returns the value of a placeholder in the request for `op`.
+    /// Returns the value of the placeholder `name` in the request for `op`; `None` if it has none. `version`
+    /// is the one that was read before a compare-and-set, and `until` is the deadline of the operation.
     pub(super) fn value(
         &self,
         name: &str,
@@ -78,7 +79,8 @@ impl HttpClient {
         }))
     }
 
-    /// Returns the value of `{consistency}` for a read.
+    /// Returns the value of `{consistency}`: the expanded template that the description has for the level of
+    /// a read. `None` if `op` is no read, or if there is no such template.
     fn consistency(&self, op: &Op) -> Option<Json> {
         let (Op::Read { consistency, .. }
         | Op::List { consistency, .. }

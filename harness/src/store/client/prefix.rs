@@ -59,7 +59,8 @@ impl KeyPrefix {
             | Op::ReadGuarded { resource: key, .. } => *key = self.add(key),
             Op::Transaction(transaction) => self.add_to_transaction(transaction),
             Op::Once { request, op } => {
-                // The store may also remember the idempotency keys of earlier runs.
+                // The store may also remember the idempotency keys of earlier runs. They are numbers, so the
+                // 32 bits of the prefix are mixed into their upper part. XOR keeps different keys different.
                 request.0 ^= u64::from(self.0) << 20;
                 self.add_to(op);
             }

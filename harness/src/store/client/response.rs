@@ -57,6 +57,8 @@ struct ResponseReader<'a> {
 }
 
 impl ResponseReader<'_> {
+    /// Returns the fields of the answer, or else the outcome of an operation that failed, may have failed, or
+    /// got a malformed response.
     fn read(&self) -> Result<Answer, Outcome> {
         if let Some(outcome) = self.failure() {
             return Err(outcome);
@@ -65,11 +67,14 @@ impl ResponseReader<'_> {
             return Ok(answer);
         }
 
+        // A refusal, such as that of a lock that is held, is a valid answer although it does not look like a
+        // success. It skips these checks, and becomes `done: false`.
         if !self.is_refused {
             if let Some(outcome) = self.unparsable() {
                 return Err(outcome);
             }
             if self.is_conflict() {
+                // A compare-and-set that found another value is a valid answer too.
                 let value = self.field(&self.request.value);
                 return Ok(Answer { done: Some(false.into()), value, ..Answer::default() });
             }
@@ -201,7 +206,8 @@ impl ResponseReader<'_> {
         let lacks_value = matches!(kind, OpKind::Read | OpKind::ReadGuarded)
             && request.absent.is_given()
             && value.as_ref().is_some_and(|value| template::plain(value).is_empty());
-        if lacks_value || (!is_refused && request.done.finds_wrong_type(response)) {
+        let has_malformed_done = !is_refused && request.done.finds_wrong_type(response);
+        if lacks_value || has_malformed_done {
             return Err(malformed(&response.text));
         }
 

@@ -9,7 +9,7 @@ use splitbrain_workloads::operation::{Outcome, Reason};
 use tokio::time::{Instant, timeout_at};
 
 use super::answer::Answer;
-use super::exchange::indefinite;
+use super::exchange::{indefinite, location_of};
 use crate::store::description::request::{NO_CONTENT, Response};
 
 /// Sends a request, and reads its response until it ends, or for `wait` after its first document. The
@@ -20,8 +20,9 @@ use crate::store::description::request::{NO_CONTENT, Response};
 /// An indefinite outcome if the response broke before its first document.
 pub(super) async fn receive(request: RequestBuilder, wait: Duration) -> Result<Response, Outcome> {
     let mut response = request.send().await.map_err(|error| indefinite(&error))?;
+    let location = location_of(&response);
     if response.status() == NO_CONTENT {
-        return Ok(Response::new(NO_CONTENT, String::new()));
+        return Ok(Response { location, ..Response::new(NO_CONTENT, String::new()) });
     }
 
     let mut bytes = Vec::new();
@@ -29,6 +30,7 @@ pub(super) async fn receive(request: RequestBuilder, wait: Duration) -> Result<R
     let mut complete = 0;
     let mut deadline = None;
     loop {
+        // Reaching the deadline counts as the end of the body, which is `Ok(None)`.
         let chunk = match deadline {
             Some(deadline) => timeout_at(deadline, response.chunk()).await.unwrap_or(Ok(None)),
             None => response.chunk().await,
@@ -45,7 +47,8 @@ pub(super) async fn receive(request: RequestBuilder, wait: Duration) -> Result<R
         }
     }
 
-    // Without a length, the end of the connection is no proof that the store sent nothing more.
+    // Drop a last document that is cut off. A success that is empty or has only a part of a document counts
+    // as lost, because a broken connection can look like the regular end of a body.
     let rest = serde_json::from_slice::<IgnoredAny>(&bytes[complete..]);
     if rest.is_err_and(|error| error.is_eof()) && response.status().is_success() {
         if complete == 0 {
@@ -53,7 +56,9 @@ pub(super) async fn receive(request: RequestBuilder, wait: Duration) -> Result<R
         }
         bytes.truncate(complete);
     }
-    Ok(Response::new(response.status().as_u16(), String::from_utf8_lossy(&bytes).into_owned()))
+
+    let text = String::from_utf8_lossy(&bytes).into_owned();
+    Ok(Response { location, ..Response::new(response.status().as_u16(), text) })
 }
 
 /// Returns the length of the complete JSON documents at the start of `bytes`.
@@ -74,6 +79,7 @@ pub(super) fn events(
 ) -> Result<Answer, Outcome> {
     let documents: Result<Vec<Json>, _> =
         Deserializer::from_str(&response.text).into_iter().collect();
+    // A single document, or a body that is not JSON, is read like any other response.
     let Some(documents) = documents.ok().filter(|documents| documents.len() > 1) else {
         return fields(response);
     };
@@ -105,25 +111,39 @@ mod tests {
     use super::*;
     use crate::store::description::Description;
 
-    /// Returns what is received of a chunked body that never ends. With `breaks` its connection is closed.
-    async fn received(body: &'static str, breaks: bool) -> Result<String, Outcome> {
+    /// Returns what is received from a server that sends `raw`. With `breaks` it then closes the connection.
+    async fn response_from(raw: String, breaks: bool) -> Result<Response, Outcome> {
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let url = format!("http://{}/", listener.local_addr().unwrap());
         let server = tokio::spawn(async move {
             let (mut socket, _) = listener.accept().await.unwrap();
             assert_ne!(socket.read(&mut [0; 1024]).await.unwrap(), 0);
-            let head = "HTTP/1.1 200 OK\r\ntransfer-encoding: chunked\r\n\r\n";
-            socket
-                .write_all(format!("{head}{:x}\r\n{body}\r\n", body.len()).as_bytes())
-                .await
-                .unwrap();
+            socket.write_all(raw.as_bytes()).await.unwrap();
             (!breaks).then_some(socket)
         });
         let client =
             crate::store::client::http::client(Duration::from_secs(60), &Description::default());
         let response = receive(client.unwrap().get(url), Duration::from_millis(50)).await;
         drop(server);
-        response.map(|response| response.text)
+        response
+    }
+
+    /// Returns what is received of a chunked body that never ends. With `breaks` its connection is closed.
+    async fn received(body: &str, breaks: bool) -> Result<String, Outcome> {
+        let head = "HTTP/1.1 200 OK\r\ntransfer-encoding: chunked\r\n\r\n";
+        let raw = format!("{head}{:x}\r\n{body}\r\n", body.len());
+        response_from(raw, breaks).await.map(|response| response.text)
+    }
+
+    #[tokio::test]
+    async fn a_redirect_keeps_its_location() {
+        let url = "http://127.0.0.1:7002/watch";
+        let headers = format!("location: {url}\r\ncontent-length: 0\r\n");
+        let raw = format!("HTTP/1.1 307 Temporary Redirect\r\n{headers}\r\n");
+
+        let response = response_from(raw, false).await.unwrap();
+        assert_eq!(response.status, 307);
+        assert_eq!(response.location.as_deref(), Some(url));
     }
 
     #[tokio::test]

@@ -39,7 +39,8 @@ fn is_sent(key: &str) -> bool {
     ["GET", "POST", "PUT", "PATCH", "DELETE", "headers", "body", "form"].contains(&key)
 }
 
-/// Returns the scope of the string at a path of keys.
+/// Returns the scope of the string at a path of keys in a description, which decides the placeholders that
+/// it can have. In the patterns, `_` is a name or a position in a list, and `key` is a key of a request.
 pub(crate) fn scope(path: &[&str]) -> Scope {
     match path {
         ["name" | "like" | "about" | "install" | "include" | "refuses" | "when", ..]

@@ -365,6 +365,7 @@ impl Request {
         limit: Duration,
     ) -> Option<RequestBuilder> {
         let (method, path) = self.line()?;
+        // Values are percent-encoded, except that of `{consistency}`, which is itself a piece of a URL.
         let path = template::url(path, values, "consistency");
         let url = if path.starts_with("http") { path } else { format!("{base}{path}") };
         let mut request = client.request(method, url).timeout(limit);
@@ -377,6 +378,7 @@ impl Request {
         }
 
         if !self.form.is_empty() {
+            // The empty name exempts no placeholder from the encoding.
             let encode = |text: &str| template::url(text, values, "");
             let pairs = self.form.iter().map(|(name, text)| format!("{name}={}", encode(text)));
             request = request

@@ -111,10 +111,13 @@ struct Anchors<'a> {
 }
 
 impl Anchors<'_> {
-    /// Returns the replacement for the word at `position` of the command at `path`.
+    /// Returns the replacement for the word at `position` of the command at the keys `path`. A word that
+    /// names a file of the user becomes its absolute path, or the path of a copy for each node. It stays as
+    /// it is if it probably means a file that the process creates.
     fn rewrite(&mut self, path: &[&str], position: usize, word: &str) -> String {
         let Some(file) = file_named(word, self.directory) else { return word.to_string() };
 
+        // These keys hold only arguments or values. In all others, the first word is the program.
         let has_no_program = matches!(path, ["first"] | ["env" | "vars", _]);
         let is_for_node =
             has_no_program || matches!(path, [.., "run"] | ["spare"] | ["sidecars", _]);

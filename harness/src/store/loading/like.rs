@@ -71,7 +71,8 @@ impl Source<'_> {
         Ok(description)
     }
 
-    /// Returns the resolved description that `like` names: a known target, or else a file.
+    /// Returns the resolved description that `like` names: a known target, or else a file. `including` lists
+    /// the files that have led here through `like`, to detect a cycle.
     fn base(
         &self,
         like: &str,

@@ -60,6 +60,7 @@ impl NameChecker<'_> {
             ));
         }
 
+        // Report words in braces that were probably meant as placeholders, such as `{Key}`.
         for (written, name) in template::near_misses(text) {
             if name == "env" {
                 messages.push(format!("`{{{written}}}` means nothing; write `{{env.NAME}}`"));

@@ -20,8 +20,8 @@ use crate::store::description::{
 };
 use crate::store::template::{self, operators, shell};
 
-/// Validates a description with the target's settings, and with each patch of `when`. `switches`
-/// are the names that `{set}` passes on.
+/// Validates a description with the target's settings. `when` patches a description for certain values of a
+/// setting, so it is validated again with each of those. `switches` are the names that `{set}` passes on.
 pub(crate) fn problems(
     spec: &TargetSpec,
     description: &Description,
@@ -422,7 +422,8 @@ impl Validator<'_> {
         }
     }
 
-    /// The names of kinds and ports become part of placeholders, where they must be unambiguous.
+    /// Checks that the name of each kind of node and of each port can be used in a placeholder, and has no
+    /// other meaning there.
     fn check_names_of_kinds_and_ports(&mut self) {
         let description = self.description;
         let Launch { kinds, ports, sidecars, services, .. } = &description.launch;
@@ -434,6 +435,7 @@ impl Validator<'_> {
         let kinds = kinds.iter().map(|kind| ("kinds", kind.name.as_str()));
         let ports = ports.iter().map(|port| ("ports", port.as_str()));
         for (key, name) in kinds.chain(ports) {
+            // A name is well-formed if `{name}` is parsed as exactly this placeholder.
             let is_placeholder = template::names(&format!("{{{name}}}")) == [name];
             if !is_placeholder || name.contains('.') {
                 self.add(

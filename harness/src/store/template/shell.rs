@@ -242,7 +242,8 @@ impl Scanner<'_> {
         true
     }
 
-    /// Copies unquoted code, up to and including `end`.
+    /// Copies shell commands from `rest` to `out`, up to and including `end`, and writes a quoted variable
+    /// for each [`MARK`]. Fails if a variable would be in a place where it is read as code.
     fn copy_commands(&mut self, end: Option<char>) -> Result<(), String> {
         // The here-documents that the current line has announced.
         let mut announced = Vec::new();
@@ -257,7 +258,7 @@ impl Scanner<'_> {
                 is_evaluated = evaluates(&self.words_from(command_start), self.rest);
             }
 
-            let marks_left = self.variables.len();
+            let variables_before = self.variables.len();
             let Some(c) = self.copy_char(Quoting::Unquoted) else { return Ok(()) };
             match c {
                 _ if Some(c) == end => return Ok(()),
@@ -270,15 +271,18 @@ impl Scanner<'_> {
                 '"' => self.copy_expanding('"')?,
                 '`' => self.copy_commands(Some('`'))?,
                 '(' => self.copy_parentheses()?,
-                // `<<<` is a here-string, whose word is ordinary code.
+                // `accept` consumes what follows the first `<`. `<<<` is a here-string, whose word is
+                // ordinary code, and `<<` announces a here-document.
                 '<' if self.accept("<<") => {}
                 '<' if self.accept("<") => announced.push(self.parse_delimiter(command_start)),
                 '\n' => announced.drain(..).try_for_each(|next| self.copy_here_document(&next))?,
                 _ => {}
             }
 
-            let has_copied_variable = self.variables.len() < marks_left;
-            if ";&|)\n".contains(c) {
+            // Copying a mark removes its variable from the queue.
+            let has_copied_variable = self.variables.len() < variables_before;
+            let ends_command = ";&|)\n".contains(c);
+            if ends_command {
                 command_start = self.out.len();
             } else if is_evaluated && has_copied_variable {
                 return Err(misplaced("code for `eval`, `trap`, `ssh` or another shell"));

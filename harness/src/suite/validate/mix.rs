@@ -7,6 +7,7 @@ use crate::suite::fault::FaultSpec;
 use crate::suite::mix::{Mix, weight};
 use crate::suite::{Run, limits, plan};
 
+/// Checks the `mix` of a run, if it has one: its limits, each of its faults, and its quiet windows.
 pub(super) fn check(
     problems: &mut Problems,
     run_path: &Path,

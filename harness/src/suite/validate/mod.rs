@@ -89,20 +89,22 @@ fn report_unused_conflicts(problems: &mut Problems, path: &Path) {
         .help("add `consistency: eventual`, or remove `conflicts`");
 }
 
-/// Checks that the name of a run, and those of its control and fault-free run, are not taken.
+/// Checks that the name of a run, and those of its control and fault-free run, are not in `names` yet, and
+/// adds them.
 fn check_unique_name(
     problems: &mut Problems,
     path: &Path,
     run: &Run,
     names: &mut BTreeSet<String>,
 ) {
-    let mut taken = vec![run.name.clone()];
+    let mut needed = vec![run.name.clone()];
     if run.expect != Expectation::Pass {
-        taken.extend([plan::control_name(&run.name), plan::fault_free_name(&run.name)]);
+        needed.extend([plan::control_name(&run.name), plan::fault_free_name(&run.name)]);
     }
 
-    for name in taken {
-        if names.insert(name.clone()) {
+    for name in needed {
+        let is_free = names.insert(name.clone());
+        if is_free {
             continue;
         }
 
@@ -120,6 +122,8 @@ fn check_unique_name(
     }
 }
 
+/// Checks the run at `path`: first its name, load, workload and target, then everything that depends on the
+/// target.
 fn check_run(problems: &mut Problems, path: &Path, suite: &Suite, run: &Run, kinds: &KnownTargets) {
     check_name(problems, path.key("name"), "run", &run.name);
     check_load(problems, path, run.clients, run.rate, run.duration, run.timeout);
@@ -151,8 +155,8 @@ fn check_run(problems: &mut Problems, path: &Path, suite: &Suite, run: &Run, kin
     check_run_on_target(problems, path, suite, run, spec, kinds);
 }
 
-/// Makes the other checks of a run that has a target. If the target is unknown, those of what it supports are
-/// left out.
+/// Checks the workloads, faults, gates and expectation of a run against its target `spec`. If the target is
+/// unknown, which is reported elsewhere, the checks of what it supports are left out.
 fn check_run_on_target(
     problems: &mut Problems,
     path: &Path,
@@ -293,7 +297,8 @@ struct GateObstacle {
     help: &'static str,
 }
 
-/// Returns why the faults, the workload or the level of a run give a metric no value, if that is so.
+/// Returns why a gate on `metric` could not be measured with the faults, the workload or the consistency
+/// level of this run; `None` if it can.
 fn obstacle_in_run(metric: Metric, run: &Run, level: Option<Level>) -> Option<GateObstacle> {
     if metric.needs_faults() && run.is_fault_free() {
         return Some(GateObstacle {

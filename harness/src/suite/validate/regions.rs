@@ -8,6 +8,7 @@ use crate::store::loading::spec::TargetSpec;
 use crate::suite::regions::Regions;
 use crate::suite::{Run, Suite};
 
+/// Checks the `regions` of a run, or else those of the suite, and the faults that select a region.
 pub(super) fn check(
     problems: &mut Problems,
     run_path: &Path,
@@ -23,8 +24,8 @@ pub(super) fn check(
             None => Path::root().key("regions"),
         };
         let members = target.nodes + target.spares();
-        let all = members + description.service_names().count() as u16;
-        problems.add_under(&path, regions.problems(target.nodes, all));
+        let with_services = members + description.service_names().count() as u16;
+        problems.add_under(&path, regions.problems(target.nodes, with_services));
 
         if !description.has_own_processes() {
             let message = "the nodes of this target cannot be put into regions";

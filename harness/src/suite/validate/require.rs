@@ -12,6 +12,7 @@ use crate::config::{Path, Problems, one_of, similar};
 use crate::faults::{AnyFault, Selector};
 use crate::suite::{Run, limits, plan};
 
+/// Checks that the faults of a run can meet each entry of its `require`.
 pub(super) fn check(
     problems: &mut Problems,
     run_path: &Path,
@@ -34,6 +35,7 @@ pub(super) fn check(
             continue;
         }
 
+        // Each check returns whether it passed, so that only the first of these problems is reported.
         if check_kind(problems, &path, run, required)
             && check_form(problems, &path, run, required)
             && check_roles(problems, &path, required, leaders)

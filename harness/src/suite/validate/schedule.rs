@@ -251,6 +251,7 @@ fn check_start(problems: &mut Problems, path: &Path, spec: &FaultSpec, duration:
             .help("for example `at: 2s`");
     }
 
+    // Only a rollback needs time to prepare: it copies the data at `at`, and becomes active later.
     let prepares = spec.fault.needs().preparation;
     if let Some(at) = schedule.at.filter(|at| at.plus(prepares) >= duration) {
         let message = match prepares {
@@ -427,6 +428,7 @@ pub(super) fn check_conditions(problems: &mut Problems, path: &Path, spec: &Faul
     }
 }
 
+/// Checks the content of one `when` or `until`, for a cluster of `nodes` nodes.
 fn check_condition(problems: &mut Problems, path: &Path, condition: &Condition, nodes: u16) {
     if condition.is_empty() {
         problems
@@ -458,8 +460,9 @@ fn check_condition(problems: &mut Problems, path: &Path, condition: &Condition, 
         ("acknowledged_by_victim", condition.acknowledged_by_victim),
     ];
     for (key, count) in counts {
+        let Some(count) = count else { continue };
         let message = format!("`{key}` is out of range");
-        problems.range(path.key(key), message, count.unwrap_or(1), 1..=limits::ACKNOWLEDGED_MAX);
+        problems.range(path.key(key), message, count, 1..=limits::ACKNOWLEDGED_MAX);
     }
 }
 

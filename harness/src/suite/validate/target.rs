@@ -23,7 +23,7 @@ pub(super) fn check(problems: &mut Problems, path: &Path, spec: &TargetSpec, kin
         report_unknown_target(problems, path.name(&spec.kind), &spec.kind, kinds);
         return;
     };
-    // A description has its keys right here; the settings of a named target are one level below.
+    // A target with its own description has its keys at `path`, and a known target below its name.
     let keys_path = if spec.own.is_some() { path.clone() } else { path.key(&spec.kind) };
     let problems_before = problems.0.len();
 
@@ -34,6 +34,7 @@ pub(super) fn check(problems: &mut Problems, path: &Path, spec: &TargetSpec, kin
     }
 
     let switches = kind.general.switches.as_deref().unwrap_or_default();
+    // Validate the user's own description, but only with a valid number of nodes.
     if spec.own.is_some() && problems.0.len() == problems_before {
         problems.add_under(path, problems::problems(&spec.with_defaults(kinds), kind, switches));
     }
@@ -50,9 +51,10 @@ pub(super) fn check(problems: &mut Problems, path: &Path, spec: &TargetSpec, kin
     check_switches(problems, &keys_path, spec, kind);
 
     // A suite may be untrusted, so run only a `check` command that ships with the program.
-    let is_ours = kind.general.check.is_some()
-        && kinds.iter().any(|ours| ours.general.check == kind.general.check);
-    if problems.0.len() == problems_before && is_ours {
+    let has_trusted_check = kind.general.check.is_some()
+        && kinds.iter().any(|shipped| shipped.general.check == kind.general.check);
+    let is_valid_so_far = problems.0.len() == problems_before;
+    if is_valid_so_far && has_trusted_check {
         run_check_command(problems, &keys_path, &spec.with_defaults(kinds), kind);
     }
 }
@@ -151,6 +153,7 @@ fn check_nodes(
             .help(meaning(name, setting));
     }
 
+    // A value can name nodes anywhere in its text, as words such as `n4`.
     let last = nodes + u64::from(spec.spares());
     let is_missing = |word: &&str| {
         let number = word.strip_prefix('n').and_then(|number| number.parse::<u64>().ok());

@@ -122,7 +122,8 @@ impl<C: Serialize + 'static> Channel<C> {
         Ok(channel)
     }
 
-    /// Passes on the messages of the helper until the connection ends.
+    /// Reads the messages of the helper process, and passes each answer to its caller and each report to
+    /// `observer`. When the connection ends, it fails the channel and all calls that still wait.
     fn read(channel: Weak<Self>, mut input: impl io::Read, mut observer: impl Observer<C>) {
         let error = loop {
             let (message, bytes) = match frame::receive(&mut input) {

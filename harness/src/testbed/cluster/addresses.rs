@@ -52,7 +52,8 @@ pub(super) async fn assign(
         peer_ports.insert(node, open_ports(target, &topology, proxies, node, endpoints)?);
     }
 
-    // A port knows who dials it at which address. A process needs the reverse: where it dials whom.
+    // Each peer port lists the address that each caller uses for it. Invert that, so that each process has
+    // the addresses at which it reaches the others.
     for (node, endpoints) in &mut nodes {
         for (&acceptor, port) in &peer_ports {
             if let Some(&address) = port.dialled_by.get(node) {
@@ -96,10 +97,12 @@ fn allocate_endpoints(
     let namespaces = proxies.namespaces();
     let address = namespaces.get(&parent).map_or(proxies.address(), Namespace::address);
 
+    // The nodes of an external cluster have given addresses, of which the first is that of `n1`.
     let client = match description.external.addresses.get(usize::from(node.0) - 1) {
         Some(given) => *given,
         None => address.port_at(description.launch.host, format!("{node} client"))?,
     };
+    // Sidecars and services are numbered after the nodes and spares. They have no separate peer port.
     let is_member = node.0 <= target.nodes() + target.spares();
     let peer = if is_member && description.has_peer_port() {
         address.port_at(description.launch.host, format!("{node} peer"))?
@@ -125,6 +128,7 @@ fn open_ports(
 ) -> anyhow::Result<Port> {
     let launch = &target.description().launch;
     let parent = topology.parent(node);
+    // The processes that belong to other nodes, each with its node. A sidecar belongs to its parent.
     let callers: Vec<(NodeId, NodeId)> = NodeId::first(target.processes())
         .map(|caller| (caller, topology.parent(caller)))
         .filter(|(_, callers_parent)| *callers_parent != parent)
@@ -135,6 +139,7 @@ fn open_ports(
 
     let namespaces = proxies.namespaces();
     let namespace = namespaces.get(&parent);
+    // Make the client port inside the namespace reachable for the harness's own requests.
     if namespace.is_some() {
         open_port(proxies, parent, endpoints.client, &callers)?;
     }

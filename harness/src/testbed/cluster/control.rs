@@ -33,6 +33,8 @@ const EXIT_GRACE: Duration = Duration::from_millis(200);
 
 #[async_trait]
 impl Testbed for Cluster {
+    /// Applies a change to a node. The lock `activity` makes a change wait while the cluster is frozen, that
+    /// is, while all nodes are paused so that their data can be copied.
     async fn change(&self, node: NodeId, change: NodeChange) -> anyhow::Result<()> {
         match change {
             NodeChange::Kill => self.signal(node, Signal::Kill).await?,
@@ -57,7 +59,7 @@ impl Testbed for Cluster {
             NodeChange::Disk(orders) => self.send_disk_orders(node, orders).await?,
             NodeChange::ForbidWrites(forbid) => self.host.forbid_writes(node, forbid).await?,
             NodeChange::Clocks(skew) => self.trace(node, TraceCall::Skew(skew)).await?,
-            // A thread that is stalled alone would keep a freeze from pausing its process.
+            // A freeze cannot pause a process in which a single thread is stalled.
             NodeChange::Stall(function, within) => {
                 let _guard = self.activity.read().await;
                 self.trace::<()>(node, TraceCall::Stall(function, within)).await?;
@@ -151,6 +153,8 @@ impl Testbed for Cluster {
         self.poller.fresh().await
     }
 
+    /// Waits until the other nodes have applied all committed entries, so that `node` can lose its data.
+    /// Only a store with a single leader has such entries.
     async fn replicated_without(&self, node: NodeId) -> anyhow::Result<()> {
         if !self.target.description().general.leaders.is_one() {
             return Ok(());
@@ -170,7 +174,8 @@ impl Testbed for Cluster {
              be started without its data",
             timeout.as_secs()
         );
-        // A store that promises no progress may wait for an operator, or for the wiped leader.
+        // The store is to blame only if it promises progress. Otherwise it may rightly wait for an
+        // operator, or for `node` as its leader.
         if self.target.promises_progress() {
             Err(TargetFailure::new(message).into())
         } else {

@@ -141,6 +141,7 @@ impl Parts {
         Ok(Arc::new(topology))
     }
 
+    /// Creates the host for nodes on this machine, and a packet switch if they have network namespaces.
     async fn place_locally(
         &mut self,
         topology: Topology,
@@ -187,11 +188,13 @@ impl Parts {
         })
     }
 
+    /// Creates the host for nodes on other machines, and starts an agent on each of them over SSH.
     async fn place_on_hosts(
         &mut self,
         mut topology: Topology,
         hosts: Vec<HostName>,
     ) -> anyhow::Result<Placed> {
+        // The exit log also learns of each start, because a fault may allow the new process to exit.
         let starts = self.exits.clone();
         let exits = self.exits.clone();
         let callbacks = Callbacks {

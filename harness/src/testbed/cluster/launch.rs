@@ -136,7 +136,7 @@ impl Cluster {
 
         let began = Instant::now();
         let mut deadline = began + timeout;
-        let mut warn_at = Some(began + STEP_WARNING);
+        let mut has_warned = false;
         let mut last_logged = String::new();
         loop {
             let error = match self.attempt_step(step, began.elapsed()).await {
@@ -155,8 +155,11 @@ impl Cluster {
 
             // A step can need ready nodes, and nodes can need a step to become ready. So steps begin
             // at once, and their timeout restarts when all nodes are ready.
-            if !unready.is_empty() && self.remove_ready(unready).await {
-                deadline = Instant::now() + timeout;
+            if !unready.is_empty() {
+                let are_all_ready = self.remove_ready(unready).await;
+                if are_all_ready {
+                    deadline = Instant::now() + timeout;
+                }
             }
             if Instant::now() >= deadline {
                 let message =
@@ -166,7 +169,8 @@ impl Cluster {
                 bail!("{message}\n  {cause}");
             }
 
-            if warn_at.take_if(|time| Instant::now() >= *time).is_some() {
+            if !has_warned && began.elapsed() >= STEP_WARNING {
+                has_warned = true;
                 tracing::warn!("{title} still fails, and is tried again: {why}");
             }
             last_logged = why;

@@ -39,6 +39,7 @@ pub async fn preview(target: &Target, directory: &RunDirectory) -> anyhow::Resul
 /// Returns the section with the commands, variables and files of one process.
 fn describe_process(target: &Target, topology: &Topology, node: NodeId) -> anyhow::Result<String> {
     let description = target.description();
+    // Members and spares have the lowest numbers. Sidecars and services have no `before` and no `files`.
     let is_member = node.0 <= target.nodes() + target.spares();
     let sidecar = topology.sidecars.get(&node);
     let name = sidecar.map_or(String::new(), |sidecar| format!(" ({sidecar})"));
@@ -50,12 +51,14 @@ fn describe_process(target: &Target, topology: &Topology, node: NodeId) -> anyho
         }
     }
 
-    // Another program starts containers, and the nodes of an external cluster.
+    // Containers and the nodes of an external cluster have no command line: the harness does not start them.
     if description.has_own_processes() {
         for (name, value) in target.environment(node, topology) {
             text += &format!("env: {name}={value}\n");
         }
-        text += &format!("run: {}\n", shell_line(&target.command(node, topology, true)?)?);
+        let is_first_start = true;
+        let command = target.command(node, topology, is_first_start)?;
+        text += &format!("run: {}\n", shell_line(&command)?);
     }
 
     if is_member {

@@ -129,8 +129,10 @@ impl ComposeHost {
         on_start: impl Fn(NodeId, u32) + Send + Sync + 'static,
         on_exit: impl Fn(Exit) + Send + Sync + 'static,
     ) -> anyhow::Result<ComposeHost> {
+        // Only one run at a time may have a project up. The lock is held until the cleanup.
         let turn = TURN.lock().await;
         let plan = ProjectPlan::new(&target, &topology)?;
+        // Other users must not read the derived Compose file, which may contain secrets.
         let mode = std::fs::Permissions::from_mode(0o700);
         let private = tempfile::Builder::new().prefix("splitbrain-").permissions(mode).tempdir()?;
         let cleanup = Cleanup::start(&plan.creator, private.path())?;
@@ -358,13 +360,14 @@ impl Host for ComposeHost {
         false
     }
 
+    /// Starts a node's container unless it is running, and follows its output and its exit.
     async fn start(&self, node: NodeId, program: Option<&Replacement>) -> anyhow::Result<()> {
         ensure!(program.is_none(), "the program of a container cannot be replaced");
 
         // The time from which the output of the container belongs to this start.
         let since = match self.latest(node) {
             None => {
-                // All at once, so that Compose observes `depends_on`.
+                // The first call starts all services at once, so that Compose observes `depends_on`.
                 let up = async || self.compose(&["up", "--detach"], UP_TIMEOUT).await.map(drop);
                 self.is_up.get_or_try_init(up).await?;
                 "0".to_string()
@@ -373,6 +376,7 @@ impl Host for ComposeHost {
             Some(previous) => self.restart_container(&previous).await?,
         };
 
+        // The agent looks for the new main process. The ID is 0 if that has already exited.
         let pid = self.call(node, ProcessCall::Adopt).await?.main.map_or(0, |main| main.pid);
         let process = Arc::new(MainProcess {
             node,

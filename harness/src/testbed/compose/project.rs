@@ -192,14 +192,14 @@ impl Project {
     fn adapt_service(&self, name: &str, service: &mut Json, run: &RunProject<'_>) {
         let original = &self.0["services"][name];
 
-        // The names that it loses below remain as aliases.
+        // `container_name` and `links` are removed below, so the host names that they gave it become aliases.
         for network in keys(&service["networks"]) {
             let aliases = items(&original["networks"][&network]["aliases"]).cloned();
             let names = self.other_names(name).into_iter().map(Json::from);
             service["networks"][&network]["aliases"] = aliases.chain(names).collect();
         }
         for key in ["container_name", "links", "ports", "expose", "profiles"] {
-            take(service, key);
+            remove_key(service, key);
         }
 
         if service["image"].is_null() {
@@ -216,6 +216,7 @@ impl Project {
             service["network_mode"] = format!("container:{}", run.agent_of(&member.node)).into();
         }
 
+        // A service that is no member has no agent of its own, and uses that of the switch.
         let node = run.member(name).map_or(SWITCH, |member| member.node.as_str());
         service["pid"] = format!("container:{}", run.agent_of(node)).into();
         service["labels"][engine::LABEL] = run.creator.into();
@@ -336,10 +337,10 @@ fn isolate_resources(model: &mut Json, creator: &str) -> anyhow::Result<()> {
                 "the network `{name}` has the driver `{driver}`, but links can be cut only on a `bridge`"
             );
 
-            take(resource, "name");
-            take(resource, "external");
-            // Clients could not reach the published ports.
-            take(resource, "internal");
+            remove_key(resource, "name");
+            remove_key(resource, "external");
+            // On an internal network, clients could not reach the published ports.
+            remove_key(resource, "internal");
             resource["labels"][engine::LABEL] = creator.into();
         }
     }
@@ -372,18 +373,18 @@ fn agent_service(run: &RunProject<'_>) -> Json {
 /// Moves the network of a member to its agent, and leaves restarts and logs to the harness.
 fn hand_over_network(service: &mut Json, agent: &mut Json, container: &str) {
     for key in NETWORK_KEYS {
-        if let Some(value) = take(service, key) {
+        if let Some(value) = remove_key(service, key) {
             agent[key] = value;
         }
     }
     for name in keys(&service["sysctls"]).iter().filter(|name| name.starts_with("net.")) {
-        agent["sysctls"][name] = take(&mut service["sysctls"], name).into();
+        agent["sysctls"][name] = remove_key(&mut service["sysctls"], name).into();
     }
     service["network_mode"] = format!("container:{container}").into();
 
     service["restart"] = "no".into();
     if let Some(deploy) = service.get_mut("deploy") {
-        take(deploy, "restart_policy");
+        remove_key(deploy, "restart_policy");
     }
     service["logging"] = json!({ "driver": "json-file" });
 }
@@ -396,7 +397,7 @@ fn items(list: &Json) -> impl Iterator<Item = &Json> {
     list.as_array().into_iter().flatten()
 }
 
-fn take(map: &mut Json, key: &str) -> Option<Json> {
+fn remove_key(map: &mut Json, key: &str) -> Option<Json> {
     map.as_object_mut()?.remove(key)
 }
 

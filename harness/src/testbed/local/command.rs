@@ -134,6 +134,8 @@ impl Commands {
         tokio::spawn(async move { commands.run_to_end(&argv, limit, stderr).await }).await?
     }
 
+    /// Runs a command, and returns its exit code and output. After `limit`, kills it and fails with
+    /// [`TimedOut`].
     async fn run_to_end(
         &self,
         argv: &[String],
@@ -161,6 +163,7 @@ impl Commands {
 
         match exit {
             Ok(status) => Ok((shell_exit_code(status), output)),
+            // The wait saw no exit within the limit.
             Err(ProcessError::Unconfirmed { .. }) => {
                 let command = secret::masked(&argv.join(" "));
                 Err(TimedOut { command, limit, output: secret::masked(&output) }.into())

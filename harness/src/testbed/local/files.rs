@@ -104,13 +104,17 @@ impl LocalFiles {
         }
     }
 
+    /// Changes a node's data directory, or one of its copies.
     fn apply(&self, node: NodeId, change: DataChange) -> anyhow::Result<()> {
         let live = self.data(node, DataDir::Live);
         if change.needs_node_down() {
+            // This fails if `data` is a symbolic link, through which the change could hit other files.
             if let Err(error) = if_found(self.0.open_node(node).and_then(|dir| dir.dir("data"))) {
                 let help = "let the store keep its files in `{data}` itself";
                 bail!(Diagnostic::new(format!("cannot change {}: {error}", live.display()), help));
             }
+
+            // The change would make the undo log of the file layer invalid, so all data now counts as synced.
             disk::settle(&live)?;
         }
 
@@ -172,7 +176,8 @@ fn matching_files(data: &Path, pattern: Option<&FilePattern>) -> io::Result<Vec<
     Ok(files)
 }
 
-/// Lists a directory tree. A running node may delete files meanwhile; they are skipped.
+/// Lists a directory tree; `None` if `data` is no directory. Files that a running node deletes meanwhile are
+/// skipped.
 fn list(data: &Path) -> io::Result<Option<Listing>> {
     let Some(root) = if_found(fs::metadata(data))?.filter(fs::Metadata::is_dir) else {
         return Ok(None);

@@ -333,6 +333,7 @@ impl LocalHost {
             let orders = absolute(run.disk(node))?;
             std::fs::create_dir_all(&orders)
                 .with_context(|| format!("cannot make {}", orders.display()))?;
+            // A store with a fault layer of its own only needs more arguments. Others run on our file layer.
             argv = match self.target.disk_layer(&orders) {
                 Some(arguments) => [argv, arguments].concat(),
                 None => {

@@ -40,6 +40,8 @@ pub(crate) fn main(args: Vec<OsString>) -> ExitCode {
     ExitCode::from(NOT_STARTED)
 }
 
+/// Ties this process to the life of the reaper, waits for its byte on `socket`, and execs the program.
+/// Returns only if that fails.
 fn launch(
     socket: &mut UnixStream,
     args: Vec<OsString>,

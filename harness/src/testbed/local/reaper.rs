@@ -244,7 +244,8 @@ impl Supervisor {
         Ok(pid)
     }
 
-    /// Runs the deferred commands in parallel. The nodes are killed later, so that `{pid}` is still valid.
+    /// Runs the commands that were deferred to the end, such as the `heal` of a fault, in parallel. This
+    /// comes before the nodes are killed, so that a `{pid}` in a command is still valid.
     fn run_deferred(&mut self) {
         let mut deferred = Vec::new();
         let mut others = Vec::new();

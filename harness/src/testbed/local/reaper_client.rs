@@ -114,6 +114,7 @@ impl Connection {
 impl Observer<ReaperCall> for Arc<Reported> {
     type Report = Report;
 
+    /// Updates the known state of the processes from a report of the reaper.
     fn report(
         &mut self,
         _: &Arc<Channel<ReaperCall>>,
@@ -128,11 +129,12 @@ impl Observer<ReaperCall> for Arc<Reported> {
             Report::Stopped { pid } => self.update(pid, |state| state.stopped = true),
             Report::Continued { pid } => self.update(pid, |state| state.stopped = false),
             Report::Exited { pid, status, asked } => {
+                // A process that the reaper has started leads its own process group.
                 self.announce_exit(pid, pid, status, exit_cause(status, asked));
                 self.update(pid, |state| state.exit = Some(status));
             }
-            Report::Crashed { pid, member, status } => {
-                self.announce_exit(pid, member, status, ExitCause::Crash)
+            Report::Crashed { pid: group, member, status } => {
+                self.announce_exit(group, member, status, ExitCause::Crash)
             }
             Report::Gone { pid } => {
                 if let Some(process) = self.processes.lock().remove(&pid) {

@@ -109,6 +109,7 @@ pub(super) async fn server(main: Option<Process>, port: u16) -> anyhow::Result<V
     tokio::task::spawn_blocking(move || find_server(&main, port)).await?
 }
 
+/// Returns the processes in the family of `main` that run the same program as one that listens on `port`.
 fn find_server(main: &Process, port: u16) -> anyhow::Result<Vec<u32>> {
     let mut programs = BTreeMap::new();
     let mut forbidden = None;
@@ -130,7 +131,8 @@ fn find_server(main: &Process, port: u16) -> anyhow::Result<Vec<u32>> {
         }
     }
 
-    // A process also hides its program for a moment while it starts or exits.
+    // A process that may not be inspected is an error only if it could be the server, because any process
+    // hides its program for a moment while it starts or exits.
     if let Some(pid) = forbidden
         && server_programs.is_empty()
         && !listening_on(port, pid).is_empty()

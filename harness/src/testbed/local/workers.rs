@@ -70,9 +70,10 @@ impl Workers {
         }
     }
 
-    /// Takes in the current descendants.
+    /// Records the current descendants as workers, and finds out which of them listen on the client port.
     pub(super) fn survey(&mut self, descendants: impl Iterator<Item = ProcessStat>) {
         self.surveys += 1;
+        // Listing the sockets that listen on the port takes milliseconds, so most surveys reuse the list.
         let mut is_outdated = self.sockets.is_empty() || self.surveys.is_multiple_of(YOUNG / 2);
 
         for stat in descendants.filter(|stat| !stat.is_dead()) {
@@ -84,7 +85,8 @@ impl Workers {
             });
             worker.age += 1;
 
-            // Reading sockets is slow, and a server opens its port early.
+            // Reading a worker's sockets is slow too. A server opens its port early, so a young worker is
+            // checked at every survey, and an older one only now and then.
             let is_due = worker.age < YOUNG || worker.age.is_multiple_of(YOUNG);
             if is_due && !worker.listens && !self.is_pool {
                 let held: Vec<u32> = process_table::sockets(stat.pid).collect();
@@ -96,6 +98,7 @@ impl Workers {
             }
         }
 
+        // Several workers that listen side by side are a pool, in which none counts as the server.
         self.is_pool |= self.innermost_listeners().len() > 1;
     }
 

@@ -64,6 +64,8 @@ pub fn main(output: impl AsFd) -> ExitCode {
     ExitCode::FAILURE
 }
 
+/// Executes the calls of the harness until it is gone. Then kills all processes and removes the files of the
+/// run, even after an error.
 fn serve(output: impl AsFd) -> anyhow::Result<()> {
     let input = File::from(io::stdin().as_fd().try_clone_to_owned()?);
     let mut output = File::from(output.as_fd().try_clone_to_owned()?);
@@ -85,7 +87,7 @@ fn serve(output: impl AsFd) -> anyhow::Result<()> {
     });
     let ended = agent.receive_calls(input, &runtime);
 
-    // These exits are no findings about the store.
+    // Stop reporting exits: those that follow are caused by the shutdown, not by the store.
     reaper.on_exit(|_| {});
     let killed = runtime.block_on(reaper.shutdown());
     runtime.shutdown_timeout(Duration::from_millis(200));
@@ -252,7 +254,8 @@ impl Agent {
         }
     }
 
-    /// Executes a call. `bytes` are those of its frame, and become those of the answer.
+    /// Executes a call. `bytes` carries the contents of a file beside the JSON: first those that came with
+    /// the call, and afterwards those that go with the answer.
     async fn execute(self: &Arc<Self>, call: SshCall, bytes: &mut Vec<u8>) -> anyhow::Result<Json> {
         match call {
             // The run as a whole.

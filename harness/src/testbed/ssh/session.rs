@@ -74,6 +74,8 @@ impl Session {
         Ok(session)
     }
 
+    /// Starts `ssh` to run `script` on a host, with its standard input and output on one socket. `forward`
+    /// is a local address that it forwards to the same address on the host.
     fn spawn(
         host: &HostName,
         forward: Option<SocketAddr>,

@@ -104,7 +104,8 @@ impl InvariantTracker {
         (to < from).then_some(Decrease { node: self.node, group, from, to, since: self.asked })
     }
 
-    /// Returns the claim of a replica that leads in a known epoch. Adds an event when the claim is confirmed.
+    /// Returns the updated claim of a replica that reports to lead in an epoch. A single answer may be
+    /// inconsistent, so [`Event::Led`] is added only when later answers have confirmed the claim.
     fn next_claim(
         &self,
         replica: &Replica,
@@ -126,6 +127,7 @@ impl InvariantTracker {
                 }
                 state
             }
+            // The leader of an earlier epoch may only have heard of its successor, and not yet stepped down.
             Some(claim) if claim.epoch < epoch => ClaimState::Raised(None),
             _ => ClaimState::New,
         };

@@ -71,7 +71,9 @@ impl LagTracker {
             self.record_commit(committed, now);
         }
 
-        let positions = self.commits_before(asked).last()?.index.saturating_sub(applied);
+        // The lag is measured in log positions and in time (`behind`).
+        let last_commit = self.commits_before(asked).last()?.index;
+        let positions = last_commit.saturating_sub(applied);
         let behind = self.measure_lag(node, applied, asked);
         let reported = replica.reported_delay;
 
@@ -79,7 +81,8 @@ impl LagTracker {
             measured: behind.0 / RESOLUTION,
             reported: reported.map(|delay| delay.0 / RESOLUTION),
         };
-        if self.emitted.insert(node, rounded) == Some(rounded) {
+        let previous = self.emitted.insert(node, rounded);
+        if previous == Some(rounded) {
             return None;
         }
         Some(Event::Lag { node, group: self.group, behind, positions, reported })

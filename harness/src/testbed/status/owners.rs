@@ -130,7 +130,7 @@ impl Owners {
         Ok(())
     }
 
-    /// Asks about the keys that are due, one at a time. Never returns.
+    /// Asks the nodes which group owns each key that is due, one key at a time. Never returns.
     pub(super) async fn poll(
         self: Arc<Self>,
         target: Arc<Target>,

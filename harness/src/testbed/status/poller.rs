@@ -96,7 +96,7 @@ impl StatusPoller {
                 lags: lags.clone(),
                 invariants: has_invariants.then(|| InvariantTracker::new(node)),
                 response_times: ResponseTimes::default(),
-                // A spare is expected to be silent, so that is no event.
+                // A spare begins as silent, so that its expected silence is not reported as a change of role.
                 last_role: is_spare.then(|| role_event(&ClusterStatus::default(), node)),
                 last_replicas: None,
             };

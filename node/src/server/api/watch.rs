@@ -40,7 +40,8 @@ enum Consistency {
     Linearizable,
 }
 
-/// `GET /watch?prefix=&from=&wait-ms=`
+/// `GET /watch?prefix=&from=&wait-ms=`: returns the changes from a revision on. If there are none
+/// yet, polls for them until `wait-ms` has passed.
 pub(super) async fn watch(
     State(shared): State<Arc<Shared>>,
     parameters: ParsedQuery<WatchParameters>,
@@ -68,12 +69,14 @@ pub(super) async fn watch(
             }
             // Nothing has changed yet, and the client still waits.
             Answer::Changes { events, .. } if events.is_empty() && Instant::now() < deadline => {
+                // A sleeping watch counts toward the limit of requests in flight.
                 let _waiting = InFlight::take(&shared)?;
                 sleep(PAUSE).await;
                 continue;
             }
             answer => answer,
         };
-        return respond(&shared, answer, source, false);
+        let is_write = false;
+        return respond(&shared, answer, source, is_write);
     }
 }

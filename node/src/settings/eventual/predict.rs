@@ -150,8 +150,11 @@ impl EventualSettings {
         }
     }
 
-    /// A write without a context replaces the siblings that its own read finds.
+    /// Anomalies of writes without a context. Such a write replaces only the siblings that its own
+    /// read finds, so it can miss a value that an earlier read has returned.
     fn predict_plain_writes(&self, own: Leaderless, nodes: u16, found: &mut Predictions) {
+        // With blocking repair, such a value is on `w` nodes, and `r + w > n` makes every read find
+        // it. That fails if fallbacks stand in, or if the only common replica loses its disk.
         let cause = if own.read_repair != ReadRepair::Blocking || own.r + own.w <= own.n {
             Cause::Concurrency
         } else if own.has_fallbacks(nodes) {

@@ -67,7 +67,7 @@ impl Candidate {
         }
     }
 
-    /// Returns the leader to propose, once a quorum has promised.
+    /// Counts a promise in phase 1 of Paxos. Returns the leader to propose, once a quorum has promised.
     pub(crate) fn on_promise(
         &mut self,
         cx: &Context,
@@ -84,14 +84,15 @@ impl Candidate {
             return None;
         }
 
-        // A value that may have been chosen must be proposed again.
+        // The leader that was accepted with the highest ballot may have been chosen already, so it must be
+        // proposed again.
         let accepted = promises.values().filter_map(|promise| promise.accepted).max();
         if let Some((_, leader)) = accepted {
             return Some(leader);
         }
 
-        // Otherwise `completeness` selects the best log of the quorum, as in Viewstamped
-        // Replication (Liskov and Cowling, 2012, section 4.2). This node wins a tie.
+        // Otherwise the switch `completeness` selects the node with the most up-to-date log, as in
+        // Viewstamped Replication (Liskov and Cowling, 2012, section 4.2). This node wins a tie.
         let best = promises.iter().max_by_key(|(node, promise)| (promise.last, **node == cx.me));
         match best {
             Some((node, _)) if cx.settings.completeness => Some(*node),

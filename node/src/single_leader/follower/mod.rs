@@ -50,7 +50,9 @@ impl Follower {
         }
     }
 
-    /// Raft's `AppendEntries`. [`Message::Append`] explains the parameters.
+    /// Raft's `AppendEntries`: stores the entries that follow `prev`, and responds. `round` numbers the
+    /// leader's heartbeats, and `committed` is its commit index. `confirmed` is a round that this node had
+    /// answered before a majority confirmed the leader again.
     fn on_append(
         &mut self,
         cx: &mut Context,
@@ -62,6 +64,7 @@ impl Follower {
     ) {
         cx.freshness.on_heartbeat(round, committed, cx.now);
         if !matches_log(cx, prev) {
+            // The last entry here that the leader may have too.
             let hint = cx.log.last_not_after(prev.index.saturating_sub(1), prev.leader_id);
             return self.send_mismatch(cx, round, prev.index, hint);
         }
@@ -72,7 +75,8 @@ impl Follower {
             self.send_alive(cx, round);
         }
 
-        // A confirmation for an earlier process of this node says nothing about this one.
+        // The confirmation shows how fresh this node's data is, but only if the log has all committed
+        // entries, and if the round was answered by this process, not by one before a restart.
         if committed <= matched && confirmed.boot_id == cx.boot_id {
             cx.freshness.on_confirmed(confirmed.round, committed);
         }
@@ -108,7 +112,7 @@ impl Follower {
             if cx.settings.level == Level::Received {
                 self.respond(cx, Message::Received { leader_id, upto });
             }
-            // If too much waits for the disk, a later heartbeat repeats both.
+            // Both steps wait for the disk. If too much waits already, a later heartbeat makes up for them.
             if !cx.barrier.is_full() {
                 cx.mark_durable_after_sync(cx.log.last());
                 self.send_matched(cx, round, upto);

@@ -39,8 +39,8 @@ impl Leader {
         }
     }
 
-    /// Links the followers that keep up, in this order. The first of them and all others get no
-    /// parent.
+    /// Links the followers that keep up into a chain, in `order`: each gets its entries from its parent,
+    /// the one before it. The leader itself serves the head of the chain and the followers outside it.
     fn assign_parents(&mut self, cx: &Context, order: &[NodeId], heartbeat: Duration) {
         let timeout = CHAIN_TIMEOUT_HEARTBEATS * heartbeat;
         let mut tail = None;
@@ -50,7 +50,8 @@ impl Leader {
             let progress = self.progress(node);
             let stalled = progress.track_stall(cx.log.last_index(), cx.now);
             if progress.parent().is_some() && stalled.is_some_and(|time| time >= timeout) {
-                // Only the first stalled follower is bypassed: those after it had nothing to get.
+                // A stalled follower leaves the chain for a while, unless an earlier one is outside it: then
+                // its parent may have had nothing to relay.
                 if has_gap {
                     progress.reset_stall();
                 } else {

@@ -64,6 +64,7 @@ impl Leader {
             )));
         }
 
+        // If there is a learner, it is the node that is removed, and the majority does not change.
         if let Some(voter) = removed
             && learner.is_none()
         {

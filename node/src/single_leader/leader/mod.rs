@@ -75,6 +75,7 @@ pub(crate) struct Leader {
 }
 
 impl Leader {
+    /// Takes over as leader `id`, and records that in the hard state.
     pub(crate) fn new(cx: &mut Context, id: LeaderId) -> Self {
         cx.prepare_log_for_leading(id);
         cx.write_hard(cx.hard.recognize(id));
@@ -211,6 +212,7 @@ impl Leader {
         // pause must not count as their silence.
         let grace = 2 * cx.settings.heartbeat;
         let was_paused = now.saturating_sub(self.heartbeat_at) > grace;
+        // Nor does it count toward the timeout after which replication falls back to asynchronous.
         if was_paused && let Some(since) = &mut self.waiting_since {
             let pause = now.saturating_sub(self.heartbeat_at.max(*since));
             *since += pause;
@@ -226,7 +228,8 @@ impl Leader {
             return Ok(());
         }
         if was_paused {
-            // Each follower gets at least `grace` before it counts as silent or as lagging.
+            // With these times, both timeouts expire `grace` from now at the earliest. Until then no
+            // follower counts as silent or as lagging.
             let heard = (now + grace).saturating_sub(cx.settings.election_timeout_max());
             let caught_up = now.saturating_sub(cx.settings.replica_lag.saturating_sub(grace));
             for progress in self.followers.values_mut() {
@@ -270,7 +273,7 @@ impl Leader {
     }
 
     /// Appends a client's write. Idempotency keys and fencing tokens are checked when the entry is
-    /// applied, so their switches only remove them from the entry.
+    /// applied, so a switch that turns such a check off only removes the key or token from the entry.
     fn propose(&mut self, cx: &mut Context, caller: Caller, mut change: Change) {
         if let Some(why) = cx.overload(self.writes.answer_bytes()) {
             let message = format!("{why}; help: try again later");

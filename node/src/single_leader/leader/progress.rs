@@ -221,8 +221,9 @@ impl Progress {
         self.applied = self.applied.max(index);
     }
 
-    /// The follower lacks the entry at `prev`, so it is probed further back. `Message::Mismatch`
-    /// explains `hint`. Returns `None` if the response is outdated.
+    /// Handles a follower that lacks the entry at `prev`, by choosing where to probe next. `hint` is its
+    /// last entry that the leader may have too; a hint at or after `prev` means that it has compacted all
+    /// earlier entries. Returns `None` if the response is outdated.
     pub(crate) fn on_mismatch(
         &mut self,
         log: &Log,
@@ -235,8 +236,8 @@ impl Progress {
             return None;
         }
 
-        // A mismatch in a later round than the last match is not a delayed message: the follower
-        // has lost entries, because its log was not synced or its end was damaged.
+        // A mismatch at an entry that has already matched is a delayed message, unless it is from a later
+        // round than the last match.
         let is_later_round = round > self.answered.round;
         let was_matched = self.matched > 0 && prev <= self.matched;
         if was_matched && !is_later_round {
@@ -249,6 +250,8 @@ impl Progress {
         } else {
             log.last_not_after(hint.index, hint.leader_id)
         };
+        // The follower may have lost entries that it had confirmed, because its log was not synced or its
+        // end was damaged. Then nothing is known to match any more.
         let mut lost = None;
         if is_later_round && guess.index < self.matched {
             lost = Some(LostEntries { confirmed: self.matched, left: guess.index });
@@ -258,12 +261,15 @@ impl Progress {
         self.received = self.matched;
         self.mode = Mode::Probe;
 
-        // Probing cannot go back into the compacted part of either log, so a snapshot is needed.
+        // Probing cannot go back into the compacted part of a log, so a snapshot is needed in two cases.
+        // Either the follower has compacted an entry that differs from the leader's.
         let base = log.base().index;
         if follower_has_compacted && guess.index >= base && !log.contains(guess) {
             return Some(Rewind { lost, diverged: Some(guess), needs_snapshot: true });
         }
+
         self.next = guess.index.max(self.matched) + 1;
+        // Or it lacks an entry that the leader has compacted.
         let needs_snapshot = !follower_has_compacted && prev <= base;
         Some(Rewind { lost, diverged: None, needs_snapshot })
     }

@@ -136,6 +136,7 @@ impl Context {
     pub(crate) fn maybe_snapshot(&mut self) {
         let applied = self.state.applied();
         let saved = self.snapshots.newest.last.index;
+        // A snapshot must not be ahead of the log on disk: recovery requires that the log reaches it.
         let is_busy = self.snapshots.is_saving() || self.snapshots.is_decoding();
         if is_busy || applied > self.durable || applied <= saved {
             return;
@@ -145,12 +146,13 @@ impl Context {
         let entries_max = self.settings.snapshot_entries.max(self.state.len() as u64);
         let bytes_max = SNAPSHOT_AFTER_BYTES.max(2 * self.snapshots.bytes);
         let bytes = self.log.bytes_upto(applied) - self.log.bytes_upto(saved);
-        let is_due = applied - saved >= entries_max
-            || bytes >= bytes_max
-            || self.is_log_nearly_full()
-            || std::mem::take(&mut self.snapshots.is_requested);
+        let is_due =
+            applied - saved >= entries_max || bytes >= bytes_max || self.is_log_nearly_full();
         if !is_due {
-            return;
+            if !self.snapshots.is_requested {
+                return;
+            }
+            self.snapshots.is_requested = false;
         }
 
         let Some(mut snapshot) = self.take_snapshot() else { return };
@@ -275,7 +277,8 @@ impl Context {
         }
     }
 
-    /// Replaces log and state with a saved snapshot. The entries after `shared` are archived.
+    /// Replaces log and state with a saved snapshot. The old entries after index `shared` are archived in
+    /// lost+found.
     pub(crate) fn reset_to(&mut self, snapshot: Arc<Snapshot>, shared: u64) {
         let last = snapshot.last;
         self.archive_after(shared, self.hard.leader_id());
@@ -289,6 +292,7 @@ impl Context {
             std::mem::replace(&mut self.snapshots.base, Arc::clone(&snapshot)),
             std::mem::replace(&mut self.snapshots.newest, snapshot),
         );
+        // Dropping a large state takes long, so another thread does it.
         self.free(obsolete);
 
         self.committed = last.index;

@@ -137,8 +137,9 @@ impl RecoveredState {
         Self::replay(saved, startup.purged, records).context(CANNOT_REPLAY)
     }
 
-    /// With `purged`, earlier records were deleted, so the first entry can have any index. Fails on
-    /// a gap between entries, or if the log does not contain the snapshot's last entry.
+    /// Rebuilds the state of a node from its snapshot and the records of its log. With `purged`, earlier
+    /// records were deleted, so the first entry can have any index. Fails on a gap between entries, or if
+    /// the log lacks the last entry of a snapshot that the node took itself.
     pub(crate) fn replay(
         saved: Saved,
         purged: bool,
@@ -155,7 +156,7 @@ impl RecoveredState {
         if log.contains(last) || log.base() == purged_id(last.index) {
             log.compact(last);
         } else if received {
-            // The node crashed between saving the snapshot and resetting the log.
+            // The node crashed between saving a snapshot from its leader and resetting the log.
             log = Log::starting_after(last);
             needs_reset = true;
         } else {

@@ -182,7 +182,8 @@ impl Shard {
         list_within_limits(entries).unwrap_or(Answer::Refused(Refusal::TooLarge))
     }
 
-    /// `is_full` says whether the group has reached its quota.
+    /// Applies the entry at `index`, a step of a move or of two-phase commit. `is_full` says whether the
+    /// group has reached its quota.
     pub(super) fn carry_out(
         &mut self,
         values: &mut Values,
@@ -199,8 +200,9 @@ impl Shard {
             ShardCommand::Drop { number } => self.drop_chunk(values, number),
             ShardCommand::Cancel { number } => self.cancel_move(number),
 
+            // Writers that were last refused at or before index `upto` no longer count as waiting for locks.
             ShardCommand::ExpireWaiting { upto } => {
-                self.waiting.retain(|_, refused| *refused > upto);
+                self.waiting.retain(|_, refused_at| *refused_at > upto);
                 Answer::Written
             }
 

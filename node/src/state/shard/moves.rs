@@ -78,7 +78,8 @@ impl Shard {
         self.frozen().is_some_and(|frozen| frozen.overlaps(range))
     }
 
-    /// Applies [`ShardCommand::Move`](super::ShardCommand::Move), the entry at index `number`.
+    /// Applies [`ShardCommand::Move`](super::ShardCommand::Move), the entry at index `number`. The
+    /// operator repeats that command while the answer is `BUSY`, which it is until the move has ended.
     pub(super) fn start_move(
         &mut self,
         number: u64,
@@ -86,7 +87,7 @@ impl Shard {
         to: GroupId,
         is_frozen: bool,
     ) -> Answer {
-        // The operator repeats the command until the move has ended, and must learn that it failed.
+        // If the target was full and refused this move, the operator is told so once.
         let is_same = |cancelled: &mut Move| cancelled.to == to && cancelled.range.overlaps(&range);
         if self.cancelled.take_if(is_same).is_some() {
             return FULL;
@@ -99,6 +100,7 @@ impl Shard {
             return self.owner_of(&range.start);
         }
 
+        // A group moves one range at a time. During another move, this one waits for a repetition.
         if self.moving.is_none() {
             // The move stops where this group's range ends; `None` is after every position.
             range.end = [range.end, placement.range.end].into_iter().flatten().min();
@@ -159,7 +161,7 @@ impl Shard {
         next
     }
 
-    /// Stores a chunk at the target of a move.
+    /// Stores a chunk at the target of a move. With the last chunk, this group becomes the range's owner.
     /// `is_full` says whether the group has reached its quota.
     pub(super) fn install(
         &mut self,
@@ -180,6 +182,7 @@ impl Shard {
             return BUSY;
         }
 
+        // A full group refuses the whole move, and deletes the chunks that it has stored so far.
         if is_full {
             self.ended.insert(source, EndedMove { number, is_refused: true });
             self.delete_copy(values, &range);

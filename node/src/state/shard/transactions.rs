@@ -64,6 +64,7 @@ impl Shard {
     ) -> Answer {
         let scope = &new.scope;
         if let Some(refusal) = self.refuse_scope(scope) {
+            // If shared locks are in the way, new readers yield to this writer, so that it does not starve.
             self.start_waiting(index, &scope.writes);
             return refusal;
         }
@@ -78,6 +79,7 @@ impl Shard {
         let answer = self.read(values, scope);
         if matches!(answer, Answer::Entries(_)) {
             self.stop_waiting(&scope.writes);
+            // An entry in `prepared` is what locks the keys of its scope.
             self.prepared.insert(id, new);
         }
         answer

@@ -77,7 +77,9 @@ impl Run {
         self.log().append(&records)
     }
 
-    fn take(&mut self, step: &Step) {
+    /// Performs a step on the log. Each restart checks that the promised records have survived.
+    /// `machine.order` sets the faults of the disk, and an empty order ends them.
+    fn perform(&mut self, step: &Step) {
         match step {
             Step::Append(sizes) => self.append(sizes).expect("a healthy disk"),
             Step::Sync => {
@@ -87,16 +89,16 @@ impl Run {
             Step::Purge => {
                 self.log().sync().expect("a healthy disk");
                 self.promised = self.appended.len();
-                // Counted from the first record of the last recovery, so the purge never goes too
-                // far.
+                // Purge at most the older half. Both `appended` and the log count from the first record
+                // of the last recovery.
                 let records = self.appended.len() as u64 / 2;
                 self.log().purge(records).expect("a healthy disk");
             }
             Step::Kill => {
                 let all = self.appended.len();
-                let gone = self.restart();
-                let left = gone + self.appended.len();
-                assert_eq!(left, all, "a kill loses nothing that was written");
+                let purged = self.restart();
+                let accounted_for = purged + self.appended.len();
+                assert_eq!(accounted_for, all, "a kill loses nothing that was written");
             }
             Step::PowerCut(torn) => {
                 self.log = None;
@@ -157,10 +159,10 @@ proptest! {
     ) {
         let mut run = Run::new();
         for step in &steps {
-            run.take(step);
+            run.perform(step);
         }
-        run.take(&Step::PowerCut(None));
-        run.take(&Step::PowerCut(Some(1)));
+        run.perform(&Step::PowerCut(None));
+        run.perform(&Step::PowerCut(Some(1)));
     }
 }
 
@@ -168,10 +170,10 @@ proptest! {
 fn records_recovered_after_a_failed_sync_survive_the_next_power_failure() {
     let mut run = Run::new();
     run.append(&[40, 50]).expect("a healthy disk");
-    run.take(&Step::Sync);
-    run.take(&Step::FailedSync);
+    run.perform(&Step::Sync);
+    run.perform(&Step::FailedSync);
     assert_eq!(run.promised, 3, "the page cache still has the record, so the start hands it out");
-    run.take(&Step::PowerCut(None));
+    run.perform(&Step::PowerCut(None));
     assert_eq!(run.promised, 3);
 }
 
@@ -181,14 +183,14 @@ fn a_frame_torn_by_sectors_is_cut_and_the_log_goes_on() {
     for seed in 0..cases(60) {
         let mut run = Run::new();
         run.append(&[300]).expect("a healthy disk");
-        run.take(&Step::Sync);
+        run.perform(&Step::Sync);
         run.append(&[700, 800, 900]).expect("a healthy disk");
-        run.take(&Step::PowerCut(Some(seed)));
+        run.perform(&Step::PowerCut(Some(seed)));
         assert!([1, 4].contains(&run.promised), "a frame is there whole or not at all");
         kept += u64::from(run.machine.report("kept-sectors") > 0);
         run.append(&[10]).expect("a healthy disk");
-        run.take(&Step::Sync);
-        run.take(&Step::PowerCut(None));
+        run.perform(&Step::Sync);
+        run.perform(&Step::PowerCut(None));
     }
     assert!(kept >= cases(30), "only {kept} frames were torn");
 }
@@ -216,7 +218,10 @@ fn without_fsync_a_power_failure_loses_only_unsynced_records() {
 #[test]
 fn without_fsync_recovery_returns_a_prefix_after_any_power_failure() {
     let options = Options { fsync: Fsync::Never, ..OPTIONS };
-    let (mut holes, mut later) = (0, 0);
+    // The recoveries that found frames behind a hole, and those that found them in several segments. The
+    // test proves little unless both occur.
+    let mut holes = 0;
+    let mut later = 0;
     for seed in 0..cases(100) {
         let mut machine = Machine::new();
         let dir = machine.data().join("log");
@@ -230,6 +235,8 @@ fn without_fsync_recovery_returns_a_prefix_after_any_power_failure() {
             holes += u64::from(!recovered.loose.is_empty());
             later += u64::from(recovered.loose.len() > 1);
             appended = recovered.records;
+
+            // Append 1 to 14 records of 200 to 2000 bytes.
             for at in 0..1 + (seed + round) % 14 {
                 let record = record((appended.len() + 1) as u8, 200 + 300 * (at as usize % 7));
                 log.append(std::slice::from_ref(&record)).expect("a healthy disk");
@@ -253,13 +260,13 @@ fn an_unsynced_segment_or_purge_is_undone_by_a_power_failure() {
         for _ in 0..6 {
             run.append(&[2000, 2000]).expect("a healthy disk");
         }
-        run.take(&Step::Sync);
+        run.perform(&Step::Sync);
         run.log().purge(4).expect("a healthy disk");
         // The segments are deleted, but the directory is not synced again.
-        run.take(&Step::PowerCut(torn));
+        run.perform(&Step::PowerCut(torn));
         run.append(&[2000]).expect("a healthy disk");
-        run.take(&Step::Sync);
-        run.take(&Step::PowerCut(torn));
+        run.perform(&Step::Sync);
+        run.perform(&Step::PowerCut(torn));
     }
 }
 

@@ -14,6 +14,11 @@ use splitbrain_disk::Disk;
 const MAGIC: &[u8; 8] = b"SPLITFST";
 /// The number of bytes that the checksum covers.
 const SUMMED: usize = 40;
+/// The size of the file: the summed bytes and their checksum.
+const FILE_BYTES: usize = SUMMED + 4;
+/// The offsets of the fields of [`FirstSegment`] in the file.
+pub(super) const SEGMENT_AT: usize = 24;
+const SEQUENCE_AT: usize = 32;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct FirstSegment {
@@ -31,7 +36,7 @@ impl FirstSegment {
         disk.replace(&path_in(dir), &[&self.encode(identity)])
     }
 
-    /// A missing file means that nothing was purged.
+    /// Reads and checks the file `first` in `dir`. A missing file means that nothing was purged.
     pub(super) fn read(dir: &Path, identity: Identity) -> Result<FirstSegment, LogError> {
         let path = path_in(dir);
         let bytes = match fs::read(&path) {
@@ -42,9 +47,9 @@ impl FirstSegment {
             Err(error) => return Err(LogError::io("read", path)(error)),
         };
 
-        if bytes.len() != SUMMED + 4 || &bytes[..8] != MAGIC {
+        if bytes.len() != FILE_BYTES || &bytes[..8] != MAGIC {
             let got = format!("{} bytes", bytes.len());
-            return Err(damaged(&path, 0, format!("{} bytes of a log's begin", SUMMED + 4), got));
+            return Err(damaged(&path, 0, format!("{FILE_BYTES} bytes of a log's begin"), got));
         }
         check_version(&path, &bytes)?;
 
@@ -56,7 +61,10 @@ impl FirstSegment {
         }
 
         check_identity(&path, &bytes, identity)?;
-        Ok(FirstSegment { segment: u64_at(&bytes, 24), sequence: u64_at(&bytes, 32) })
+        Ok(FirstSegment {
+            segment: u64_at(&bytes, SEGMENT_AT),
+            sequence: u64_at(&bytes, SEQUENCE_AT),
+        })
     }
 
     fn encode(self, identity: Identity) -> Vec<u8> {

@@ -13,7 +13,7 @@ const START: usize = PAGE_BYTES as usize;
 
 /// Opens the log and writes each record as a frame. Returns the segment and offset at which each
 /// ends.
-fn life(dir: &Path, options: &Options, records: &[Record]) -> Vec<(u64, usize)> {
+fn write_frames(dir: &Path, options: &Options, records: &[Record]) -> Vec<(u64, usize)> {
     let (mut log, _) = open(dir, US, options).expect("a log");
     let each = records.iter().map(|record| {
         log.append(std::slice::from_ref(record)).expect("a healthy disk");
@@ -31,11 +31,14 @@ fn records(kinds: std::ops::RangeInclusive<u8>, bytes: usize) -> Vec<Record> {
 fn damage_in_unsynced_frames_cuts_the_log_there_and_it_still_opens() {
     let dir = tempfile::tempdir().unwrap();
     let all = records(1..=4, 20);
-    let ends = life(dir.path(), &NEVER, &all);
+    let ends = write_frames(dir.path(), &NEVER, &all);
     let path = segment::path_of(dir.path(), 1);
     let whole = fs::read(&path).unwrap();
-    // The first frame after opening is not loose, but no synced frame follows it.
-    for at in START..ends[3].1 {
+    let (_, log_end) = ends[3];
+
+    // Damage each byte. No frame was synced, so none of them proves that the damage is in synced data.
+    for at in START..log_end {
+        // Flip its lowest bit, flip its highest bit, or zero it.
         for change in [0x01, 0x80, whole[at]].into_iter().take(cases(3) as usize) {
             let mut bytes = whole.clone();
             bytes[at] ^= change;
@@ -47,11 +50,13 @@ fn damage_in_unsynced_frames_cuts_the_log_there_and_it_still_opens() {
             let (mut log, recovered) = open(dir.path(), US, &NEVER).unwrap();
             assert_eq!(recovered.records, all[..left], "byte {at} ^ {change:02x}");
             assert!(recovered.torn_bytes > 0);
+
+            // What was cut is saved in a file if an intact frame follows the damaged one.
             let holds_more = left < 3;
             assert_eq!(recovered.loose.len(), usize::from(holds_more), "byte {at}");
             for kept in recovered.loose {
                 let from = if left == 0 { START } else { ends[left - 1].1 };
-                assert_eq!(fs::read(kept).unwrap(), bytes[from..ends[3].1], "as it was found");
+                assert_eq!(fs::read(kept).unwrap(), bytes[from..log_end], "as it was found");
             }
             // New records are found, and none of those that were cut.
             log.append(&[record(9, 5)]).unwrap();
@@ -65,9 +70,9 @@ fn damage_in_unsynced_frames_cuts_the_log_there_and_it_still_opens() {
 #[test]
 fn a_hole_before_a_frame_that_is_not_loose_is_damage_even_without_fsync() {
     let dir = tempfile::tempdir().unwrap();
-    let first = life(dir.path(), &NEVER, &records(1..=3, 20));
+    let first = write_frames(dir.path(), &NEVER, &records(1..=3, 20));
     // Recovery syncs the log, so the next frame proves that all three were on disk.
-    life(dir.path(), &NEVER, &records(4..=5, 20));
+    write_frames(dir.path(), &NEVER, &records(4..=5, 20));
     let path = segment::path_of(dir.path(), 1);
     let whole = fs::read(&path).unwrap();
     for at in START..first[2].1 {
@@ -86,7 +91,7 @@ fn segments_after_a_hole_are_set_aside_and_the_log_continues() {
         let dir = tempfile::tempdir().unwrap();
         // Two fit into a segment.
         let all = records(1..=7, 1500);
-        let ends = life(dir.path(), &NEVER, &all);
+        let ends = write_frames(dir.path(), &NEVER, &all);
         let (segment, end) = ends[hole];
         let path = segment::path_of(dir.path(), segment);
         let mut bytes = fs::read(&path).unwrap();
@@ -111,7 +116,7 @@ fn segments_after_a_hole_are_set_aside_and_the_log_continues() {
 fn a_whole_frame_missing_between_segments_is_a_hole_too() {
     let dir = tempfile::tempdir().unwrap();
     let all = records(1..=4, 1500);
-    let ends = life(dir.path(), &NEVER, &all);
+    let ends = write_frames(dir.path(), &NEVER, &all);
     let path = segment::path_of(dir.path(), 1);
     let mut bytes = fs::read(&path).unwrap();
     bytes[ends[0].1..].fill(0);
@@ -132,6 +137,7 @@ fn with_an_fsync_interval_only_frames_before_the_last_sync_must_be_intact() {
     for record in &all {
         log.append(std::slice::from_ref(record)).unwrap();
         ends.push(log.end as usize);
+        // Only the sync after the third record reaches the disk.
         if record.kind == 3 {
             // This has the same effect as the end of the interval.
             log.options.fsync = Fsync::Always;
@@ -144,6 +150,8 @@ fn with_an_fsync_interval_only_frames_before_the_last_sync_must_be_intact() {
     drop(log);
     let path = segment::path_of(dir.path(), 1);
     let whole = fs::read(&path).unwrap();
+
+    // Damage each frame in turn. In the three synced ones that is corruption; in a later one it ends the log.
     for (frame, end) in ends.iter().enumerate() {
         let mut bytes = whole.clone();
         bytes[end - 3] ^= 1;

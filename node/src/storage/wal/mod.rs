@@ -178,7 +178,7 @@ pub(crate) fn open(
     open_on(&Disk::default(), dir, identity, options)
 }
 
-/// Like [`open`], on a disk that may inject faults.
+/// Locks and recovers the log in `dir`, or creates it. Like [`open`], but on a disk that may inject faults.
 pub(crate) fn open_on(
     disk: &Disk,
     dir: &Path,
@@ -413,8 +413,10 @@ impl Log {
         // Recovery relies on all earlier frames being durable.
         self.sync()?;
 
+        // A frame never spans segments.
         while self.frame.len() as u64 > self.active.bytes - self.end {
             self.change_segment().map_err(|error| self.fail("continue in the next", error))?;
+            // The seeded bug discards the frame.
             if self.options.bugs.has(Bug::LoseEntryAtSegmentEnd) {
                 frame::begin(&mut self.frame);
                 return Ok(());
@@ -426,6 +428,7 @@ impl Log {
         self.active.write(&self.frame, self.end).map_err(|error| self.fail("write", error))?;
 
         self.unsynced = true;
+        // If the next frame is written before a sync has reached the disk, it is marked as loose.
         self.is_loose = true;
         self.sequence += 1;
         self.records += std::mem::take(&mut self.framed);
@@ -445,7 +448,7 @@ impl Log {
         };
 
         if self.is_loose && matches!(self.options.fsync, Fsync::Interval(_)) {
-            // Later syncs cover only the new segment.
+            // The old segment has unsynced frames, and later syncs cover only the new one.
             self.active.sync()?;
             self.is_loose = false;
         }

@@ -50,7 +50,8 @@ fn scan_directory(
 
     if purged && numbers.is_empty() {
         let expected = format!("segment {} behind it", first.segment);
-        return Err(damaged(&first::path_in(dir), 24, expected, "no segment".to_owned()));
+        let at = first::SEGMENT_AT as u64;
+        return Err(damaged(&first::path_in(dir), at, expected, "no segment".to_owned()));
     }
     for (expected, &got) in (first.segment..).zip(&numbers) {
         if got != expected {
@@ -63,7 +64,7 @@ fn scan_directory(
     let mut buffer = Vec::new();
     for &number in &numbers {
         let segment = Segment::open(disk, dir, identity, number, &mut buffer)?;
-        scan.segment(segment, &buffer)?;
+        scan.read_segment(segment, &buffer)?;
     }
     Ok(LogDirectory { scan, purged, leftovers })
 }
@@ -75,7 +76,8 @@ pub(super) fn read(disk: &Disk, dir: &Path, identity: Identity) -> Result<Recove
     Ok(summarize(scan.records, scan.torn.as_ref(), purged))
 }
 
-/// Reads all segments and zeroes a torn tail. Returns `None` if there is no segment yet.
+/// Reads all segments and repairs what a crash left: it zeroes a torn tail, sets aside the unsynced frames
+/// behind it, and finishes an interrupted purge. The [`Tail`] is `None` if there is no segment yet.
 pub(super) fn recover(
     disk: &Disk,
     dir: &Path,
@@ -191,9 +193,10 @@ struct TornTail {
 }
 
 impl Scan {
-    /// Scans the next segment; `bytes` is the whole file.
-    fn segment(&mut self, segment: Segment, bytes: &[u8]) -> Result<(), LogError> {
+    /// Adds the records of the next segment, and notes a torn tail behind them. `bytes` is the whole file.
+    fn read_segment(&mut self, segment: Segment, bytes: &[u8]) -> Result<(), LogError> {
         let used = used_bytes(bytes);
+        // The first page is the header.
         if used <= PAGE_BYTES as usize {
             self.add_blank(segment);
             return Ok(());
@@ -207,9 +210,11 @@ impl Scan {
         }
 
         self.close_earlier_segments();
-        let (end, flaw) = self.frames(&segment, bytes)?;
+        let (end, flaw) = self.read_frames(&segment, bytes)?;
+        // Recovered records count as durable, but a killed process may not have synced them.
         segment.sync().map_err(LogError::io("sync", &segment.path))?;
 
+        // Anything but zeros behind the last frame is a torn tail.
         if end < used {
             let rest = &bytes[end..];
             let torn = TornTail {
@@ -302,9 +307,9 @@ impl Scan {
         Ok(())
     }
 
-    /// Reads frames from the start of a segment. Returns the offset of the first non-frame and what
-    /// was found there.
-    fn frames(
+    /// Adds the records of a segment's intact frames to `self.records`. Returns the offset at which these
+    /// frames end, and why there is no further one.
+    fn read_frames(
         &mut self,
         segment: &Segment,
         bytes: &[u8],
@@ -383,8 +388,9 @@ impl UnsyncedFrames {
         }
     }
 
-    /// Saves loose frames to `NUMBER.log.OFFSET.unsynced` files and returns their paths. Works
-    /// backwards so that a crash leaves no gap between segments.
+    /// Saves the unsynced frames behind a hole in the log to `NUMBER.log.OFFSET.unsynced` files, and returns
+    /// their paths. The hole is at offset `hole_at` of the active segment. Later segments are taken out of
+    /// the log last to first, so that a crash leaves no gap between segments.
     fn set_aside(
         self,
         disk: &Disk,
@@ -405,6 +411,7 @@ impl UnsyncedFrames {
             disk.sync_dir(dir).map_err(LogError::io("sync", dir))?;
         }
 
+        // The active segment stays in the log, so its part is copied.
         if !self.bytes.is_empty() {
             let to = unsynced_path(active_path, hole_at);
             disk.replace(&to, &[&self.bytes]).map_err(LogError::io("write", &to))?;

@@ -11,6 +11,9 @@ use splitbrain_disk::{Disk, File};
 const MAGIC: &[u8; 8] = b"SPLITLOG";
 /// The number of header bytes that the checksum covers.
 const SUMMED: usize = 40;
+/// The offsets of the segment's number and size in the header.
+const NUMBER_AT: usize = 24;
+const FILE_SIZE_AT: usize = 32;
 /// Zeros are written in pieces of this size, to save memory.
 const PIECE: u64 = 64 * 1024;
 
@@ -172,14 +175,15 @@ fn check_header(
         return Err(damaged(path, SUMMED as u64, expected, format!("{stored:08x}")));
     }
 
-    let padding_start = SUMMED + 4;
+    let padding_start = SUMMED + size_of::<u32>();
     if let Some(at) = (padding_start..page.len()).find(|&at| page[at] != 0) {
         let got = format!("{:02x}", page[at]);
         return Err(damaged(path, at as u64, "00 behind the header".into(), got));
     }
 
     check_identity(path, page, identity)?;
-    for (at, what, expected) in [(24, "segment number", number), (32, "file size", bytes)] {
+    let fields = [(NUMBER_AT, "segment number", number), (FILE_SIZE_AT, "file size", bytes)];
+    for (at, what, expected) in fields {
         let got = u64_at(page, at);
         if got != expected {
             return Err(damaged(path, at as u64, format!("{what} {expected}"), got.to_string()));

@@ -54,7 +54,9 @@ impl<S: Clone + PartialEq> Excerpt<S> {
         }
     }
 
-    /// Returns `None` if one of its searches gives up.
+    /// Finds the first answer that no order explains, the *refused* call, and a few calls that show
+    /// why. `stuck` is the call at which the check failed. Returns `None` if one of the searches gives
+    /// up.
     fn search<M: NondeterministicModel<State = S>>(
         model: &StateSets<'_, M>,
         calls: &Calls<M>,
@@ -64,13 +66,14 @@ impl<S: Clone + PartialEq> Excerpt<S> {
         let refused = first_impossible(model, calls, stuck, budget)?;
         let calls = truncated::<M>(calls, calls[refused].ended?);
 
-        // An order that explains all other answers.
+        // Find an order that explains all other answers, by treating the refused call as unanswered.
         let mut without_answer = calls.clone();
         without_answer[refused].ended = None;
         let mut order = search::witness(model, &without_answer, budget).ok()?.concat();
         order.retain(|index| *index != refused);
 
-        // The order up to the last call that ended before the refused one began, and the states along it.
+        // Replay that order up to the last call that ended before the refused one began. `earlier` is
+        // the number of replayed calls, and `states[n]` the state after `n` of them.
         let has_ended =
             |index: &usize| calls[*index].ended.is_some_and(|ended| ended < calls[refused].began);
         let earlier = order.iter().rposition(has_ended).map_or(0, |last| last + 1);
@@ -81,6 +84,9 @@ impl<S: Clone + PartialEq> Excerpt<S> {
 
         let legal =
             LegalOrder { model, calls: &calls, refused, order: &order, states: &states, budget };
+        // Prefer an excerpt from the last state in which the refused answer would have been right. If
+        // there is none, or the excerpt is too long, begin at the state in which the refused call
+        // began.
         let is_legal_in = |state: &Vec<S>| step(model, state, &calls[refused]).is_some();
         if let Some(last_legal) = states.iter().rposition(is_legal_in) {
             let excerpt = legal.excerpt_since(last_legal);

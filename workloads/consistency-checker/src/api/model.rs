@@ -206,6 +206,7 @@ type Recorded<M> =
 impl<M: NondeterministicModel> Specification<M::Input, M::Output> for M {
     fn judge(&self, recorder: &Recorder<M::Input, M::Output>, budget: Budget<'_>) -> Report {
         let mut recorded = recorder.calls();
+        // A failed call had no effect, so it needs no place in the order.
         recorded.retain(|call| !matches!(call.completion, Completion::Fail(_)));
         let answered = recorded.iter().filter_map(RecordedCall::ended).count() as u64;
         if answered == 0 {
@@ -217,6 +218,7 @@ impl<M: NondeterministicModel> Specification<M::Input, M::Output> for M {
             Err(why) => return Report::undecided(why),
         };
 
+        // Keep fewer states in memory than usual, because those of a user's model can be large.
         let budget = budget.limited(AT_ONCE, budget.in_all);
         let mut undecided_reason = None;
         for (name, calls) in &parts {

@@ -134,8 +134,8 @@ fn expect_decidable(calls: &[Recorded], level: Level) -> Result<(), String> {
 fn history(calls: &[Recorded], level: Level) -> Result<History, String> {
     let kind = kind(calls)?;
     let translate = |call: &Recorded| match kind {
-        Kind::RwRegister => operation(&as_transaction(call)),
-        _ => operation(call),
+        Kind::RwRegister => to_operation(&as_transaction(call)),
+        _ => to_operation(call),
     };
     let mut operations = calls.iter().map(translate).collect::<Result<Vec<_>, _>>()?;
 
@@ -212,9 +212,11 @@ fn as_transaction(call: &Recorded) -> Recorded {
     call
 }
 
-fn operation(call: &Recorded) -> Result<Operation, String> {
+/// Translates a recorded call to an operation of a history. Its ID is a placeholder. Fails if the
+/// request cannot be translated, or the response does not fit it.
+fn to_operation(call: &Recorded) -> Result<Operation, String> {
     let at_event = |what: String| format!("the call at event {}: {what}", call.began);
-    let op = op(&call.input).map_err(at_event)?;
+    let op = to_op(&call.input).map_err(at_event)?;
 
     let outcome = match &call.completion {
         Completion::Ok(_, response) => {
@@ -243,9 +245,11 @@ fn operation(call: &Recorded) -> Result<Operation, String> {
     })
 }
 
-fn op(request: &Request) -> Result<Op, String> {
+/// Translates a request of the public API to the operation that the checkers know.
+fn to_op(request: &Request) -> Result<Op, String> {
     let consistency = Consistency::Linearizable;
-    // The elements of a set are keys below a prefix. With a slash in a name, one set could contain another.
+    // Each element of a set is stored as the key `SET/ELEMENT`. Slashes in the name are escaped, or the
+    // set `a` would contain the elements of the set `a/b`.
     let prefix = |set: &str| format!("{}/", set.replace('%', "%25").replace('/', "%2F"));
 
     Ok(match request {

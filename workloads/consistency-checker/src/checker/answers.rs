@@ -23,6 +23,7 @@ pub(crate) const NAME: &str = "answers";
 pub fn check(history: &History) -> Option<Judgement> {
     let operations = || history.operations.iter();
     let first = operations().find(|operation| operation.outcome.as_invalid().is_some())?;
+    // The kinds of operation that got at least one valid answer.
     let understood: BTreeSet<OpKind> = operations()
         .filter(|operation| operation.reply().is_some())
         .map(|operation| operation.op.kind())
@@ -40,6 +41,7 @@ pub fn check(history: &History) -> Option<Judgement> {
         findings.add(kind, operation.id, Rank::operations(1), ());
     }
 
+    // The verdict is `unknown`, with this reason, only if the loop has found no anomaly.
     let undecided = format!(
         "no answer to `{}` was understood, such as {}; check the target description or the driver",
         first.op.kind(),

@@ -41,6 +41,8 @@ pub(super) fn check_either(history: &History) -> Option<Judgement> {
     }
 }
 
+/// Checks that every read of all accounts has the opening total, and only balances that the transfers
+/// allow. With `is_solvent`, no balance may be negative or `nil` either.
 fn judge(history: &History, is_solvent: bool) -> Judgement {
     if let Some(unknown) = unjudged(NAME, history) {
         return unknown;
@@ -57,7 +59,7 @@ fn judge(history: &History, is_solvent: bool) -> Judgement {
     }
     let TotalChecker { mut findings, reads, .. } = checker;
 
-    // A wrong total does not show which account is wrong.
+    // Single balances can be wrong although every total is right.
     if findings.is_empty()
         && let Some((culprit, balance)) = find_impossible_balance(history, opening.id)
     {
@@ -143,10 +145,12 @@ impl<'h> TotalChecker<'h> {
     /// Reports an operation that reads all accounts and finds a wrong total or an overdraft.
     fn check_read(&mut self, operation: &Operation) {
         let Some(read) = totals(operation) else { return };
+        // Skip a read of only some accounts. In an imported history, every read is meant to list all.
         if !self.is_imported && read.accounts != self.opening.accounts {
             return;
         }
 
+        // A read that finds no account may just be stale, and show the state before the opening.
         let is_empty = read.absent == read.accounts;
         if !is_empty {
             self.record_accounts_exist(operation);
@@ -157,7 +161,8 @@ impl<'h> TotalChecker<'h> {
 
         let opening = self.history.operation(self.opening.id);
         let unknown = if self.is_imported { unknown_accounts(operation, opening) } else { 0 };
-        // An opened account that the read does not list is absent too.
+        // The absent accounts are those that were read without a balance, and the opened ones that the
+        // read does not list. It lists `read.accounts - unknown` of the opened ones.
         let absent = (read.absent + self.opening.accounts + unknown).saturating_sub(read.accounts);
         let ReadTotals { sum, lowest, .. } = read;
         let proof =
@@ -241,6 +246,7 @@ fn find_impossible_balance(
     opening: OperationId,
 ) -> Option<(OperationId, ImpossibleBalance)> {
     let mut balances = PossibleBalances::new(history, opening)?;
+    // An imported history has no real opening: its initial balances were taken from its first read.
     if history.operation(opening).client == ClientId::INITIAL {
         let reads = history.operations.iter().filter(|operation| totals(operation).is_some());
         let first_read = reads.min_by_key(|read| read.ended())?;
@@ -252,8 +258,8 @@ fn find_impossible_balance(
         let Some(Reply::Transacted { results, succeeded }) = operation.reply() else { continue };
         let Op::Transaction(transaction) = &operation.op else { continue };
 
-        // Transfers are only ever added, so use the latest end so far. That can only widen the
-        // range.
+        // A read can have seen the transfers that began before it ended. Included transfers cannot be
+        // removed again, so use the latest end so far. That can only widen the allowed ranges.
         ended = ended.max(operation.ended().unwrap_or(SEQ_MAX));
         balances.include_transfers_before(ended);
 

@@ -53,6 +53,8 @@ fn judge_complete(history: &History, level: Level, budget: Budget<'_>) -> Judgem
         judge_by_rule(history, level, budget)
     };
 
+    // Repeatable read lets a read by a condition miss rows, and the checkers cannot tell such a read
+    // from others. The violation may therefore be spurious.
     if judgement.verdict == Verdict::Fail && misses_rows(history, level.spec) {
         let why =
             "a transaction missed something, which this level allows if it read by a condition";
@@ -62,11 +64,13 @@ fn judge_complete(history: &History, level: Level, budget: Budget<'_>) -> Judgem
         return judgement;
     }
 
+    // The level's own checker could not decide. In two cases that of linearizability can, because a
+    // linearizable history keeps every level. The first is a history that reads nothing.
     if has_only_writes(history) {
         return named_after(level, check_linearizability(history, budget));
     }
-    // The graph has no place for a refusal that does not say what it saw, but a linearizable
-    // history keeps every level.
+    // The second has a compare-and-set that failed without saying what it saw, which the dependency
+    // graph cannot represent. Only a pass counts: a weaker level may allow the violation.
     if has_silent_mismatch(history) && !has_transactions(history) {
         let strongest = check_linearizability(history, budget);
         if strongest.verdict == Verdict::Pass {
@@ -78,6 +82,7 @@ fn judge_complete(history: &History, level: Level, budget: Budget<'_>) -> Judgem
 
 /// Runs the checker that the rule of a level calls for.
 fn judge_by_rule(history: &History, level: Level, budget: Budget<'_>) -> Judgement {
+    // The specialized checkers would rely on the order between clients, which is arbitrary here.
     if history.header.lacks_real_time && level.spec.needs_real_time() {
         return judge_by_dependencies(history, level, budget);
     }
@@ -312,7 +317,9 @@ pub fn summarize_run(
     Some(if is_lost { LevelSummary::for_lost_write() } else { summary })
 }
 
-/// Like [`summarize_levels`], but reuses an existing analysis of the transactions.
+/// Determines which levels a history of registers or lists keeps and breaks; `None` for other
+/// histories, and for truncated ones. `judgements` must come from the checkers of the strongest level.
+/// `analysis` is that of the history's transactions, if the caller has one already.
 pub(crate) fn summarize_with<'h>(
     history: &'h History,
     judgements: &[Judgement],
@@ -342,6 +349,7 @@ pub(crate) fn summarize_with<'h>(
         return Some(LevelSummary::for_universal_anomaly(kind, strongest.scope));
     }
 
+    // Otherwise decide each level on the dependency graph. Expensive ones may stay undecided.
     let mut analysis = match analysis.map_or_else(|| Analysis::parse(history, budget), Ok) {
         Ok(analysis) => analysis,
         Err(why) => return Some(LevelSummary::without_analysis(&levels, refuted, why)),

@@ -17,8 +17,11 @@ use crate::verdict::{Judgement, Verdict};
 
 pub(super) const NAME: &str = "insertion-order";
 
-/// Judges a history of sets, in the same time as `linearizable`. The key of an [`Op::Write`] is the
-/// set's name followed by the element, and the prefix of an [`Op::List`] is the name.
+/// Checks that no read of a set has an element without those that were inserted before it. Each set is
+/// judged by itself, at the level `consistent-prefix`.
+///
+/// Takes the same time as `linearizable`. The key of an [`Op::Write`] is the set's name followed by the
+/// element, and the prefix of an [`Op::List`] is the name.
 pub fn check(history: &History, budget: Budget<'_>) -> Judgement {
     if let Some(unknown) = unjudged(NAME, history) {
         return unknown;

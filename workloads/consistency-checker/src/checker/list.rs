@@ -544,16 +544,20 @@ impl ListChecker<'_, '_> {
         }
     }
 
-    /// Reports that `ended` has a later position than `began`, but ended before `began` began.
+    /// Reports two operations whose order in the list contradicts real time: `ended` completed before
+    /// `began` was invoked, but has the later position.
     fn report_inversion(
         &mut self,
         longest: &ListRead<'_>,
         (ended, later): (Interval, Position),
         (began, earlier): (Interval, Position),
     ) {
+        // The element whose append gave the list this length.
         let element = |length: usize| longest.values[length - 1];
         let span = began.begin - ended.end;
 
+        // `earlier` is the position of `began`, and `later` that of `ended`. Each is a read or an
+        // append.
         match (earlier.is_read, later.is_read) {
             (true, false) => {
                 let violation = ListViolation::MissedAppend {
@@ -590,6 +594,7 @@ fn explain(history: &History, list: &List<'_>, candidate: &Candidate<KeyedViolat
     candidate.anomaly(&list.key, violation.operations(list), vec![sentence(history, violation)])
 }
 
+/// Returns the sentence that explains a violation.
 fn sentence(history: &History, violation: ListViolation) -> String {
     let describe = |id: OperationId| explanation::operation(history.operation(id));
     let saw = |id: OperationId| explanation::saw(history.operation(id));

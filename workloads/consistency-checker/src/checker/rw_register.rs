@@ -41,6 +41,7 @@ fn search(history: &History, budget: Budget<'_>) -> Judgement {
         Err(why) => return unknown(&why),
     };
 
+    // The writes of initial values do not count, because they test nothing.
     let is_answered = |(id, call): &(OperationId, CallOf<MultiRegister>)| {
         call.output.is_some() && history.operation(*id).client != ClientId::INITIAL
     };
@@ -54,8 +55,10 @@ fn search(history: &History, budget: Budget<'_>) -> Judgement {
     });
 
     match (result, &history.header.no_pass_reason) {
+        // `with_anomalies` replaces the verdict and the empty summary.
         (SearchResult::Violation(anomaly), _) => with_anomalies(unknown(""), vec![anomaly]),
         (SearchResult::Undecided(overrun), _) => unknown(&overrun.why),
+        // The importer dropped information that could reveal a violation.
         (SearchResult::Linearizable, Some(doubt)) => unknown(doubt),
         (SearchResult::Linearizable, None) => {
             let summary = format!("one order of {transactions} explains every answer");

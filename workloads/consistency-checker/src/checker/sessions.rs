@@ -56,19 +56,24 @@ fn judge(
     expect_sequential(history)?;
     let writes = writes_by_value(history)?;
     let mut findings = Findings::new();
-    find_unwritten(history, &writes, only.is_none(), &mut findings);
+    // A single guarantee does not depend on real time, and local reads must keep it too.
+    let judges_all = only.is_none();
+    find_unwritten(history, &writes, judges_all, &mut findings);
 
     // Each read is reported only once.
     let mut reported: FxHashSet<OperationId> = findings.iter().map(|found| found.culprit).collect();
-    let sessions = as_sessions(history, &reported, only.is_none());
+    let sessions = as_sessions(history, &reported, judges_all);
     let analysis = Analysis::parse(&sessions, budget)?;
-    let guarantees = if only.is_some() { only.as_slice() } else { &GUARANTEES[..] };
+    let guarantees = if judges_all { &GUARANTEES[..] } else { only.as_slice() };
     let mut is_complete = true;
     for guarantee in guarantees {
         let (missed, are_all_judged) = analysis.missed_writes(*guarantee);
         is_complete &= are_all_judged;
-        for proof in missed.into_iter().filter(|proof| reported.insert(proof.reader)) {
-            report(&mut findings, (*guarantee).into(), proof.reader, Some(proof));
+        for proof in missed {
+            let is_new = reported.insert(proof.reader);
+            if is_new {
+                report(&mut findings, (*guarantee).into(), proof.reader, Some(proof));
+            }
         }
     }
 
@@ -199,6 +204,8 @@ fn writes_by_value(history: &History) -> Result<FxHashMap<(&Key, Value), &Operat
     Ok(writes)
 }
 
+/// Builds the anomaly of a wrong read. A read of a value that was never written has no proof. For a future
+/// read, the proof names the write that it saw; otherwise one that it missed.
 fn explain(history: &History, candidate: &Candidate<Option<MissedWrite>>) -> Anomaly {
     let read = history.operation(candidate.culprit);
     let key = read.op.key();
@@ -208,20 +215,20 @@ fn explain(history: &History, candidate: &Candidate<Option<MissedWrite>>) -> Ano
         return candidate.anomaly(key, [read.id], vec![sentence]);
     };
 
-    let missed = history.operation(proof.write);
+    let write = history.operation(proof.write);
     let mut operations = vec![read.id, proof.write];
     operations.extend(proof.older);
 
     let sentences = match candidate.kind {
         AnomalyKind::FutureRead => {
-            vec![format!("{saw}; only then {}.", explanation::later(missed))]
+            vec![format!("{saw}; only then {}.", explanation::later(write))]
         }
         AnomalyKind::ReadYourWrites => {
             let older = match proof.older {
                 Some(older) => format!("{}; ", explanation::changed(history.operation(older))),
                 None => String::new(),
             };
-            vec![format!("{older}{}; then {saw}.", explanation::changed(missed))]
+            vec![format!("{older}{}; then {saw}.", explanation::changed(write))]
         }
         _ => {
             operations.extend([proof.by, proof.seen]);

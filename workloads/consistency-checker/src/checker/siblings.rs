@@ -183,7 +183,9 @@ pub fn check_lost(history: &History) -> Judgement {
     for (key, writes) in writes {
         let operations = writes.iter().map(|write| write.operation);
         let acknowledged: Vec<_> = operations.filter(|write| write.reply().is_some()).collect();
-        if let Some(replicas) = tally.admit(&acknowledged, finals.reads_of(key.as_str())) {
+        // `admit` counts the writes, and returns the final reads of the replicas if they can judge them.
+        let final_reads = tally.admit(&acknowledged, finals.reads_of(key.as_str()));
+        if let Some(replicas) = final_reads {
             let remaining = replicas.iter().flat_map(|read| values(read)).collect();
             classify_writes(&writes, &remaining, &mut tally, &mut findings);
         }

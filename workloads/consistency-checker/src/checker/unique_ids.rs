@@ -11,7 +11,8 @@ use crate::verdict::{Anomaly, AnomalyKind, Judgement, Verdict};
 
 pub(super) const NAME: &str = "unique-ids";
 
-/// Judges all IDs of a history. The verdict is `unknown` if no increment was acknowledged.
+/// Checks that no two increments of a key returned the same ID. The verdict is `unknown` if no
+/// increment was acknowledged.
 pub fn check(history: &History) -> Judgement {
     if let Some(unknown) = unjudged(NAME, history) {
         return unknown;
@@ -30,12 +31,12 @@ pub fn check(history: &History) -> Judgement {
         }
     }
 
-    let (verdict, summary) = match count {
+    let (clean_verdict, summary) = match count {
         0 => (Verdict::Unknown, "no ID was given out, so nothing can be checked".to_string()),
         _ => (Verdict::Pass, format!("{count} IDs, none of them given out twice")),
     };
     findings
-        .judge(NAME, verdict, summary, |candidate| explain(history, candidate))
+        .judge(NAME, clean_verdict, summary, |candidate| explain(history, candidate))
         .with_counts(&[("ids", count)])
 }
 

@@ -119,7 +119,8 @@ pub fn write<W: Write>(history: &History, inner: W) -> io::Result<W> {
     for (stamp, operation, is_completion) in events {
         let client = operation.client;
         if is_completion {
-            // The node differs from that of the invocation only after a redirect.
+            // A completion names its node only after a redirect (`via`). Otherwise it is that of the
+            // invocation.
             let node = operation.via.and(operation.node);
             writer.complete_at(stamp, client, node, operation.via, &operation.outcome)?;
         } else {
@@ -389,6 +390,9 @@ impl Reader {
             self.probe_events += 1;
             return Ok(());
         }
+
+        // The header counts only the probe events before the last recorded event, because only those
+        // leave gaps in the sequence numbers.
         self.header.probe_events = self.probe_events;
 
         let Ok(number) = u32::try_from(self.operations.len()) else {
@@ -406,6 +410,7 @@ impl Reader {
             waited: origin.waited(),
             invoked,
             completed: None,
+            // The outcome stays unknown unless a completion follows.
             outcome: Outcome::Info(Reason::new("open")),
         });
         Ok(())
@@ -425,6 +430,9 @@ impl Reader {
             self.probe_events += 1;
             return Ok(());
         }
+
+        // The header counts only the probe events before the last recorded event, because only those
+        // leave gaps in the sequence numbers.
         self.header.probe_events = self.probe_events;
 
         let Some(ClientState::Open(id, _)) = self.clients.get(&client) else {
@@ -442,6 +450,7 @@ impl Reader {
             return event_error("ok", what);
         }
 
+        // An operation of unknown outcome may still be running, so its client must not begin another.
         let after = match outcome {
             Outcome::Info(_) => ClientState::Retired(self.line),
             Outcome::Ok(_) | Outcome::Fail(_) => ClientState::Idle,

@@ -560,6 +560,8 @@ impl TryFrom<String> for Level {
 impl FromStr for Level {
     type Err = String;
 
+    /// Parses `NAME` or `NAME=BOUND`. Depending on the level, the bound is an age, a number of writes or a
+    /// conflict rule.
     fn from_str(text: &str) -> Result<Self, String> {
         let (name, bound) = match text.split_once('=') {
             Some((name, bound)) => (name, Some(bound)),

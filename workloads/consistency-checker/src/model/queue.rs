@@ -87,6 +87,7 @@ impl Model for Queue {
     fn step(&self, held: &Vec<Key>, input: &Input, output: Option<&Output>) -> Option<Vec<Key>> {
         let mut after = held.clone();
         match (input, output) {
+            // An output of `None` is unknown, and matches any response.
             (Input::Enqueue(element), None | Some(Output::Done)) => {
                 self.enqueue(&mut after, element)
             }

@@ -93,6 +93,8 @@ impl Model for Register {
         }
     }
 
+    /// Returns whether the value that `cause` wrote may be the reason for the output of the call
+    /// `seen`.
     fn explains(
         &self,
         (cause, answer): CallView<'_, Self>,
@@ -200,6 +202,7 @@ pub fn calls(history: &History, ids: &[OperationId]) -> Vec<(OperationId, CallOf
     ids.iter().filter_map(|id| Some((*id, to_call(history.operation(*id))?))).collect()
 }
 
+/// Converts an operation to a call on a register, or returns `None` if it says nothing about one.
 fn to_call(operation: &Operation) -> Option<CallOf<Register>> {
     if operation.op.is_local() {
         return None;
@@ -219,6 +222,7 @@ fn to_call(operation: &Operation) -> Option<CallOf<Register>> {
         Outcome::Fail(reason) if is_swap && &*reason.0 == Reason::MISMATCH => {
             Some(Output::RefusedSilently)
         }
+        // A write of unknown outcome may have taken effect, so it is a call without an output.
         Outcome::Info(_) if !operation.op.is_read() => None,
         Outcome::Ok(_) | Outcome::Fail(_) | Outcome::Info(_) => return None,
     };

@@ -19,6 +19,7 @@ use super::{Condition, Key, Op, Reply, Step, StepReply, Transaction, Value};
 /// Translates a queue operation to a transaction or list. Returns `None` for any other operation.
 pub fn encoded(op: &Op) -> Option<Op> {
     Some(match op {
+        // The condition is that the tail is at the position `at`. An absent tail means 0.
         Op::Enqueue { queue, value, at } => transaction(Transaction {
             conditions: vec![Condition(tail(queue), (*at > 0).then(|| number(*at)))],
             then: vec![

@@ -80,8 +80,12 @@ impl Store for Cassandra {
                 self.write(node, &format!("DELETE FROM splitbrain.kv WHERE key = {}", quote(&key)))
                     .await
             }
-            // Lightweight transactions are not atomic with respect to plain writes.
-            Operation::CompareAndSet { key, expect, value: new } if self.lwt => {
+            // A compare-and-set is a lightweight transaction, and those are not atomic with respect to
+            // plain writes. So all writes must be lightweight transactions too.
+            Operation::CompareAndSet { .. } if !self.lwt => {
+                Err(OpError::Failed("a compare-and-set needs --lwt true".to_string()))
+            }
+            Operation::CompareAndSet { key, expect, value: new } => {
                 let cql = format!("{} IF value = {}", update(&key, new), json!(expect));
                 let row = transaction(node, &cql).await?;
                 Ok(if applied(&row)? {
@@ -90,6 +94,7 @@ impl Store for Cassandra {
                     json!({ "done": false, "value": value(Some(&row))? })
                 })
             }
+            // Any answer to an OPTIONS request shows that the node is up.
             Operation::Status {} => {
                 node.write_envelope(&Envelope::new_req_options(PROTOCOL), false).await?;
                 Ok(json!({}))

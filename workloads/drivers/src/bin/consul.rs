@@ -81,6 +81,7 @@ impl Store for Consul {
             Operation::CompareAndSet { key, expect, value } => {
                 agent.compare_and_set(&key, expect, value).await
             }
+            // The entry's `flags` hold the fencing token of its last write. An older token is refused.
             Operation::WriteGuarded { resource, value, token } if self.checks_tokens => {
                 match agent.get(&resource, CONSISTENT).await?.pop() {
                     Some(entry) if entry.flags > token => Ok(json!({ "done": false })),
@@ -110,7 +111,9 @@ impl Consul {
         }
     }
 
-    /// Tries to acquire a lock with a new session, which later expires by itself.
+    /// Tries to acquire a lock with a new session, which later expires by itself. If the lock is held,
+    /// answers with its holder. The fencing token is the key's `LockIndex`, which counts its
+    /// acquisitions.
     async fn acquire(
         &self,
         agent: &mut Agent,

@@ -75,7 +75,8 @@ impl Store for CouchDb {
     async fn execute(&self, node: &mut Node, operation: Operation) -> Result<Json, OpError> {
         match operation {
             Operation::Read { key, consistency, .. } => {
-                let winner = self.leaves(node, &key, consistency, false).await?.pop();
+                let with_conflicts = false;
+                let winner = self.leaves(node, &key, consistency, with_conflicts).await?.pop();
                 Ok(json!({ "value": winner.map(|leaf| leaf.value) }))
             }
             Operation::ReadSiblings { key, consistency, .. } => {
@@ -87,6 +88,7 @@ impl Store for CouchDb {
             Operation::List { prefix, consistency, .. } => {
                 self.list(node, &prefix, consistency).await
             }
+            // CouchDB requires a write to name the revisions that it replaces.
             Operation::Write { key, value } => {
                 let revisions = self.revisions(node, &key).await?;
                 self.replace(node, &key, revisions, json!({ "value": value })).await
@@ -178,7 +180,9 @@ impl CouchDb {
         Ok(leaves.into_iter().map(|leaf| leaf.revision).collect())
     }
 
-    /// Replaces the last revision by `document`, and deletes the other revisions.
+    /// Writes `document` over the conflicting `revisions` of a key: it replaces the last one, which is
+    /// the winner, and the others are deleted in the same request. Without revisions, it creates the
+    /// document.
     async fn replace(
         &self,
         node: &mut Node,

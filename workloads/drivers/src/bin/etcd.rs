@@ -106,7 +106,8 @@ impl Etcd {
 }
 
 impl Member {
-    /// Creates the key of a lock under a new lease, unless it exists.
+    /// Creates the key of a lock under a new lease, unless it exists. The revision that created the key
+    /// is the fencing token.
     async fn acquire(&mut self, lock: &str, holder: u32, ttl_ms: u64) -> Result<Json, OpError> {
         // etcd counts whole seconds.
         let lease = self.post("lease/grant", json!({ "TTL": ttl_ms.div_ceil(1000) })).await?;
@@ -115,6 +116,7 @@ impl Member {
         let put =
             json!({ "key": key, "value": encoded(&holder.to_string()), "lease": lease["ID"] });
         let body = json!({
+            // The revision 0 means that the key is absent.
             "compare": [created_at(lock, 0)],
             "success": [{ "request_put": put }],
             "failure": [{ "request_range": { "key": key } }],

@@ -202,6 +202,7 @@ impl Kafka {
             assignments.push(assignment);
         }
 
+        // With explicit assignments, Kafka requires -1 for the number of partitions and of replicas.
         let topic = CreatableTopic::default()
             .with_name(topic())
             .with_num_partitions(-1)
@@ -209,7 +210,8 @@ impl Kafka {
             .with_assignments(assignments)
             .with_configs(self.topic_settings.clone());
         let request = CreateTopicsRequest::default().with_topics(vec![topic]);
-        let created = only(broker.call(7, &request).await?.topics)?;
+        let api_version = 7;
+        let created = only(broker.call(api_version, &request).await?.topics)?;
 
         match created.error_code.err() {
             None | Some(ResponseError::TopicAlreadyExists) => Ok(()),
@@ -247,6 +249,8 @@ impl Kafka {
         Ok(json!({ "partitions": replicas }))
     }
 
+    /// Sends one message to a partition, and returns its offset. With `retries`, it sends the same
+    /// batch again after a retriable error, unless the first attempt failed definitely.
     async fn send(
         &self,
         client: &mut Client,
@@ -266,6 +270,7 @@ impl Kafka {
                 Ok(offset) => break offset,
                 Err(failure) => failure,
             };
+            // The leader may have changed, so the next attempt looks it up again.
             client.leaders.clear();
 
             // A later failure is not definite, because an earlier attempt may have taken effect.
@@ -612,7 +617,7 @@ async fn main() {
         partitions: number(option("--partitions")),
         acks,
         retries,
-        // Kafka's producer also turns it off if the other settings conflict with it.
+        // As in Kafka's own producer, idempotence is off without `--acks all` (-1) and retries.
         idempotence: flag("--idempotence") && acks == -1 && retries,
         topic_settings: arguments.iter().filter_map(|argument| topic_setting(argument)).collect(),
     };

@@ -42,7 +42,7 @@ const INCREMENT: &str = "INSERT INTO pairs VALUES (:name, :value)
 
 const DELETE: &str = "DELETE FROM pairs WHERE name = :name";
 
-const HOLD: &str = "SELECT value FROM pairs WHERE name = :name FOR UPDATE";
+const READ_FOR_UPDATE: &str = "SELECT value FROM pairs WHERE name = :name FOR UPDATE";
 
 /// Every promotion adds a replicated row to `promotions`, which serves as the epoch.
 const STATUS: &str = "SELECT @@read_only, (SELECT MAX(number) FROM promotions), @@gtid_current_pos";
@@ -102,7 +102,8 @@ impl Store for Driver {
 
     async fn execute(&self, server: &mut Conn, operation: Operation) -> Result<Json, OpError> {
         if operation.is_final() && self.server == Server::MariaDb {
-            // A Galera node may lag. Other servers may not have this variable.
+            // Makes a Galera node catch up before it reads. A server without Galera may not have this
+            // variable, so an error is ignored.
             server.query_drop("SET wsrep_sync_wait = 1").await.ok();
         }
 
@@ -164,29 +165,34 @@ impl Driver {
         Ok(sum)
     }
 
+    /// Runs the steps of `then` if all conditions hold, and else those of `otherwise`, in one transaction.
     async fn transact(&self, server: &mut Conn, request: Transaction) -> Result<Json, OpError> {
         let mut txn = server.start_transaction(TxOpts::default()).await.map_err(classify)?;
-        // Another node may have newer values.
+        // A read-only node must refuse even a transaction that only reads: its values may be stale.
         let read_only: Option<bool> = txn.query_first("SELECT @@read_only").await?;
         if read_only == Some(true) {
             return Err(OpError::Failed("this node is read-only".to_string()));
         }
 
-        let mut done = true;
+        let mut conditions_hold = true;
         let mut absent = HashSet::new();
         for (key, expected) in request.conditions {
             let current = result(self.step(&mut txn, Step::Read(key.clone())).await?);
-            done &= current == json!(expected);
+            conditions_hold &= current == json!(expected);
             if current.is_null() {
                 absent.insert(key);
             }
         }
 
         let mut results = Vec::new();
-        for step in if done { request.then } else { request.otherwise } {
+        for step in if conditions_hold { request.then } else { request.otherwise } {
+            let creates_row = match &step {
+                Step::Write(key, _) => absent.remove(key),
+                _ => false,
+            };
             match step {
-                // The condition may not have locked the absent row; see `create`.
-                Step::Write(key, value) if absent.remove(&key) => {
+                // Reading an absent row may not have locked it, so another client may have inserted it.
+                Step::Write(key, value) if creates_row => {
                     if !create(&mut txn, key, value).await? {
                         txn.rollback().await?;
                         return Err(OpError::Failed("created-meanwhile".to_string()));
@@ -198,20 +204,21 @@ impl Driver {
         }
 
         txn.commit().await.map_err(classify)?;
-        Ok(json!({ "done": done, "results": results }))
+        Ok(json!({ "done": conditions_hold, "results": results }))
     }
 
+    /// Executes one read or write. `server` is a connection or an open transaction.
     async fn step(&self, server: &mut impl Queryable, step: Step) -> Result<Json, OpError> {
-        let locks = self.locks;
+        let lock_clause = self.locks;
         match step {
             Step::Read(key) => {
-                let statement = format!("SELECT value FROM pairs WHERE name = :name {locks}");
+                let statement = format!("SELECT value FROM pairs WHERE name = :name {lock_clause}");
                 let value = server.exec_first(statement, params! { "name" => key }).await;
                 let value: Option<i64> = value.map_err(classify)?;
                 Ok(json!({ "value": value }))
             }
             Step::ReadList(key) => {
-                let statement = format!("SELECT items FROM lists WHERE name = :name {locks}");
+                let statement = format!("SELECT items FROM lists WHERE name = :name {lock_clause}");
                 let items = server.exec_first(statement, params! { "name" => key }).await;
                 list(items.map_err(classify)?)
             }
@@ -225,7 +232,7 @@ impl Driver {
             Step::Increment(key, by) => {
                 // MySQL has no `RETURNING`. The row stays locked until the transaction ends.
                 change(server, INCREMENT, params! { "name" => &key, "value" => by }).await?;
-                let sum = server.exec_first(HOLD, params! { "name" => key });
+                let sum = server.exec_first(READ_FOR_UPDATE, params! { "name" => key });
                 let sum: Option<i64> = sum.await.map_err(classify)?;
                 Ok(json!({ "value": sum }))
             }
@@ -247,7 +254,7 @@ async fn compare_and_set(
     value: i64,
 ) -> Result<Json, OpError> {
     let mut txn = server.start_transaction(TxOpts::default()).await.map_err(classify)?;
-    let current = txn.exec_first(HOLD, params! { "name" => &name }).await;
+    let current = txn.exec_first(READ_FOR_UPDATE, params! { "name" => &name }).await;
     let current: Option<i64> = current.map_err(classify)?;
 
     let answer = if current != expect {

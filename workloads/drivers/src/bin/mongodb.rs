@@ -30,6 +30,9 @@ const LISTS: &str = "lists";
 
 const OP_MSG: i32 = 2013;
 
+/// Where the body of an OP_MSG begins: after five 32-bit fields and one byte for the section's kind.
+const BODY_OFFSET: usize = 21;
+
 /// The server's `maxMessageSizeBytes`.
 const MESSAGE_MAX: usize = 48_000_000;
 
@@ -163,22 +166,24 @@ impl Connection {
         command.insert("$db", database);
         let body = command.to_vec()?;
         // The length, the request ID, `responseTo`, the opcode and the flags; then the section's kind.
-        let header = [21 + body.len() as i32, 1, 0, OP_MSG, 0].map(i32::to_le_bytes).concat();
+        let header =
+            [(BODY_OFFSET + body.len()) as i32, 1, 0, OP_MSG, 0].map(i32::to_le_bytes).concat();
         self.stream.write_all(&[&header[..], &[0], &body].concat()).await?;
 
         let length = self.stream.read_u32_le().await? as usize;
-        if !(21..=MESSAGE_MAX).contains(&length) {
+        if !(BODY_OFFSET..=MESSAGE_MAX).contains(&length) {
             return Err(CommandError::Connection(format!("a message of {length} bytes")));
         }
+        // The four bytes of the length are part of the message, and have been read.
         let mut rest = vec![0; length - 4];
         self.stream.read_exact(&mut rest).await?;
-        let answer = Document::from_reader(&rest[17..])?;
+        let answer = Document::from_reader(&rest[BODY_OFFSET - 4..])?;
 
         self.operation_time = answer.get_timestamp("operationTime").ok();
         if number(answer.get("ok")) != Some(1) {
             return Err(CommandError::from_document(&answer, false));
         }
-        // Both come with `ok: 1`.
+        // An unsatisfied write concern and a failed write are both reported with `ok: 1`.
         if let Ok(error) = answer.get_document("writeConcernError") {
             return Err(CommandError::from_document(error, true));
         }
@@ -327,7 +332,7 @@ impl Connection {
         let members =
             (0..).zip(members.split(',')).map(|(id, host)| doc! { "_id": id, "host": host });
         let members: Vec<Document> = members.collect();
-        let all = members.len() as i32;
+        let member_count = members.len() as i32;
 
         // The defaults are 10 s and 2 s.
         let settings = doc! {
@@ -343,12 +348,12 @@ impl Connection {
         }
 
         for name in [PAIRS, LISTS] {
-            let create = doc! { "create": name, "writeConcern": { "w": all } };
+            let create = doc! { "create": name, "writeConcern": { "w": member_count } };
             self.ensure(DATABASE, create, NAMESPACE_EXISTS).await?;
         }
 
-        // This also waits for members that are still in their initial sync.
-        let concern = doc! { "writeConcern": { "w": all } };
+        // A write that every member must acknowledge waits for those that are still in their initial sync.
+        let concern = doc! { "writeConcern": { "w": member_count } };
         let write = self.step(Step::Increment("prepared".to_string(), 1), concern).await;
         write.map(drop).map_err(CommandError::explained)
     }
@@ -427,6 +432,8 @@ impl MongoDb {
         doc! { "writeConcern": self.write_concern.clone() }
     }
 
+    /// Returns the fields of a read command that say which member may answer, and how recent its data
+    /// must be. Local and final reads override the driver's settings.
     fn read_options(&self, consistency: Consistency, is_final: bool) -> Document {
         let (level, is_nearest) = match consistency {
             Consistency::Local => ("local", true),
@@ -436,6 +443,7 @@ impl MongoDb {
         let mut options = doc! { "maxTimeMS": READ_TIME_MAX_MS };
         let mut concern = doc! { "level": level };
 
+        // `seen` is the session's latest timestamp, with the seconds in its upper half; 0 if it has none.
         if let Consistency::Session(seen @ 1..) = consistency
             && self.is_causal
         {
@@ -517,13 +525,14 @@ impl MongoDb {
             Err(error) => return Err(error.outcome()),
         };
 
-        // The client passes this position back in a session read.
+        // Pack the timestamp into one number, which the client passes back in a session read.
         if let Some(Timestamp { time, increment }) = node.operation_time {
             answer["seen"] = (u64::from(time) << 32 | u64::from(increment)).into();
         }
         Ok(answer)
     }
 
+    /// Runs the steps of `then` if all conditions hold, and else those of `otherwise`, in one transaction.
     async fn transact(&self, node: &mut Connection, request: Transaction) -> Result<Json, OpError> {
         // A higher number also aborts an earlier transaction that is still open.
         node.transaction += 1;
@@ -549,8 +558,9 @@ impl MongoDb {
             results.push(result(answer.map_err(CommandError::aborted)?));
         }
 
-        // A transaction without any step has not started at the server.
-        if fields.start.is_none() {
+        // The first command takes `start` with it. Without any command, there is nothing to commit.
+        let has_started = fields.start.is_none();
+        if has_started {
             let mut commit = doc! { "commitTransaction": 1 };
             commit.extend(fields.ids);
             commit.extend(self.write_options());

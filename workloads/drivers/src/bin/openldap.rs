@@ -48,12 +48,14 @@ impl Store for OpenLdap {
                 json!({})
             }
             Operation::Delete { key } => {
-                if !succeeded(ldap.delete(&dn(&key)).await?, NO_SUCH_OBJECT)? {
+                let existed = succeeded(ldap.delete(&dn(&key)).await?, NO_SUCH_OBJECT)?;
+                if !existed {
                     return Err(OpError::absent());
                 }
                 json!({})
             }
             Operation::List { prefix, .. } => {
+                // The prefix is `SET/`. The set is either the one entry `SET`, or an entry per element.
                 let filter = if self.elements_are_values {
                     format!("(cn={})", prefix.trim_end_matches('/'))
                 } else {
@@ -62,6 +64,7 @@ impl Store for OpenLdap {
                 json!({ "values": search(ldap, SUFFIX, Scope::OneLevel, &filter).await? })
             }
             Operation::Status {} => {
+                // `contextCSN` is the replication position: the latest change from each provider.
                 let (entries, _) =
                     ldap.search(SUFFIX, Scope::Base, "(o=*)", ["contextCSN"]).await?.success()?;
                 let entry = entries.into_iter().next().map(SearchEntry::construct);

@@ -195,7 +195,8 @@ async fn execute(
         Operation::Increment { key, by } => execute_step(client, Step::Increment(key, by)).await?,
         Operation::Append { key, value } => execute_step(client, Step::Append(key, value)).await?,
         Operation::CompareAndSet { key, expect: None, value } => {
-            json!({ "done": !query(client, CREATE, &[&key, &value]).await?.is_empty() })
+            let inserted = query(client, CREATE, &[&key, &value]).await?;
+            json!({ "done": !inserted.is_empty() })
         }
         Operation::CompareAndSet { key, expect: Some(expect), value } => {
             let row = query(client, SWAP, &[&key, &value, &expect]).await?.remove(0);
@@ -235,7 +236,9 @@ async fn read<T: for<'a> FromSql<'a>>(
     Ok(row.get(1))
 }
 
+/// Executes a single write, or one step of a transaction.
 async fn execute_step(client: &impl GenericClient, step: Step) -> Result<Json, OpError> {
+    // With this level, `read` also accepts the answer of a standby.
     const ANY: Consistency = Consistency::Local;
 
     Ok(match step {

@@ -122,7 +122,7 @@ impl RabbitMq {
     }
 }
 
-/// Drains the queue.
+/// Adds messages to `received` until none has arrived for `QUIET` and the queue is empty.
 async fn consume(amqp: &Amqp, received: &mut Vec<String>) -> Result<(), OpError> {
     let channel = amqp.create_channel().await?;
     let consumer = channel
@@ -134,6 +134,7 @@ async fn consume(amqp: &Amqp, received: &mut Vec<String>) -> Result<(), OpError>
         )
         .await?;
 
+    // The library delivers to a callback. Forward to a channel, on which the loop can wait with a timeout.
     let (sender, mut deliveries) = mpsc::unbounded_channel();
     consumer.set_delegate(move |delivery: DeliveryResult| {
         sender.send(delivery).ok();
@@ -149,6 +150,7 @@ async fn consume(amqp: &Amqp, received: &mut Vec<String>) -> Result<(), OpError>
             Ok(ended) => return Err(OpError::Unknown(format!("the consumer ended: {ended:?}"))),
             Err(_elapsed) => {
                 if is_queue_empty(&channel).await? {
+                    // 200 is AMQP's reply code for success.
                     channel.close(200, "done".into()).await?;
                     return Ok(());
                 }

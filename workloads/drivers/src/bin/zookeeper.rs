@@ -55,6 +55,7 @@ impl Store for ZooKeeper {
         operation: Operation,
     ) -> Result<Json, OpError> {
         let session = &connection.session;
+        // A server reads from its own copy. ZooKeeper's `sync` first makes it catch up with the leader.
         let sync = self.sync || operation.is_final();
 
         Ok(match operation {
@@ -127,12 +128,14 @@ impl ZooKeeper {
     ) -> Result<bool, OpError> {
         let data = format!("{token}/{value}");
 
-        // A failed comparison of versions has no effect, so this loop writes at most once.
+        // Try again if another client wrote in between. Such an attempt has no effect, so this loop
+        // writes at most once.
         loop {
             let is_written = match session.get_data(path).await {
                 Ok((old, stat)) => {
-                    let seen = integer(old.split(|byte| *byte == b'/').next().unwrap_or_default())?;
-                    if self.checks_tokens && seen.unsigned_abs() > token {
+                    let before_slash = old.split(|byte| *byte == b'/').next().unwrap_or_default();
+                    let stored_token = integer(before_slash)?.unsigned_abs();
+                    if self.checks_tokens && stored_token > token {
                         return Ok(false);
                     }
                     set(session, path, &data, Some(stat.version)).await?

@@ -149,9 +149,9 @@ impl<'a> ClientEvent<'_, 'a> {
         raw.consumer.from_beginning |= fields.consumer.from_beginning;
         raw.consumer.rebalances = fields.consumer.rebalances;
 
-        // The value of a completion that is not `:ok` usually repeats the arguments.
         raw.error_value = if raw.is_ok() { Edn::Nil } else { self.value() };
-        // The completion may be the only event that has the value to be written.
+        // The value of a `:fail` or `:info` usually repeats the argument, so it can supply one that the
+        // invocation lacks. A keyword such as `:timed-out` names an error instead.
         if raw.argument == Edn::Nil && !matches!(raw.error_value, Edn::Keyword(_)) {
             raw.argument = raw.error_value;
         }

@@ -73,6 +73,7 @@ pub(crate) fn read(
         if sorter.skips(position, event)? {
             return Ok(());
         }
+        // A file that must be sorted by time is buffered, and paired below. Any other is paired at once.
         match sorter.timeline_for(event) {
             Some(timeline) => timeline.push(position, event),
             None => pairing.pair(position, event, &mut emit),

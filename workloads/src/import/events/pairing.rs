@@ -52,7 +52,7 @@ impl<'c> Pairing<'c> {
         event: &Event<'_>,
         emit: &mut impl FnMut(&RawOperation<'_>) -> Result<(), HistoryError>,
     ) -> Result<(), HistoryError> {
-        let error = match self.take(position, event) {
+        let error = match self.process_event(position, event) {
             Ok(Some(raw)) => return emit(&raw),
             Ok(None) => return Ok(()),
             Err(error) => error,
@@ -100,7 +100,7 @@ impl<'c> Pairing<'c> {
         }
 
         for mut raw in self.processes.open_operations(self.notation, &self.arena) {
-            self.answers.take(&mut raw, self.choices, &self.arena)?;
+            self.answers.normalize(&mut raw, self.choices, &self.arena)?;
             emit(&raw)?;
         }
 
@@ -119,8 +119,9 @@ impl<'c> Pairing<'c> {
         self.indices.disorder.take().map_or(error, IndexDisorder::into_error)
     }
 
-    /// Processes an event. Returns the operation that it completes.
-    fn take<'a>(
+    /// Opens an operation for an invocation, or closes and returns the one that a completion belongs to.
+    /// Events that are not from a client, such as faults, are skipped.
+    fn process_event<'a>(
         &'a mut self,
         position: Position,
         fields: &Event<'a>,
@@ -128,7 +129,8 @@ impl<'c> Pairing<'c> {
         let process = Process::from_event(position, fields)?;
         let ProcessState { session, open, last_index } = self.processes.state_of(process);
         if let Some(Edn::Int(index)) = fields.index {
-            // Events without `:process` may come from several processes.
+            // `indices` checks the order of `:index`, also within each process. Events without `:process`
+            // may come from several processes, so they have no predecessor.
             let previous = if process == Process::Unnamed { None } else { *last_index };
             self.indices.take(position, index, previous);
             *last_index = Some(index);
@@ -149,6 +151,7 @@ impl<'c> Pairing<'c> {
         }
 
         let end = event.completion()?;
+        // The arena holds only the previous operation, which has been emitted.
         self.arena.reset();
         let mut raw = match open.take_completed(&event, self.notation, &self.arena)? {
             Some(raw) => raw,
@@ -156,7 +159,7 @@ impl<'c> Pairing<'c> {
         };
 
         event.complete(&mut raw, end, &self.arena)?;
-        self.answers.take(&mut raw, self.choices, &self.arena)?;
+        self.answers.normalize(&mut raw, self.choices, &self.arena)?;
         self.sessions.end_operation(session, &mut raw, &event);
         Ok(Some(raw))
     }

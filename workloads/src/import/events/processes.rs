@@ -162,7 +162,8 @@ impl Invocation {
         }
     }
 
-    /// Returns the operation as still open.
+    /// Builds the operation of this invocation, without a completion. `arguments` holds its source text,
+    /// which is parsed again into `arena`.
     fn to_raw<'a>(
         self,
         arguments: &'a Arguments,

@@ -89,16 +89,18 @@ impl SessionTracker {
         open: &mut OpenOperations,
         event: &ClientEvent<'_, '_>,
     ) -> Result<(), HistoryError> {
+        // The file began with a completion. This invocation shows that the start of the file is missing.
         if let Some(error) = self.completions_only.take() {
             return Err(error);
         }
 
+        // The process invokes again before its previous operation has completed.
         if let Some(earlier) = open.latest.take() {
             self.overlapping.get_or_insert_with(|| event.process.to_string());
             open.overlaps.put_aside(earlier, &mut open.arguments, event.position)?;
         }
 
-        // A client has one open operation at a time.
+        // A client has one open operation at a time, so one that overlaps others gets a new client.
         let client = if open.overlaps.is_empty() {
             self.client_of(session, event.process)
         } else {
@@ -156,8 +158,10 @@ impl SessionTracker {
         let is_own_session = self.mode == Sessions::None
             || (has_only_completions && event.process == Process::Unnamed);
         if is_own_session || connects_again {
+            // The session ends: the next operation of the process gets a new client.
             session.client = None;
         } else if is_unknown && !answers::is_read_only(raw) {
+            // The update may still take effect. If the session goes on, it moves to a client of its own.
             session.indeterminate = Some(raw.number);
         }
     }
@@ -258,6 +262,7 @@ fn without_invocation<'a>(
     let (began, invoked_at) = match predecessor {
         _ if event.is_final() => (completion_seq(event.stamp.seq) - 1, event.stamp.at),
         Some(Timestamp { seq, at }) => (completion_seq(seq) + 1, at),
+        // Operation numbers are distinct, and lower than the sequence number of any completion.
         None => (number as u64, Micros(0)),
     };
 

@@ -68,7 +68,7 @@ impl<'f> Collector<'f> {
     }
 
     /// Adds an operation that has completed or never will.
-    pub(super) fn take(&mut self, raw: &RawOperation<'_>) -> Result<(), HistoryError> {
+    pub(super) fn add(&mut self, raw: &RawOperation<'_>) -> Result<(), HistoryError> {
         if self.model.is_none() {
             self.model = self.model_implied_by(raw);
         }
@@ -98,10 +98,11 @@ impl<'f> Collector<'f> {
         }
         self.registers.finish(self.choices)?;
 
+        // Raw operations are left only if the model converts them all at once.
         for raw in &mut self.raw {
             renumbering.correct(raw.number, &mut raw.client);
         }
-        // In a completions-only history, operations are numbered in completion order.
+        // Sort again, by invocation: in a completions-only history, the numbers follow the completions.
         self.raw.sort_by_key(|raw| raw.began);
 
         let operations = in_invocation_order(self.operations, renumbering);
@@ -149,7 +150,7 @@ impl<'f> Collector<'f> {
 
     /// Converts an operation, and stores it under its number.
     fn encode(&mut self, raw: &RawOperation<'_>) -> Result<(), HistoryError> {
-        // Only registers support several objects that `:key` names.
+        // Only registers support several objects that `:key` names. In other models it must not change.
         if let Some(key) = raw.key
             && let Some(model) = self.model
             && model != ModelName::Register
@@ -170,6 +171,7 @@ impl<'f> Collector<'f> {
             _ => self.registers.operation(raw, keys, self.choices.get())?,
         };
 
+        // Operations arrive as they complete, so those with lower numbers may still be missing.
         if self.operations.len() <= raw.number {
             self.operations.resize_with(raw.number + 1, || None);
         }

@@ -73,14 +73,15 @@ enum Began {
     After,
 }
 
-/// Returns the line of the first read of `value` that began before or after the end of the first
-/// access to the same register that satisfies `is_reference`.
+/// Returns the line of the first read of `value` that began at the `wanted` time: `After` if an access to
+/// the same register that satisfies `is_reference` had ended by then, and otherwise `Before`.
 fn first_read(
     operations: &[Operation],
     value: Option<Value>,
     wanted: Began,
     is_reference: impl Fn(&Access<'_>) -> bool,
 ) -> Option<u64> {
+    // For each register, the earliest end of such an access.
     let mut first_end: FxHashMap<&Key, u64> = FxHashMap::default();
     let mut found = None;
 

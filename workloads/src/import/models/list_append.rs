@@ -23,6 +23,7 @@ pub(super) fn operation(
     let Edn::Sequence(argument) = &raw.argument else {
         return Err(raw.malformed(EXPECTED, &raw.argument));
     };
+    // An `:ok` completion repeats the steps, with the results of the reads filled in.
     let steps = match &raw.end {
         Completion::Ok(Edn::Sequence(answered)) if answered.len() == argument.len() => answered,
         Completion::Ok(other) => {

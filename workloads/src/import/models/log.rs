@@ -91,15 +91,16 @@ impl LogConverter {
         let requested = steps(request).ok_or_else(|| raw.malformed(STEPS, request))?;
         let answered = answered_steps(raw, requested)?;
 
-        // In a completions-only history, the request is just a copy of the response.
-        let has_request =
-            raw.argument != Edn::Nil && (raw.end_position.is_some() || raw.end == Completion::Open);
+        // Without an invocation in the file, the argument is only a copy of the response.
+        let has_invocation = raw.end_position.is_some() || raw.end == Completion::Open;
+        let has_request = has_invocation && raw.argument != Edn::Nil;
         let mut steps = Vec::with_capacity(answered.len());
         for (at, answer) in answered.iter().enumerate() {
             let request = if has_request { requested.get(at) } else { None };
             steps.push(self.step(raw, request, answer)?);
         }
 
+        // The logs that the operation's `:rebalance-log` names.
         let mut rebalanced = Vec::new();
         if let Some(Edn::Sequence(events)) = raw.consumer.rebalances {
             self.history.records_rebalances = true;

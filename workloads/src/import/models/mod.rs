@@ -60,7 +60,7 @@ pub(crate) fn read(
 ) -> Result<(ParsedHistory, Format), HistoryError> {
     let arena = Bump::new();
     let mut collector = Collector::new(choices, &arena);
-    let events = events::read(input, notation, choices, |raw| collector.take(raw))?;
+    let events = events::read(input, notation, choices, |raw| collector.add(raw))?;
     let FileSummary { are_enclosed, cut_off, remarks: found, renumbering, answers } = events;
     remarks.extend(found);
     let collected = collector.finish(&renumbering)?;
@@ -76,14 +76,17 @@ pub(crate) fn read(
 
     let initial = initial_value(&collected, &answers, choices);
     if let Some(line) = ambiguous_nil_read(&collected, initial, &answers, choices) {
-        // If all reads are nil, even a pass depends on their meaning.
-        choices.ask_with::<NilRead>(line, answers.has_values);
+        // Report the ambiguity. Taking nil as unknown only removes constraints, so a pass stands, unless
+        // all reads are nil: then nothing would be left to check.
+        let only_weakens = answers.has_values;
+        choices.ask_with::<NilRead>(line, only_weakens);
     }
     answers.report_caveats(remarks);
 
     let mut parsed = convert(collected, initial, &arena, remarks)?;
     if let Some(error) = cut_off {
         remarks.push(Remark::CutOff(error.to_string()));
+        // For a model whose checker needs the whole history, a truncated file is an error.
         parsed = parsed.into_truncated().ok_or(error)?;
     }
     Ok((parsed, format))
@@ -468,7 +471,8 @@ fn text(edn: &Edn<'_>) -> Arc<str> {
 /// An input and its output, if known; `None` for an operation that carries no information.
 type ModelCall<M> = Option<(<M as Model>::Input, Option<<M as Model>::Output>)>;
 
-/// Converts each operation to a call of `model`.
+/// Converts the operations to calls of `model`, without those that failed or for which `encode` returns
+/// `None`. Also records which calls are final reads, and whether a final read stayed unanswered.
 fn calls<M: Model>(
     model: M,
     raw: &[RawOperation<'_>],
@@ -488,6 +492,8 @@ fn calls<M: Model>(
         };
         let key = encoded.as_ref().and_then(|(input, _)| model.partition(input));
         let final_read = if raw.is_final { Some((key, outcome)) } else { None };
+        // Every operation is recorded, because the order in which clients first appear decides which of
+        // them may repeat the final read of another.
         unanswered.record(raw.client, final_read);
 
         let Some((input, output)) = encoded else { continue };

@@ -30,6 +30,8 @@ type Observed = Vec<(Key, Option<i64>)>;
 /// each.
 type Values = BTreeMap<Option<i64>, bool>;
 
+/// Converts reads and increments of counters to transactions on registers. For values that no increment
+/// of the file produced, initial writes and indeterminate increments are prepended.
 pub(super) fn history(
     raw: &[RawOperation<'_>],
     remarks: &mut Vec<Remark>,
@@ -39,14 +41,15 @@ pub(super) fn history(
     let mut operations = Vec::with_capacity(raw.len());
     let mut no_pass_reason = None;
     for (operation, observed) in raw.iter().zip(observations) {
-        let is_silent = observed.is_empty();
-        if is_silent && operation.function == "inc" && operation.is_ok() {
+        let has_no_values = observed.is_empty();
+        if has_no_values && operation.function == "inc" && operation.is_ok() {
             no_pass_reason =
                 Some("an increment does not say what it made of its counter".to_string());
         }
 
         let (op, reply) = transaction(counters.steps_of(operation, observed)?);
-        operations.push((op, if is_silent { no_answer(operation) } else { Outcome::Ok(reply) }));
+        operations
+            .push((op, if has_no_values { no_answer(operation) } else { Outcome::Ok(reply) }));
     }
 
     let (initial_writes, missing) = counters.unexplained();
@@ -69,7 +72,8 @@ struct Counters {
 }
 
 impl Counters {
-    /// Records the values that a read or an increment returned, and converts them to steps.
+    /// Records the values that a read or an increment returned, and converts them to steps. An increment
+    /// to `n` becomes a read of `n - 1` and a write of `n`.
     fn steps_of(
         &mut self,
         raw: &RawOperation<'_>,
@@ -77,6 +81,7 @@ impl Counters {
     ) -> Result<Vec<(Step, StepReply)>, HistoryError> {
         let mut steps = Vec::new();
         for (key, value) in observed {
+            // Maps each known value of the counter to whether an increment has produced it.
             let values = self.values.entry(key.clone()).or_default();
             if raw.function == "read" {
                 values.entry(value).or_insert(false);
@@ -91,7 +96,8 @@ impl Counters {
             steps.push(read(key.clone(), Some(before)));
 
             // Two increments with the same result must remain distinct versions.
-            let is_repeated = values.insert(Some(value), true) == Some(true);
+            let was_produced = values.insert(Some(value), true);
+            let is_repeated = was_produced == Some(true);
             let written = if is_repeated {
                 Value::intern(&format!("{value} again"))
             } else {

@@ -36,6 +36,8 @@ enum RowValue {
     OneOfSeveral,
 }
 
+/// Converts transactions on rows to transactions on registers. A first pass collects every row and its
+/// possible values, because a predicate read also says something about the rows that it did not return.
 pub(super) fn history(raw: &[RawOperation<'_>]) -> Result<History, HistoryError> {
     let (inits, transactions): (Vec<RawOperation<'_>>, Vec<RawOperation<'_>>) =
         raw.iter().copied().partition(|operation| operation.function == "init");
@@ -85,6 +87,7 @@ fn add_rows<'t>(
 ) -> Result<(), HistoryError> {
     for step in steps(raw)? {
         match step.items() {
+            // A predicate read, `[:rp condition rows]`, names the rows that it returned.
             [what, _, Edn::Map(seen)] if what.is_named("rp") => {
                 for (key, _) in *seen {
                     rows.entry(text_key(key)).or_default();
@@ -149,6 +152,7 @@ impl<'c, 't> TransactionConverter<'c, 't> {
         }
     }
 
+    /// Converts each step to reads and writes of registers. `:rp` is a predicate read.
     fn convert(mut self) -> Result<(Op, Outcome), HistoryError> {
         let raw = self.raw;
         for step in steps(raw)? {
@@ -166,6 +170,7 @@ impl<'c, 't> TransactionConverter<'c, 't> {
                 // A write, an insert, or a delete, which has no value.
                 [what, key, rest @ ..] => {
                     let key = text_key(key);
+                    // An insert shows that the row was absent, unless this transaction has changed it before.
                     if what.is_named("insert") && !self.own_writes.contains_key(&key) {
                         self.read_row(&key, &Edn::Nil);
                     }
@@ -253,8 +258,9 @@ impl<'t> Row<'t> {
         }
     }
 
-    /// Returns the register value of a row that did not match `condition`. `own` is the
-    /// transaction's own earlier write to the row.
+    /// Infers the value of a row that a predicate read did not return: of all values that the row can
+    /// have, one that is absent or does not match `condition`. `own` is the transaction's own earlier
+    /// write to the row.
     fn unmatched(
         &self,
         raw: &RawOperation<'_>,

@@ -99,14 +99,16 @@ fn no_function(raw: &RawOperation<'_>) -> HistoryError {
 
 /// Converts the history of an unordered queue.
 pub(super) fn in_any_order(raw: &[RawOperation<'_>]) -> Result<Calls<Queue>, HistoryError> {
+    // The dequeues of a drain need no order among themselves, so the sequence numbers stay as they are.
     let expanded = expand_drains(raw, 1, 0)?;
     let dequeues = || expanded.iter().filter(|op| op.function == "dequeue");
     let indeterminate: Vec<&RawOperation<'_>> =
         dequeues().filter(|op| op.is_indeterminate()).collect();
     let empty = EmptyDequeues::new(dequeues().filter(|op| op.end == Completion::Ok(Edn::Nil)));
 
-    // Elements are checked separately if possible. That is not exact if the queue was found empty
-    // during an enqueue, but the search over the whole queue cannot take indeterminate dequeues.
+    // `AnyNeverEmpty` checks each element separately, which can miss a violation if the queue was found
+    // empty during an enqueue. `Any` searches the whole queue, but cannot handle indeterminate dequeues.
+    // If the history has both, elements are checked separately and it cannot pass.
     let is_added_meanwhile =
         expanded.iter().any(|op| op.function == "enqueue" && empty.overlaps(op));
     let order = if is_added_meanwhile && indeterminate.is_empty() {
@@ -115,6 +117,7 @@ pub(super) fn in_any_order(raw: &[RawOperation<'_>]) -> Result<Calls<Queue>, His
         Order::AnyNeverEmpty
     };
     let mut history = calls(Queue { order }, &expanded, |raw| call(raw, order))?;
+    // Count the operations of the file, in which a drain is only one.
     history.operations = raw.len();
     if order == Order::Any {
         return Ok(history);
@@ -159,8 +162,9 @@ struct MissingElement {
     element: Key,
 }
 
-/// Adds, for each element, a call that finds it absent when the queue was next found empty. Returns
-/// the elements that only an indeterminate dequeue can have removed by then.
+/// Restates "the queue was empty" for a check of each element separately: after each successful enqueue,
+/// the next empty dequeue becomes a call that finds this element absent. Returns the elements that only
+/// an indeterminate dequeue can have removed by then.
 fn add_absences(
     history: &mut Calls<Queue>,
     raw: &[RawOperation<'_>],
@@ -262,8 +266,8 @@ impl<'t> EmptyDequeues<'t> {
 
 /// Expands drains into dequeues.
 ///
-/// Sequence numbers are multiplied by `spread`, and each drain gets `per_drain` of the new ones, so
-/// that they stay distinct. With `per_drain` 0, they need not.
+/// To make room for the new events, all sequence numbers are multiplied by `spread`. Of each gap that
+/// this opens, every drain gets `per_drain` numbers. If `per_drain` is 0, its dequeues share their numbers.
 fn expand_drains<'f>(
     raw: &[RawOperation<'f>],
     spread: u64,
@@ -285,6 +289,7 @@ fn expand_drains<'f>(
             }
             ("drain", Completion::Fail) => {}
             ("drain", Completion::Info | Completion::Open) => {
+                // It may have removed every element that no other operation is known to have removed.
                 expanded.extend(expander.expand_indeterminate(&operation, remaining));
             }
             _ => expanded.push(operation),
@@ -324,6 +329,7 @@ impl DrainExpander {
         drain: &RawOperation<'f>,
         elements: &[Edn<'f>],
     ) -> Vec<RawOperation<'f>> {
+        // Consecutive events of the file are `spread` apart.
         let is_alone = drain.ended == Some(drain.began + self.spread);
         let drain_ended = drain.ended.unwrap_or(drain.began);
 
@@ -333,8 +339,10 @@ impl DrainExpander {
             let first_enqueue = self.first_enqueues.get(&element_of(&taken)).copied().unwrap_or(0);
             earliest = earliest.max(first_enqueue * self.spread).min(drain_ended);
 
+            // `shift` gives each dequeue two sequence numbers of its own, in the gap after an event.
             let began = earliest + self.shift(index);
             let ended = if self.per_drain == 0 {
+                // There are no gaps.
                 drain_ended
             } else if is_alone {
                 began + 1

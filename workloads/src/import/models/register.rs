@@ -43,7 +43,8 @@ impl RegisterConverter {
     ) -> Result<(Op, Outcome), HistoryError> {
         let (key, value) = self.split(raw, pairs)?;
 
-        // Only a value or an acknowledged update shows whether the file uses keys.
+        // Remember the first operation with a key and the first without; `finish` rejects a file with
+        // both. Only a value or an acknowledged update shows which form is used.
         if value != Edn::Nil || (raw.function != "read" && raw.is_ok()) {
             let first = if key.is_some() { &mut self.keyed } else { &mut self.unkeyed };
             first.get_or_insert(raw.position);
@@ -68,6 +69,7 @@ impl RegisterConverter {
             }
         };
 
+        // `:ok` with `false` means that the comparison failed, so nothing was written.
         if raw.function == "cas" && raw.end == Completion::Ok(Edn::Bool(false)) {
             return Ok((op, Outcome::Fail(Reason::new(Reason::MISMATCH))));
         }

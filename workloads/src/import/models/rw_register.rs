@@ -104,6 +104,7 @@ pub(super) fn operation(
     let Edn::Sequence(argument) = &raw.argument else {
         return Err(raw.malformed(EXPECTED, &raw.argument));
     };
+    // An `:ok` completion repeats the steps, with the results of the reads filled in.
     let steps = match &raw.end {
         Completion::Ok(Edn::Sequence(answered)) if answered.len() == argument.len() => answered,
         Completion::Ok(other) => return Err(raw.malformed(EXPECTED, other)),
@@ -134,6 +135,7 @@ fn step(
     Ok(Some(match parts {
         [what, key] | [what, key, _] if what.is_named("r") || what.is_named("read") => {
             let seen = parts.get(2).and_then(value_of);
+            // `--nil-read` applies only to Knossos's `:read`. With Elle's `:r`, nil always means absent.
             let nil_is_unknown = what.is_named("read") && nil_read == NilRead::Unknown;
             if raw.is_ok() && seen.is_none() && nil_is_unknown {
                 return Ok(None);

@@ -43,6 +43,7 @@ pub(super) struct PartitionKeys {
 impl TryFrom<PartitionKeys> for Partition {
     type Error = String;
 
+    /// Fails unless exactly one of the keys that select a form of partition is given.
     fn try_from(keys: PartitionKeys) -> Result<Self, String> {
         let PartitionKeys { direction, scope, action, flap, .. } = keys;
         let forms = [

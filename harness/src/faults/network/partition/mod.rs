@@ -286,6 +286,8 @@ impl Partition {
         let is_one_way = matches!(self.form, PartitionForm::OneWay(_));
         let is_list = matches!(self.form, PartitionForm::Links(_));
 
+        // Each row has the condition of a problem, the keys at which it is reported, its message and its
+        // help.
         Problem::found(&[
             (
                 is_ring && has_direction,

@@ -147,7 +147,9 @@ impl<'a> Runner<'a> {
         Ok(())
     }
 
-    /// Sends an operation to one node after the other, for as long as it has had no effect.
+    /// Sends an operation to one node after the other, until an outcome is as `expected`. A write goes to
+    /// each node at most once, and only while it has certainly had no effect. A read is repeated for
+    /// `patience`.
     async fn send_to_any(
         &mut self,
         mut op: Op,
@@ -163,11 +165,13 @@ impl<'a> Runner<'a> {
                     Ok(outcome) => return Ok(outcome),
                     Err(rejection) => rejection,
                 };
+                // `send` asks the first node of this list.
                 self.nodes_for(&op).rotate_left(1);
 
                 let may_have_effect =
                     !op.is_read() && !matches!(rejection.outcome, Outcome::Fail(_));
-                // The refusal of a follower must not make up for a wrong answer of the leader.
+                // If any error would meet the expectation, ask no further node: the refusal of a follower
+                // would hide this wrong answer.
                 let is_met_by_refusal = expected.accepts_errors();
                 if may_have_effect || is_met_by_refusal {
                     return Err(rejection);

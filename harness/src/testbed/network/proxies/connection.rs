@@ -117,7 +117,7 @@ pub(super) async fn forward(
     let mut outbound_fault = links.outbound.disconnects();
     let mut inbound_fault = links.inbound.disconnects();
     let dialler = End::new(dialler, &links.outbound);
-    // It is kept here, so that it outlives the forwarding when a fault cancels that.
+    // The forwarding stores the acceptor's end here, so that it stays open when a fault cancels that future.
     let acceptor = OnceLock::new();
 
     let disconnect = tokio::select! {
@@ -133,7 +133,8 @@ pub(super) async fn forward(
         end.stream.set_zero_linger().ok();
     }
 
-    // The fault returns once the two receivers are dropped, so all else must be done before that.
+    // The injection of the fault waits until `outbound_fault` and `inbound_fault` are dropped, so the
+    // counters must be updated before that.
     let Some(Disconnect::HalfOpen { by, mut healed }) = disconnect else {
         for link in links.both() {
             link.counters().connections_reset += 1;
@@ -143,6 +144,7 @@ pub(super) async fn forward(
     leave_half_open(&mut ends, by, &links);
     drop((outbound_fault, inbound_fault));
 
+    // The end that is left stays open until the heal.
     healed.changed().await.ok();
     Ok(())
 }
@@ -186,14 +188,14 @@ async fn forward_until_closed(
 
 /// Connects to the acceptor as soon as the links allow it. Returns `None` for a refusal.
 async fn dial(upstream: &Upstream, links: &LinkPair) -> io::Result<Option<TcpStream>> {
-    // A listener that other nodes need too accepts connections across a cut.
+    // A listener that several nodes share stays open during a cut, so the connection is refused here.
     if links.rejects() {
         links.outbound.counters().refused += 1;
         return Ok(None);
     }
     links.await_handshake_possible().await;
 
-    // The kernel has already completed the dialler's handshake, without the round trip between regions.
+    // The kernel has completed the dialler's handshake at once. Add the round trip that it would have taken.
     let handshake: Duration = links.both().iter().map(|link| link.shaper().distance()).sum();
     if !handshake.is_zero() {
         tokio::time::sleep(handshake).await;
@@ -204,9 +206,11 @@ async fn dial(upstream: &Upstream, links: &LinkPair) -> io::Result<Option<TcpStr
         Ok(Err(error)) if error.kind() != io::ErrorKind::ConnectionRefused => Err(error),
         // A refusal, a timeout or a self-connection: the node does not accept.
         Ok(_) | Err(_) => {
+            // The proxy has already accepted this connection, which a real network would have refused.
             if let Some(Party::Node(_)) = upstream.dialler {
                 upstream.shared.findings.lock().insert(NetworkFinding::LateRefusal);
             }
+            // Check now which ports of nodes are closed, so that their proxies stop accepting.
             upstream.shared.upstreams.refresh()?;
             Ok(None)
         }

@@ -18,6 +18,7 @@ use crate::testbed::network::{LinkChange, LinkEvidence, Links};
 
 #[async_trait]
 impl Links for Proxies {
+    /// Applies a change to the links, and waits until it has taken effect.
     async fn change(&self, links: &[Link], change: LinkChange) -> anyhow::Result<()> {
         let states = self.link_states(links)?;
 
@@ -29,6 +30,7 @@ impl Links for Proxies {
                 LinkChange::SetDistance(profile) => state.shaper().set_distance(profile),
                 LinkChange::AddProfile(profile) => state.shaper().add(profile),
                 LinkChange::RemoveProfile(profile) => _ = state.shaper().remove(profile),
+                // A proxy sees no packets. Only the packet switch applies these.
                 LinkChange::AddPacketProfile(_) | LinkChange::RemovePacketProfile(_) => {}
                 LinkChange::Reset => disconnects.push((state.link(), state.end(Disconnect::Reset))),
                 LinkChange::HalfOpen => {

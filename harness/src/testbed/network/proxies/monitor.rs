@@ -257,11 +257,13 @@ impl Sampler {
         Ok(())
     }
 
-    /// Takes samples and surveys until the sender of `ended` is dropped.
+    /// Looks for traffic that bypasses the proxies, until the sender of `ended` is dropped. A survey lists all
+    /// processes and listeners. A sample lists only the connections, and so is taken more often.
     fn watch_until(&mut self, ended: &mpsc::Receiver<()>, began: Instant) -> io::Result<()> {
         let mut surveyed = Instant::now();
         let mut sleep = Duration::ZERO;
         while ended.recv_timeout(sleep) == Err(RecvTimeoutError::Timeout) {
+            // The thread sleeps `factor` times as long as a sample takes, which limits its use of the CPU.
             let factor =
                 if began.elapsed() > EAGER { LATER_SLEEP_FACTOR } else { EAGER_SLEEP_FACTOR };
             let survey_interval = SURVEY_INTERVAL * (factor / EAGER_SLEEP_FACTOR);
@@ -271,7 +273,8 @@ impl Sampler {
             }
 
             // Between namespaces, only Unix sockets with a name can bypass the switch.
-            let can_bypass = self.inside.is_empty() || !self.unix_names.is_empty();
+            let has_namespaces = !self.inside.is_empty();
+            let can_bypass = !has_namespaces || !self.unix_names.is_empty();
             if !can_bypass {
                 sleep = SURVEY_INTERVAL;
                 continue;

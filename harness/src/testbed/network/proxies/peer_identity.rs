@@ -94,6 +94,7 @@ impl PeerIdentifier {
         let Some(socket) = look_up(local, remote)? else { return Ok(PeerIdentity::Gone) };
 
         let mut roots = self.known();
+        // `false` sorts first, so the processes of `likely` come first.
         roots.sort_by_key(|(party, _)| Some(*party) != likely);
         if let Some((party, _)) = roots.iter().find(|(_, root)| holds(root.pid, socket.inode)) {
             return Ok(PeerIdentity::Known(*party));

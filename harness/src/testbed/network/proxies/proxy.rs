@@ -272,13 +272,16 @@ impl Handler {
         }
     }
 
+    /// Identifies the caller of an accepted connection, and forwards it over the links between the caller
+    /// and the acceptor. Resets the connection of a caller that is not admitted.
     async fn forward(self: Arc<Self>, stream: TcpStream) {
         let acceptor = self.config.acceptor;
         let dialler = match self.admit(&stream).await {
             Some(Source::Party(dialler)) => Some(dialler),
             Some(Source::Exempt) => None,
             None => {
-                // A TCP health check closes its connection before it can be identified.
+                // A TCP health check closes its connection before it can be identified, yet its handshake may
+                // have crossed a cut. So the links of all possible callers are checked.
                 self.note_handshake(&self.callers());
                 stream.set_zero_linger().ok();
                 return;
@@ -291,6 +294,7 @@ impl Handler {
         };
         self.note_handshake(links.as_slice());
         let Some(links) = links else { return self.report("a node that has no such link".into()) };
+        // A node that has connected to itself counts among the possible callers from now on.
         if dialler == Some(Party::Node(acceptor)) {
             self.is_used_by_acceptor.store(true, Ordering::Relaxed);
         }
@@ -368,7 +372,8 @@ impl Handler {
         }
     }
 
-    /// Identifies the process of a connection. Returns `None` for other users at the address of a node.
+    /// Identifies the process of a connection. Returns `None` if it belongs to another user of the machine
+    /// and the listener is at the address of a node, where other users are not admitted.
     async fn identify(
         &self,
         caller: SocketAddrV4,
@@ -387,7 +392,8 @@ impl Handler {
 
         let shared = Arc::clone(&self.shared);
         let search = tokio::task::spawn_blocking(move || {
-            // No node can connect there, so its daemons cannot be taken for the command that starts them.
+            // Commands can be checked first at an admin listener. No node connects to it, so a node's daemon
+            // cannot be mistaken for the command that has started it.
             if kind == ListenerKind::Admin && shared.peers.is_command(caller, here) {
                 return Ok(PeerIdentity::Command);
             }

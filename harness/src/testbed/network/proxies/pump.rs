@@ -122,6 +122,7 @@ impl<'a> Pump<'a> {
                 continue;
             }
 
+            // On a slow link, the bytes go through a queue that delays them.
             let is_slow = self.state.shaper().is_slow();
             if is_slow {
                 let first = QueueItem::from_read(read.map(|length| chunk[..length].to_vec()));
@@ -179,6 +180,7 @@ impl<'a> Pump<'a> {
                 Some(Ok(written)) => queue.advance(self.state, written),
                 Some(Err(error)) if would_block(&error) => is_sink_full = true,
                 Some(Err(_)) => return Err(FailedEnd::Sink),
+                // The link has been cut.
                 None => return self.hold_queue(queue).await,
             }
         }

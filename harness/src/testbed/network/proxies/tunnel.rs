@@ -279,7 +279,7 @@ impl TunnelServer {
             unauthenticated.retain(|waiting| !waiting.is_closed());
             if unauthenticated.len() == UNAUTHENTICATED_MAX {
                 unauthenticated.pop_front();
-                // Its task must close it before more are accepted.
+                // Let the task of that caller close its connection before more are accepted.
                 tokio::task::yield_now().await;
             }
 
@@ -289,7 +289,8 @@ impl TunnelServer {
         }
     }
 
-    /// Checks the secret of a caller, and executes its request.
+    /// Checks the secret of a caller, and executes its request. `displaced` ends the wait for the secret
+    /// when too many newer callers are waiting too.
     async fn serve(
         self: Arc<Self>,
         mut stream: TcpStream,
@@ -297,7 +298,7 @@ impl TunnelServer {
         displaced: oneshot::Receiver<()>,
     ) -> io::Result<()> {
         let mut secret = vec![0; self.secret.len()];
-        // A proxy whose connection is reset during the handshake sends nothing.
+        // A caller that sends nothing is not reported: it may be a proxy whose connection has been reset.
         tokio::select! {
             biased;
             read = timeout(TIMEOUT, stream.read_exact(&mut secret)) => read??,
@@ -310,6 +311,7 @@ impl TunnelServer {
             return Ok(());
         }
 
+        // The request is JSON, after one byte with its length.
         let mut request = vec![0; stream.read_u8().await?.into()];
         stream.read_exact(&mut request).await?;
         match serde_json::from_slice(&request)? {
@@ -355,7 +357,8 @@ impl TunnelServer {
             }
         };
 
-        // The dialler's proxy stops the bytes at a cut, but it is this socket that answers the acceptor.
+        // At a cut, the dialler's proxy stops the bytes, but this socket would still acknowledge the node's
+        // packets. So it is added to the link's packet filter until the function returns.
         let socket = Arc::new(node.as_fd().try_clone_to_owned()?);
         let links = dialler.and_then(|dialler| self.shared.link_pair(dialler, acceptor));
         let _filtered = links.map(|links| links.inbound.filter.add(socket));

@@ -154,7 +154,8 @@ impl End {
 }
 
 impl Direction<'_> {
-    /// Decides about a segment of the sender.
+    /// Decides whether a segment of the sender is forwarded, held until the heal, or discarded. Segments
+    /// that the switch makes up in response go to `outbox`.
     pub(super) fn receive(
         &mut self,
         segment: &Segment<'_>,
@@ -164,7 +165,8 @@ impl Direction<'_> {
         match self.sender.state {
             EndState::HalfOpen => return Outcome::Dropped,
             EndState::Reset if segment.control == Some(Control::Rst) => return Outcome::Reset,
-            // A reset with an inexact sequence number only provokes an acknowledgement (RFC 5961).
+            // The sender has survived our reset, which TCP ignores unless its sequence number is exact
+            // (RFC 5961). This segment tells the exact number.
             EndState::Reset => {
                 outbox.push((self.receiver.route, segment.reset().frame()));
                 return Outcome::Reset;
@@ -172,6 +174,7 @@ impl Direction<'_> {
             EndState::Open | EndState::Closed => {}
         }
 
+        // A reset in answer to a SYN refuses the connection, and passes even a stalled link.
         let is_refusal = self.sender.ack.is_none() && segment.control == Some(Control::Rst);
         self.note_acknowledgement(segment, outbox);
         if is_stalled && segment.has_content() && !is_refusal {
@@ -191,7 +194,7 @@ impl Direction<'_> {
     fn note_acknowledgement(&mut self, segment: &Segment<'_>, outbox: &mut Outbox) {
         let previous = self.sender.ack;
         if let Some(Control::Syn { window_scale }) = segment.control {
-            // The window in a SYN is never scaled.
+            // Only the first SYN counts, not its repetitions. The window in a SYN is never scaled.
             if previous.is_none() {
                 self.sender.next = segment.end();
                 self.sender.ack = segment.ack;
@@ -208,13 +211,19 @@ impl Direction<'_> {
 
         self.sender.ack = Some(ack);
         self.sender.window = u32::from(segment.window) << self.sender.window_scale;
+        // The other end must have sent all that is acknowledged.
         if is_before(self.receiver.next, ack) {
             self.receiver.next = ack;
         }
 
         // The held bytes of the other direction are needed only until they are acknowledged.
         if previous != Some(ack) {
-            self.receiver.held.take_if(|held| !held.acknowledge(ack));
+            if let Some(held) = &mut self.receiver.held {
+                let is_anything_left = held.acknowledge(ack);
+                if !is_anything_left {
+                    self.receiver.held = None;
+                }
+            }
             self.receiver.acknowledge_held(self.sender, outbox);
         }
     }

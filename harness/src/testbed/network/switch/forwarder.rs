@@ -200,7 +200,7 @@ impl Forwarder {
         self.flush();
     }
 
-    /// Applies a change to the connections that use a link.
+    /// Resets the connections that use a link, or leaves them half-open, or ends that state.
     fn disconnect(&mut self, link: Link, change: LinkChange) {
         let mut counted = LinkEvidence::default();
         for connection in self.connections.values_mut() {
@@ -223,6 +223,7 @@ impl Forwarder {
             }
         }
 
+        // A connection uses both directions, so it counts as evidence for both.
         for link in [link, link.reverse()] {
             self.links.entry(link).or_default().counters += counted;
         }

@@ -56,11 +56,14 @@ struct EventLoop {
 }
 
 impl EventLoop {
+    /// Handles the stops of traced threads and the calls of the harness, until the harness is gone.
     fn run(&mut self) -> anyhow::Result<()> {
+        // SIGCHLD announces that a thread has stopped, and `READY` that a new process asks to be traced.
         let mask = SigSet::from_iter([SIGCHLD, READY]);
         mask.thread_block()?;
         let signals = SignalFd::with_flags(&mask, SfdFlags::SFD_NONBLOCK)?;
 
+        // Stops are handled in batches, so that a busy node cannot keep the calls waiting.
         let mut has_more_stops = false;
         loop {
             let mut ready = [self.harness.as_fd(), signals.as_fd()]
@@ -70,6 +73,7 @@ impl EventLoop {
                 Err(Errno::EINTR) => continue,
                 result => result?,
             };
+            // Any event on the socket of the harness counts, also its closing, which the read below finds.
             let has_call = ready[0].any() != Some(false);
 
             self.handle_signal(&signals)?;

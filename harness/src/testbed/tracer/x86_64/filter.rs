@@ -67,9 +67,12 @@ pub(super) fn program() -> Vec<sock_filter> {
     program
 }
 
-/// Returns instructions that let the call pass if the condition is false, and otherwise run to their end.
+/// Returns BPF instructions that let the system call pass if the condition is false, and otherwise fall
+/// through to the instructions after them.
 fn allow_unless(condition: &Condition) -> Vec<sock_filter> {
+    // The last two arguments of `skip_if` are the instructions to skip if the test holds, and if it does not.
     let allow_if = |test, value| vec![skip_if(test, value, 0, 1), answer(libc::SECCOMP_RET_ALLOW)];
+    // The offset of the low 32 bits of an argument. Each argument takes 8 bytes.
     let low_half = |argument: usize| offset_of!(seccomp_data, args) + 8 * argument;
 
     match *condition {
@@ -91,6 +94,7 @@ fn allow_unless(condition: &Condition) -> Vec<sock_filter> {
         ]
         .concat(),
         Condition::FutexWait => {
+            // The arguments of futex(2) at the positions 1 and 3 are the operation and the timeout.
             let other_commands = vec![
                 load(low_half(1)),
                 instruction(libc::BPF_ALU | libc::BPF_AND | libc::BPF_K, FUTEX_COMMAND),

@@ -30,7 +30,8 @@ const VALUE_OFFSET: u64 = 16;
 pub(super) struct Timers(HashSet<(Tid, RawFd)>);
 
 impl Timers {
-    /// Returns the registers with which a thread sets a timer in real time, unless its call can stay as it is.
+    /// Translates a call that sets a timer from the node's false time to real time. Returns the registers of
+    /// the changed call, or `None` if it can stay as it is.
     pub(super) fn translate(
         &mut self,
         process: Tid,
@@ -41,12 +42,13 @@ impl Timers {
         let [timer, flags, setting, ..] = call.arguments();
         let is_timerfd = call.call() == libc::SYS_timerfd_settime;
         if is_timerfd {
+            // The timerfd must be set again whenever the false clocks change.
             self.0.insert((process, timer as RawFd));
         } else if call.call() != libc::SYS_timer_settime {
             return Ok(None);
         }
 
-        // A value of 0 disarms the timer.
+        // `setting` points to an `itimerspec`: the interval, then the first expiry, where 0 disarms the timer.
         let value_address = setting.saturating_add(VALUE_OFFSET);
         let Some(interval) = Timespec.read(memory, setting) else { return Ok(None) };
         let Some(value @ 1..) = Timespec.read(memory, value_address) else { return Ok(None) };
@@ -59,11 +61,12 @@ impl Timers {
             return Ok(None);
         }
 
+        // The call does not name the clock of the timer, so the size of an absolute time must tell.
         let clock = if value >= WALL_TIME_MIN { ClockKind::Wall } else { ClockKind::Steady };
         let left = if is_absolute { value - clocks.now(clock) } else { value };
         let real_setting = armed_setting(real_span(interval), real_span(left));
 
-        // The new setting is relative, so the call gets no flags.
+        // Replace `flags` and `setting`. The new setting is relative, so the call gets no flags.
         let mut arguments = call.arguments();
         arguments[1] = 0;
         arguments[2] = vdso::timeout_address(call);

@@ -93,8 +93,9 @@ impl Tracees {
         }
     }
 
+    /// Handles one ptrace stop of the thread `id`, and resumes it unless a stall holds it.
     fn handle_stop(&mut self, id: Tid, status: Status) -> anyhow::Result<()> {
-        // The other threads are gone, and this one has taken the ID of the process.
+        // After an exec, the other threads are gone, and this one has taken the ID of the process.
         if status == Status::Exec {
             self.threads.retain(|_, thread| thread.process != id);
             self.forget(id);
@@ -103,11 +104,15 @@ impl Tracees {
 
         // The thread gets every signal except the SIGTRAP of one of our breakpoints.
         let signal = match status {
-            Status::SignalDelivery(libc::SIGTRAP) if self.take_breakpoint(id, process)? => None,
+            Status::SignalDelivery(libc::SIGTRAP) => {
+                let was_ours = self.handle_breakpoint(id, process)?;
+                if was_ours { None } else { Some(libc::SIGTRAP) }
+            }
             Status::SignalDelivery(signal) => Some(signal),
             _ => None,
         };
 
+        // Advance the state machine that shows the false clocks to this thread.
         let thread = self.threads.get_mut(&id).expect("it is registered");
         let mut stopped = Stopped {
             thread: id,
@@ -159,7 +164,7 @@ impl Tracees {
     }
 
     /// Handles SIGTRAP if one of our breakpoints has caused it, and returns whether one has.
-    fn take_breakpoint(&mut self, thread: Tid, process: Tid) -> anyhow::Result<bool> {
+    fn handle_breakpoint(&mut self, thread: Tid, process: Tid) -> anyhow::Result<bool> {
         let mut registers = kernel::registers(thread)?;
         // The thread has already executed `int3`, which is one byte long.
         let address = registers.0.rip.wrapping_sub(1);

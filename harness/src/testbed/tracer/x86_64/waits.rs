@@ -40,7 +40,8 @@ enum Remainder {
 }
 
 impl Timeout {
-    /// Returns `None` for a call that is no wait, or whose clock is not false.
+    /// Returns where and in which form a system call has its timeout; the numbers are positions of arguments.
+    /// Returns `None` for a call that is no wait, or that waits on a clock that faults do not change.
     fn from_call(call: &Registers) -> Option<Timeout> {
         let arguments = call.arguments();
         Some(match call.call() {
@@ -162,6 +163,7 @@ impl Wait {
             (None, None) => clock.at(now) + timeout.read(call, memory).filter(|time| *time > 0)?,
         };
 
+        // The program's own timeout can stay only if it also ends at the right moment by the real clock.
         let has_right_timeout = match timeout.absolute {
             Some(kind) => clock.is_right() && on_real_clock(call, kind) == call.arguments(),
             None => clock.has_right_rate() && restarted.is_none(),

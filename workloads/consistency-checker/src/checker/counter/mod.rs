@@ -117,6 +117,8 @@ enum CounterViolation {
 }
 
 impl CounterHistory {
+    /// Files an operation under the sum that it returned, or as an increment of unknown sum. Failed
+    /// operations and unanswered reads are ignored. Fails for anything but reads and increments by one.
     fn record(&mut self, operation: &Operation) -> Result<(), String> {
         let time = Interval::for_operation(operation);
         let (value, is_read) = match (&operation.op, &operation.outcome) {
@@ -159,7 +161,8 @@ impl CounterHistory {
             is_broken |= report_same_sum(observations, findings);
             is_broken |= report_too_low(sum, observations, findings);
 
-            // The sums that no increment returned, including this one if it was only read.
+            // Each sum up to this one that no increment returned must come from an increment of unknown
+            // sum that began by the deadline. That includes this sum if it was only read.
             let was_returned = observations.iter().any(|observation| !observation.is_read);
             let missing = sum - below - i64::from(was_returned);
             for filled in 0..missing {
@@ -167,6 +170,7 @@ impl CounterHistory {
                     break;
                 }
                 is_broken = match unassigned.take_first_ended(deadline.end) {
+                    // There is one. It must not have ended before an operation with a lower sum began.
                     Some(end) => report_missed(&order, end, findings),
                     None => {
                         report_too_high(deadline.by, below + filled, findings);
@@ -179,7 +183,8 @@ impl CounterHistory {
             extend_order(&mut order, observations, findings);
         }
 
-        // The unassigned increments come after all observed sums.
+        // The unassigned increments come after all observed sums, so none of them may have ended before
+        // an operation with such a sum began.
         if !is_broken && let Some(end) = unassigned.take_first_ended(NEVER) {
             report_missed(&order, end, findings);
         }
@@ -309,6 +314,7 @@ fn report_missed(
     true
 }
 
+/// Turns a violation into an anomaly, with its operations and a sentence that explains it.
 fn explain(history: &History, candidate: &Candidate<CounterViolation>) -> Anomaly {
     let describe = |id: OperationId| explanation::operation(history.operation(id));
 

@@ -30,20 +30,23 @@ impl SubsetSums {
         sums
     }
 
-    /// Makes one more amount available.
+    /// Adds an amount to those from which the subsets are formed. Beyond `RANGES_MAX` ranges of sums,
+    /// only the least and the greatest sum are tracked.
     pub fn include(&mut self, amount: i64) {
         let amount = i128::from(amount);
         assert_eq!(amount % self.divisor, 0, "every amount was announced");
-        self.bounds = (self.bounds.0 + amount.min(0), self.bounds.1 + amount.max(0));
+        let (least, greatest) = self.bounds;
+        self.bounds = (least + amount.min(0), greatest + amount.max(0));
 
         let Some(ranges) = &mut self.ranges else { return };
         // A subset either leaves the amount out, or includes it, which shifts its sum.
         let shift = amount / self.divisor;
         for index in 0..ranges.len() {
-            ranges.push((ranges[index].0 + shift, ranges[index].1 + shift));
+            let (first, last) = ranges[index];
+            ranges.push((first + shift, last + shift));
         }
 
-        // Merge the ranges that overlap or touch.
+        // Merge the ranges that overlap or touch: extend `kept`, and let `dedup_by` remove `next`.
         ranges.sort();
         ranges.dedup_by(|next, kept| {
             let is_adjacent = next.0 <= kept.1 + 1;

@@ -86,6 +86,8 @@ pub fn check(history: &History) -> Judgement {
         adds += counter.acknowledged().count() as u64;
         reads += counter.reads.len() as u64;
 
+        // Check each read by itself first. Only if all are within their bounds, check for a common
+        // order.
         let found_before = findings.count();
         counter.check_bounds(level, &mut findings);
         if level == CounterLevel::Linearizable && findings.count() == found_before {

@@ -132,7 +132,8 @@ fn is_in(elements: &FxHashSet<Value>, add: &Operation) -> bool {
     written(add).flatten().is_some_and(|element| elements.contains(&element))
 }
 
-/// Judges the final state.
+/// Judges the final state of sets and lists: an acknowledged add is lost if no replica holds its
+/// element.
 pub(super) fn check_writes(history: &History) -> Judgement {
     let final_reads = FinalReads::for_durability(history);
     let mut collections: Vec<_> = collections(history).into_iter().collect();
@@ -143,6 +144,7 @@ pub(super) fn check_writes(history: &History) -> Judgement {
     let mut findings = Findings::new();
     for (key, Collection { acknowledged, .. }) in collections {
         let reads = final_reads.reads_of_object(ObjectId { key, is_set });
+        // Without usable final reads, the tally counts these adds as unjudged.
         let Some(reads) = tally.admit(&acknowledged, reads) else { continue };
 
         let held = reads.iter().filter_map(|read| elements(read)).flatten().copied().collect();

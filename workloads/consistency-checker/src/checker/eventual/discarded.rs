@@ -12,9 +12,12 @@ use super::{is_acknowledged, observed};
 use crate::checker::support::time::{begin, end};
 use crate::history::{Operation, OperationId};
 
-/// Returns the acknowledged writes that conflict with the next one, in order of invocation.
+/// Returns the acknowledged writes that conflict with the next one, in order of invocation. Two writes
+/// conflict if they went to different sites, and either overlapped in time, or the site of the second
+/// had last returned a value older than the first.
 pub(super) fn in_conflict(register: &Register<'_>, operations: &[&Operation]) -> Vec<OperationId> {
     let mut conflicts = Vec::new();
+    // The last acknowledged write so far.
     let mut previous: Option<&Operation> = None;
     // The sites that have returned an older value since `previous` was acknowledged.
     let mut behind: Vec<Site> = Vec::new();

@@ -190,6 +190,7 @@ fn add_unwritten<'h>(
     findings.add(kind, read.id, Rank::operations(2), WrongRead::Unwritten(value, write));
 }
 
+/// Turns a wrong read into an anomaly, with the other operations that prove it and a sentence on why.
 fn explain_read(history: &History, found: &Candidate<WrongRead<'_>>) -> Anomaly {
     let read = history.operation(found.culprit);
     let saw = explanation::saw(read);

@@ -266,8 +266,9 @@ impl<'h> Register<'h> {
         }
     }
 
-    /// Returns the windows of all versions. Those that need no read come first, because their proofs
-    /// are shorter.
+    /// Returns the windows of all versions. A window is a period after a version was acknowledged or
+    /// read; the writes that were sent in it overwrote that version. Windows that need no read come
+    /// first, because their proofs are shorter.
     fn open_windows(&self, rule: &Rule, operations: &[&'h Operation]) -> Vec<Window<'h>> {
         // Every write overwrote the initial absence.
         let mut windows = vec![Window {
@@ -288,6 +289,8 @@ impl<'h> Register<'h> {
             self.open_read_windows(rule, read, &mut windows);
         }
 
+        // Under `regular`, a write is concurrent with all others until it is acknowledged, even if it
+        // was read.
         if rule.after_acknowledgement {
             for window in &mut windows {
                 let acknowledged = self.versions[window.version].writer.map_or(0, end);
@@ -297,8 +300,10 @@ impl<'h> Register<'h> {
         windows
     }
 
-    /// Adds the windows that a read or a compare-and-set opens: for the version that it returned, and
-    /// for those from which that version came by unanswered compare-and-sets.
+    /// Adds the windows, the periods in which writes overwrite a version, that a read or a
+    /// compare-and-set opens. They are for the version that it returned. If an unanswered
+    /// compare-and-set wrote that version, the read proves that it took effect, so the version that it
+    /// replaced gets windows too, and so on.
     fn open_read_windows(&self, rule: &Rule, read: &'h Operation, windows: &mut Vec<Window<'h>>) {
         let Some(mut value) = observed(read) else { return };
         let mut chain: Chain<'h> = Chain::default();
@@ -313,7 +318,8 @@ impl<'h> Register<'h> {
             }
 
             if is_acknowledged(read) {
-                // A window that holds only this compare-and-set.
+                // `read` is itself a write, a successful compare-and-set, and so overwrote the version.
+                // The bounds are exclusive, so this window holds no other write.
                 let from = begin(read) - 1;
                 let until = begin(read) + 1;
                 windows.push(Window {
@@ -332,6 +338,7 @@ impl<'h> Register<'h> {
             if writer.reply().is_some() || rule.after_acknowledgement {
                 return;
             }
+            // The chain has a fixed capacity, which limits how far back this goes.
             let Some(free) = chain.iter_mut().find(|swap| swap.is_none()) else { return };
             *free = Some(writer);
             value = expect;

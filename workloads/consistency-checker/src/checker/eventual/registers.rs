@@ -47,6 +47,7 @@ pub(super) fn check_reads<'h>(
     let mut reads = 0;
 
     for operations in by_key(history) {
+        // Without a rule no version counts as overwritten, so no read is reported as stale.
         let register = match &rule {
             Some(rule) => Register::with_overwrites(rule, &operations),
             None => Register::new(&operations),
@@ -56,7 +57,10 @@ pub(super) fn check_reads<'h>(
         for &read in &operations {
             let Some(value) = observed(read) else { continue };
             let may_be_stale = read.op.is_local();
-            reads += u64::from(rule.is_none() || !may_be_stale);
+            // If reads must be up to date, only those that are checked for it are counted.
+            if rule.is_none() || !may_be_stale {
+                reads += 1;
+            }
 
             check_comparison(read, value, findings);
             match register.source(value, read) {
@@ -163,7 +167,8 @@ struct RegisterAudit<'r, 'h> {
 }
 
 impl<'r, 'h> RegisterAudit<'r, 'h> {
-    /// Judges the writes among the operations of one key.
+    /// Counts and judges the acknowledged writes among the operations of one key. A write is lost if it
+    /// overwrote every value that the final reads returned, because then none of them should be there.
     fn add_register(&mut self, operations: &[&'h Operation]) {
         let key = operations[0].op.key();
         let writes: Vec<&Operation> =
@@ -278,6 +283,8 @@ fn overwrote_all<'h>(
     proofs
 }
 
+/// Turns a lost write or delete into an anomaly that says what the key holds at the end, and why the
+/// write should have won. `conflicts` is the conflict rule; `None` if all writes have one order.
 fn explain(
     history: &History,
     conflicts: Option<Conflicts>,

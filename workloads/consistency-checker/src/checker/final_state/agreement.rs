@@ -125,6 +125,7 @@ fn agree(read: &Operation, other: &Operation) -> bool {
     replies.is_some_and(|(first, second)| first.has_same_data(second, &read.op))
 }
 
+/// Explains how a node's final read differs from that of the majority, which is the candidate's proof.
 fn explain(history: &History, candidate: &Candidate<OperationId>) -> Anomaly {
     let majority = history.operation(candidate.proof);
     let culprit = history.operation(candidate.culprit);

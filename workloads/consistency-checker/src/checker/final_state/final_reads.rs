@@ -126,7 +126,8 @@ fn local_node(read: &Operation) -> Option<NodeId> {
     if read.op.is_local() { read.node } else { None }
 }
 
-/// Collects the last final reads of each key. Ordinary ones count only if `with_ordinary`.
+/// Collects, for each key, the last final local read of each node and, if `with_ordinary`, the last
+/// ordinary final read of each client. Also notes which nodes have acted as replicas of the key.
 fn last_reads(history: &History, with_ordinary: bool) -> BTreeMap<ObjectId<'_>, LastReads<'_>> {
     let is_outdated = history.precedes_last_write();
     let mut last: BTreeMap<ObjectId<'_>, LastReads<'_>> = BTreeMap::new();
@@ -144,6 +145,7 @@ fn last_reads(history: &History, with_ordinary: bool) -> BTreeMap<ObjectId<'_>, 
         }
     }
 
+    // A node that answered any local read of a key, final or not, has been a replica of it.
     for read in history.operations.iter().filter(|read| read.reply().is_some()) {
         if let Some(node) = local_node(read)
             && let Some(answers) = last.get_mut(&ObjectId::for_operation(read))

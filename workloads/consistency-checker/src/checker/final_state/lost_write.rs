@@ -173,13 +173,14 @@ impl<'h> WriteAudit<'h> {
         let lineage = FinalLineage::new(versions, final_version);
         let mut ancestors = SharedAncestry::new(versions, &lineage.path);
 
+        // Skip the initial absence, and the writes that were never acknowledged.
         for (version, written) in versions.versions.iter().enumerate().skip(1) {
-            let Some(lost) = written.writer else { continue };
+            let Some(writer) = written.writer else { continue };
             if written.end == NEVER {
                 continue;
             }
 
-            let loss = Loss { key: index, lost, final_read, in_place: None, final_version };
+            let loss = Loss { key: index, lost: writer, final_read, in_place: None, final_version };
             if version == final_version {
                 self.tally.observed += 1;
             } else if lineage.path.contains(&version) {
@@ -191,6 +192,7 @@ impl<'h> WriteAudit<'h> {
                 // The final version or an ancestor was in place before the write was sent.
                 self.record_loss(Loss { in_place: lineage.in_place, ..loss });
             } else {
+                // The write can have taken effect first, and then have been overwritten.
                 self.tally.superseded += 1;
             }
         }
@@ -313,6 +315,7 @@ fn is_acknowledged(operation: &Operation) -> bool {
     matches!(operation.reply(), Some(Reply::Written | Reply::Compared { swapped: true, .. }))
 }
 
+/// Turns the lost write of a register into an anomaly. `keys` has the versions of each register.
 fn explain_register(
     history: &History,
     keys: &[Option<Versions<'_>>],

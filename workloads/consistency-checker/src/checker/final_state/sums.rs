@@ -25,7 +25,8 @@ struct Counter<'h> {
     is_inexact: bool,
 }
 
-/// Judges counters whose updates all add one.
+/// Checks that the final total of each counter includes all acknowledged updates, which must all add
+/// one.
 pub(crate) fn check(history: &History) -> Judgement {
     let counters = match counters(history) {
         Ok(counters) => counters,
@@ -39,20 +40,25 @@ pub(crate) fn check(history: &History) -> Judgement {
         let reads = finals.reads_of(key.as_str());
         let Some(reads) = tally.admit(&acknowledged, reads) else { continue };
 
-        // The total has reached the greatest sum that was returned, and the number of adds.
+        // The final total must be at least the greatest sum that an update returned, and at least the
+        // number of acknowledged updates.
         let last = acknowledged.iter().max_by_key(|add| sum(add)).expect("an add was admitted");
         let least = sum(last).unwrap_or(0).max(acknowledged.len() as i64);
 
         if reads.iter().any(|read| total(read) >= least) {
+            // An add of unknown outcome may have made up for a lost one, so the total then verifies
+            // none.
             let count = if is_inexact { &mut tally.superseded } else { &mut tally.observed };
             *count += acknowledged.len() as u64;
         } else if reads.iter().all(|read| total(read) == total(reads[0])) {
+            // All replicas agree on too low a total. At least one update is lost, even if the total is
+            // below only a returned sum and not the number of updates.
             tally.lost += (acknowledged.len() as i64 - total(reads[0]).max(0)).max(1) as u64;
             tally.is_loss_inexact = true;
             let proof = LeastTotal { least, last: last.id };
             findings.add(AnomalyKind::LostWrite, reads[0].id, Rank::operations(2), proof);
         } else {
-            // Replicas that differ may have all adds between them.
+            // Each add may still be on one of the replicas, so none is proven lost.
             tally.skip(acknowledged.len(), format!("the replicas of {key} have different totals"));
         }
     }

@@ -60,7 +60,8 @@ pub(crate) fn check(history: &History) -> Judgement {
     tally.judge(NAME, findings, |found| explain(history, found))
 }
 
-/// Counts an acknowledged transfer by its receipt: the key that it writes besides its accounts.
+/// Counts an acknowledged transfer as observed or lost, by whether the final read found its receipt:
+/// the key that it writes besides its accounts.
 fn check_receipt<'h>(
     transfer: &'h Operation,
     finals: &FinalReads<'h>,
@@ -71,6 +72,7 @@ fn check_receipt<'h>(
     let Some(Step::Write(receipt, value)) =
         steps(transfer).iter().find(|step| !is_account(step.key()))
     else {
+        // Without a receipt, the final reads cannot verify this transfer by itself.
         tally.superseded += 1;
         return;
     };
@@ -111,6 +113,7 @@ fn expected_balances(history: &History) -> BTreeMap<&Key, Balance> {
                 balance.max += change;
                 balance.last_change = transfer.id;
             } else {
+                // The outcome is unknown: `balance_changes` returns nothing for a transfer that failed.
                 balance.min += change.min(0);
                 balance.max += change.max(0);
             }

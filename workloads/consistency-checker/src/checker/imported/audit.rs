@@ -142,7 +142,8 @@ impl Audit {
         selections
     }
 
-    /// Returns the history in which only the selected reads are final.
+    /// Returns the history in which only the selected reads are final. The updates of their keys are
+    /// rewritten so that the checkers of durability can judge them against these reads.
     fn with_final_reads(&self, selection: &Selection<'_>) -> History {
         let prefixes = Prefixes::from_history(&self.history);
         let mut operations = self.history.operations.to_vec();
@@ -156,13 +157,15 @@ impl Audit {
             }
 
             if !is_before(original, read) {
-                // The read need not show this update, but must still show the earlier ones.
+                // The update had not ended when the read began, so the read need not show it. With an
+                // unknown outcome it cannot count as lost, while the earlier updates still can.
                 operation.outcome = Outcome::Info(Reason::new("late"));
             } else if let Op::Write { key, value } = &original.op
                 && let Some(Reply::Read(held)) = read.reply()
                 && self.has_read(original, read)
             {
-                // Its transaction saw the final value before it wrote, so that value is the older one.
+                // The write's transaction had read the final value before it wrote, so the write
+                // replaced that value. A compare-and-set tells the checkers so.
                 operation.op = Op::CompareAndSet { key: key.clone(), expect: *held, value: *value };
                 operation.outcome = Outcome::Ok(Reply::Compared { swapped: true, observed: *held });
             }
@@ -219,8 +222,10 @@ fn single_operations(history: &History) -> Option<(Vec<Operation>, Vec<Operation
     Some((operations, ids))
 }
 
-/// Returns what an operation did to other transactions, and saw of them: its appends, its last write of each
-/// register, and its reads of keys that it had not changed.
+/// Splits a transaction into single operations for what others can see of it, or it saw of them: its
+/// appends, its last write of each register, and the reads that [`split_read`] keeps. Any other
+/// operation stays as it is. Returns `None` for an increment step, which no checker of durability
+/// knows.
 fn split(operation: &Operation) -> Option<Vec<(Op, Outcome)>> {
     let Op::Transaction(transaction) = &operation.op else {
         return Some(vec![(operation.op.clone(), operation.outcome.clone())]);
@@ -229,6 +234,7 @@ fn split(operation: &Operation) -> Option<Vec<(Op, Outcome)>> {
         Some(Reply::Transacted { succeeded, results }) => {
             (transaction.side(*succeeded), &results[..])
         }
+        // Without an answer, take the steps that run if the conditions hold. They have no results.
         _ => (transaction.side(true), &[][..]),
     };
 
@@ -273,6 +279,7 @@ fn split_read(
     let consistency = Consistency::Linearizable;
 
     match (step, result) {
+        // After its own write, a transaction sees only that, and nothing of the others.
         (_, Some(StepReply::Read(value))) if !was_written => {
             Some((Op::Read { key, consistency }, step_outcome(transaction, Reply::Read(*value))))
         }
@@ -280,6 +287,7 @@ fn split_read(
             let reply = Reply::Listed(values.clone());
             Some((Op::ReadList { key, consistency }, step_outcome(transaction, reply)))
         }
+        // Final reads are kept even without an answer, so that the audit can report them as unanswered.
         (Step::Read(_), None) if transaction.is_final => {
             Some((Op::Read { key, consistency }, transaction.outcome.clone()))
         }

@@ -47,6 +47,7 @@ pub fn judge(
     summarize: bool,
     budget: Budget<'_>,
 ) -> (Vec<Judgement>, Option<LevelSummary>) {
+    // Of a file that is cut off, judge the part that is there. It can fail, but not pass.
     if let Some(prefix) = truncated::as_whole(history) {
         let (judgements, _) = judge(&prefix, kind, false, budget);
         return (judgements.into_iter().map(truncated::from_prefix_judgement).collect(), None);
@@ -57,7 +58,7 @@ pub fn judge(
     let loss = audit.as_ref().and_then(|audit| audit.find_loss(budget));
     let is_lost = loss.is_some();
 
-    // The checkers of sets and lists name lost writes themselves.
+    // The checkers of sets and lists report lost writes themselves. Do not report those a second time.
     let is_named =
         judgements.iter().any(|judgement| judgement.found.contains_key(&AnomalyKind::LostWrite));
     if *kind == Kind::Register || !is_named {
@@ -96,7 +97,8 @@ fn judge_strongest<'h>(
     }
 }
 
-/// Adds to [`consistency::summarize_with`] the levels of sets, and `eventual`.
+/// Determines which levels a history keeps, like [`consistency::summarize_with`]. After a violation it
+/// also tries the levels that the latter does not know: the weaker ones of sets, and `eventual`.
 fn summarize_levels<'h>(
     history: &'h History,
     judgements: &[Judgement],

@@ -80,6 +80,8 @@ fn invalid_operations(
     (operations, Vec::new())
 }
 
+/// Explains an answer that is wrong in any order: its value was never written, or it contradicts
+/// itself.
 fn explain_invalid(versions: &Versions<'_>, invalid: InvalidObservation) -> String {
     let saw = |id| explanation::saw(versions.operation(id));
     let changed = |id| explanation::changed(versions.operation(id));
@@ -173,7 +175,8 @@ fn list_writes(versions: &Versions<'_>, members: &[VersionId]) -> String {
     shown.join("; ")
 }
 
-/// Explains that `ended` comes after `began` in a chain, but ended before `began` began.
+/// Explains two accesses that contradict real time: a chain of compare-and-sets puts `ended` after
+/// `began`, but the operation of `ended` had completed before that of `began` was invoked.
 fn explain_chain_order(
     versions: &Versions<'_>,
     kind: AnomalyKind,
@@ -253,7 +256,8 @@ fn explain_stale_read(versions: &Versions<'_>, reappearance: Reappearance) -> Ve
     sentences
 }
 
-/// Explains why the old value had certainly been overwritten when it was accessed again.
+/// Explains why the value `new` had certainly overwritten the old value before the access `again` found
+/// the old one. `old_seen` is the access that shows that the old value was there first.
 fn why_overwritten(
     versions: &Versions<'_>,
     old_seen: Option<VersionAccess>,

@@ -106,8 +106,8 @@ fn classify(history: &History, key: &Key, kept: &[OperationId], until: u64) -> O
     Some(anomaly)
 }
 
-/// Returns a history of only the operations `kept`, with new IDs. Those that end after `until` are
-/// open in it.
+/// Returns a history of only the operations `kept`, with new IDs. Those that end after `until` get an
+/// unknown outcome. Deletes become writes where possible, because [`Versions`] cannot represent them.
 fn excerpt(history: &History, key: &Key, kept: &[OperationId], until: u64) -> History {
     let may_need_absence = kept.iter().map(|id| history.operation(*id)).any(|operation| {
         matches!(operation.reply(), Some(Reply::Read(None)))

@@ -212,6 +212,8 @@ impl KeyState {
         }
     }
 
+    /// Records a compare-and-set: as a read if it was refused, and as a write over `expect` if it
+    /// succeeded or may have. An outcome that the fast path cannot judge leaves the key unproven.
     fn compare_and_set(
         &mut self,
         operation: &Operation,
@@ -226,6 +228,7 @@ impl KeyState {
             {
                 self.is_unproven = true;
             }
+            // A deliberate bug, which only tests turn on.
             Outcome::Ok(Reply::Compared { swapped: false, .. })
                 if is_seeded(Bug::SkipsRefusals) => {}
             Outcome::Ok(Reply::Compared { swapped: false, observed }) => {
@@ -235,12 +238,13 @@ impl KeyState {
                 let slot = self.write_over(operation, expect, value);
                 self.link_to_parent(slot);
             }
-            // It joins its chain only if it turns out to have been observed.
+            // The outcome is unknown. It is linked to its parent later, if some operation saw its value.
             Outcome::Info(_) => {
                 let slot = self.write_over(operation, expect, value);
                 self.pending.push(slot);
             }
-            // A mismatch tells something about the value, but identifies no write.
+            // A failure had no effect. But a mismatch also says that the value was not `expect`,
+            // without saying what it was, and the fast path cannot check that.
             Outcome::Fail(reason) => self.is_unproven |= &*reason.0 == Reason::MISMATCH,
             Outcome::Ok(_) => self.is_unproven = true,
         }
@@ -342,7 +346,9 @@ impl KeyState {
         }
     }
 
-    /// Returns the zones of all chains, or `None` if a value or a chain is wrong by itself.
+    /// Returns the zone of each chain, or `None` if a value or a chain is wrong by itself. A chain is a
+    /// written value and those that compare-and-sets derived from it. Its zone is the first completion
+    /// and the last invocation among its operations.
     fn zones(&self) -> Option<Zones> {
         let mut zones = Zones::default();
         let mut effective_values = 0;
@@ -371,8 +377,9 @@ impl KeyState {
         Some(zones)
     }
 
-    /// Returns the zone of a chain, if its forced order agrees with real time. Adds the number of
-    /// its values to `count`.
+    /// Follows the chain of compare-and-sets from the value `head`, and returns the first completion and
+    /// the last invocation among its operations. Returns `None` if the order of the chain contradicts
+    /// real time. Adds the number of its values to `count`.
     #[inline]
     fn walk_chain(&self, head: usize, count: &mut usize) -> Option<Zone> {
         let mut first_end = NEVER;
@@ -388,7 +395,8 @@ impl KeyState {
             first_end = first_end.min(slot.end);
             last_begin = last_begin.max(slot.begin);
 
-            // A read must not end before any of those, or the write, begins.
+            // A read of this value must not end before its write, or an operation on an earlier value,
+            // begins.
             if slot.first_read_end < last_begin {
                 return None;
             }

@@ -54,7 +54,8 @@ pub fn check_registers(history: &History, budget: Budget<'_>) -> Judgement {
     }
 
     let FastPathResult { unproven, is_proven, mut coverage } = run_fast_path(history);
-    // The fast path never proves a key that has operations of another kind.
+    // Look for operations that are not on registers only if a key is unproven: the fast path never
+    // proves a key that has one.
     if !is_proven && let Some(why) = beyond_registers(history) {
         return Judgement::unknown(NAME, why);
     }
@@ -63,8 +64,9 @@ pub fn check_registers(history: &History, budget: Budget<'_>) -> Judgement {
     let mut checked_keys: Vec<Versions<'_>> = Vec::new();
     let mut search_anomalies = Vec::new();
     for (key, operations) in unproven {
-        // Comparing zones needs unique values. It ignores refusals that do not report what they
-        // saw, so with those it can only prove a violation.
+        // First try `check_key`, which needs unique values but no search. It ignores compare-and-sets
+        // that failed without saying what they saw, so with those it can prove a violation, but not a
+        // pass.
         if let Ok(versions) = Versions::build(history, key.clone(), &operations) {
             let mut sink = KeySink::new(&mut findings, checked_keys.len());
             check_key(&versions, &mut sink);
@@ -153,6 +155,8 @@ struct FastPathResult {
     coverage: Coverage,
 }
 
+/// Proves as many keys as possible linearizable in one pass, and returns the others with their
+/// operations.
 fn run_fast_path(history: &History) -> FastPathResult {
     let mut fast_path = FastPath::default();
     for operation in &history.operations {

@@ -184,7 +184,8 @@ pub(super) fn observed_version(versions: &Versions<'_>, id: OperationId) -> Opti
     }
 }
 
-/// Splits operations, given in order of importance, into the listed ones and the swaps.
+/// Splits the operations of a proof, given in order of importance, into those that an anomaly lists and
+/// its *swaps*: the compare-and-sets that do not fit within [`OPERATIONS_MAX`]. Both are sorted by ID.
 fn split_off_swaps(
     versions: &Versions<'_>,
     ordered: Vec<OperationId>,
@@ -192,7 +193,8 @@ fn split_off_swaps(
     let mut seen = FxHashSet::default();
     let distinct: Vec<OperationId> = ordered.into_iter().filter(|id| seen.insert(*id)).collect();
 
-    // All other operations must be listed. The room that is left goes to the first swaps.
+    // Only a compare-and-set that wrote a version may be left out of the list. The most important ones
+    // get the room that the other operations leave.
     let may_be_swap = |id: &OperationId| {
         versions.written_by(*id).is_some()
             && matches!(versions.operation(*id).op, Op::CompareAndSet { .. })

@@ -402,15 +402,16 @@ impl<'h> SetHistory<'h> {
         self.push(findings, AnomalyKind::FlipFlop, with_x.id.max(with_y.id), proof);
     }
 
-    /// Compares the forced order of the adds with real time. `firsts` has the position in `chain`
-    /// of the first list that contains each element.
+    /// Reports each add that ended before another one began, although a list has only the element of
+    /// the other. `chain` has the indices of the lists, smallest first. `firsts` has, for each element,
+    /// the position in `chain` of the first list that contains it.
     fn check_overtaking(
         &self,
         chain: &[usize],
         firsts: &[Option<usize>],
         findings: &mut Findings<SetViolation>,
     ) {
-        // The adds by that position. Acknowledged adds that were never listed come last.
+        // Group the adds by that position. Acknowledged adds that were never listed form a last group.
         let mut adds: Vec<Vec<usize>> = vec![Vec::new(); chain.len() + 1];
         for (element, first) in firsts.iter().enumerate() {
             match first {
@@ -420,12 +421,13 @@ impl<'h> SetHistory<'h> {
             }
         }
 
-        // Only pairs of adds remain: a pair that includes a list involves a single element, and has
-        // been checked.
+        // Only adds are compared here. The order of an add and a list involves a single element, so
+        // `check_elements` has checked it.
         let list_at = |position: usize| self.lists[chain[position]].id;
         let mut order = ForcedOrder::new();
         for (position, group) in adds.iter().enumerate() {
             let members = group.iter().map(|index| (self.elements[*index].interval(), position));
+            // The closure gets each add that ended before an add of an earlier group began.
             order.push_group(members, |(skipped, _), (overtaking, earlier_position)| {
                 let again = if position < chain.len() { Some(list_at(position)) } else { None };
                 self.report_skipped(
@@ -492,6 +494,7 @@ struct Explainer<'a> {
 }
 
 impl Explainer<'_> {
+    /// Returns the sentences that explain a violation.
     fn explain(&self, proof: SetViolation) -> Vec<String> {
         let sentence = match proof {
             SetViolation::Unwritten { list, value, failed: None } => {
@@ -532,7 +535,9 @@ impl Explainer<'_> {
         vec![sentence]
     }
 
-    /// Explains a [`SetViolation::Missing`].
+    /// Explains why the list `absent` should have had the element of `add`. `known` shows that the
+    /// element was there before: it is the add itself, or a list with it. `again` is a later list with
+    /// it, if any.
     fn explain_missing(
         &self,
         add: OperationId,

@@ -22,7 +22,9 @@ use crate::checker::support::time::{LogicalTime, NEVER, begin, end};
 use crate::checker::support::versions::Versions;
 use crate::verdict::AnomalyKind;
 
-/// Reports every block that conflicts with another one. Takes O(n log n) time for n operations.
+/// Reports every block that must both precede and follow another one. A block must precede another if
+/// its first completion is before the other's last invocation. The time between its own two is its
+/// zone, which is *forward* if the completion comes first. Takes O(n log n) time for n operations.
 pub(super) fn find_conflicts(versions: &Versions<'_>, blocks: &Blocks, sink: &mut KeySink<'_>) {
     let mut forward: Vec<&Block> = blocks.list.iter().filter(|block| block.is_forward()).collect();
     forward.sort_unstable_by_key(|block| block.first_end);
@@ -41,8 +43,8 @@ pub(super) fn find_conflicts(versions: &Versions<'_>, blocks: &Blocks, sink: &mu
         let earlier = forward.partition_point(|other| other.first_end < zone_start);
         let Some(last) = earlier.checked_sub(1) else { continue };
 
-        // The zone that reaches furthest decides, but the one that began last may give a smaller
-        // proof.
+        // Of those zones, the one that ends last conflicts if any does. Also try the one that starts
+        // last, which may give a smaller proof.
         for other in [forward[furthest[last]], forward[last]] {
             if block.first_end < other.last_begin {
                 let members = members.get_or_insert_with(|| BlockMembers::new(versions, blocks));
@@ -80,6 +82,8 @@ fn report(
     let earliest = both_ways.into_iter().flatten().min_by_key(|conflict| conflict.again.begin);
     let Some(Conflict { old, new, new_began, new_seen, again }) = earliest else { return };
 
+    // If reads alternate between the two values more often than one stale read explains, it is a
+    // flip-flop.
     let is_flip_flop = !new_began.access.is_write(versions)
         && alternate(members.of_block(old), members.of_block(new));
     let kind = if is_flip_flop { AnomalyKind::FlipFlop } else { AnomalyKind::StaleRead };

@@ -91,6 +91,7 @@ pub(super) fn check(
 
         let found_before = findings.count();
         resource.check(findings);
+        // The general search is needed only if these checks found nothing and left a refusal unexplained.
         if findings.count() > found_before || resource.are_refusals_explained() {
             continue;
         }
@@ -195,7 +196,8 @@ impl Resource {
         }
     }
 
-    /// Compares each observation with the greatest token of those that ended before it began.
+    /// Reports the accepted writes and the reads that show a smaller token than the resource had already
+    /// seen. Compares each observation with the greatest token of those that ended before it began.
     fn report_stale_tokens(&mut self, findings: &mut Findings<LockViolation>) {
         let mut by_end = self.observations.clone();
         by_end.sort_unstable_by_key(|observation| observation.time.end);
@@ -225,6 +227,8 @@ impl Resource {
                 let proof = LockViolation::Accepted { newer: newer.time.by, written };
                 findings.add(AnomalyKind::StaleToken, time.by, Rank { operations: 2, span }, proof);
             } else if newer.write.begin < write.end && !accepted_late.contains(&write.by) {
+                // A read saw the value with the smaller token, whose write can have come after the newer
+                // one.
                 let proof =
                     LockViolation::Overwrote { newer: newer.time.by, written, older: write.by };
                 findings.add(AnomalyKind::StaleToken, time.by, Rank { operations: 3, span }, proof);

@@ -468,23 +468,24 @@ impl Blocker {
             .flatten()
     }
 
-    /// Explains why the lock cannot have passed to the next holder earlier.
+    /// Explains why the lock cannot have passed to the next holder earlier: the operation `by` shows that
+    /// this tenure had not ended yet, and `first` shows that it existed.
     fn explain(&self, history: &History) -> String {
         let Blocker { holder, token, by, first, begun, .. } = *self;
-        let waits_for = explanation::operation(history.operation(by));
-        let shows = explanation::operation(history.operation(first));
+        let not_ended = explanation::operation(history.operation(by));
+        let first_seen = explanation::operation(history.operation(first));
 
         match self.why {
-            EndReason::Requested if first == by => format!("Only then {waits_for}"),
-            EndReason::Requested => format!("Only then {waits_for}, and {shows}"),
-            EndReason::StillHeld => format!("Only then {waits_for}"),
+            EndReason::Requested if first == by => format!("Only then {not_ended}"),
+            EndReason::Requested => format!("Only then {not_ended}, and {first_seen}"),
+            EndReason::StillHeld => format!("Only then {not_ended}"),
             EndReason::NotYetHeld => {
                 format!(
-                    "Only then {waits_for}: it cannot have held the lock under {token} before, \
-                     because {shows}"
+                    "Only then {not_ended}: it cannot have held the lock under {token} before, \
+                     because {first_seen}"
                 )
             }
-            EndReason::Released => format!("{shows}; only then {waits_for}"),
+            EndReason::Released => format!("{first_seen}; only then {not_ended}"),
             EndReason::TimeToLive(ttl_ms) => {
                 let hold = CertainHold {
                     holder,
@@ -514,7 +515,7 @@ impl CertainHold {
         let first = explanation::operation(history.operation(self.first));
         let last = history.operation(self.last);
         let holder = self.holder;
-        let begin = explanation::at(last.invoked.at);
+        let last_sent = explanation::at(last.invoked.at);
 
         match self.ttl_ms {
             Some(ttl) => {
@@ -524,12 +525,13 @@ impl CertainHold {
                     _ => "when it asked for it",
                 };
                 format!(
-                    "{first}; {holder} holds it at least until {}, {ttl} ms after {begin}, {what}",
+                    "{first}; {holder} holds it at least until {}, {ttl} ms after {last_sent}, {what}",
                     explanation::at(until)
                 )
             }
             None if self.first == self.last => first,
             None => {
+                // Mention the renewal only if it is an operation of its own.
                 let again = match self.renewed {
                     Some(renewal) if renewal != self.first && Some(renewal) != self.acquire => {
                         format!("{}; ", explanation::operation(history.operation(renewal)))
@@ -537,7 +539,9 @@ impl CertainHold {
                     _ => String::new(),
                 };
                 let last = explanation::operation(last);
-                format!("{first}; {again}{holder} held it at least until {begin}, because {last}")
+                format!(
+                    "{first}; {again}{holder} held it at least until {last_sent}, because {last}"
+                )
             }
         }
     }

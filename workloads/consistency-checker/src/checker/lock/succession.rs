@@ -168,8 +168,9 @@ impl Assignment {
     }
 }
 
-/// Schedules the tenures of one lock, which are sorted by token and have distinct tokens.
-/// `unanswered` has each holder's requests of unknown outcome, in order of invocation.
+/// Decides whether the tenures of one lock can follow each other, by assigning to each a request that
+/// started it. `tenures` are sorted by token and have distinct tokens. `unanswered` has each holder's
+/// requests of unknown outcome, in order of invocation.
 pub(super) fn schedule(
     tenures: &[TenureSummary],
     unanswered: &FxHashMap<ClientId, Vec<AcquireRequest>>,
@@ -228,6 +229,7 @@ fn extend_assignments(
         let granted = tenure.granted.iter().map(|request| (request, false));
         let others = unused(unanswered, &assignment.used).map(|request| (request, true));
         for (request, is_unanswered) in granted.chain(others) {
+            // A request that was sent after the tenure was first observed cannot have started it.
             if request.time.begin >= tenure.first.end {
                 continue;
             }
@@ -270,7 +272,8 @@ fn insert_undominated(assignments: &mut Vec<Assignment>, assignment: Assignment)
 }
 
 impl TenureSummary {
-    /// Returns the earliest end of this tenure and its predecessors, if `request` started it.
+    /// Returns the earliest end of this tenure, if `request` started it. `tenure` is its index, and
+    /// `before` is the earliest end of its predecessors. Fails if it cannot begin in time.
     fn schedule_after(
         &self,
         tenure: usize,
@@ -278,8 +281,9 @@ impl TenureSummary {
         request: &AcquireRequest,
         clock: &Clock,
     ) -> Result<EarliestEnd, Conflict> {
-        let must_begin = self.first.end;
-        if let Some(before) = before.filter(|before| before.at_least > must_begin)
+        // The tenure had begun when the first operation that observed it ended.
+        let latest_begin = self.first.end;
+        if let Some(before) = before.filter(|before| before.at_least > latest_begin)
             && !is_seeded(Bug::IgnoresSuccession)
         {
             return Err(Conflict::Before(before));
@@ -297,7 +301,7 @@ impl TenureSummary {
             let Some(not_held) = self.last_not_held_between(begin.at_least, end.at_least) else {
                 return Ok(end);
             };
-            if not_held.begin > must_begin {
+            if not_held.begin > latest_begin {
                 return Err(Conflict::Held { not_held, earliest_end: end });
             }
             begin = bound(not_held.begin, EndReason::NotYetHeld, not_held.by);

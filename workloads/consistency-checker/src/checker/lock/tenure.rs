@@ -169,7 +169,8 @@ impl LockHistory {
         self.released.entry((holder, token)).or_insert(time);
     }
 
-    /// Records that the lock was held with `token` at some moment of an operation.
+    /// Records that the lock was held with `token` at some moment of an operation, and returns that tenure.
+    /// `is_denial` says that the operation was a denied request, whose answer named the holder.
     fn record_held(
         &mut self,
         holder: ClientId,
@@ -333,7 +334,8 @@ impl LockHistory {
         summaries
     }
 
-    /// Computes the bounds of a tenure, and reports it if its holder had not requested the lock.
+    /// Computes the interval that a tenure certainly covers. Reports the tenure if its holder had not
+    /// requested the lock by the time it was first observed.
     fn bounds(
         &self,
         holder: ClientId,
@@ -377,6 +379,7 @@ impl LockHistory {
         // The time to live may show more. A second grant with the same token acts as a renewal.
         let renewed = last_grant.map(AcquireRequest::sent).max(tenure.renewed);
         if let Some(start) = renewed.or(in_time.map(AcquireRequest::sent)) {
+            // Which request started the tenure is not known here, so only the shortest time is certain.
             let ttl_ms = acquires.iter().map(|acquire| acquire.request.ttl_ms).min().unwrap_or(0);
             self.extend_by_ttl(&mut bounds, start, ttl_ms, clock);
         }

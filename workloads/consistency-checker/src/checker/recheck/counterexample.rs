@@ -54,6 +54,7 @@ pub fn minimal(
         return Ok(excerpt);
     }
 
+    // No level means linearizability, or strict serializability for transactions.
     let Some(level) = level_judged(history, judgement) else {
         let checker = author(history, judgement)
             .ok_or("the level of consistency needs no single order of all operations")?;
@@ -66,6 +67,7 @@ pub fn minimal(
         return Err("the second checker does not know the weaker levels of sets");
     }
 
+    // For the other levels, extract the proof, and make sure that it still fails by itself.
     let mut part = recheck::minimal::for_level(history, anomaly);
     part.header.consistency = Some(level);
     match consistency::judge(&part, level, Budget::default()).verdict {
@@ -74,6 +76,8 @@ pub fn minimal(
     }
 }
 
+/// Returns the reason why the brute-force checker cannot confirm this anomaly from a few operations, or
+/// `None` if nothing is known to prevent that. In the reasons, "it" is that checker.
 fn why_not_minimal(
     history: &History,
     judgement: &Judgement,

@@ -30,10 +30,11 @@ pub fn minimal(history: &History, anomaly: &Anomaly, checker: &Checker) -> Histo
     let mut ids = named_operations(anomaly);
     let disputed = disputed(history, anomaly);
 
-    // The general search has minimized its counterexample already. It keeps every enqueue that a read
-    // of a queue may contain, so its reads stay complete.
+    // The general search has minimized its counterexample already. It keeps every enqueue that a read of a
+    // queue may contain, so those reads stay whole.
     if anomaly.kind == AnomalyKind::NonLinearizable {
-        return restrict(history, &ids, &disputed, true);
+        let are_queues_whole = true;
+        return restrict(history, &ids, &disputed, are_queues_whole);
     }
 
     // If the checker does not find its own anomaly again, let the brute force judge the
@@ -45,7 +46,8 @@ pub fn minimal(history: &History, anomaly: &Anomaly, checker: &Checker) -> Histo
 
     for id in &anomaly.operations {
         ids.remove(id);
-        // Without its write, a value would be a phantom and prove something else.
+        // Put the operation back if it is needed. The kind of anomaly must stay the same: without its
+        // write, a value would be a phantom, which proves something else.
         if *id == anomaly.culprit || ids.is_empty() || !shows(&part(&ids), anomaly.kind, checker) {
             ids.insert(*id);
         }
@@ -85,7 +87,7 @@ pub(crate) fn for_level(history: &History, anomaly: &Anomaly) -> History {
         let all = accesses(operation).into_iter();
         remaining.extend(all.filter(|(key, _)| is_single || shared_keys.contains(*key)));
     }
-    let is_read = |key: &Key, value: Option<Value>| {
+    let is_read_by_proof = |key: &Key, value: Option<Value>| {
         remaining.contains(&(key, Access::Read(value)))
             || remaining.contains(&(key, Access::ReadAny))
     };
@@ -93,19 +95,22 @@ pub(crate) fn for_level(history: &History, anomaly: &Anomaly) -> History {
     // Add the writers of the values that the proof reads.
     let mut ids = proof.clone();
     for operation in &history.operations {
-        let mut all = accesses(operation).into_iter();
-        if all.any(|(key, access)| matches!(access, Access::Write(value) if is_read(key, value))) {
+        let is_source = accesses(operation).into_iter().any(
+            |(key, access)| matches!(access, Access::Write(value) if is_read_by_proof(key, value)),
+        );
+        if is_source {
             ids.insert(operation.id);
         }
     }
 
+    // Omit the steps that the proof does not need. `part` has new IDs, but is in the order of `ids`.
     let part = restrict(history, &ids, &disputed(history, anomaly), false);
     let mut operations = part.operations.into_vec();
     for (operation, id) in operations.iter_mut().zip(&ids) {
         if proof.contains(id) {
             retain_steps(operation, |step| shared_keys.contains(step.key()));
         } else {
-            keep_writes(operation, is_read);
+            keep_writes(operation, is_read_by_proof);
         }
     }
     History { operations: Operations::in_order(operations), ..part }
@@ -219,8 +224,9 @@ fn retain_steps(operation: &mut Operation, is_kept: impl Fn(&Step) -> bool) {
     transaction.otherwise.retain(&is_kept);
 }
 
-/// Returns the history of only these operations, with reads restricted to the elements that they
-/// add and to `disputed`.
+/// Returns the history of only the operations `ids`, renumbered. Reads of sets, lists and queues keep only
+/// the elements that these operations add, and those in `disputed`. With `are_queues_whole`, reads of
+/// queues keep all elements.
 fn restrict(
     history: &History,
     ids: &BTreeSet<OperationId>,

@@ -35,10 +35,13 @@ pub fn replay(history: &History, orders: &[Vec<OperationId>]) -> Result<(), Stri
             let wrong =
                 |what: &str| Err(format!("operation {index}, \"{}\", {what}", operation.op));
 
-            if std::mem::replace(&mut is_done[index], true) {
+            if is_done[index] {
                 return wrong("is in the order twice");
             }
-            if *order_of_key.entry(operation.op.key()).or_insert(number) != number {
+            is_done[index] = true;
+
+            let first_order = *order_of_key.entry(operation.op.key()).or_insert(number);
+            if first_order != number {
                 return wrong("is in another order than the other operations on its key");
             }
 
@@ -111,9 +114,11 @@ fn apply<'h>(state: &mut BTreeMap<&'h Key, Value>, op: &'h Op, outcome: &Outcome
 
     match (outcome, answer) {
         (Outcome::Ok(reply), answer) => *reply == answer,
-        // A refusal that does not report what it saw.
+        // A refused compare-and-set says only that it did not swap. No other failed operation belongs in an
+        // order.
         (Outcome::Fail(_), Reply::Compared { swapped, .. }) => !swapped,
         (Outcome::Fail(_), _) => false,
+        // An unknown outcome fits every reply.
         (Outcome::Info(_), _) => true,
     }
 }
@@ -135,9 +140,10 @@ pub fn replay_calls<M: Model + ?Sized>(
             Err(format!("call {index}, \"{}\", {what}", model.show_call(&call.input, output)))
         };
 
-        if std::mem::replace(&mut is_done[*index], true) {
+        if is_done[*index] {
             return wrong("is in the order twice");
         }
+        is_done[*index] = true;
 
         if is_before(call.ended, last_begin) {
             return wrong("comes after one that began after it had ended");

@@ -10,8 +10,8 @@ use crate::history::{History, Kind, Operation, OperationId, Operations};
 use crate::operation::{Op, Outcome, Reply, Value};
 use crate::verdict::{Anomaly, AnomalyKind};
 
-/// Returns the excerpt for the brute-force checker, or `None` for other histories and for a
-/// divergence, which two reads prove.
+/// Returns the operations that the brute-force checker needs to confirm an anomaly of siblings or of a
+/// counter without sums. Returns `None` for other histories, and for a divergence, which two reads prove.
 pub(crate) fn excerpt(history: &History, anomaly: &Anomaly) -> Option<History> {
     let of_key = history.operations.iter().filter(|operation| *operation.op.key() == anomaly.key);
     let of_key: Vec<&Operation> = of_key.collect();
@@ -25,6 +25,7 @@ pub(crate) fn excerpt(history: &History, anomaly: &Anomaly) -> Option<History> {
     let mut operations: Vec<Operation> = match history.header.kind {
         _ if anomaly.kind == AnomalyKind::Divergence => return None,
         Kind::CounterWithoutSums => {
+            // Every add can affect the total, so only reads are omitted.
             let is_kept =
                 |operation: &&Operation| !operation.op.is_read() || is_in_proof(operation);
             of_key.into_iter().filter(is_kept).cloned().collect()
@@ -40,14 +41,16 @@ pub(crate) fn excerpt(history: &History, anomaly: &Anomaly) -> Option<History> {
     Some(History { header: history.header.clone(), operations, complete: true })
 }
 
-/// Returns the operations of the proof, and for a lost write all writes that had seen it, directly
-/// or not. Sets of values are restricted to those of these writes, and to a phantom.
+/// Returns the operations of the proof, and for a lost write all writes that had seen it, directly or not.
+/// The values that each of them saw are reduced to those of the returned writes, and, in the proof of a
+/// phantom, those that no client wrote.
 fn select_siblings(
     of_key: &[&Operation],
     anomaly: &Anomaly,
     is_in_proof: impl Fn(&Operation) -> bool,
 ) -> Vec<Operation> {
     let mut operations: Vec<Operation> = Vec::new();
+    // The values of the selected writes, and of all writes.
     let mut kept = BTreeSet::new();
     let mut written = BTreeSet::new();
 

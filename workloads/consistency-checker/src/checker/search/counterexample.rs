@@ -89,14 +89,16 @@ pub fn minimize<M: Model + ?Sized>(
     let effort = Cell::new(0);
     let budget = budget.limited(MINIMIZE_AT_ONCE, MINIMIZE_IN_ALL);
     let context = Context { model, calls, part: &part, effort: &effort, budget };
+    // If that finds no proof, search from the initial state, however long the history is.
     let best = smallest_refutation(context, until)
         .or_else(|| Refutation::since(context, None, until))
-        // A model may rule out more by the answers of open calls.
+        // Then also use the answers of the calls that end after `until`, which may rule out more.
         .or_else(|| Refutation::since(context, None, u64::MAX));
 
     match best {
         Some(proof) => proof.into_counterexample(),
-        // The main search can prove more than these small searches.
+        // These searches have a smaller budget than the main one. If they find no proof, the whole
+        // partition is the counterexample.
         None => Counterexample {
             calls: part,
             dead_end: dead_end.clone(),
@@ -260,8 +262,9 @@ impl AnchorTimes {
     }
 }
 
-/// Returns the calls between an anchor, or the start, and `until`, with their original indices.
-/// Calls that need not take effect in that range become unanswered.
+/// Returns the calls between `anchor`, or the start, and the time `until`, with their original indices. An
+/// anchor is a call whose answer reveals the state. Calls that need not take effect in that range become
+/// unanswered.
 fn between<M: Model + ?Sized>(
     context: Context<'_, M>,
     anchor: Option<usize>,
@@ -348,7 +351,9 @@ impl<'c, M: Model + ?Sized> Refutation<'c, M> {
         Refutation::minimize(context, calls, indices, since, until)
     }
 
-    /// Minimizes these calls, or returns `None` if they have a legal order.
+    /// Removes the calls that the proof does not need, or returns `None` if the search cannot show that
+    /// `calls` have no legal order. `indices` has their original indices. They start from the state in
+    /// `since`, which its anchor call revealed, or else from the initial state.
     fn minimize(
         context: Context<'c, M>,
         calls: Vec<CallOf<M>>,
@@ -372,6 +377,7 @@ impl<'c, M: Model + ?Sized> Refutation<'c, M> {
             return None;
         }
 
+        // Both steps shrink `proof.kept`, and return false if the effort ran out.
         proof.is_minimal = proof.remove_reads() && proof.remove_singly();
         Some(proof)
     }

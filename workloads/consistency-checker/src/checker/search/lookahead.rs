@@ -28,6 +28,8 @@ const OVERWRITES_MAX: usize = 64;
 const AHEAD_MAX: usize = 64;
 
 impl Lookahead {
+    /// Indexes the answered reads and the overwrites among the calls `part`, which are in order of
+    /// invocation. The index is empty if the model does not use lookahead.
     pub(super) fn new<M: Model + ?Sized>(
         model: &M,
         calls: &[CallOf<M>],
@@ -75,8 +77,8 @@ impl Lookahead {
         upcoming
     }
 
-    /// Returns the pending overwrites whose result can become what a read returns, or `None` if
-    /// there are too many.
+    /// Returns the overwrites that can take effect between `now` and the end of `read`, and whose result
+    /// can become what the read returns. Returns `None` if there are too many to examine.
     fn resets<M: Model + ?Sized>(
         &self,
         model: &M,
@@ -97,13 +99,14 @@ impl Lookahead {
                 continue;
             }
 
-            // The result of an overwrite does not depend on the previous state.
+            // The result of an overwrite does not depend on the previous state, so any state will do. If
+            // the model refuses the step, the result is unknown, and the overwrite is kept.
             let (input, output) = view::<M>(call);
             let after = model.step(&model.initial(), input, output);
             if after.is_none_or(|after| model.may_become(&after, view::<M>(&calls[read.call]))) {
                 resets.push(overwrite.call);
             }
-            if count == OVERWRITES_MAX {
+            if count >= OVERWRITES_MAX {
                 return None;
             }
         }

@@ -65,14 +65,17 @@ pub(super) struct StateSpace<'c, M: Model + ?Sized> {
 }
 
 impl<'c, M: Model + ?Sized> StateSpace<'c, M> {
+    /// Groups the calls `part` into kinds: calls of one kind have the same input and output. States and
+    /// steps are added later, as the search meets them.
     pub(super) fn new(model: &'c M, calls: &'c [CallOf<M>], part: &[usize]) -> Self {
-        let mut numbers: FxHashMap<CallView<'_, M>, KindId> = FxHashMap::default();
+        let mut kind_ids: FxHashMap<CallView<'_, M>, KindId> = FxHashMap::default();
         let mut kinds = Vec::new();
         let mut kind_of = FxHashMap::default();
         kind_of.reserve(part.len());
         for index in part {
             let call = &calls[*index];
-            let kind = *numbers.entry(view::<M>(call)).or_insert_with(|| {
+            // The first call of a kind represents it, and its position in `kinds` is the ID.
+            let kind = *kind_ids.entry(view::<M>(call)).or_insert_with(|| {
                 kinds.push(*index);
                 kinds.len() as KindId - 1
             });

@@ -127,8 +127,9 @@ impl<M: Model + ?Sized> StateFacts<M> {
         }
     }
 
-    /// Finds the hazards: calls that exclude a state, and for which no other call obviously
-    /// provides a different one. They may depend on an unanswered or unread write.
+    /// Records the hazards: calls whose answer is impossible in one state, as that of a refused
+    /// compare-and-set is, and for which no other call obviously provides a different state. Only an
+    /// unanswered or unread write may explain such an answer.
     fn find_hazards(&mut self, model: &M, calls: &[CallOf<M>], part: &[usize]) {
         let mut writes: Vec<AnsweredCall> = Vec::new();
         let mut exclusions: Vec<(AnsweredCall, M::State)> = Vec::new();

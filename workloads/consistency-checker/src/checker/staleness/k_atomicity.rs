@@ -37,7 +37,8 @@ pub(crate) const NAME: &str = "k-atomicity";
 /// The number of missed writes that a counterexample names, to keep it within six operations.
 const SHOWN_MAX: usize = 3;
 
-/// Fails if a read missed `versions_allowed` writes or more.
+/// Judges whether each read returned one of the last `versions_allowed` writes. A read that missed that
+/// many writes or more is stale.
 pub(crate) fn check(history: &History, versions_allowed: u32, budget: Budget<'_>) -> Judgement {
     if let Some(why) = beyond_registers(history) {
         return Judgement::unknown(NAME, why);
@@ -209,9 +210,11 @@ fn observed_version(versions: &Versions<'_>, operation: &Operation) -> Option<Ve
     }
 }
 
-/// Returns the lag of every read of a written value.
+/// Returns, for every read of a known version, how many newer writes it missed, and for how long the first
+/// of them had been visible.
 fn read_lags(versions: &Versions<'_>) -> Vec<ReadLag> {
-    // The versions that ever become visible, by the invocation of their writes.
+    // The versions that ever become visible, by the invocation of their writes. Version 0 is the initial
+    // absence, which has no write.
     let mut written: Vec<VersionId> = (1..versions.versions.len())
         .filter(|version| visible_by(versions, *version) != NEVER)
         .collect();
@@ -227,6 +230,7 @@ fn read_lags(versions: &Versions<'_>) -> Vec<ReadLag> {
     by_time.sort_unstable();
 
     let mut reads = reads_by_invocation(versions);
+    // Counts the indices into `written` whose versions were visible before the current read began.
     let mut visible = FenwickTree(vec![0; written.len() + 1]);
     let mut upcoming = by_time.iter().peekable();
     for read in &mut reads {
@@ -358,6 +362,7 @@ fn explain_stale(versions: &Versions<'_>, read: ReadLag) -> (Vec<OperationId>, S
     let operation = versions.operation(read.id);
     let since = visible_by(versions, read.version);
     let began = begin(operation);
+    // A missed write was sent after the read's version was visible, and was visible before the read began.
     let is_missed = |version: &VersionId| {
         versions.versions[*version].begin > since && visible_by(versions, *version) < began
     };

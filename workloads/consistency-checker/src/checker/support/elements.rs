@@ -57,8 +57,9 @@ impl<'h> Prefixes<'h> {
     }
 }
 
-/// Translates a history of sets, restricted to the selected elements. Operations keep their IDs.
-/// Fails if the result would exceed [`READS_MAX`].
+/// Translates a history of sets to one with a register per element. Each read of a set becomes a
+/// transaction that reads the selected elements. Operations keep their IDs. Fails if that takes more
+/// than [`READS_MAX`] reads of registers.
 pub(crate) fn as_registers(
     history: &History,
     is_selected: impl Fn(&Key) -> bool,
@@ -67,7 +68,7 @@ pub(crate) fn as_registers(
     let mut sets = collect_elements(history, &prefixes);
     for set in &mut sets {
         set.keys.retain(|_, key| is_selected(key));
-        set.sort();
+        set.build_read_steps();
     }
 
     let reads = sets.iter().map(|set| set.reads.saturating_mul(set.steps.len())).sum::<usize>();
@@ -141,7 +142,8 @@ struct Elements {
 }
 
 impl Elements {
-    fn sort(&mut self) {
+    /// Computes `steps` and `indices` from `keys`.
+    fn build_read_steps(&mut self) {
         let mut sorted: Vec<(&Value, &Key)> = self.keys.iter().collect();
         sorted.sort_unstable_by_key(|(_, key)| *key);
         self.steps = sorted.iter().map(|(_, key)| Step::Read((*key).clone())).collect();

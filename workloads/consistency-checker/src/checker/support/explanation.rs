@@ -219,7 +219,9 @@ fn over(seen: &Siblings) -> String {
     if seen.values.is_empty() { String::new() } else { format!(" over {seen}") }
 }
 
-/// Chooses `happened` or `sent` by the outcome, and adds the client, node and times.
+/// Describes an update with its client, node and times. `happened` says what it did ("wrote r1=17"),
+/// and `sent` what it asked for ("sent r1=17"), which is used if it was refused, failed or got no
+/// answer.
 fn with_outcome(operation: &Operation, happened: &str, sent: &str, times: Times) -> String {
     let client = operation.client;
     let node_suffix = node_suffix(operation);

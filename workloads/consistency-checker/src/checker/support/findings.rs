@@ -143,7 +143,9 @@ impl<P: Copy> Findings<P> {
     }
 }
 
-/// The body of [`Findings::judge`], with indices in place of proofs so that it is compiled only
+/// Counts all candidates, and explains the simplest ones. Without any, `clean_verdict` and `summary` apply.
+///
+/// This is the body of [`Findings::judge`], with indices in place of proofs so that it is compiled only
 /// once.
 fn judge(
     checker: &str,
@@ -162,8 +164,8 @@ fn judge(
     limit(&mut candidates, |candidate| candidate.kind);
     let mut anomalies: Vec<Anomaly> = candidates.iter().map(explain).collect();
 
-    // Sort again by the real size: the rank only estimated the number of swaps. The sort is stable,
-    // so the rank still breaks ties.
+    // Sort again by the real size: the rank only estimated how many compare-and-sets (`swaps`) a proof
+    // needs. The sort is stable, so the rank still breaks ties.
     anomalies.sort_by_key(|anomaly| anomaly.operations.len() + anomaly.swaps.len());
     limit_swaps(&mut anomalies);
 

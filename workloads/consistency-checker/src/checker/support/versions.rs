@@ -95,6 +95,7 @@ pub(crate) fn beyond_registers(history: &History) -> Option<String> {
     Some(format!("registers with \"{}\" are undecided", beyond.op))
 }
 
+/// Whether an operation is anything but a plain read, write, compare-and-set or delete of registers.
 fn is_beyond_registers(op: &Op) -> bool {
     match op {
         Op::Increment { .. }
@@ -220,7 +221,9 @@ impl<'h> Versions<'h> {
         path
     }
 
-    /// Adds the version that an operation may have written.
+    /// Adds the version that an operation may have written. A write that certainly had no effect is
+    /// recorded apart, so that a read of its value can be traced to it. Fails if the operation makes it
+    /// impossible to identify versions by their values.
     fn record_write(&mut self, operation: &Operation) -> Result<(), UnsupportedKey> {
         if is_beyond_registers(&operation.op) {
             return Err(UnsupportedKey::BeyondRegisters);

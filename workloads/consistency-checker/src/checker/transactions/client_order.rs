@@ -55,6 +55,8 @@ struct SharedOrder<'t, 'h> {
 }
 
 impl<'t, 'h> SharedOrder<'t, 'h> {
+    /// Collects the dependencies that the order of every client must keep: session order, and for
+    /// causal memory (`is_causal`) that each write precedes its readers.
     fn new(transactions: &'t Transactions<'h>, is_causal: bool) -> Self {
         let sessions = Sessions::new(transactions);
         let positions = transactions.positions();
@@ -67,7 +69,8 @@ impl<'t, 'h> SharedOrder<'t, 'h> {
                 );
             }
         } else {
-            // A compare-and-set comes after what it replaced, for every client.
+            // Under PRAM, a read constrains only the order of its own client. But a compare-and-set
+            // comes after what it replaced for every client.
             for node in sessions.nodes.iter().copied() {
                 if transactions.is_cas(node) && !transactions.writes.get(node).is_empty() {
                     let reads = transactions.reads.get(node).iter();
@@ -394,7 +397,8 @@ impl<'o, 'a, 'h> ConflictProver<'o, 'a, 'h> {
         }
     }
 
-    /// Proves one conflict. Fails with an earlier conflict if a path that it needs does not exist.
+    /// Returns the cycle of a conflict, with the paths that justify its steps. If such a path does not
+    /// exist, the order had a conflict earlier, which is returned as the error.
     fn prove(&self, conflict: OrderConflict) -> Result<Cycle, OrderConflict> {
         let steps = match conflict {
             OrderConflict::Stuck { node, time } => self.cycle_after(node, time),
@@ -404,7 +408,8 @@ impl<'o, 'a, 'h> ConflictProver<'o, 'a, 'h> {
             OrderConflict::TwoPins(steps) => steps.to_vec(),
         };
 
-        // The path that justifies a pin may itself use pins.
+        // A `Superseded` step holds only if its source precedes the reader, so it needs a path as its
+        // reason. That path may have such steps too.
         let mut unproven = steps.clone();
         let mut proven = FxHashSet::default();
         let mut reasons = Vec::new();

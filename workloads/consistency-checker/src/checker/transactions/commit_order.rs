@@ -54,8 +54,9 @@ pub(super) fn check(
     let mut order = CommitOrder::new(transactions);
     let stages = order.add_direct_dependencies(sessions);
 
-    // The causal past exists only without cycles of direct dependencies. The other levels that infer
-    // dependencies look for such cycles only after a failure.
+    // The causal past can be computed only if the direct dependencies have no cycle, and without
+    // visible writers such a cycle is all there is to check. The other levels save this pass, because
+    // the check after the inference finds these cycles too.
     let is_causal = visible == VisibleWriters::CausalPast;
     if (is_causal || visible == VisibleWriters::None) && order.has_cycle(&[]) {
         return order.refute_directly(&stages).expect("the last stage has all dependencies");
@@ -64,6 +65,7 @@ pub(super) fn check(
         return Holds::Yes;
     }
 
+    // A writer that is visible to a reader must commit before the writer of the version that was read.
     let past = is_causal.then(|| order.causal_steps());
     let inferred = match &past {
         Some(past) => order.infer_from_past(past),
@@ -290,7 +292,8 @@ impl<'t, 'h> CommitOrder<'t, 'h> {
         }
     }
 
-    /// Infers dependencies from the transactions that each reader read from, and from its session.
+    /// Infers dependencies for the levels without a causal past: a reader must not miss the writes of a
+    /// transaction that it read from, nor, if the level says so, the earlier writes of its own session.
     fn infer_from_reads(&self, visible: VisibleWriters, sessions: bool) -> Result<Vec<Step>, Stop> {
         let sees_session =
             sessions && visible == VisibleWriters::ReadFrom && !is_seeded(Bug::ForgetsOwnSession);
@@ -304,6 +307,7 @@ impl<'t, 'h> CommitOrder<'t, 'h> {
         };
 
         for reader in self.sessions.nodes.iter().copied() {
+            // The time limit is checked only now and then.
             if reader % 256 == 255 && self.transactions.budget.is_time_over() {
                 return Err(Stop::TimeOver);
             }
@@ -312,6 +316,7 @@ impl<'t, 'h> CommitOrder<'t, 'h> {
             if sees_session {
                 inference.compare_with_session(reader)?;
             }
+            // Only a second read can miss a write of the transaction that one read saw.
             if inference.reads.len() >= 2 {
                 inference.compare_repeated_reads(reader)?;
                 inference.compare_with_writers(reader)?;
@@ -356,7 +361,8 @@ impl<'t, 'h> CommitOrder<'t, 'h> {
         let order = topological_order(past);
         let writes = self.writes_by_object();
 
-        // Each pass covers as many sessions as fit into memory.
+        // A vector clock has one entry per session. Each pass covers `width` sessions: as many as fit
+        // into memory, but at least 8 if there are that many.
         let session_count = self.sessions.count();
         let width = (CLOCKS_MAX / past.len().max(1)).max(8).min(session_count.max(1) as usize);
         let mut clocks = VectorClocks { first_session: 0, width, entries: Vec::new() };
@@ -369,6 +375,7 @@ impl<'t, 'h> CommitOrder<'t, 'h> {
             for (index, object) in (0..).zip(&self.transactions.objects) {
                 let by_session = clocks.group_by_session(writes.get(index));
                 for read in &object.order {
+                    // The time limit is checked only now and then.
                     if read % 1024 == 0 && self.transactions.budget.is_time_over() {
                         return Err(Stop::TimeOver);
                     }
@@ -392,8 +399,9 @@ impl<'t, 'h> CommitOrder<'t, 'h> {
         Rows::collect(self.transactions.objects.len(), writes)
     }
 
-    /// Compares the version `read` with the last write of each session that one of its readers had in
-    /// its causal past. `by_session` has the writes of its object.
+    /// Adds to `steps` the dependencies that order other writes before the version `read`: of each
+    /// session, the last write that a reader of it had in its causal past. `by_session` has the writes
+    /// of its object.
     fn infer_for_version(
         &self,
         read: Version,
@@ -408,7 +416,8 @@ impl<'t, 'h> CommitOrder<'t, 'h> {
         }
 
         for writes in by_session {
-            // Only the reader that saw the most of this session matters.
+            // A clock counts the transactions of the session that are in the causal past. Only the
+            // reader that saw the most of them matters.
             let session = writes[0].position.session;
             let seen = readers.iter().map(|reader| (clocks.get(*reader, session), *reader));
             let (seen_by_reader, reader) = seen.max().expect("the version has a reader");
@@ -417,6 +426,8 @@ impl<'t, 'h> CommitOrder<'t, 'h> {
                 continue;
             }
 
+            // A write that the writer of `read` had seen too already precedes it, and needs no
+            // dependency.
             let visible = writes.partition_point(|write| write.position.index < seen_by_reader);
             if let Some(last) = writes[..visible].last()
                 && last.position.index >= seen_by_writer
@@ -513,7 +524,8 @@ impl ReadInference<'_, '_, '_> {
         Ok(())
     }
 
-    /// Compares the writes of `writer` with the reads from the index `since` on.
+    /// Infers a dependency for each object that `writer` wrote and `reader` read, since `writer` is
+    /// visible to the reads from the index `since` on.
     fn compare_with_writer(
         &mut self,
         writer: Node,
@@ -523,7 +535,8 @@ impl ReadInference<'_, '_, '_> {
         let order = self.order;
         let writes = order.writes.get(writer);
 
-        // Iterating over the shorter list gives the bound of n^1.5.
+        // Both branches match writes with reads by object. Iterating over the shorter list keeps the
+        // whole check within O(n^1.5 log n) time.
         if writes.len() <= self.reads.len() {
             for write in writes {
                 if let Some(read) = self.next_read(write.object, since) {
@@ -567,7 +580,9 @@ impl VectorClocks {
         self.entries[node as usize * self.width + (session - self.first_session) as usize]
     }
 
-    /// Passes the clock of each transaction on to its successors in `past`, in topological `order`.
+    /// Computes the vector clocks, each a row of `width` entries. In topological `order`, every
+    /// transaction passes its clock on to its successors in `past`, which keep the maximum of each
+    /// entry.
     fn compute(&mut self, sessions: &Sessions, past: &Rows<Step>, order: &[Node]) {
         let width = self.width;
         self.entries.clear();
@@ -580,7 +595,8 @@ impl VectorClocks {
                 passed_on.fill(0);
             }
 
-            // The past of the successors also has the transaction itself.
+            // The past of the successors also has the transaction itself. It has an entry only if these
+            // clocks cover its session.
             let SessionPosition { session, index } = sessions.position(*node);
             if let Some(column) = session.checked_sub(self.first_session)
                 && let Some(entry) = passed_on.get_mut(column as usize)

@@ -220,6 +220,8 @@ impl Transactions<'_> {
         }
     }
 
+    /// Returns the sentences that explain an anomaly: those of its cycle, or one about the read of
+    /// `culprit`.
     fn explain_evidence(
         &self,
         cycles: &[Cycle],
@@ -355,6 +357,7 @@ impl Transactions<'_> {
         }
     }
 
+    /// Summarizes a cycle in one clause, by the write that a reader missed.
     fn brief_missed_version(&self, cycle: &Cycle, missed: MissedVersion) -> String {
         let value = self.versions[missed.version as usize].value.unwrap_or(Value(0));
         let key = self.key_of(missed.version);

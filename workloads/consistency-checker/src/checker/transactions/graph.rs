@@ -256,7 +256,9 @@ impl<'t, 'h> Graph<'t, 'h> {
         components.iter().map(|component| expanded.transactions_of(component)).collect()
     }
 
-    /// Finds a short cycle within one component.
+    /// Finds a short cycle of the class `cycles` within one strongly connected component. It searches
+    /// from one node after the other, and keeps the shortest cycle until further tries are not worth
+    /// their cost.
     pub(super) fn shortest(
         &self,
         cycles: Cycles,
@@ -267,6 +269,7 @@ impl<'t, 'h> Graph<'t, 'h> {
             return CycleSearch::Cycle(pair);
         }
 
+        // Mark the nodes of the component, so that the searches stay within it.
         search.component += 1;
         for node in component {
             search.component_of[self.position(*node) as usize] = search.component;
@@ -279,8 +282,9 @@ impl<'t, 'h> Graph<'t, 'h> {
             if search.edges_left == 0 || tried > 0 && self.transactions.budget.is_time_over() {
                 return best.map_or(CycleSearch::OverBudget, CycleSearch::Cycle);
             }
-            let is_enough = tried >= STARTS_MAX || edges_at_first - search.edges_left > SHORTER_MAX;
-            if is_enough && best.is_some() {
+            let edges_visited = edges_at_first - search.edges_left;
+            let has_tried_enough = tried >= STARTS_MAX || edges_visited > SHORTER_MAX;
+            if has_tried_enough && best.is_some() {
                 break;
             }
 
@@ -288,6 +292,7 @@ impl<'t, 'h> Graph<'t, 'h> {
             if best.as_ref().is_none_or(|best| steps.len() < best.len()) {
                 best = Some(steps);
             }
+            // No cycle is shorter than two steps. Of the G-single cycles, the first one found is taken.
             if best.as_ref().is_some_and(|best| best.len() == 2 || is_single_rw) {
                 break;
             }
@@ -295,7 +300,9 @@ impl<'t, 'h> Graph<'t, 'h> {
 
         match best {
             Some(steps) => CycleSearch::Cycle(steps),
-            // Only after trying every start node is it certain that no G-single cycle exists.
+            // A component for G-single is formed with any number of anti-dependencies, so it may have
+            // no cycle with only one. That is certain once every start node was tried within the
+            // budget.
             None if is_single_rw && search.edges_left > 0 => CycleSearch::Acyclic,
             None => CycleSearch::OverBudget,
         }
@@ -328,7 +335,8 @@ impl<'t, 'h> Graph<'t, 'h> {
         start: Node,
         search: &mut SearchMemory,
     ) -> Option<Vec<Step>> {
-        // If anti-dependencies must be apart, the cycle cannot both begin and end with one.
+        // If anti-dependencies must be apart, the cycle cannot both begin and end with one, so none may
+        // come first.
         let first = Visit { node: start, is_rw_barred: cycles.rw_edges == RwEdges::Apart };
         let mut queue = VecDeque::from([first]);
         let mut later = LaterTransactions::new(self, cycles.order);
@@ -342,6 +350,7 @@ impl<'t, 'h> Graph<'t, 'h> {
             for (to, how) in successors {
                 let component = search.component_of[self.position(to.node) as usize];
                 let reached = &mut search.reached[self.visit_index(to)];
+                // Skip what is outside the component, or was already reached in this search.
                 if component != search.component || reached.round == search.round {
                     continue;
                 }
@@ -356,14 +365,17 @@ impl<'t, 'h> Graph<'t, 'h> {
         None
     }
 
-    /// Returns the steps by which a cycle of this class can continue.
+    /// Returns the steps by which a cycle of the class `cycles` can continue: the stored edges that it
+    /// allows, and those of session or real-time order. Each target says whether an anti-dependency may
+    /// follow.
     fn successors(
         &self,
         cycles: Cycles,
         from: Visit,
         later: &mut LaterTransactions<'_, '_, '_>,
     ) -> Vec<(Visit, Dependency)> {
-        // Any other edge allows an anti-dependency again, unless the cycle may have only one.
+        // After an edge of another kind, an anti-dependency is allowed again, unless the cycle may have
+        // only one and has used it.
         let stays_barred = from.is_rw_barred && cycles.rw_edges == RwEdges::One;
 
         let mut successors = Vec::new();
@@ -648,7 +660,8 @@ impl<'g, 't, 'h> LaterTransactions<'g, 't, 'h> {
         LaterTransactions { graph, order, returned_from: FxHashMap::default() }
     }
 
-    /// Calls `each` with the successors of `node` that were not returned before.
+    /// Calls `each` with the transactions that follow `node` in its session or in real time, except
+    /// those that an earlier call with the same `is_rw_barred` has returned.
     fn each_after(
         &mut self,
         node: Node,
@@ -668,6 +681,7 @@ impl<'g, 't, 'h> LaterTransactions<'g, 't, 'h> {
             None => self.graph.nodes,
         };
 
+        // The successors are those from `first` on. Earlier calls have returned all from `end` on.
         let first = by_invocation.partition_point(|other| txns.begins[*other as usize] <= after);
         let end = self.returned_from.entry((session, is_rw_barred)).or_insert(by_invocation.len());
         for other in by_invocation.get(first..*end).unwrap_or_default() {

@@ -26,6 +26,9 @@ const WORDS_PER_CONFIGURATION: u64 = 50;
 /// The limit of a stage in such words, under any budget. States stay in memory.
 const WORDS_MAX: u64 = 100_000_000;
 
+/// The work that is counted for a state in addition to its length, in such words.
+const OVERHEAD_WORDS: usize = 32;
+
 /// The beam widths of the successive attempts.
 const WIDTHS: [usize; 5] = [8, 64, 512, 4096, 32_768];
 
@@ -226,6 +229,7 @@ impl Numbering {
     /// Returns the accesses of an operation, or `None` if it is not one on registers.
     fn accesses(&mut self, operation: &Operation) -> Option<Vec<Access>> {
         Some(match (&operation.op, &operation.outcome) {
+            // A mismatch shows only that the register held another value than the expected one.
             (Op::CompareAndSet { key, expect, .. }, Outcome::Fail(reason))
                 if &*reason.0 == Reason::MISMATCH =>
             {
@@ -240,6 +244,7 @@ impl Numbering {
                 Outcome::Ok(Reply::Compared { observed, .. }) => {
                     vec![self.read(key, *observed), self.write(key, Some(*value))]
                 }
+                // The outcome is unknown. If it took effect, it saw what it expected.
                 _ => vec![self.read(key, *expect), self.write(key, Some(*value))],
             },
             (Op::Write { key, value }, _) => vec![self.write(key, Some(*value))],
@@ -365,8 +370,10 @@ impl<'c> ClientCalls<'c> {
 
         let mut successors = 0;
         for next in next_calls {
-            // An optional write can always wait until right before a call that sees it.
-            if !next.call.writes().any(|write| !next.call.is_optional || is_awaited(write)) {
+            // A write of unknown outcome (an optional one) can always wait until right before a call
+            // that sees it.
+            let is_due = |write: Assignment| !next.call.is_optional || is_awaited(write);
+            if !next.call.writes().any(is_due) {
                 continue;
             }
             if successors == width {
@@ -436,7 +443,8 @@ impl Search<'_> {
         None
     }
 
-    /// Applies one more write in each round, and keeps at most `width` states.
+    /// Searches for an order of the calls that explains every answer. Each round applies one more
+    /// write, and keeps the `width` states that are closest to the recorded order.
     fn beam_search(&mut self, clients: &ClientCalls<'_>, width: usize) -> Attempt {
         let mut states = vec![clients.first_state(&self.initial)];
         let mut is_exhaustive = true;
@@ -446,6 +454,7 @@ impl Search<'_> {
             let mut reached: FxHashSet<SearchState> = FxHashSet::default();
             for state in &states {
                 let mut next_calls: Vec<NextCall<'_>> = clients.next_calls(state).collect();
+                // Calls of unknown outcome need not take effect, so the order is complete without them.
                 if next_calls.iter().all(|next| next.call.is_optional) {
                     return Attempt::Found;
                 }
@@ -453,7 +462,9 @@ impl Search<'_> {
                 next_calls.sort_unstable_by_key(|next| next.position);
                 let expansion = clients.expand(state, &next_calls, width, &mut reached);
                 is_exhaustive &= expansion.is_complete;
-                if self.spend((expansion.successors + 1) * (state.len() + 32)).is_none() {
+
+                let words = (expansion.successors + 1) * (state.len() + OVERHEAD_WORDS);
+                if self.spend(words).is_none() {
                     return Attempt::OverBudget;
                 }
             }

@@ -145,6 +145,7 @@ impl Analysis<'_> {
         self.transactions.history.header.lacks_real_time && row.needs_real_time()
     }
 
+    /// Explains to the user why the level `row` could be neither proven nor refuted.
     fn why_unknown(&self, row: &LevelSpec) -> String {
         if self.lacks_real_time(row) {
             return format!(
@@ -316,10 +317,12 @@ impl Analysis<'_> {
             Rule::Causal => self.decide_causal(),
             Rule::LostUpdates => self.keeps_cursor_stability(),
             Rule::Session(guarantee) => match self.check_guarantee(guarantee) {
+                // An anomalous read may have no version, and is then not covered by the check.
                 Holds::Yes if !self.findings.is_empty() => Holds::Unknown,
                 holds => holds,
             },
             Rule::Implied => self.keeps_writes_follow_reads(),
+            // These rules have no algorithm for transactions.
             Rule::Stale | Rule::Atomicity | Rule::Convergence(_) => Holds::Unknown,
         }
     }
@@ -355,7 +358,9 @@ impl Analysis<'_> {
         }
     }
 
-    /// Decides a level that the reads of one client can refute even if values repeat.
+    /// Decides causal consistency, PRAM or monotonic reads if values repeat, so that reads do not
+    /// identify their writers. Sequential consistency proves them, and a client whose reads fit no
+    /// order refutes them.
     fn decide_by_one_client(&mut self, row: &LevelSpec) -> Holds {
         let history = self.transactions.history;
         let is_monotonic_reads =
@@ -385,22 +390,26 @@ impl Analysis<'_> {
         Holds::No(Cycle { kind: AnomalyKind::MonotonicReads, ..cycle })
     }
 
-    /// Checks whether causal convergence or causal memory holds.
+    /// Decides the level `causal`, which holds if causal convergence or causal memory does. To refute
+    /// it takes one cycle that breaks both, or a cycle for each.
     fn decide_causal(&mut self) -> Holds {
-        let both = || Some("This breaks both causal convergence and causal memory.".to_string());
+        let breaks_both =
+            || Some("This breaks both causal convergence and causal memory.".to_string());
         let convergence = match self.decide_directly(&level::CAUSAL_CONVERGENCE) {
             Holds::Yes => return Holds::Yes,
-            Holds::No(cycle) if self.is_of_one_client(&cycle) => {
-                return Holds::No(Cycle { conclusion: both(), ..cycle });
+            Holds::No(cycle) if self.needs_only_one_client(&cycle) => {
+                return Holds::No(Cycle { conclusion: breaks_both(), ..cycle });
             }
             other => other,
         };
 
         match (convergence, self.decide_directly(&level::CAUSAL_MEMORY)) {
             (_, Holds::Yes) => Holds::Yes,
-            // Without reasons, the cycle uses nothing but the causal order.
-            (_, Holds::No(cycle)) if cycle.reasons.is_empty() && self.is_of_one_client(&cycle) => {
-                Holds::No(Cycle { conclusion: both(), ..cycle })
+            // A cycle without `reasons` uses nothing but the causal order, which both levels keep.
+            (_, Holds::No(cycle))
+                if cycle.reasons.is_empty() && self.needs_only_one_client(&cycle) =>
+            {
+                Holds::No(Cycle { conclusion: breaks_both(), ..cycle })
             }
             (Holds::No(first), Holds::No(second)) if !first.steps.is_empty() => {
                 let conclusion = Some("This breaks causal memory.".to_string());
@@ -415,7 +424,7 @@ impl Analysis<'_> {
 
     /// Whether a cycle of causal convergence needs only the causal order and one client's reads. It
     /// then refutes causal memory too.
-    fn is_of_one_client(&self, cycle: &Cycle) -> bool {
+    fn needs_only_one_client(&self, cycle: &Cycle) -> bool {
         let client = |node| self.transactions.client(node);
         !cycle.steps.is_empty()
             && cycle.steps.iter().all(|step| match step.how {

@@ -32,7 +32,8 @@ pub(super) fn check(txns: &Transactions<'_>) -> Holds {
     if is_undecided { Holds::Unknown } else { Holds::Yes }
 }
 
-/// If a transaction read a list and then appended, its element must directly follow what it read.
+/// Checks one read for a lost update: if the transaction `node` read a list up to the version `read`
+/// and then appended to it, its element must directly follow that version.
 fn check_append_after_read(
     txns: &Transactions<'_>,
     positions: &[usize],
@@ -45,14 +46,16 @@ fn check_append_after_read(
     }
     let Some(appended) = txns.first_write(node, txns.object_index(read)) else { return Holds::Yes };
 
-    // The order of elements that were never read is unknown.
+    // Beyond `list.known` are the elements that were never read, whose order is unknown. If another
+    // transaction wrote one, it may have come in between.
     let next = positions[read as usize] + 1;
     if next >= list.known {
         let has_other_writer = list.order[next..].iter().any(|later| txns.writer(*later) != node);
         return if has_other_writer { Holds::Unknown } else { Holds::Yes };
     }
 
-    // An append before the read is not a lost update.
+    // The update is lost if the element of another transaction lies between the read and the append. An
+    // append before the read does not count.
     let missed = list.order[next];
     if txns.writer(missed) != node && positions[appended as usize] > next {
         return lost_update(txns, missed, appended);

@@ -275,9 +275,9 @@ impl<'h> Analysis<'h> {
         ))
     }
 
-    /// Builds the judgement from the cycles, or the reason for unknown, and from the anomalies of
-    /// single reads that are not allowed. `proven` is the summary of a pass, with `{}` for the
-    /// number of transactions.
+    /// Builds the judgement. It fails if there is a cycle, or an anomaly of a single read that is not
+    /// allowed. Otherwise it is unknown if `cycles` is an error, which says why, and else a pass.
+    /// `proven` is the summary of a pass, with `{}` for the number of transactions.
     fn judge(
         &self,
         name: &str,
@@ -286,7 +286,7 @@ impl<'h> Analysis<'h> {
         proven: &str,
     ) -> Judgement {
         let answered = counted(self.transactions.answered, "transaction");
-        let (verdict, summary, cycles) = match cycles {
+        let (clean_verdict, summary, cycles) = match cycles {
             Ok(cycles) => (Verdict::Pass, proven.replace("{}", &answered), cycles),
             Err(why) => (Verdict::Unknown, why, Vec::new()),
         };
@@ -300,7 +300,7 @@ impl<'h> Analysis<'h> {
         let transactions = &self.transactions;
         let to_anomaly =
             |candidate: &Candidate<TxnEvidence>| transactions.to_anomaly(&cycles, candidate);
-        let mut judgement = findings.judge(name, verdict, summary, to_anomaly);
+        let mut judgement = findings.judge(name, clean_verdict, summary, to_anomaly);
         judgement.counts = BTreeMap::from([("transactions".to_string(), transactions.answered)]);
         judgement
     }
@@ -404,8 +404,9 @@ impl<'h> Analysis<'h> {
         if certain.is_empty() { first.map(|cycle| vec![cycle]) } else { Some(certain) }
     }
 
-    /// Finds at most one certain cycle among any transactions that form a component, trying the most
-    /// severe class first. Stops early if time runs out.
+    /// Finds forbidden cycles that are certain, which means that they do not depend on a guessed
+    /// version order. Tries the most severe class first, and reports at most one cycle for each
+    /// strongly connected component. Stops early if time runs out.
     fn certain_cycles(&self, forbidden: Cycles) -> Vec<Cycle> {
         let positions = self.transactions.positions();
         let graph = Graph::new(&self.transactions);
@@ -413,10 +414,13 @@ impl<'h> Analysis<'h> {
         let mut is_reported = vec![false; self.transactions.is_included.len()];
         let mut cycles = Vec::new();
 
+        // Try the classes of plain dependencies, and those with the same order (sessions or real time)
+        // as `forbidden`.
         let has_order =
             |class: &Cycles| [Order::Dependencies, forbidden.order].contains(&class.order);
         for class in classes::within(forbidden).filter(has_order) {
-            // If not even the widest class of this order has a cycle, the narrow ones have none.
+            // Skip a class without anti-dependencies if even all forbidden edges together have no cycle
+            // under its order.
             if class.rw_edges == RwEdges::None
                 && graph.components(Cycles { order: class.order, ..forbidden }).is_empty()
             {

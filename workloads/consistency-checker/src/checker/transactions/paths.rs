@@ -159,6 +159,7 @@ impl Paths<'_> {
             }
         }
 
+        // Follow the steps back from `to`.
         let mut step = reached_by[&to];
         let mut path = vec![step];
         while step.from != from {

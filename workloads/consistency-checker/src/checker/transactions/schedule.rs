@@ -301,8 +301,8 @@ impl Scheduler<'_, '_> {
         Err(if next < version { self.remaining_writer(next, node) } else { None })
     }
 
-    /// Checks that no other transaction must run before `node` replaces `held` with `version`. Fails like
-    /// [`Scheduler::check_ready`].
+    /// Checks that no other transaction must run before `node` replaces the current version `held` with
+    /// `version`. The error is such a transaction.
     fn check_replaceable(
         &self,
         node: Node,
@@ -312,7 +312,8 @@ impl Scheduler<'_, '_> {
         let txns = self.transactions;
         let object = txns.object_index(version);
 
-        // Another version of a register comes first if it was there before this one was last used.
+        // Another version of a register must be installed first if its writer or a reader of it ended
+        // before the writer or a reader of `version` began.
         if let Some(earliest) = self.versions.first(object)
             && !txns.objects[object as usize].is_list
             && self.spans[earliest as usize].first_end < self.spans[version as usize].last_begin

@@ -104,7 +104,8 @@ pub(super) fn check(txns: &Transactions<'_>, guarantee: Guarantee) -> GuaranteeR
     }
 }
 
-/// Computes [`SessionChecker::replaced`].
+/// Maps a written version to one that is certainly older: the version that was replaced by the latest
+/// compare-and-set of the same session and object, up to and including this write.
 fn replaced_by_compare_and_set(
     txns: &Transactions<'_>,
     sessions: &Sessions,
@@ -253,11 +254,14 @@ impl SessionChecker<'_, '_> {
         if self.txns.is_list(version) {
             return self.positions[version as usize] < self.positions[other as usize];
         }
+
+        // A version without a writing session is part of the initial state, which precedes all writes.
         let Some(writer) = self.writer_position(version) else {
             return self.writer_position(other).is_some();
         };
 
-        // A compare-and-set orders its value after the one that it replaced, so walk back from `other`.
+        // A session's writes are ordered, and a compare-and-set orders its value after the one that it
+        // replaced. So walk back from `other` to `version`, or to a later write of the same session.
         let mut ancestor = other;
         for _ in 0..SWAPS_MAX {
             if let Some(later) = self.writer_position(ancestor)
@@ -285,6 +289,8 @@ impl SessionChecker<'_, '_> {
         }
     }
 
+    /// Checks that no read returns an older version than its session's newest acknowledged write of the
+    /// object.
     fn read_your_writes(&self) -> GuaranteeResult {
         let mut own_writes: FxHashMap<SessionObject, OwnWrite> = FxHashMap::default();
         let mut last_reads: FxHashMap<SessionObject, Version> = FxHashMap::default();
@@ -301,7 +307,9 @@ impl SessionChecker<'_, '_> {
                         continue;
                     }
 
-                    // This guarantee alone does not rule out that the value was written again.
+                    // The session read this value, overwrote it, and now reads it again. That proves no
+                    // violation, because this guarantee alone allows the other write to be ordered
+                    // after the own one. But it rules out a pass.
                     if !self.txns.is_list(read.version) && own.read_before == Some(read.version) {
                         is_complete = false;
                     }
@@ -320,9 +328,11 @@ impl SessionChecker<'_, '_> {
         GuaranteeResult { violations, is_complete }
     }
 
+    /// Checks that no read returns an older version than its session has read before.
     fn monotonic_reads(&self) -> GuaranteeResult {
         let mut last_reads: FxHashMap<SessionObject, VersionRead> = FxHashMap::default();
-        // The same for each writing session.
+        // For each reading session and object, and each writing session: the last read of one of its
+        // writes.
         let mut last_by_writer: FxHashMap<(SessionObject, u32), VersionRead> = FxHashMap::default();
         // For each session, the values of registers that it saw replaced.
         let mut seen_replaced: FxHashSet<(u32, Version)> = FxHashSet::default();
@@ -335,11 +345,11 @@ impl SessionChecker<'_, '_> {
 
             // Look for an earlier read of a newer version, first among those of the same writer.
             let is_newer = |earlier: &VersionRead| self.is_older(read.version, earlier.version);
-            let has_returned = seen_replaced.contains(&(key.session, read.version));
+            let was_seen_replaced = seen_replaced.contains(&(key.session, read.version));
             let of_same_writer = writer_key.and_then(|key| last_by_writer.get(&key).copied());
             let newer = of_same_writer
                 .filter(is_newer)
-                .or(previous.filter(|previous| has_returned || is_newer(previous)));
+                .or(previous.filter(|previous| was_seen_replaced || is_newer(previous)));
             if let Some(newer) = newer
                 && newer.version != read.version
             {
@@ -347,6 +357,7 @@ impl SessionChecker<'_, '_> {
                 continue;
             }
 
+            // The register has changed, so the previous value is old from now on.
             if let Some(previous) = previous
                 && previous.version != read.version
                 && !self.txns.is_list(previous.version)
@@ -375,7 +386,7 @@ impl SessionChecker<'_, '_> {
         let mut comparisons_left = txns.budget.work(COMPARISONS_PER_CONFIGURATION);
 
         for node in self.sessions.nodes.iter().copied() {
-            // A transaction reads everything at once.
+            // A transaction reads everything at once, so record all its reads before checking any.
             for read in self.reads_of(node) {
                 self.observe(read, &mut observations);
             }
@@ -461,6 +472,8 @@ impl SessionChecker<'_, '_> {
                     continue;
                 };
 
+                // `before` stands earlier in the list, so the session must not have appended it later.
+                // An append of unknown outcome is exempt, because it may take effect at any later time.
                 let before = latest.get(&session).copied();
                 if let Some(before) = before
                     && before.index > index

@@ -130,6 +130,8 @@ impl Database for Session {
 }
 
 impl Session {
+    /// Writes `value` if the key holds `expect`, or for `None` if it is absent. Otherwise the same
+    /// transaction reads the value that it holds.
     async fn compare_and_set(
         &mut self,
         key: &str,
@@ -157,8 +159,9 @@ impl Session {
         Ok(json!({ "done": false, "value": number(held.as_deref())? }))
     }
 
-    /// Reads all keys at one revision, executes the steps here, and writes unless a key has changed.
-    /// etcd cannot append, and refuses two writes of a key in one transaction.
+    /// Runs an optimistic transaction: reads all keys at one revision, executes the steps in the
+    /// driver, and writes the results unless a key has changed. The steps cannot be sent as they are,
+    /// because etcd cannot append, and refuses two writes of a key in one transaction.
     async fn transact(&mut self, steps: Vec<Step>) -> Result<Vec<Json>, OpError> {
         let keys: Vec<String> =
             steps.iter().map(|step| self.key(step)).collect::<Result<_, _>>()?;

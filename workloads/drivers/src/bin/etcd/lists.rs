@@ -36,7 +36,8 @@ impl Member {
         value: i64,
         request: Option<u64>,
     ) -> Result<Json, OpError> {
-        // A failed comparison has no effect, so this loop appends at most once.
+        // Read the list, and write it back if it has not changed; otherwise try again. A failed
+        // comparison has no effect, so this loop appends at most once.
         loop {
             let entry = self.get(key, Consistency::Linearizable).await?;
             let revision = if entry.is_null() { 0 } else { number(&entry["mod_revision"])? };
@@ -55,6 +56,8 @@ impl Member {
 
             let body = json!({ "compare": compare, "success": success, "failure": failure });
             let answer = self.post("kv/txn", body).await?;
+            // If the `failure` branch found the record, an earlier attempt of this request has appended
+            // the value.
             let is_repeated = !answer["responses"][0]["response_range"]["kvs"][0].is_null();
             if answer["succeeded"] == true || is_repeated {
                 return Ok(json!({}));

@@ -66,11 +66,12 @@ impl Database for Session {
 
     async fn execute(&mut self, operation: Operation) -> Result<Json, OpError> {
         if operation.is_final() {
-            // A Galera node may lag. Other servers may not have this variable.
+            // Makes a Galera node catch up before it reads. A server without Galera may not have this
+            // variable, so an error is ignored.
             self.server.query_drop("SET wsrep_sync_wait = 1").await.ok();
         }
         if !matches!(operation, Operation::Read { .. } | Operation::ReadList { .. }) {
-            // `read_only` does not stop an administrator, whose write would break the replica.
+            // A read-only replica still accepts writes from an administrator, and they would break it.
             self.require_primary().await?;
         }
 
@@ -182,23 +183,24 @@ impl Session {
 fn options(url: &str) -> Result<OptsBuilder, OpError> {
     let mut url = Url::parse(url).map_err(invalid)?;
     let mut pairs: Vec<(String, String)> = url.query_pairs().into_owned().collect();
-    let mut take = |wanted: &str| {
+    // Remove the options that the library does not know. If one is repeated, its last value counts.
+    let mut remove = |wanted: &str| {
         pairs.extract_if(.., |(key, _)| key == wanted).last().map(|(_, value)| value)
     };
-    let mode = take("ssl-mode");
-    let ca = take("ssl-ca");
+    let mode = remove("ssl-mode");
+    let ca = remove("ssl-ca");
     url.query_pairs_mut().clear().extend_pairs(pairs);
 
     let parsed = Opts::from_url(url.as_str()).map_err(invalid)?;
     if parsed.db_name().is_none() {
         return Err(invalid("it names no database, as in mysql://user@host/database"));
     }
-    let own_tls = parsed.ssl_opts();
-    if own_tls.is_some_and(|tls| tls.accept_invalid_certs() || tls.skip_domain_validation()) {
+    let library_tls = parsed.ssl_opts();
+    if library_tls.is_some_and(|tls| tls.accept_invalid_certs() || tls.skip_domain_validation()) {
         return Err(invalid("certificates are always verified; name the CA with ssl-ca=FILE"));
     }
 
-    let uses_tls = wants_tls(mode.as_deref(), ca.is_some())? || own_tls.is_some();
+    let uses_tls = wants_tls(mode.as_deref(), ca.is_some())? || library_tls.is_some();
     let tls = if uses_tls { Some(verified(ca.as_deref())?) } else { None };
 
     let password = parsed.pass().map(str::to_string).or_else(|| password("MYSQL_PWD"));
@@ -207,7 +209,7 @@ fn options(url: &str) -> Result<OptsBuilder, OpError> {
         .ssl_opts(tls)
         // The library would otherwise switch to the socket of a local server, which may be another one.
         .prefer_socket(false)
-        // A compare-and-set that writes the old value has matched.
+        // Count matched rows, not changed ones, or a compare-and-set to the same value would seem refused.
         .client_found_rows(true)
         .init(vec!["SET autocommit = 1"]))
 }

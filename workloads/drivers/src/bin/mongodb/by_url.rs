@@ -111,13 +111,15 @@ impl Database for Session {
             Operation::Transaction(request) => return self.transact(steps(request)?).await,
             other => return Err(unsupported(other)),
         };
+        // With `directConnection=true`, the library would also read from a secondary.
         if self.is_direct && consistency == Some(Consistency::Linearizable) {
             self.require_primary().await?;
         }
 
         // Final reads need the newest value, whatever the URL says.
         let needs_newest = is_final && consistency == Some(Consistency::Linearizable);
-        let reading = if needs_newest { Some(own_data_of(ReadPreference::Primary)) } else { None };
+        let reading =
+            if needs_newest { Some(local_read_at(ReadPreference::Primary)) } else { None };
         let session = self.client.start_session().causal_consistency(false).await;
         self.step(&mut session.map_err(classify)?, step, reading, classify).await
     }
@@ -149,7 +151,8 @@ impl Session {
         Ok(json!({ "done": true, "results": results }))
     }
 
-    /// Executes a step. `reading` replaces the URL's options for reads.
+    /// Executes a step. `reading` replaces the URL's options for reads. `classify` decides whether an
+    /// error is a definite failure, which depends on whether the step is part of a transaction.
     async fn step(
         &self,
         session: &mut ClientSession,
@@ -204,7 +207,7 @@ impl Session {
     }
 
     async fn find_marker(&self) -> Result<Option<Document>, Error> {
-        let anywhere = own_data_of(ReadPreference::PrimaryPreferred { options: None });
+        let anywhere = local_read_at(ReadPreference::PrimaryPreferred { options: None });
         self.pairs.find_one(doc! { "_id": MARKER }).with_options(anywhere).await
     }
 
@@ -215,13 +218,15 @@ impl Session {
     }
 }
 
-fn own_data_of(server: ReadPreference) -> FindOneOptions {
+/// Returns the options to read the newest data of one server, even if no majority has it yet.
+fn local_read_at(server: ReadPreference) -> FindOneOptions {
     FindOneOptions::builder()
         .selection_criteria(SelectionCriteria::ReadPreference(server))
         .read_concern(ReadConcern::local())
         .build()
 }
 
+/// Parses a URL, turns off the library's retries, and fills in a missing password and CA file.
 async fn options(url: &str) -> Result<ClientOptions, OpError> {
     let Ok(mut options) = ClientOptions::parse(url).await else {
         return Err(explain_invalid(url).await);
@@ -243,7 +248,7 @@ async fn options(url: &str) -> Result<ClientOptions, OpError> {
                 "certificates are always verified; name the CA with tlsCAFile=FILE",
             ));
         }
-        // The library would use roots that are compiled into it.
+        // Default to the system's CA file. The library would use roots that are compiled into it.
         tls.ca_file_path = tls.ca_file_path.take().or_else(|| openssl_probe::probe().cert_file);
     }
     Ok(options)

@@ -95,11 +95,12 @@ impl Tables {
             Operation::Append { key, value } => self.step(client, Step::Append(key, value)).await,
             Operation::Delete { key } => self.step(client, Step::Delete(key)).await,
             Operation::CompareAndSet { key, expect: None, value } => {
-                let created = query(client, &self.rename(CREATE), &[&key, &value]).await?;
+                let created = query(client, &self.with_own_table(CREATE), &[&key, &value]).await?;
                 Ok(json!({ "done": !created.is_empty() }))
             }
             Operation::CompareAndSet { key, expect: Some(expect), value } => {
-                let rows = query(client, &self.rename(SWAP), &[&key, &value, &expect]).await?;
+                let rows =
+                    query(client, &self.with_own_table(SWAP), &[&key, &value, &expect]).await?;
                 let done: bool = rows[0].get(0);
                 let held: Option<i64> = rows[0].get(1);
                 Ok(json!({ "done": done, "value": held }))
@@ -164,18 +165,21 @@ impl Tables {
                 let values: Option<Vec<i64>> = rows[0].get(0);
                 return Ok((json!({ "values": values.unwrap_or_default() }), rows[0].get(1)));
             }
-            Step::Write(key, value) => query(client, &self.rename(WRITE), &[&key, &value]).await?,
+            Step::Write(key, value) => {
+                query(client, &self.with_own_table(WRITE), &[&key, &value]).await?
+            }
             Step::Append(key, value) => {
                 query(client, &APPEND.replace("lists", &self.lists), &[&key, &value]).await?
             }
-            Step::Delete(key) => query(client, &self.rename(DELETE), &[&key]).await?,
+            Step::Delete(key) => query(client, &self.with_own_table(DELETE), &[&key]).await?,
             other => return Err(unsupported(other)),
         };
+        // A standby would have refused the write.
         Ok((json!({}), false))
     }
 
-    /// Adapts a statement for the table `pairs` of the shipped store.
-    fn rename(&self, statement: &str) -> String {
+    /// Replaces the table `pairs` in a statement with the table of this session.
+    fn with_own_table(&self, statement: &str) -> String {
         statement.replace("pairs", &self.pairs)
     }
 }

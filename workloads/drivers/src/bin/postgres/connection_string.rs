@@ -20,6 +20,8 @@ const TLS_OPTIONS: [&str; 4] = ["sslmode", "sslrootcert", "sslcert", "sslkey"];
 /// Keys and their values.
 type Options = Vec<(String, String)>;
 
+/// Parses a connection string into the settings of the client library and its TLS connector. A missing
+/// password or TLS option is taken from libpq's environment variables.
 pub fn parse(text: &str) -> Result<(Config, MakeRustlsConnect), OpError> {
     let (rest, options) = split(text)?;
     let mut config: Config = rest.parse().map_err(|error| invalid(describe(&error)))?;
@@ -32,6 +34,7 @@ pub fn parse(text: &str) -> Result<(Config, MakeRustlsConnect), OpError> {
     let ca = tls_option(&options, "sslrootcert");
     let names_ca = ca.is_some();
     let files = Files {
+        // `sslrootcert=system` selects the system's roots, which are the default without a file.
         ca: ca.filter(|path| path != "system"),
         certificate: tls_option(&options, "sslcert"),
         key: tls_option(&options, "sslkey"),
@@ -46,6 +49,7 @@ pub fn parse(text: &str) -> Result<(Config, MakeRustlsConnect), OpError> {
 
     let tls = match mode {
         SslMode::Disable => Files::default().config_with(RootCertStore::empty())?,
+        // This mode would also accept a connection without TLS, so a verification would protect nothing.
         SslMode::Prefer if !names_ca => accepting_any_certificate(&files)?,
         _ => files.config()?,
     };

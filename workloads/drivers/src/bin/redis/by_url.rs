@@ -153,7 +153,8 @@ impl Session {
         steps.iter().zip(replies).map(|(step, reply)| answer(step, reply)).collect()
     }
 
-    /// Returns a transaction whose replies are that of HELLO, and one for each step.
+    /// Builds a MULTI/EXEC transaction. Its first reply is that of HELLO, which tells the server's role;
+    /// then there is one for each step.
     fn transaction(&self, steps: &[Step]) -> Result<Pipeline, OpError> {
         let mut transaction = pipe();
         transaction.atomic().cmd("HELLO");
@@ -176,6 +177,7 @@ impl Session {
             });
         }
 
+        // The index lists all written keys, so that they can be found without a scan of the user's keys.
         if !written.is_empty() {
             transaction.sadd(self.index(), written).ignore();
         }
@@ -225,7 +227,7 @@ fn client(url: &str) -> Result<Client, OpError> {
         match &*key {
             "cacert" => ca = Some(value.into_owned()),
             "protocol" => {}
-            // The library ignores the others, even one such as `ssl=true`.
+            // In a URL with a host, the library would silently ignore any other, even `ssl=true`.
             _ if url.has_host() => {
                 return Err(invalid("its options are cacert and protocol; for TLS, use rediss://"));
             }
@@ -249,7 +251,7 @@ fn client(url: &str) -> Result<Client, OpError> {
     let Some(ca) = ca else {
         return Client::open(info).map_err(invalid);
     };
-    // This names the file in its errors, and refuses one without certificates.
+    // Called only for its errors: they name the file, and one without certificates is refused.
     tls::roots(Some(&ca))?;
     let certificates = TlsCertificates { client_tls: None, root_cert: Some(std::fs::read(ca)?) };
     Client::build_with_tls(info, certificates).map_err(invalid)

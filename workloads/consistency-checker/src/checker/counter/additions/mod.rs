@@ -34,7 +34,8 @@ pub(in crate::checker) mod tests;
 
 type CounterCall = CallOf<Counter>;
 
-/// Decides whether all counters are linearizable.
+/// Decides whether all counters are linearizable. A counter whose additions all have the same amount is
+/// decided directly. The others get a quick check of their bounds, and then the general search.
 pub fn decide(model: &Counter, calls: &[CounterCall], budget: Budget<'_>) -> Decision {
     let mut searched = Vec::new();
     for part in search::parts(model, calls) {
@@ -127,6 +128,8 @@ fn find_unreachable_sum(
             continue;
         };
 
+        // The sum is least with the positive amounts that must be included and all negative ones that
+        // may be, and greatest the other way round.
         let possible = begun.before(end + 1);
         let certain = ended.before(call.began);
         let least = initial + certain.positive + possible.negative;
@@ -170,6 +173,7 @@ impl PrefixSums {
 }
 
 impl UnreachableSum {
+    /// Says which bound the read exceeds, and shows it with the last additions that ended before it.
     fn explain(self, calls: &[CounterCall]) -> Contradiction {
         let UnreachableSum { read, sum, least, most } = self;
         let client = calls[read].client;
@@ -221,7 +225,8 @@ struct SumRead {
 }
 
 impl<'c> UniformCounter<'c> {
-    /// Returns `None` if the amounts differ.
+    /// Collects the additions and the answered reads of one counter, whose calls have the indices
+    /// `part`. Returns `None` if the amounts differ, not counting additions of zero.
     fn new(model: &Counter, calls: &'c [CounterCall], part: &[usize]) -> Option<Self> {
         let initial = model.initial;
         let mut counter =
@@ -237,6 +242,7 @@ impl<'c> UniformCounter<'c> {
             };
             match (call.input.action, &call.output) {
                 (Action::Add(0), _) => {}
+                // `counter.amount` is zero until the first addition sets it.
                 (Action::Add(amount), _) if counter.amount == 0 || counter.amount == amount => {
                     counter.amount = amount;
                     counter.additions.push(time);
@@ -249,7 +255,8 @@ impl<'c> UniformCounter<'c> {
             }
         }
 
-        // Without additions any amount shows that the sum cannot change.
+        // Sums are divided by the amount, so it must not stay zero. Without additions any amount will
+        // do, because only the initial sum is possible.
         if counter.amount == 0 {
             counter.amount = 1;
         }
@@ -321,8 +328,9 @@ impl<'c> UniformCounter<'c> {
         }
     }
 
-    /// Explains a read that misses additions that ended after an earlier read, or after the start.
-    /// `early` is that read, if it is known already.
+    /// Explains why the sum of the read `late` is too low: since an earlier read, or since the start,
+    /// more additions began and ended than the sum grew. `early` is that earlier read, if it is known
+    /// already.
     fn explain_too_low(&self, late: SumRead, early: Option<SumRead>) -> Option<Contradiction> {
         let is_before = |time: &Interval| time.end < late.time.begin;
         let mut reads: Vec<SumRead> =
@@ -332,13 +340,13 @@ impl<'c> UniformCounter<'c> {
             self.additions.iter().filter(|addition| is_before(addition)).copied().collect();
         additions.sort_unstable_by_key(|addition| Reverse(addition.begin));
 
-        // Find the nearest read after which more additions ended than the sum grew. The start comes
-        // last.
+        // Try the earlier reads from the nearest one backwards, and at last the start, which is `None`.
         let candidates = match early {
             Some(early) => vec![Some(early)],
             None => reads.into_iter().map(Some).chain([None]).collect(),
         };
         for early in candidates {
+            // The additions are sorted latest first, so those that began after `early` are a prefix.
             let between = match early {
                 Some(early) => {
                     additions.partition_point(|addition| addition.begin > early.time.end)
@@ -348,7 +356,7 @@ impl<'c> UniformCounter<'c> {
             let grown = additions_between(early, late)?;
 
             if between as i64 > grown {
-                // One more than the sum grew is enough.
+                // To show the contradiction, one addition more than the sum grew is enough.
                 let needed = usize::try_from(grown + 1).unwrap_or(0);
                 let sentence = self.describe_too_low(early, needed, late);
                 return Some(Contradiction::new(early, &additions[..needed], late, sentence));

@@ -111,8 +111,9 @@ impl Definitions<'_> {
             || self.all.iter().any(|read| self.has_read(read, old) && self.is_known_to(read, new))
     }
 
-    /// Returns whether `read` certainly saw `write`. Under `eventual`, a read also shows what a few
-    /// unanswered swaps had replaced.
+    /// Returns whether `read` certainly saw `write`. Under `eventual`, it also counts if the read saw an
+    /// unanswered compare-and-set that replaced the value of `write`, directly or through a few more of
+    /// them.
     fn has_read(&self, read: &ParsedOperation, write: &ParsedOperation) -> bool {
         let swaps_max = if self.is_regular { 0 } else { SWAPS_MAX };
         let mut value = returned(read).flatten();
@@ -121,10 +122,12 @@ impl Definitions<'_> {
             if value.is_none() {
                 return false;
             }
+            // The source is certain only if exactly one write can have produced the value.
             let sources = self.sources(read, value);
             let [source] = sources[..] else { return false };
 
-            // The line of its invocation identifies an operation.
+            // `began`, a line number, identifies an operation. A compare-and-set cannot have read its own
+            // write.
             if source.began == read.began {
                 return false;
             }

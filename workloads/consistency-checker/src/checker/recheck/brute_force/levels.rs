@@ -89,6 +89,8 @@ struct Definition {
     required: RequiredOrder,
 }
 
+/// Returns which commits a read must see at the level with this name, and which order the commits must
+/// respect. Fails for other names.
 fn definition(level: &str) -> Result<Definition, String> {
     let (visible, required) = match level {
         "strict-serializable" | "linearizable" => (Visibility::All, RequiredOrder::Real),
@@ -202,6 +204,7 @@ fn to_transaction(recorded: &ParsedOperation) -> Result<Transaction<'_>, String>
         (Op::CompareAndSet { key, expect, .. }, _) if recorded.is_mismatch() => {
             vec![(key, Access::ReadOther(*expect))]
         }
+        // It swapped, or has no reply. Then the caller decides whether it committed.
         (Op::CompareAndSet { key, expect, value }, reply) => {
             let seen =
                 if let Some(Reply::Compared { observed, .. }) = reply { observed } else { expect };
@@ -355,6 +358,7 @@ impl<'r> Execution<'_, 'r> {
         let key = read.key;
         let mut elements: Vec<Option<Value>> = values.iter().copied().map(Some).collect();
         if self.level.visible == Visibility::Uncommitted {
+            // This level allows a read to see failed appends, so no order has to explain them.
             elements.retain(|element| {
                 !self.failed.iter().any(|failed| failed.values_written(key).contains(element))
             });
@@ -371,14 +375,14 @@ impl<'r> Execution<'_, 'r> {
 
         let mut writers = Vec::new();
         for element in foreign {
-            let mut others = self.others(read.reader);
-            writers.push(
-                others
-                    .find(|other| self.committed[*other].values_written(key).contains(element))?,
-            );
+            let has_appended =
+                |other: &usize| self.committed[*other].values_written(key).contains(element);
+            let writer = self.others(read.reader).find(has_appended)?;
+            writers.push(writer);
         }
 
-        // It must not end between two appends of its source.
+        // The source is the last of these writers. The read must show its last append, or else it saw an
+        // intermediate state.
         let source = writers.last().copied();
         if source.is_some_and(|source| {
             self.committed[source].values_written(key).last() != foreign.last()
@@ -388,8 +392,9 @@ impl<'r> Execution<'_, 'r> {
         Some(ReadSource { source, shown: bit_set(writers), elements, ..read })
     }
 
-    /// Returns the candidates for [`ReadSource::source`] of a read of a register, or `None` if it needs no
-    /// other transaction.
+    /// Returns the transactions whose write a read of a register can have seen; an entry of `None` stands
+    /// for the initial absence. The list is empty if nothing explains the read. Returns no list if the read
+    /// needs no other transaction, such as a read of its own write.
     fn sources_of_register(
         &self,
         read: &ReadSource<'_>,
@@ -405,6 +410,7 @@ impl<'r> Execution<'_, 'r> {
         if self.level.visible == Visibility::Uncommitted {
             return self.sources_of_uncommitted(read, access, &own);
         }
+        // The read missed its own transaction's last write, which no source can explain.
         if !own.is_empty() {
             return Some(Vec::new());
         }
@@ -527,7 +533,8 @@ impl<'r> OrderSearch<'_, 'r> {
         self.order.iter().position(|transaction| Some(*transaction) == read.source)
     }
 
-    /// Returns whether the order so far can be completed.
+    /// Returns whether the order so far can be completed, by trying each remaining transaction next.
+    /// `tried` counts the steps, and the search fails at their limit.
     fn extend(&mut self, tried: &mut u64) -> Result<bool, String> {
         let is_complete = self.order.len() == self.committed.len();
         if !self.lists_fit(is_complete) {
@@ -536,7 +543,9 @@ impl<'r> OrderSearch<'_, 'r> {
         if is_complete {
             return Ok(true);
         }
-        if !self.dead.insert(self.summarize()) {
+        // An equivalent order that was tried before has failed, because a success ends the search.
+        let is_new = self.dead.insert(self.summarize());
+        if !is_new {
             return Ok(false);
         }
 
@@ -588,7 +597,8 @@ impl<'r> OrderSearch<'_, 'r> {
         self.committed[left].written_keys().any(|key| self.committed[right].writes(key))
     }
 
-    /// Returns what a transaction depends on, if it can commit next.
+    /// Returns the transactions that `next` depends on, or `None` if it cannot commit next: one that must
+    /// precede it is not in the order yet, or one of its reads would miss a visible write.
     fn check_next(&self, next: usize) -> Option<Predecessors> {
         let ordered = bit_set(self.order.iter().copied());
         let required = bit_set((0..self.committed.len()).filter(|other| {
@@ -598,7 +608,8 @@ impl<'r> OrderSearch<'_, 'r> {
             return None;
         }
 
-        // Here the source of a read overwrote the reader's write, so it must commit later.
+        // At this level a read has a source only if that transaction overwrote the reader's own write (see
+        // `sources_of_uncommitted`). So the source must commit after the reader.
         if self.level.visible == Visibility::Uncommitted {
             if self.reads_of(next).any(|read| self.position_of_source(read).is_some()) {
                 return None;
@@ -653,7 +664,8 @@ impl<'r> OrderSearch<'_, 'r> {
         })
     }
 
-    /// Returns whether the transaction at `position` in the order is visible to a read of the next one.
+    /// Returns whether the level requires `read` to see the transaction at `position` in the order. The
+    /// read belongs to the transaction that commits next, which has these `predecessors`.
     fn is_visible(
         &self,
         position: usize,
@@ -661,6 +673,7 @@ impl<'r> OrderSearch<'_, 'r> {
         predecessors: Predecessors,
     ) -> bool {
         let writer = self.order[position];
+        // Initial values are visible at every level.
         if self.committed[writer].recorded.client == ClientId::INITIAL {
             return true;
         }
@@ -676,6 +689,7 @@ impl<'r> OrderSearch<'_, 'r> {
                 contains(predecessors.transitive, writer)
             }
             Visibility::Snapshot => {
+                // The snapshot has all commits up to the last direct predecessor.
                 self.order[position..].iter().any(|later| contains(predecessors.direct, *later))
             }
             Visibility::All | Visibility::OfClient { .. } => true,

@@ -234,14 +234,17 @@ impl<'o> Search<'o> {
             .map(move |index| &self.operations[index])
     }
 
-    /// Returns whether the operations in `done`, which led to `state`, can be extended to a full
-    /// order.
+    /// Returns whether the operations in the bit set `done`, which led to `state`, can be extended to an
+    /// order of all operations that certainly took effect. The others are optional.
     fn extend(&mut self, done: u64, state: &StoreState) -> Result<bool, String> {
-        // The next operation must have begun before the first remaining mandatory one ended.
+        // The next operation must have begun before the first remaining certain one ended. If none remains,
+        // the order is complete.
         let deadline = self.remaining_certain(done).filter_map(|operation| operation.ended).min();
         let Some(deadline) = deadline else { return Ok(true) };
 
-        if !self.visited.insert((done, state.clone())) {
+        // A point that was visited before has failed, because a success ends the search.
+        let is_new = self.visited.insert((done, state.clone()));
+        if !is_new {
             return Ok(false);
         }
         if self.visited.len() as u64 > STATES_MAX {
@@ -260,6 +263,7 @@ impl<'o> Search<'o> {
 
             self.tried += 1;
             let mut next = state.clone();
+            // Operations that an excerpt omits may have incremented a counter, so it only has to grow.
             let fits = if self.growing[index] {
                 grow(operation, &mut next)
             } else {
@@ -306,6 +310,7 @@ fn apply_to_lock(operation: &ParsedOperation, state: &mut StoreState) -> Option<
         }
     }
 
+    // If no answer has revealed the token of a lease yet, `check_held` follows the recorded reply.
     let said = match operation.reply() {
         Some(Reply::WasHeld(held)) => Some(*held),
         _ => None,
@@ -451,7 +456,8 @@ fn answer(op: &Op, state: &mut StoreState) -> Option<Reply> {
         }
         Op::Transaction(transaction) => state.transact(transaction),
         Op::Once { request, op } => {
-            if !Rc::make_mut(&mut state.done).insert(*request) {
+            let is_first = Rc::make_mut(&mut state.done).insert(*request);
+            if !is_first {
                 return None;
             }
             return answer(op, state);
@@ -640,6 +646,7 @@ fn parse(contents: &str) -> Result<Vec<ParsedOperation>, String> {
     }
 
     let mut parser = Parser::default();
+    // The clock time of each line. The header has none.
     let mut times = vec![0];
     for (line, text) in (1_usize..).zip(lines) {
         let event: Event = serde_json::from_str(text)
@@ -647,9 +654,11 @@ fn parse(contents: &str) -> Result<Vec<ParsedOperation>, String> {
         times.push(event.us.unwrap_or(0));
 
         if let Some(trailer) = &event.end {
+            // The trailer counts the lines between the header and itself.
             if trailer.events + 1 != line {
                 return Err(format!("undecided: {} events of {}", line - 1, trailer.events));
             }
+            // A read with a staleness bound counts as invoked that much earlier.
             for operation in &mut parser.operations {
                 operation.look_back(&times);
             }
@@ -676,6 +685,7 @@ impl Parser {
     /// Adds an invocation or a completion. Returns `None` if it does not follow from the earlier events.
     fn add_event(&mut self, event: Event, line: usize) -> Option<()> {
         let client = event.client?;
+        // Sequence numbers must increase.
         if event.seq.is_none() || event.seq <= self.last_seq {
             return None;
         }

@@ -8,9 +8,9 @@ use crate::operation::{Op, Outcome, Reply, Value};
 /// The limit on writes of unknown outcome, of which every subset is tried.
 const UNKNOWN_MAX: usize = 16;
 
-/// Judges the operations on one key, or returns `None` if `header` is of another workload, or
-/// if there are only final reads, as in the proof of a divergence.
-/// `is_part` says that writes were omitted which had not seen the first one.
+/// Judges the operations on one key with siblings, or on one counter without sums. Returns `None` if
+/// `header` is of another workload, or if there are only final reads, as in the proof of a divergence.
+/// `is_part` says that the history is an excerpt, which omits writes that had not seen its first write.
 pub(super) fn judge(
     header: &str,
     operations: &[ParsedOperation],
@@ -153,7 +153,8 @@ fn explains_final_state(
     })
 }
 
-/// Counts the adds of one before each read and between each two. `adds` must be all of the counter.
+/// Returns whether the totals that the reads saw are possible at `level`, by counting the adds before each
+/// read and between each two reads. `adds` must be all adds of the counter, each of 1.
 fn judge_counter(
     adds: &[&ParsedOperation],
     reads: &[&ParsedOperation],
@@ -174,11 +175,12 @@ fn judge_counter(
     let final_total = final_state(reads).into_iter().map(total).max();
     let is_eventual = counts_only_sent && final_total.is_none_or(|total| total >= acknowledged);
 
+    // Local reads may be stale at every level.
     let ordered = || reads.iter().filter(|read| !is_local(&read.op));
     let is_regular = ordered().all(|read| total(read) >= count(adds, |add| add.precedes(read)));
     let is_linearizable = ordered().all(|from| ordered().all(|to| growth_fits(adds, from, to)));
 
-    // The conflict rule after `=` does not concern counters.
+    // A level may name a conflict rule, as in `eventual=siblings`, which does not concern counters.
     Ok(match level.and_then(|level| level.split('=').next()) {
         Some("eventual") => is_eventual,
         Some("regular") => is_eventual && is_regular,

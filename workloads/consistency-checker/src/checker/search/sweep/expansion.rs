@@ -238,17 +238,19 @@ impl<M: Model + ?Sized> Search<'_, M> {
 
     /// Adds the configurations that follow if one open update takes effect.
     fn follow_updates(&mut self, from: &Configuration, expansion: &mut Expansion) {
-        // Reinserted at the end of this function.
+        // Take the entry out of the cache while the loop borrows `self` mutably. It is put back at the end.
         let successors = self.successors.remove(&from.state).unwrap_or_default();
 
         for (slot, state) in successors.updates.iter().copied() {
             let Some(open) = self.point.open[slot] else { continue };
             let bit: Slots = 1 << slot;
             let is_done = from.done & bit != 0;
+            // Of open calls with equal input and output, the one that ends first takes effect first.
             let waits_for_twin = open.earlier_twins & !from.done != 0;
             if is_done || waits_for_twin || self.only_piggybacks(slot, expansion.target) {
                 continue;
             }
+            // A state that occurs only once must last while a pending call requires it.
             if state != from.state && !self.may_leave(from, bit, state, expansion.time) {
                 continue;
             }
@@ -278,13 +280,16 @@ impl<M: Model + ?Sized> Search<'_, M> {
             let class = self.point.classes[index];
             let class_id = index as ClassId;
 
-            // An unread write can only help a hazard, and of the free ones the first is enough.
+            // A write whose state no call requires (unread) is useful only to a hazard: an open call that
+            // needs any state but one. Free unread writes are interchangeable, so trying the first is
+            // enough.
             let is_redundant = class.is_free && has_tried_free_write;
             if class.is_unread && (!has_hazard || is_redundant || is_seeded(Bug::SkipsUnreadWrites))
             {
                 continue;
             }
 
+            // Zero, unless a test of the checker has seeded this bug.
             let seeded_extra = usize::from(is_seeded(Bug::AppliesTwice) && class.available > 0);
             let is_used_up = occurrences(&from.used, class_id) >= class.available + seeded_extra;
             if is_used_up {
@@ -298,8 +303,8 @@ impl<M: Model + ?Sized> Search<'_, M> {
         }
     }
 
-    /// Returns the configuration after one more unanswered call of a class, or `None` if the call
-    /// is not allowed or changes nothing.
+    /// Returns the configuration after one more unanswered call of a class, or `None` if the call is not
+    /// allowed, leaves a state that a pending call requires, or changes nothing.
     fn apply_unanswered(
         &mut self,
         from: &Configuration,
@@ -311,13 +316,15 @@ impl<M: Model + ?Sized> Search<'_, M> {
         if state == NOT_ALLOWED {
             return None;
         }
-        if state != from.state && !self.may_leave(from, 0, state, time) {
+        // An unanswered call has no slot among the open calls.
+        let no_slot: Slots = 0;
+        if state != from.state && !self.may_leave(from, no_slot, state, time) {
             return None;
         }
 
         let mut after = from.clone();
         self.apply_piggyback(&mut after, kind, None);
-        // A call that changes nothing may still let others piggyback.
+        // A call that keeps the state is useful only if open writes took effect right before it.
         if state == from.state && after.done == from.done {
             return None;
         }

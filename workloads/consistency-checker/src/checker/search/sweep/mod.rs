@@ -348,6 +348,8 @@ enum SweepStop {
 }
 
 impl<'c, M: Model + ?Sized> Search<'c, M> {
+    /// Creates a search that stands before the first event, in the state `initial`. `part` has the indices
+    /// of its calls in order of invocation. It prunes by later calls only after `precompute`.
     fn new(
         model: &'c M,
         calls: &'c [CallOf<M>],
@@ -403,9 +405,9 @@ impl<'c, M: Model + ?Sized> Search<'c, M> {
         }
     }
 
-    /// Sweeps over all events, and returns any decision but [`Decision::Possible`] as the error. At
-    /// a dead end of the beam it backtracks, further and with a wider beam each time, and also
-    /// looks for a proof near that point.
+    /// Sweeps over all events. Returns `Ok` if an order exists, and any other decision as the error. A
+    /// sweep that has dropped configurations for lack of room is a beam search. At a dead end it
+    /// backtracks, further and with a wider beam each time, and also looks for a proof near that point.
     fn judge(&mut self) -> Result<(), Box<Decision>> {
         // The number of dead ends near the same point.
         let mut dead_ends = 0;
@@ -421,7 +423,8 @@ impl<'c, M: Model + ?Sized> Search<'c, M> {
                 return Err(Box::new(Decision::Impossible(dead_end)));
             }
 
-            // The beam has dropped configurations, so its dead end proves nothing.
+            // The beam has dropped configurations, so its dead end proves nothing. Up to `beam.until`, a
+            // dead end counts as near the previous one.
             let is_new_point = self.point.ended > self.beam.until;
             dead_ends = if is_new_point { 1 } else { dead_ends + 1 };
             if dead_ends == DEAD_ENDS_MAX

@@ -53,8 +53,9 @@ impl<M: Model + ?Sized> Search<'_, M> {
         slot != target && self.piggyback.iter().any(piggybacks)
     }
 
-    /// Applies all piggybacking writes right before a call of the kind `next_kind`. `next_slot` is
-    /// that call's slot, if it is an open one.
+    /// Lets the open writes in `self.piggyback` take effect, each with its readers, right before a call of
+    /// the kind `next_kind`. That call overwrites them, so the state is not updated. `next_slot` is that
+    /// call's slot, if it is an open one.
     pub(super) fn apply_piggyback(
         &mut self,
         configuration: &mut Configuration,
@@ -65,7 +66,7 @@ impl<M: Model + ?Sized> Search<'_, M> {
             return;
         }
 
-        // A conditional call must find its required state.
+        // A conditional call must find its required state, so no write may be put before it.
         let (input, output) = view::<M>(&self.calls[self.space.kinds[next_kind as usize]]);
         if self.space.model.required_state(input, output).is_some() {
             return;

@@ -64,6 +64,7 @@ pub(crate) fn check(
     bound: Option<Micros>,
     budget: Budget<'_>,
 ) -> Judgement {
+    // A read that may be stale is like a linearizable one that was invoked that much earlier.
     let mut judgement = judge_backdated(name, backdate_reads(history, all_reads(bound)), budget);
     let Some(bound) = bound else {
         if judgement.verdict == Verdict::Pass {
@@ -100,8 +101,8 @@ fn check_linearizable(history: &History, budget: Budget<'_>) -> Judgement {
     }
 }
 
-/// Bisects for the smallest bound that holds, to the millisecond. Returns `None` if none holds or
-/// the time limit has passed.
+/// Bisects for the smallest staleness bound above `too_small` with which the history passes, to the
+/// millisecond. Returns `None` if there is none or the time limit has passed.
 fn smallest_bound(history: &History, too_small: Micros, budget: Budget<'_>) -> Option<Micros> {
     let holds = |bound| {
         let (backdated, _) = backdate_reads(history, all_reads(bound));
@@ -119,7 +120,8 @@ fn smallest_bound(history: &History, too_small: Micros, budget: Budget<'_>) -> O
     let mut low = too_small.0;
     let mut high = ends.max().unwrap_or(0).max(low + 1);
 
-    while high - low > 1000 {
+    let one_millisecond = 1000;
+    while high - low > one_millisecond {
         if budget.is_time_over() {
             return None;
         }

@@ -156,7 +156,8 @@ impl<'o> JobChecker<'o> {
         JobChecker { operations, jobs, has_adds, last_read, findings: Findings::new() }
     }
 
-    /// Records that the acknowledged operation `id` ran a job, or listed a run of it.
+    /// Records that the acknowledged operation `id` ran the job `value`, or listed a run of it. Reports the
+    /// job if it had not been added, or was done twice.
     fn record_done(&mut self, value: Value, id: OperationId) {
         let operations = self.operations;
         let operation = &operations[id.0 as usize];
@@ -169,16 +170,20 @@ impl<'o> JobChecker<'o> {
         }
 
         if is_read(operation) {
-            if job.seen.replace(id) == Some(id) {
+            let is_listed_twice = job.seen == Some(id);
+            job.seen = Some(id);
+            if is_listed_twice {
                 report(&mut self.findings, id, value, JobViolation::ListedTwice);
             }
         } else if let Some(first) = job.done
             && self.last_read.is_none()
         {
-            // If there is a read, it decides whether the second run repeated the work.
+            // A second run is reported only in a history without a read. Otherwise the read shows whether
+            // that run repeated the work.
             report(&mut self.findings, id, value, JobViolation::RunTwice { first });
         }
 
+        // Keep the operation that ended first.
         if job.done.is_none_or(|done| operations[done.0 as usize].ended > operation.ended) {
             job.done = Some(id);
         }
@@ -295,6 +300,7 @@ impl JobViolation {
     }
 }
 
+/// Builds the anomaly of a job, with the operations that prove it and one sentence.
 fn explain(operations: &[Operation], candidate: &Candidate<(Value, JobViolation)>) -> Anomaly {
     let (job, proof) = candidate.proof;
     let client = |id: OperationId| operations[id.0 as usize].client;

@@ -103,7 +103,8 @@ pub fn check_run(history: &History) -> Judgement {
     let (mut operations, original) = observe(history, |operation| progress.convert(operation));
     let JobProgress { jobs, done } = progress;
 
-    // A job whose add has an unknown outcome may run, but need not.
+    // The test can end while any job is open. So give every add an unknown outcome: then its job may run,
+    // but need not.
     for add in operations.iter_mut().filter(|operation| matches!(operation.what, Action::Add(_))) {
         add.ended = None;
         add.is_failed = false;
@@ -162,10 +163,11 @@ fn check_each_list(
         }
     }
 
+    // A pass, unless a list has no read or an anomaly. The caller writes the summary of a pass.
     let mut judgement = Judgement { verdict: Verdict::Pass, ..Judgement::unknown(NAME, "") };
     let mut anomalies = Vec::new();
     for (list, mut indices) in lists {
-        // Without any add, the checker would accept a job that no client asked for.
+        // The checker lets any job run if a history has no adds at all. So include one, no matter which.
         indices.extend(adds.values().next());
         let of_list: Vec<Operation> =
             indices.iter().map(|index| operations[*index].clone()).collect();

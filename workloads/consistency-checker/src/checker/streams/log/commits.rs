@@ -15,7 +15,8 @@ struct Dependency {
     at: Message,
 }
 
-/// Visits the transactions in topological order, and returns the cycles that prevent one.
+/// Reports the transactions that polled a message before it can have been committed. Visits them in
+/// topological order, each sender before its readers, and returns the cycles that prevent such an order.
 pub(super) fn check(
     history: &History,
     offsets: &OffsetIndex,
@@ -35,6 +36,7 @@ pub(super) fn check(
 
     while let Some(sender) = ready.pop() {
         let since = latest[sender.0 as usize];
+        // The dependencies are sorted by sender.
         let first = dependencies.partition_point(|edge| edge.sender < sender);
         for edge in dependencies[first..].iter().take_while(|edge| edge.sender == sender) {
             let reader = edge.by.0 as usize;
@@ -80,7 +82,8 @@ fn find_dependencies(
     dependencies
 }
 
-/// Returns the cycles among the transactions that the topological sort left over.
+/// Reports and returns the cycles among the transactions that the topological sort left over. Those have an
+/// `in_degree` above zero, which this function clears.
 fn find_cycles(
     dependencies: &[Dependency],
     in_degree: &mut [u32],

@@ -25,7 +25,8 @@ pub(super) struct UndecidedCounts {
     pub(super) repeated: u64,
 }
 
-/// Replays the polls of all consumers.
+/// Replays the polls of all consumers, and reports the messages that they skipped or got out of order, and
+/// those that are lost. Returns the counts of what remains undecided.
 pub(super) fn check(
     history: &History,
     offsets: &OffsetIndex,
@@ -61,6 +62,7 @@ pub(super) fn check(
     }
 
     find_missing_at_end(history, &checker.ends, findings);
+    // `find_lost` looks up gaps by binary search, for which `furthest` sorts and extends them.
     let skips = furthest(checker.skips);
     let starts = furthest(checker.starts);
     let counts = find_lost(history, offsets, &skips, &starts, findings);
@@ -293,6 +295,7 @@ impl ConsumerChecker<'_> {
             report(findings, AnomalyKind::NonmonotonicPoll, delivery.by, proof);
         }
 
+        // Slots number the known messages in order, so the consumer skipped any slot between the two.
         let first = u64::from(previous.slot) + 1;
         self.record_skip(
             delivery.skip_from(first, GapStart::Message(previous.by, offset)),
@@ -355,8 +358,9 @@ fn find_missing_at_end(
         for at in sent.chain(operation.what.polled()) {
             if let Some(end) = ends.get(&at.log)
                 && operation.is_before(&history.operations[end.by.0 as usize])
-                && settled.insert((at.log, at.value))
+                && !settled.contains(&(at.log, at.value))
             {
+                settled.insert((at.log, at.value));
                 let proof = LogViolation::MissingAtEnd { at, by: end.by };
                 report(findings, AnomalyKind::LostWrite, id, proof);
             }
@@ -380,8 +384,10 @@ fn final_messages(history: &History, ends: &FxHashMap<LogId, LogEnd>) -> FxHashS
     messages
 }
 
-/// Reports the messages that a consumer skipped and none got. Counts the committed messages that
-/// no consumer reached.
+/// Reports the messages that a consumer skipped and none got. Counts the committed messages that no
+/// consumer reached. `skips` are the gaps that begin at a known slot, and `starts` those between an
+/// assignment and the first message after it, which cover only messages that were sent after the
+/// assignment.
 fn find_lost(
     history: &History,
     offsets: &OffsetIndex,
@@ -406,7 +412,7 @@ fn find_lost(
                 by_slot.or_else(|| find_gap(starts, log, operation.began, slot))
             });
 
-            // A poll of a later message of the transaction proves that this one was sent.
+            // If a later message of the transaction was polled, this one was sent too.
             let mut later = operation.what.sent().skip(step);
             let was_sent = later.any(|(log, value, offset)| offsets.is_read(log, value, offset));
 
@@ -418,6 +424,7 @@ fn find_lost(
                 None if operation.is_done() => counts.unread += 1,
                 // The transaction may have been aborted before this message was sent.
                 None if history.reads_uncommitted && !was_sent => {}
+                // The transaction was not answered, and consumers got only some of its messages.
                 None => counts.torn += 1,
             }
         }

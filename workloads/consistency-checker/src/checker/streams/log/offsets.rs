@@ -57,7 +57,8 @@ impl OffsetClaim {
 }
 
 impl OffsetIndex {
-    /// Builds the index, and reports claims that contradict each other.
+    /// Builds the index from all claims of polls and sends that a message is at an offset, and reports
+    /// those that contradict each other.
     pub(super) fn new(history: &History, findings: &mut Findings<LogViolation>) -> Self {
         let mut offsets = OffsetIndex {
             slots: Vec::new(),
@@ -88,6 +89,8 @@ impl OffsetIndex {
         for same_offset in claims.chunk_by(|a, b| (a.log, a.offset) == (b.log, b.offset)) {
             offsets.record_offset(same_offset, history.allows_duplicates, findings);
         }
+        // Complete `firsts`: the remaining logs have no slots, and the last entry is the number of all
+        // slots.
         offsets.firsts.resize(history.logs.len() + 1, offsets.slots.len() as u32);
         offsets
     }

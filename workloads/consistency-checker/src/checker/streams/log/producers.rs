@@ -15,7 +15,7 @@ struct AcknowledgedSend {
     by: OperationId,
 }
 
-/// Compares the offsets of all sends.
+/// Reports the committed sends that got a smaller offset than an earlier send to the same log.
 pub(super) fn check(
     history: &History,
     offsets: &OffsetIndex,
@@ -24,6 +24,7 @@ pub(super) fn check(
     let committed =
         || numbered(&history.operations).filter(|(id, _)| offsets.is_done(history, *id));
 
+    // Compare the sends within each operation, and collect the acknowledged ones.
     let mut sends: Vec<AcknowledgedSend> = Vec::new();
     let mut last_offsets = Vec::new();
     for (by, operation) in committed() {
@@ -36,6 +37,7 @@ pub(super) fn check(
         }
     }
 
+    // Compare each send with those that were acknowledged before its operation began.
     let sends = SendIndex::new(sends);
     for (id, operation) in committed() {
         for at in stored_messages(operation, offsets) {

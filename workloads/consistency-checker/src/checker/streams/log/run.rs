@@ -17,7 +17,8 @@ pub fn check_run(history: &History) -> Judgement {
         return unknown;
     }
 
-    // A description with a wrong pointer would look like the loss of every message.
+    // If the store's description looks for the messages in the wrong part of a reply, every poll is empty.
+    // That must not count as the loss of every message.
     let has_messages =
         |reply: &Reply| matches!(reply, Reply::Polled(messages) if !messages.is_empty());
     if !history.operations.iter().filter_map(|operation| operation.reply()).any(has_messages) {
@@ -57,7 +58,8 @@ struct Converter {
 }
 
 impl Converter {
-    /// Returns `None` for an unanswered poll, and for an operation that is not on a log.
+    /// Converts a send or a poll into a transaction of the checker, and notes a final poll that found the
+    /// end of its log. Returns `None` for an unanswered poll, and for an operation that is not on a log.
     fn convert(&mut self, operation: &Operation) -> Option<Action> {
         let (Op::Send { log: name, .. } | Op::Poll { log: name, .. }) = &operation.op else {
             return None;

@@ -25,8 +25,8 @@ struct WatchedKey<'h> {
     events: BTreeMap<u64, (Option<Value>, &'h Operation)>,
 }
 
-/// Judges the keys that have a final read. The verdict is `unknown` if there is none, or if no watch
-/// showed a final value although nothing was compacted.
+/// Checks that the final read of each key returns the value of its last event. The verdict is `unknown` if
+/// no watched key has a final read, or if no watch showed a final value although nothing was compacted.
 pub(crate) fn check(history: &History) -> Judgement {
     let finals = FinalReads::for_durability(history);
     let mut findings = Findings::new();
@@ -46,7 +46,8 @@ pub(crate) fn check(history: &History) -> Judgement {
 
         let Some((&revision, &(last, watch))) = events.last_key_value() else { continue };
         compared += 1;
-        // A write of unknown outcome can take effect between the final read and the final watch.
+        // A write of unknown outcome can take effect after the final read. So the last event is lost only
+        // if its write was acknowledged or watched before that read began.
         if let Some(write) = writes.get(&last)
             && last != *held
             && end(write).min(end(watch)) < begin(read)

@@ -217,7 +217,8 @@ fn index_writes(operations: &[Operation]) -> Result<Writes<'_>, String> {
     Ok(writes)
 }
 
-/// Compares a sequence of events with the writes.
+/// Reports the events that no write explains, that are repeated, that were seen before their write began,
+/// or whose order contradicts the real-time order of their writes.
 fn check_against_writes<'h>(
     operations: &[Operation],
     writes: &Writes<'_>,
@@ -242,7 +243,8 @@ fn check_against_writes<'h>(
             continue;
         }
 
-        if let Some(first) = seen.insert(change, event) {
+        let seen_before = seen.insert(change, event);
+        if let Some(first) = seen_before {
             let proof = WatchViolation::Duplicate { event, first };
             report(findings, AnomalyKind::Duplicate, by, proof);
             continue;
@@ -257,7 +259,7 @@ fn check_against_writes<'h>(
                 let proof = WatchViolation::OutOfOrder { event, write, after, later };
                 report(findings, AnomalyKind::OutOfOrder, by, proof);
             }
-            // IDs are in order of invocation.
+            // IDs are in order of invocation, so `latest` still has the write that began last.
             Some((_, later)) if later > write => {}
             _ => latest = Some((event, write)),
         }

@@ -21,7 +21,8 @@ struct WatcherLog<'h> {
     is_final: bool,
 }
 
-/// Reports the anomalies. Returns the verdict and the summary for the case that there are none.
+/// Checks the log of each watcher against the writes, and that it is a prefix of the longest log. Returns
+/// the verdict and the summary for the case that there is no anomaly.
 pub(super) fn check<'h>(
     operations: &'h [Operation],
     writes: &Writes<'_>,
@@ -160,6 +161,7 @@ fn find_missed_writes<'h>(
             continue;
         }
 
+        // The log shows a write that began after this one had ended, so it must show this one too.
         if operation.is_before(&operations[later.0 as usize]) {
             let proof = WatchViolation::Missed { change, after, later };
             report(findings, AnomalyKind::PollSkip, id, proof);

@@ -139,7 +139,8 @@ fn summarize(watches: &[Watch<'_>], changes: u64, last: u64, unseen: &Unseen) ->
     (Verdict::Pass, summary)
 }
 
-/// Checks each watch by itself. An invalid one would also differ from all others, so it is left out.
+/// Checks each answered watch by itself, and returns the valid ones. An invalid one is only reported,
+/// because it would also differ from all others.
 fn valid_watches<'h>(
     operations: &'h [Operation],
     writes: &Writes<'_>,
@@ -177,7 +178,7 @@ fn valid_watches<'h>(
 }
 
 /// Reports the acknowledged writes that no watcher saw, although watches covered every revision that they
-/// can have.
+/// can have. Returns the counts of the other unseen writes.
 fn find_missed_writes<'h>(
     operations: &'h [Operation],
     writes: &Writes<'_>,
@@ -204,16 +205,19 @@ fn find_missed_writes<'h>(
             continue;
         }
 
-        // Find the lowest revision that the write can have without a watch covering it.
+        // Find the lowest revision that the write can have without a watch covering it. `covered` has
+        // sorted ranges that exclude their ends.
         let lowest = timeline.lowest_revision(operation);
         let range = covered[..covered.partition_point(|(from, _)| *from <= lowest)].last();
         let uncovered = range.map_or(lowest, |(_, to)| lowest.max(*to));
 
         match timeline.first_change_after(operation) {
+            // The write must precede this later change, but no uncovered revision is left before it.
             Some((revision, after)) if uncovered >= revision => {
                 let proof = WatchViolation::Missed { change, after, later: writes[after.change] };
                 report(findings, AnomalyKind::PollSkip, id, proof);
             }
+            // Its revision may have been compacted before a watch reached it.
             _ if Some(uncovered) < compacted => unseen.compacted += 1,
             _ => unseen.late += 1,
         }

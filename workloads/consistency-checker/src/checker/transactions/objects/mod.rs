@@ -292,6 +292,7 @@ pub(super) fn parse<'h>(
     for operation in &history.operations {
         parser.record_operation(operation)?;
     }
+    // One more entry marks where the steps of the last operation end.
     parser.starts.push(parser.steps.len());
 
     // Set aside the objects whose reads cannot identify a version.

@@ -21,12 +21,15 @@ struct ReadStep {
 }
 
 impl Parser<'_> {
-    /// Checks every read, and returns the versions that each transaction read from others.
+    /// Checks every read, and returns the versions that each transaction read from others. Also counts
+    /// the answered transactions and reads.
     pub(super) fn check_reads(
         &mut self,
         history: &History,
         findings: &mut Findings<TxnEvidence>,
     ) -> Vec<(Node, Version)> {
+        // `own` tracks what the current transaction did to each object. An earlier pass has used it
+        // too.
         self.own.fill(OwnSteps::NONE);
         let mut reads = Vec::new();
 
@@ -59,7 +62,8 @@ impl Parser<'_> {
         reads
     }
 
-    /// Checks a read of a list, and returns the version that it saw.
+    /// Checks a read of a list, and returns the version that it saw. If it is not a prefix of the
+    /// longest read, marks the list as incompatible instead.
     fn check_list_read(
         &mut self,
         read: ReadStep,
@@ -69,11 +73,12 @@ impl Parser<'_> {
         self.check_against_later_appends(read, values, findings);
         self.check_against_earlier_steps(read, values, findings);
 
-        // Check the elements only if this read differs from the longest one, or that has invalid
-        // elements. Without any, the initial version and every element are of known order.
+        // `known` counts the initial version and the valid elements of the longest read. If all of them
+        // are valid, the elements of a prefix of that read need no check.
         let Object { known, longest, .. } = self.objects[read.object as usize];
         let longest = longest?;
-        let prefix_length = if known > longest.values.len() && longest.values.starts_with(values) {
+        let is_longest_valid = known > longest.values.len();
+        let prefix_length = if is_longest_valid && longest.values.starts_with(values) {
             Some(values.len())
         } else {
             let are_valid = self.check_elements(read, values, findings);
@@ -140,7 +145,8 @@ impl Parser<'_> {
         if writer.failed { None } else { Some(OperationId(writer.by)) }
     }
 
-    /// Reports the unwritten, aborted and duplicate elements of a read. Returns whether it has none.
+    /// Reports the elements of a read that were never written or occur twice, and the first one of a
+    /// failed transaction, which it also notes in the list. Returns `true` if all elements are valid.
     fn check_elements(
         &mut self,
         read: ReadStep,
@@ -361,8 +367,9 @@ impl Parser<'_> {
         }
     }
 
-    /// Returns the evidence that the longest read has an element after the next one that the same
-    /// transaction appended to that list. `later_writes` are the transaction's remaining writes.
+    /// Checks `element` against the next one that its transaction appended to the same list, and
+    /// returns the evidence if the longest read has them in the opposite order. `later_writes` are the
+    /// transaction's writes after `element`.
     fn swapped_with_next(
         &self,
         element: Version,
@@ -381,7 +388,8 @@ impl Parser<'_> {
         let mut later = later_writes.iter().map(|(_, version)| *version);
         let next = later.find(|version| self.versions[*version as usize].object == object)?;
 
-        // The versions of a list are numbered in list order.
+        // The versions of a list are numbered in list order, which is certain only for the first
+        // `known`.
         if next >= element || !list.order[..list.known].contains(&next) {
             return None;
         }

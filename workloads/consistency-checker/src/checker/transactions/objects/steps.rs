@@ -8,7 +8,9 @@ use crate::operation::{Condition, Key, Op, Outcome, Reason, Reply, StepReply, Va
 use crate::operation::{Step, Transaction};
 
 impl<'h> Parser<'h> {
-    /// Records the steps and writes of an operation.
+    /// Records the steps of an operation, and that it is the writer of its values. It is included as a
+    /// transaction if it was acknowledged and has steps. One of unknown outcome is included later, if a
+    /// read saw its writes.
     pub(super) fn record_operation(&mut self, operation: &'h Operation) -> Result<(), String> {
         let node = operation.id.0;
         let first = self.steps.len();
@@ -20,7 +22,8 @@ impl<'h> Parser<'h> {
 
         self.record_steps(&operation.op, &operation.outcome)?;
 
-        // Failed writes are recorded too, so that a read of one is recognized as an aborted read.
+        // The writer of a failed write is recorded too, so that a read of its value is recognized as an
+        // aborted read. Only its steps are dropped.
         let failed = matches!(operation.outcome, Outcome::Fail(_));
         for index in first..self.steps.len() {
             if let (object, MicroOp::Append(value) | MicroOp::Write(value)) = self.steps[index] {
@@ -93,6 +96,7 @@ impl<'h> Parser<'h> {
             (Op::Read { key, .. }, Some(Reply::Read(value))) => {
                 self.push(key, MicroOp::Read(*value))
             }
+            // A read without an answer shows nothing.
             (Op::Read { .. } | Op::ReadList { .. }, _) => Ok(()),
             (Op::CompareAndSet { key, expect, value }, _) => {
                 self.record_compare_and_set(key, *expect, *value, outcome)
@@ -104,6 +108,7 @@ impl<'h> Parser<'h> {
                 self.record_delete(key, outcome);
                 Ok(())
             }
+            // An unsupported operation does no harm if it certainly had no effect.
             _ if matches!(outcome, Outcome::Fail(_)) => Ok(()),
             _ => Err(format!("\"{op}\" is neither a read nor a write of a register or a list")),
         }
@@ -139,6 +144,7 @@ impl<'h> Parser<'h> {
         reply: Option<&'h Reply>,
         outcome: &Outcome,
     ) -> Result<(), String> {
+        // Without a reply, assume that the conditions held. The results of its reads are then unknown.
         let (succeeded, results) = match reply {
             Some(Reply::Transacted { succeeded, results }) => (*succeeded, results.as_slice()),
             _ => (true, [].as_slice()),

@@ -146,6 +146,8 @@ impl Parser<'_> {
             return Some(add_version(&mut self.versions, object, node, value));
         }
 
+        // The transaction overwrote this value of a register, or wrote it twice and has installed it
+        // already.
         if !object.is_list && (writer.is_intermediate || writer.version.is_some()) {
             return None;
         }

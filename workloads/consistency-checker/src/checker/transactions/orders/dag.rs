@@ -100,11 +100,14 @@ impl Dag {
         Ok(dag)
     }
 
-    /// Lists each vertex after its predecessors, by depth-first search. The error is an edge of a cycle.
+    /// Fills `self.order` so that each vertex comes after its predecessors, by a depth-first search
+    /// along incoming edges that takes its roots in the order `preferred`. The error is an edge of a
+    /// cycle.
     fn sort(&mut self, preferred: &[Vertex]) -> Result<(), Edge> {
         #[derive(Clone, Copy, PartialEq)]
         enum Visit {
             New,
+            /// On the stack, so an edge from it closes a cycle.
             Open,
             Done,
         }
@@ -226,7 +229,9 @@ impl Dag {
     /// Returns the cheapest cycle that begins with `closing`, and otherwise uses only known edges and those
     /// of assignments before the index `limit` (E. Dijkstra, 1959).
     pub(super) fn cycle(&mut self, closing: Edge, limit: u32) -> Option<Vec<Edge>> {
+        // In topological order, no path from the target of `closing` passes a vertex before it.
         let floor = self.position(closing.to);
+
         // The search runs backwards, from the source of `closing` to its target.
         let mut paths = FxHashMap::from_iter([(closing.from, Path { cost: 0, first: closing })]);
         let mut queue = BinaryHeap::from([Reverse((0, closing.from))]);
@@ -236,6 +241,7 @@ impl Dag {
             if vertex == closing.to {
                 break;
             }
+            // A cheaper path was found after this entry was queued.
             if cost > paths[&vertex].cost {
                 continue;
             }
@@ -243,7 +249,8 @@ impl Dag {
             for edge in self.known.get(vertex).iter().chain(&self.added[vertex as usize]) {
                 self.work += 1;
                 let cost = cost + edge.cost();
-                let is_usable = edge.assignment < Some(limit) && self.position(edge.from) >= floor;
+                let is_early_enough = edge.assignment.is_none_or(|index| index < limit);
+                let is_usable = is_early_enough && self.position(edge.from) >= floor;
                 if is_usable && paths.get(&edge.from).is_none_or(|best| cost < best.cost) {
                     paths.insert(edge.from, Path { cost, first: *edge });
                     queue.push(Reverse((cost, edge.from)));

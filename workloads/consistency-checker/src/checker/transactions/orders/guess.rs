@@ -153,6 +153,7 @@ impl Transactions<'_> {
         if is_known || first_writer == NO_TRANSACTION || is_seeded(Bug::KnowsEveryOrder) {
             return true;
         }
+        // The second writer read the earlier version, so it follows the first writer.
         if cycles.reads && self.is_read_then_write(order) {
             return true;
         }
@@ -167,6 +168,7 @@ impl Transactions<'_> {
             Order::RealTime if cycles.rw_edges == RwEdges::None => {
                 self.ends[first_writer as usize] < self.begins[second_writer as usize]
             }
+            // A writer or reader of `earlier` ended before one of `later` began.
             Order::RealTime => spans[earlier as usize].first_end < spans[later as usize].last_begin,
         }
     }

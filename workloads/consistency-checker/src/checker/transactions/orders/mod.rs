@@ -184,7 +184,8 @@ impl<'t, 'h> Orders<'t, 'h> {
             return self.counterexample(minimal, AnomalyKind::LostUpdate);
         }
 
-        // The classes that these transactions refute too, the most severe first.
+        // Find the forbidden classes of cycles that these transactions cannot avoid, the most severe
+        // first.
         let mut refuted: Vec<(Cycles, Refutation)> = Vec::new();
         for class in classes::within(forbidden.cycles) {
             if let Some(refutation) = self.refute(&minimal.nodes, class.into()) {
@@ -195,7 +196,8 @@ impl<'t, 'h> Orders<'t, 'h> {
             return self.counterexample(minimal, classes::anomaly(forbidden.cycles));
         };
 
-        // A proof without cases is easier to follow, even if it needs a wider class.
+        // Prefer a refutation that is one cycle (it has a `proof`) to one by case distinction. It is
+        // easier to follow, even if it needs a wider class.
         let clearest = refuted.iter().position(|(_, refutation)| refutation.proof.is_some());
         let (class, refutation) = refuted.swap_remove(clearest.unwrap_or(0));
 

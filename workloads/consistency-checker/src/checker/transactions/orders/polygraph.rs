@@ -127,7 +127,9 @@ impl<'m> Polygraph<'m> {
         }
     }
 
-    /// Adds the ww edges of known order, and a slot for each version of unknown order.
+    /// Adds a ww edge to each version of known order from the version before it. Each version of
+    /// unknown order gets a slot instead, for the solver to order. `writer` returns the member that
+    /// wrote a version, if any did.
     fn add_writes(
         &mut self,
         transactions: &Transactions<'_>,
@@ -182,7 +184,9 @@ impl<'m> Polygraph<'m> {
         }
     }
 
-    /// Adds the wr edges, the rw edges of known order, and the readers of each slot.
+    /// Adds the edges of each read: wr from its writer, and rw to the writer of the next version if
+    /// that is known. Otherwise the reader is recorded for the slot of its version. `writer` returns
+    /// the member that wrote a version, if any did.
     fn add_reads(
         &mut self,
         transactions: &Transactions<'_>,

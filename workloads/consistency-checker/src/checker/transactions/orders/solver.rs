@@ -144,15 +144,20 @@ impl Solver<'_> {
         let polygraph = self.polygraph;
         let dag = &mut self.trail.dag;
 
-        // No path from these writers passes a vertex before the first of them.
+        // The searches for ancestors can stop at `floor`: in topological order, no path from these
+        // writers passes a vertex before the first of them.
         let starts = near.iter().map(|slot| dag.position(polygraph.start_of_writer(*slot)));
         let floor = starts.min().expect("a version is near itself");
 
+        // The opposite order would add a ww edge from the commit of `later`'s writer to the start of
+        // the other writer. That closes a cycle if this start is an ancestor of that commit.
         dag.clear_marks();
         dag.mark_ancestors(polygraph.commit_of_writer(later), floor);
         let precedes_writer: Vec<bool> =
             near.iter().map(|slot| dag.is_marked(polygraph.start_of_writer(*slot))).collect();
 
+        // It would also add an rw edge from the start of each reader of `later` to the other writer's
+        // commit.
         for reader in polygraph.starts_of_readers(later) {
             dag.mark_ancestors(reader, floor);
         }

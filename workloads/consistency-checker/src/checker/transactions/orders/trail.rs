@@ -200,8 +200,10 @@ impl<'p> Trail<'p> {
         Ok(())
     }
 
-    /// Derives a nogood that has only one pair of the conflict's last level, and backtracks to where that
-    /// pair is forced the other way. Returns the assignment to make.
+    /// Learns from a conflict, as a SAT solver does: derives a nogood (pairs that cannot all hold) with
+    /// only one pair of the latest decision level, and backtracks to where that pair is forced the
+    /// other way. Returns the assignment to make, or the refutation if the conflict depends on no
+    /// guess.
     fn learn(&mut self, conflict: &Conflict) -> Result<(Pair, Reason), Refutation> {
         let mut premises = Premises::default();
         self.add_conflict(conflict, &mut premises);
@@ -294,7 +296,8 @@ impl<'p> Trail<'p> {
         cycles.min_by_key(|cycle| dag::cost(cycle)).expect("the opposite order closed a cycle")
     }
 
-    /// Collects everything that a conflict at level 0 follows from.
+    /// Builds the refutation for a conflict that depends on no guess (level 0), from all the
+    /// assignments and nogoods that it follows from.
     fn refute(&mut self, conflict: &Conflict, mut premises: Premises) -> Refutation {
         // `premises` serves as the work list, and these sets have what was already expanded.
         let mut assignments = BTreeSet::new();
@@ -316,6 +319,8 @@ impl<'p> Trail<'p> {
             }
         }
 
+        // A nogood stands for a case distinction, so with one the proof cannot be shown as a single
+        // cycle.
         let proof = match conflict {
             Conflict::Cycle(cycle) if nogoods.is_empty() => Some(self.prove(cycle, assignments)),
             _ => None,

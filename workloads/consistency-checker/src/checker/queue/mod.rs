@@ -19,13 +19,15 @@
 //! passes. If even the most generous assumption does not, it fails. Otherwise the general search
 //! decides.
 
+mod explain;
+
 use std::collections::BTreeMap;
 
 use rustc_hash::FxHashMap;
 
+use self::explain::explain;
 use super::final_state::tally;
 use super::search::adapter::{self, SearchResult};
-use super::support::explanation;
 use super::support::findings::{Candidate, Findings, Rank, with_anomalies};
 use super::support::time::{ForcedOrder, Interval, LogicalTime, NEVER};
 use super::unjudged;
@@ -388,6 +390,8 @@ impl QueueHistory {
         }
     }
 
+    /// Records `dequeue` in the element with this value. Reports it if the enqueue of the value is missing,
+    /// failed or began too late, or if the value was dequeued already.
     fn match_dequeue(
         &mut self,
         value: Value,
@@ -418,13 +422,14 @@ impl QueueHistory {
         }
 
         element.dequeue = Some(dequeue);
-        // The enqueue took effect before the dequeue ended, whenever it was acknowledged.
+        // Narrow the enqueue: it took effect before the dequeue ended, even if it was acknowledged later.
         if dequeue.end > element.enqueue.begin {
             element.enqueue.end = element.enqueue.end.min(dequeue.end);
         }
     }
 
-    /// Compares each element with the one that was dequeued last among those enqueued before it.
+    /// Reports the elements that overtook an earlier one. Compares each element with the one that was
+    /// dequeued last among those enqueued before it.
     fn check_fifo(&self, findings: &mut Findings<QueueViolation>) {
         // The enqueue and the dequeue of each element that has both.
         let mut by_begin: Vec<(Interval, Interval)> = self
@@ -447,14 +452,14 @@ impl QueueHistory {
                 }
             }
 
-            if let Some((first, late)) = dequeued_last
-                && dequeue.end < late.begin
+            if let Some((earlier_enqueue, late_dequeue)) = dequeued_last
+                && dequeue.end < late_dequeue.begin
             {
-                let rank = Rank { operations: 4, span: late.begin - dequeue.end };
+                let rank = Rank { operations: 4, span: late_dequeue.begin - dequeue.end };
                 let proof = QueueViolation::Overtaken {
-                    first: first.by,
+                    first: earlier_enqueue.by,
                     second: enqueue.by,
-                    taken: late.by,
+                    taken: late_dequeue.by,
                 };
                 findings.add(AnomalyKind::OutOfOrder, dequeue.by, rank, proof);
             }
@@ -496,7 +501,9 @@ impl QueueHistory {
         let mut by_end: Vec<usize> = by_begin.clone();
         by_end.sort_by_key(|index| enqueue(*index).end);
 
-        // Walk backwards, and track the first dequeue of any element that was enqueued later.
+        // Walk from the last enqueue to the first. `gone` is the first operation by whose end the current
+        // element must have left the queue: the final read, or the dequeue of an element that was enqueued
+        // later.
         let mut gone = self.final_read_time();
         let mut later = by_begin.into_iter().rev().peekable();
         let mut missing = Vec::new();
@@ -547,7 +554,8 @@ impl QueueHistory {
     fn report_unassigned(&self, findings: &mut Findings<QueueViolation>) {
         let unknown_before = |end| self.unknown_dequeues.partition_point(|time| time.begin < end);
 
-        // The element at each position needs the dequeue at that position.
+        // `missing` is sorted by the time at which the elements were gone, so the n-th one is explained if
+        // at least n dequeues of unknown outcome had begun by then.
         for (position, MissingElement { index, gone }) in self.missing.iter().enumerate() {
             if position < unknown_before(gone.end) {
                 continue;
@@ -562,8 +570,8 @@ impl QueueHistory {
 
             let unknown = unknown_before(seen.end) as u64;
             if unknown > 0 {
-                let gone = position as u64 + 1;
-                let proof = QueueViolation::TooManyLost { gone, unknown, seen: seen.by };
+                let count = position as u64 + 1;
+                let proof = QueueViolation::TooManyLost { gone: count, unknown, seen: seen.by };
                 findings.add(AnomalyKind::LostWrite, enqueue.by, rank, proof);
             } else if final_read.is_some() {
                 let proof = QueueViolation::Lost { seen: seen.by };
@@ -648,136 +656,6 @@ pub fn is_counted(history: &History, anomaly: &Anomaly) -> bool {
             && *operation.op.key() == anomaly.key
     };
     anomaly.kind == AnomalyKind::LostWrite && history.operations.iter().any(unknown)
-}
-
-fn explain(
-    history: &History,
-    queue: &QueueHistory,
-    candidate: &Candidate<QueueViolation>,
-) -> Anomaly {
-    let describe = |id: OperationId| explanation::operation(history.operation(id));
-    let later = |id: OperationId| explanation::later(history.operation(id));
-    let enqueue_of = |value| queue.element(value).map(|element| element.enqueue.by);
-    let culprit = history.operation(candidate.culprit);
-    let what = describe(culprit.id);
-
-    let (operations, sentence) = match candidate.proof {
-        QueueViolation::Unwritten { value, failed: None } => {
-            (Vec::new(), format!("{what}: no client ever added {value}."))
-        }
-        QueueViolation::Unwritten { failed: Some(failed), .. } => {
-            (vec![failed], format!("{}; {what}.", describe(failed)))
-        }
-        QueueViolation::FutureRead { by } => {
-            (vec![by], format!("{what}; only then {}.", later(by)))
-        }
-        QueueViolation::Duplicate { value, first } => {
-            let sentence = format!("{}; {what}: {value} was taken out twice.", describe(first));
-            ([first].into_iter().chain(enqueue_of(value)).collect(), sentence)
-        }
-        QueueViolation::Overtaken { first, second, taken } => {
-            let enqueues = format!("{}; then {}", describe(first), later(second));
-            let sentence = if taken == culprit.id {
-                format!("{enqueues}; but {what}.")
-            } else {
-                format!("{enqueues}; but {what}, and only then {}.", describe(taken))
-            };
-            (vec![first, second, taken], sentence)
-        }
-        QueueViolation::Skipped { by } => {
-            let sentence = format!(
-                "{}; {what}, which was added only after it, and no client got the first one.",
-                describe(by)
-            );
-            let overtaking = dequeued_value(culprit).and_then(enqueue_of);
-            ([by].into_iter().chain(overtaking).collect(), sentence)
-        }
-        QueueViolation::NotEmpty { earliest } => {
-            explain_occupied(history, queue, culprit.id, earliest)
-        }
-        QueueViolation::Lost { seen } => {
-            (vec![seen], format!("{what}; no client got it, and {} without it.", describe(seen)))
-        }
-        QueueViolation::TooManyLost { gone, unknown, seen } => {
-            let sentence = format!(
-                "{what}; it is one of {gone} elements that no client got and that are not there at the \
-                 end ({}), but dequeues without an answer can have taken only {unknown}.",
-                describe(seen)
-            );
-            (vec![seen], sentence)
-        }
-    };
-    candidate.anomaly(culprit.op.key(), operations, vec![sentence])
-}
-
-fn dequeued_value(operation: &Operation) -> Option<Value> {
-    match operation.reply() {
-        Some(Reply::Dequeued(value)) => *value,
-        _ => None,
-    }
-}
-
-/// Returns the operations and the sentence that explain a false empty result.
-fn explain_occupied(
-    history: &History,
-    queue: &QueueHistory,
-    culprit: OperationId,
-    earliest: LogicalTime,
-) -> (Vec<OperationId>, String) {
-    const SHOWN_MAX: usize = 4;
-    let found =
-        queue.false_empties(|_| earliest).into_iter().find(|(empty, _)| empty.by == culprit);
-    let (_, chain) = found.expect("what was found is found again");
-
-    let mut operations = vec![culprit];
-    let mut clauses = Vec::new();
-    for (position, element) in chain.iter().map(|index| &queue.elements[*index]).enumerate() {
-        operations.push(element.enqueue.by);
-        operations.extend(element.dequeue.map(|dequeue| dequeue.by));
-        if position < SHOWN_MAX {
-            clauses.push(describe_presence(history, queue, element, earliest));
-        }
-    }
-    if chain.len() > SHOWN_MAX {
-        let more = chain.len() - SHOWN_MAX;
-        clauses.push(format!("and {more} more"));
-    }
-
-    let empty = explanation::operation(history.operation(culprit));
-    (operations, format!("{empty}, but it was never empty in that time: {}.", clauses.join("; ")))
-}
-
-/// Describes the time during which an element was certainly in the queue.
-fn describe_presence(
-    history: &History,
-    queue: &QueueHistory,
-    element: &Element,
-    earliest: LogicalTime,
-) -> String {
-    let enqueue = history.operation(element.enqueue.by);
-    let value = match &enqueue.op {
-        Op::Enqueue { value, .. } => value.to_string(),
-        other => other.to_string(),
-    };
-    let client = enqueue.client;
-    let since = explanation::at(enqueue.completed.unwrap_or(enqueue.invoked).at);
-
-    let until = match (element.dequeue, queue.unknown_dequeues.first()) {
-        (Some(dequeue), _) => {
-            let taker = history.operation(dequeue.by);
-            let what = if taker.op.is_read() { "read of what is left" } else { "dequeue of it" };
-            let begun = explanation::at(taker.invoked.at);
-            format!("to {begun}, when {}'s {what} began", taker.client)
-        }
-        (None, Some(unknown)) if unknown.begin == earliest => {
-            let begun = explanation::at(history.operation(unknown.by).invoked.at);
-            format!("to {begun}, when the first dequeue began whose answer is not known")
-        }
-        (None, _) => "until the end, because no client took it".to_string(),
-    };
-    format!(
-        "{value} was there from {since}, when its enqueue by {client} was acknowledged, {until}"
-    )
 }
 
 /// Translates an operation for [`adapter::search_key`].

@@ -1,0 +1,143 @@
+//! Describes a violation of a queue in one sentence, with the operations that prove it.
+
+use super::{Element, QueueHistory, QueueViolation};
+use crate::checker::support::explanation;
+use crate::checker::support::findings::Candidate;
+use crate::checker::support::time::LogicalTime;
+use crate::history::{History, Operation, OperationId};
+use crate::operation::{Op, Reply, Value};
+use crate::verdict::Anomaly;
+
+/// Builds the anomaly, with the operations that prove it and one sentence.
+pub(super) fn explain(
+    history: &History,
+    queue: &QueueHistory,
+    candidate: &Candidate<QueueViolation>,
+) -> Anomaly {
+    let describe = |id: OperationId| explanation::operation(history.operation(id));
+    let later = |id: OperationId| explanation::later(history.operation(id));
+    let enqueue_of = |value| queue.element(value).map(|element| element.enqueue.by);
+    let culprit = history.operation(candidate.culprit);
+    let what = describe(culprit.id);
+
+    let (operations, sentence) = match candidate.proof {
+        QueueViolation::Unwritten { value, failed: None } => {
+            (Vec::new(), format!("{what}: no client ever added {value}."))
+        }
+        QueueViolation::Unwritten { failed: Some(failed), .. } => {
+            (vec![failed], format!("{}; {what}.", describe(failed)))
+        }
+        QueueViolation::FutureRead { by } => {
+            (vec![by], format!("{what}; only then {}.", later(by)))
+        }
+        QueueViolation::Duplicate { value, first } => {
+            let sentence = format!("{}; {what}: {value} was taken out twice.", describe(first));
+            ([first].into_iter().chain(enqueue_of(value)).collect(), sentence)
+        }
+        QueueViolation::Overtaken { first, second, taken } => {
+            let enqueues = format!("{}; then {}", describe(first), later(second));
+            let sentence = if taken == culprit.id {
+                format!("{enqueues}; but {what}.")
+            } else {
+                format!("{enqueues}; but {what}, and only then {}.", describe(taken))
+            };
+            (vec![first, second, taken], sentence)
+        }
+        QueueViolation::Skipped { by } => {
+            let sentence = format!(
+                "{}; {what}, which was added only after it, and no client got the first one.",
+                describe(by)
+            );
+            let overtaking = dequeued_value(culprit).and_then(enqueue_of);
+            ([by].into_iter().chain(overtaking).collect(), sentence)
+        }
+        QueueViolation::NotEmpty { earliest } => {
+            explain_occupied(history, queue, culprit.id, earliest)
+        }
+        QueueViolation::Lost { seen } => {
+            (vec![seen], format!("{what}; no client got it, and {} without it.", describe(seen)))
+        }
+        QueueViolation::TooManyLost { gone, unknown, seen } => {
+            let sentence = format!(
+                "{what}; it is one of {gone} elements that no client got and that are not there at the \
+                 end ({}), but dequeues without an answer can have taken only {unknown}.",
+                describe(seen)
+            );
+            (vec![seen], sentence)
+        }
+    };
+    candidate.anomaly(culprit.op.key(), operations, vec![sentence])
+}
+
+fn dequeued_value(operation: &Operation) -> Option<Value> {
+    match operation.reply() {
+        Some(Reply::Dequeued(value)) => *value,
+        _ => None,
+    }
+}
+
+/// Returns the operations and the sentence that explain why the dequeue `culprit` cannot have found the
+/// queue empty. No dequeue of unknown outcome began before `earliest`.
+fn explain_occupied(
+    history: &History,
+    queue: &QueueHistory,
+    culprit: OperationId,
+    earliest: LogicalTime,
+) -> (Vec<OperationId>, String) {
+    const SHOWN_MAX: usize = 4;
+    // The finding does not store the chain of elements that kept the queue occupied, so compute it again.
+    let found =
+        queue.false_empties(|_| earliest).into_iter().find(|(empty, _)| empty.by == culprit);
+    let (_, chain) = found.expect("what was found is found again");
+
+    let mut operations = vec![culprit];
+    let mut clauses = Vec::new();
+    for (position, element) in chain.iter().map(|index| &queue.elements[*index]).enumerate() {
+        operations.push(element.enqueue.by);
+        operations.extend(element.dequeue.map(|dequeue| dequeue.by));
+        if position < SHOWN_MAX {
+            clauses.push(describe_presence(history, queue, element, earliest));
+        }
+    }
+    if chain.len() > SHOWN_MAX {
+        let more = chain.len() - SHOWN_MAX;
+        clauses.push(format!("and {more} more"));
+    }
+
+    let empty = explanation::operation(history.operation(culprit));
+    (operations, format!("{empty}, but it was never empty in that time: {}.", clauses.join("; ")))
+}
+
+/// Describes the time during which an element was certainly in the queue. `earliest` is the invocation of
+/// the first dequeue of unknown outcome, which may have taken it.
+fn describe_presence(
+    history: &History,
+    queue: &QueueHistory,
+    element: &Element,
+    earliest: LogicalTime,
+) -> String {
+    let enqueue = history.operation(element.enqueue.by);
+    let value = match &enqueue.op {
+        Op::Enqueue { value, .. } => value.to_string(),
+        other => other.to_string(),
+    };
+    let client = enqueue.client;
+    let since = explanation::at(enqueue.completed.unwrap_or(enqueue.invoked).at);
+
+    let until = match (element.dequeue, queue.unknown_dequeues.first()) {
+        (Some(dequeue), _) => {
+            let taker = history.operation(dequeue.by);
+            let what = if taker.op.is_read() { "read of what is left" } else { "dequeue of it" };
+            let begun = explanation::at(taker.invoked.at);
+            format!("to {begun}, when {}'s {what} began", taker.client)
+        }
+        (None, Some(unknown)) if unknown.begin == earliest => {
+            let begun = explanation::at(history.operation(unknown.by).invoked.at);
+            format!("to {begun}, when the first dequeue began whose answer is not known")
+        }
+        (None, _) => "until the end, because no client took it".to_string(),
+    };
+    format!(
+        "{value} was there from {since}, when its enqueue by {client} was acknowledged, {until}"
+    )
+}
