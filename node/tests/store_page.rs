@@ -123,6 +123,7 @@ fn looked_at(sources: &BTreeMap<String, String>, switch: &str) -> BTreeSet<CodeL
 #[test]
 fn every_switch_is_read_exactly_where_the_table_says() {
     let sources = sources();
+    let mut wrong = Vec::new();
     for switch in SWITCHES {
         let row = format!("| `{}` | ", switch.name);
         let row = PAGE.lines().find_map(|line| line.strip_prefix(&row));
@@ -131,6 +132,14 @@ fn every_switch_is_read_exactly_where_the_table_says() {
         let first = places(first);
         assert_eq!(first.len(), 1, "{}: decided in one place", switch.name);
         let named: BTreeSet<CodeLocation> = first.into_iter().chain(places(others)).collect();
-        assert_eq!(named, looked_at(&sources, switch.name), "{}", switch.name);
+
+        let read = looked_at(&sources, switch.name);
+        wrong.extend(
+            named.difference(&read).map(|place| format!("{}: remove {place:?}", switch.name)),
+        );
+        wrong
+            .extend(read.difference(&named).map(|place| format!("{}: add {place:?}", switch.name)));
     }
+
+    assert!(wrong.is_empty(), "{}", wrong.join("\n"));
 }

@@ -243,14 +243,14 @@ pub const BUGS: [BugSpec; 35] = [
         bug: Bug::ResurrectTornTail,
         name: "resurrect-torn-tail",
         meaning: "after a crash, a node uses the readable part of a half-written log record",
-        place: "storage/wal/recovery.rs, segment",
+        place: "storage/wal/recovery.rs, read_segment",
         anomaly: "lost-write",
     },
     BugSpec {
         bug: Bug::SkipChecksum,
         name: "skip-checksum",
         meaning: "a node accepts a log record although its checksum is wrong",
-        place: "storage/wal/recovery.rs, frames",
+        place: "storage/wal/recovery.rs, read_frames",
         anomaly: "divergence",
     },
     BugSpec {

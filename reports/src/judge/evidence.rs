@@ -107,7 +107,7 @@ pub(super) fn check(run: &Facts<'_>, hits: &[Hit]) -> Vec<EvidenceCheck> {
     if kinds.contains(&OpKind::CompareAndSet) {
         checks.push(branches(&coverage).with_load_help(history));
     }
-    checks.push(nodes(&coverage, history).with_load_help(history));
+    checks.push(nodes(&coverage, history));
     checks.extend(groups(history, &Groups::from_events(run.events), faults));
 
     if !faults.is_empty() {
@@ -183,7 +183,27 @@ fn nodes(coverage: &Coverage, history: &History) -> EvidenceCheck {
     }
 
     let rule = format!("each served or refused >= {BY_EACH_NODE}");
-    EvidenceCheck::new("nodes", rule, observed.join(", "), is_met)
+    let check = EvidenceCheck::new("nodes", rule, observed.join(", "), is_met);
+    match coverage.ok_by_node.keys().find_map(|node| undeclared_refusal(history, *node)) {
+        Some(help) => check.with_help(&help),
+        None => check.with_load_help(history),
+    }
+}
+
+/// Returns advice if all writes at a node ended with the same unknown outcome. That is how a follower
+/// looks whose refusal the description does not know, and a longer run would not help then.
+fn undeclared_refusal(history: &History, node: NodeId) -> Option<String> {
+    let at_node = |operation: &&Operation| operation.node == Some(node) && !operation.is_final;
+    let mut writes = history.operations.iter().filter(at_node).filter(|sent| !sent.op.is_read());
+    let first = &writes.next()?.outcome;
+    let Outcome::Info(reason) = first else { return None };
+
+    writes.all(|write| write.outcome == *first).then(|| {
+        format!(
+            "every write at {node} ended with \"{reason}\"; if the store does nothing when it answers \
+             so, list that answer in `fails` of the description"
+        )
+    })
 }
 
 /// Requires of a sharded store that every group which got requests served one, and that no replica
@@ -442,6 +462,18 @@ mod tests {
         assert_eq!(refusal.as_deref(), Some("1 of 1 operations `read` failed with \"no-leader\""));
         builder.read(1, 1, "r0", None, 3_000, 4_000);
         assert_eq!(dominant_refusal(&builder.history()), None);
+    }
+
+    #[test]
+    fn a_node_at_which_all_writes_have_one_unknown_outcome_gets_advice_on_fails() {
+        let mut builder = HistoryBuilder::new("register", 3);
+        builder.write_unknown(1, 1, "r0", 1, 1_000, 2_000, "not-the-leader");
+        let advice = undeclared_refusal(&builder.history(), NodeId(1)).unwrap();
+        assert!(advice.starts_with("every write at n1 ended with \"not-the-leader\""), "{advice}");
+        assert_eq!(undeclared_refusal(&builder.history(), NodeId(2)), None);
+
+        builder.write_unknown(2, 1, "r0", 2, 3_000, 4_000, "timeout");
+        assert_eq!(undeclared_refusal(&builder.history(), NodeId(1)), None);
     }
 
     #[test]

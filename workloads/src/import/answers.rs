@@ -333,23 +333,32 @@ fn interpret_status(raw: &mut RawOperation<'_>) {
 
     let may_get_status = match raw.function {
         "acquire" | "release" | "delete" => true,
-        // Without an argument, the map may be the written value. After a boolean argument, a boolean
-        // result would be taken for that value.
+        // Without an argument, the map may be the written value.
         "write" | "put" | "append" | "cas" | "add" | "remove" | "enqueue" | "transfer" => {
-            !matches!(argument, Edn::Nil | Edn::Bool(_))
+            argument != Edn::Nil
         }
         _ => false,
     };
-    if !may_get_status || argument.holds(&answer) {
+    if !may_get_status || argument.contains(&answer) {
         return;
     }
 
     let is_error = |error: &Edn<'_>| !matches!(error, Edn::Nil | Edn::Bool(false) | Edn::Text(""));
     if answer.get("error").is_some_and(is_error) {
         raw.end = Completion::Info;
-    } else if has_success_flag(entries, false) {
+        return;
+    }
+
+    // After a boolean argument, `interpret_success_flag` would take a boolean for the written value.
+    let is_update = !matches!(raw.function, "acquire" | "release" | "delete");
+    if is_update && matches!(argument, Edn::Bool(_)) {
+        return;
+    }
+
+    if has_success_flag(entries, false) {
         raw.end = Completion::Ok(Edn::Bool(false));
     } else if has_success_flag(entries, true) && raw.function == "cas" {
+        // Only a compare-and-set needs this: `expect_confirmed_swap` does not accept a map.
         raw.end = Completion::Ok(Edn::Bool(true));
     }
 }

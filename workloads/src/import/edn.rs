@@ -66,12 +66,12 @@ impl<'a> Edn<'a> {
     }
 
     /// Returns whether this form equals `form` or contains it at any depth.
-    pub(crate) fn holds(&self, form: &Edn<'_>) -> bool {
+    pub(crate) fn contains(&self, form: &Edn<'_>) -> bool {
         self == form
             || match self {
-                Edn::Sequence(items) => items.iter().any(|item| item.holds(form)),
+                Edn::Sequence(items) => items.iter().any(|item| item.contains(form)),
                 Edn::Map(entries) => {
-                    entries.iter().any(|(key, value)| key.holds(form) || value.holds(form))
+                    entries.iter().any(|(key, value)| key.contains(form) || value.contains(form))
                 }
                 _ => false,
             }

@@ -25,12 +25,12 @@ use tokio::time::Instant;
 
 use super::acknowledgements::{Acknowledgements, HeldClient};
 use super::reservations::Reservations;
-use super::wait::{Blocked, NoEvent, Scope, Wait, WriteCounts};
+use super::wait::{Blocked, Scope, Wait, WriteCounts};
 use super::{
-    Action, ActivePeriod, ClusterView, Evidence, FaultContext, Feature, GroupView, MAX_WAIT,
-    ResolvedFault, Resource, Skip, catch_up,
+    Action, ActivePeriod, ClusterView, Evidence, FaultContext, Feature, GroupView, ResolvedFault,
+    Resource, catch_up,
 };
-use crate::faults::schedule::{Condition, End, FaultPlan, FollowRule, PlannedFault, Start};
+use crate::faults::schedule::{End, FaultPlan, FollowRule, PlannedFault, Start};
 use crate::store::GroupId;
 use crate::testbed::Testbed;
 use crate::testbed::clock::{Clock, micros};

@@ -87,7 +87,7 @@ impl<'c> Pairing<'c> {
         end: FileEnd,
         emit: &mut impl FnMut(&RawOperation<'_>) -> Result<(), HistoryError>,
     ) -> Result<FileSummary, HistoryError> {
-        if let Some(error) = self.processes.missing_completion() {
+        if let Some(error) = self.processes.continued_without_completion() {
             return Err(self.root_cause(error));
         }
 

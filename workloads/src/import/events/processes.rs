@@ -42,7 +42,7 @@ impl Processes {
 
     /// Returns an error if a numbered or named process continued although an operation never
     /// completed. Such a process is a single client, so a completion is missing from the file.
-    pub(super) fn missing_completion(&self) -> Option<HistoryError> {
+    pub(super) fn continued_without_completion(&self) -> Option<HistoryError> {
         let mut overtaken = Vec::new();
         for (process, state) in self.all().filter(|(process, _)| *process != Process::Unnamed) {
             for (invocation, _) in state.open.iter() {

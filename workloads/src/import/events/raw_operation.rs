@@ -83,7 +83,7 @@ impl<'a> RawOperation<'a> {
     /// Returns the error for a value that does not fit the model, at the event that contains it.
     pub(crate) fn malformed(&self, expected: &str, got: &Edn<'_>) -> HistoryError {
         let position = match self.end_position {
-            Some(position) if !self.argument.holds(got) => position,
+            Some(position) if !self.argument.contains(got) => position,
             _ => self.position,
         };
         position.malformed(format!(

@@ -199,7 +199,7 @@ fn expect_same_send(
 ) -> Result<(), HistoryError> {
     if let Some(sent) = requested.get(2)
         && *sent != Edn::Nil
-        && !message.holds(sent)
+        && !message.contains(sent)
     {
         let expected = format!("the message {sent} that was sent, after its offset");
         return Err(raw.malformed(&expected, answer));

@@ -57,13 +57,21 @@ pub(super) fn explain(
         QueueViolation::Lost { seen } => {
             (vec![seen], format!("{what}; no client got it, and {} without it.", describe(seen)))
         }
-        QueueViolation::TooManyLost { gone, unknown, seen } => {
+        QueueViolation::TooManyLost { missing, unknown, seen } => {
             let sentence = format!(
-                "{what}; it is one of {gone} elements that no client got and that are not there at the \
+                "{what}; it is one of {missing} elements that no client got and that are not there at the \
                  end ({}), but dequeues without an answer can have taken only {unknown}.",
                 describe(seen)
             );
             (vec![seen], sentence)
+        }
+        QueueViolation::TooManySkipped { missing, unknown, by } => {
+            let sentence = format!(
+                "{}; {what}, which was added only after it. No client got {missing} such earlier \
+                 elements, and dequeues without an answer can have taken only {unknown}.",
+                describe(by)
+            );
+            (vec![by, queue.unknown_dequeues[0].by], sentence)
         }
     };
     candidate.anomaly(culprit.op.key(), operations, vec![sentence])

@@ -28,7 +28,7 @@ use rustc_hash::FxHashMap;
 use self::explain::explain;
 use super::final_state::tally;
 use super::search::adapter::{self, SearchResult};
-use super::support::findings::{Candidate, Findings, Rank, with_anomalies};
+use super::support::findings::{Findings, Rank, with_anomalies};
 use super::support::time::{ForcedOrder, Interval, LogicalTime, NEVER};
 use super::unjudged;
 use crate::checker::search::Budget;
@@ -230,9 +230,16 @@ enum QueueViolation {
     },
     /// More elements are missing than dequeues of unknown outcome can have removed.
     TooManyLost {
-        gone: u64,
+        missing: u64,
         unknown: u64,
         seen: OperationId,
+    },
+    /// A dequeue skipped more elements than dequeues of unknown outcome can have removed. `by` enqueued
+    /// one of them.
+    TooManySkipped {
+        missing: u64,
+        unknown: u64,
+        by: OperationId,
     },
 }
 
@@ -557,28 +564,31 @@ impl QueueHistory {
         // `missing` is sorted by the time at which the elements were gone, so the n-th one is explained if
         // at least n dequeues of unknown outcome had begun by then.
         for (position, MissingElement { index, gone }) in self.missing.iter().enumerate() {
-            if position < unknown_before(gone.end) {
+            let is_explained_at = |time: &Interval| position < unknown_before(time.end);
+            if is_explained_at(gone) {
                 continue;
             }
 
-            // Prefer the proof by the final read to that by an element that overtook this one.
-            let final_read =
-                self.final_read_time().filter(|read| position >= unknown_before(read.end));
-            let seen = final_read.unwrap_or(*gone);
+            // The final read proves a loss. The dequeue of a later element proves only a wrong order.
+            let final_read = self.final_read_time().filter(|read| !is_explained_at(read));
+            let witness = final_read.unwrap_or(*gone);
             let enqueue = self.elements[*index].enqueue;
-            let rank = Rank { operations: 2, span: seen.begin.abs_diff(enqueue.begin) };
+            let rank = Rank { operations: 2, span: witness.begin.abs_diff(enqueue.begin) };
 
-            let unknown = unknown_before(seen.end) as u64;
-            if unknown > 0 {
-                let count = position as u64 + 1;
-                let proof = QueueViolation::TooManyLost { gone: count, unknown, seen: seen.by };
-                findings.add(AnomalyKind::LostWrite, enqueue.by, rank, proof);
-            } else if final_read.is_some() {
-                let proof = QueueViolation::Lost { seen: seen.by };
+            let missing = position as u64 + 1;
+            let unknown = unknown_before(witness.end) as u64;
+            if final_read.is_some() {
+                let proof = match unknown {
+                    0 => QueueViolation::Lost { seen: witness.by },
+                    _ => QueueViolation::TooManyLost { missing, unknown, seen: witness.by },
+                };
                 findings.add(AnomalyKind::LostWrite, enqueue.by, rank, proof);
             } else {
-                let proof = QueueViolation::Skipped { by: enqueue.by };
-                findings.add(AnomalyKind::OutOfOrder, seen.by, rank, proof);
+                let proof = match unknown {
+                    0 => QueueViolation::Skipped { by: enqueue.by },
+                    _ => QueueViolation::TooManySkipped { missing, unknown, by: enqueue.by },
+                };
+                findings.add(AnomalyKind::OutOfOrder, witness.by, rank, proof);
             }
         }
     }
@@ -655,7 +665,12 @@ pub fn is_counted(history: &History, anomaly: &Anomaly) -> bool {
         matches!((&operation.op, &operation.outcome), (Op::Dequeue { .. }, Outcome::Info(_)))
             && *operation.op.key() == anomaly.key
     };
-    anomaly.kind == AnomalyKind::LostWrite && history.operations.iter().any(unknown)
+
+    if anomaly.kind == AnomalyKind::LostWrite {
+        history.operations.iter().any(unknown)
+    } else {
+        anomaly.operations.iter().any(|id| unknown(history.operation(*id)))
+    }
 }
 
 /// Translates an operation for [`adapter::search_key`].
