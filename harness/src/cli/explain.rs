@@ -118,8 +118,9 @@ fn add_suite_topics(topics: &mut Vec<Topic<'_>>, kinds: &KnownTargets) {
     for (name, summary) in WORKLOADS {
         topics.push(topic(name, move || explain_workload(name, summary)));
     }
-    for kind in kinds.iter().cloned() {
-        topics.push(topic(kind.name(), move || explain_target(&kind)));
+    for kind in kinds.iter() {
+        let description = kind.clone();
+        topics.push(topic(kind.name(), move || explain_target(&description)));
     }
 }
 
