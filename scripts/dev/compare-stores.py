@@ -23,6 +23,8 @@ LOAD = {"clients": 24, "rate": 30, "duration": "16s", "timeout": "2s"}
 SCHEDULE = {"at": "2s", "for": "10s"}
 # It never overwrites a value, so every lost write is found.
 WORKLOAD = {"set": {"lists": 0}}
+# Kafka has a partition for each key, so it gets the same values in a few logs.
+OTHER_WORKLOADS = {"kafka": "log"}
 # The forms of each fault. A store gets the first that it supports.
 FAULTS = {
     "kill": [{"kill": {"node": victim, **SCHEDULE}} for victim in ("leader", "n1")],
@@ -31,7 +33,7 @@ FAULTS = {
     "power-cut": [{"disk-loss": {"node": "all", "at": "4s", "for": "1s"}}],
 }
 # The words for the most common anomalies. Any other has its own name.
-SHORT_NAMES = {"lost-write": "**lost**", "stale-read": "stale"}
+SHORT_NAMES = {"lost-write": "**lost**", "divergence": "**diverged**", "stale-read": "stale"}
 
 
 def suite(store, runs):
@@ -40,9 +42,10 @@ def suite(store, runs):
 
 def supported_runs(store):
     """Yields a run for each fault that the store supports in some form."""
+    workload = OTHER_WORKLOADS.get(store, WORKLOAD)
     for name, forms in FAULTS.items():
         for fault in forms:
-            run = {"name": name, "workload": WORKLOAD, "faults": [fault], "sync_before_load": name == "power-cut"}
+            run = {"name": name, "workload": workload, "faults": [fault], "sync_before_load": name == "power-cut"}
             checked = subprocess.run([PROGRAM, "validate", "-"], input=suite(store, [run]), capture_output=True, text=True)
             if checked.returncode == 0:
                 yield run
@@ -64,7 +67,8 @@ def cell(run):
     return "ok" if run["result"] == "pass" else "undecided"
 
 
-def row(store, directory):
+def run_store(store, directory):
+    """Runs a store, and returns its row."""
     out = directory / store
     command = [PROGRAM, "run", "-", "--seed", "1", "--quiet", "--out", out]
     text = suite(store, list(supported_runs(store)))
@@ -73,13 +77,20 @@ def row(store, directory):
     if not summary.exists():
         sys.exit(f"{store} did not run (exit code {code}); is it installed?")
 
-    runs = json.loads(summary.read_text())["runs"]
-    cells = dict.fromkeys(FAULTS, "not run") | {run["name"]: cell(run) for run in runs}
-    has_page = (ROOT / f"workloads/stores/{store}/README.md").exists()
-    name = f"[{store}](../workloads/stores/{store}/README.md)" if has_page else store
-    line = f"| {name} {runs[0]['target'].get('version', '')} | {' | '.join(cells.values())} |\n"
+    line = row(store, json.loads(summary.read_text())["runs"])
     print(line, end="", flush=True)
     return line
+
+
+def row(store, runs):
+    has_page = (ROOT / f"workloads/stores/{store}/README.md").exists()
+    name = f"[{store}](../workloads/stores/{store}/README.md)" if has_page else store
+    version = re.search(r"\d[\d.]*", runs[0]["target"].get("version", ""))
+    if version:
+        name += f" {version.group()}"
+
+    cells = dict.fromkeys(FAULTS, "not run") | {run["name"]: cell(run) for run in runs}
+    return f"| {name} | {' | '.join(cells.values())} |\n"
 
 
 def main():
@@ -91,7 +102,7 @@ def main():
 
     stores = sys.argv[2:] or list(rows)
     with ThreadPoolExecutor(int(os.environ.get("JOBS", 2))) as pool:
-        rows.update(zip(stores, pool.map(lambda store: row(store, Path(sys.argv[1])), stores)))
+        rows.update(zip(stores, pool.map(lambda store: run_store(store, Path(sys.argv[1])), stores)))
 
     PAGE.write_text(before + HEADER + "".join(rows[store] for store in sorted(rows)) + rest[len(table):])
 

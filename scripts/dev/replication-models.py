@@ -1,10 +1,10 @@
 #!/usr/bin/env python3
 """Regenerates the table in docs/reference/replication-models.md from runs of the built-in store.
 
-Usage: scripts/dev/replication-models.py [SEED]      (about four minutes; use an idle machine)
+Usage: scripts/dev/replication-models.py [SEED]      (about three minutes; use an idle machine)
 SPLITBRAIN=FILE uses that binary instead of building one.
 
-Every model gets the same four runs. The cells come from their summary.json and history.jsonl.
+Every model gets the same three runs. The cells come from their summary.json and history.jsonl.
 """
 import json
 import os
@@ -39,7 +39,6 @@ def suite():
         # The partition lasts until the load ends, so that no later write hides what it cost.
         cut = [{"partition": {"isolate": victim, "at": "2s", "for": "6s"}}]
         for name, keys in {
-            "nearby": {"workload": REGISTERS, "duration": "5s"},
             "regions": {"workload": REGISTERS, "duration": "5s", "regions": REGIONS},
             "registers": {"workload": REGISTERS, "faults": cut},
             "set": {"workload": {"set": {"by-key": True}}, "faults": cut},
@@ -93,12 +92,9 @@ def agreement(run):
 
 
 def column(program, directory, runs, profile):
-    nearby, regions, registers, elements = (
-        runs[f"{profile}-{name}"] for name in ("nearby", "regions", "registers", "set")
-    )
+    regions, registers, elements = (runs[f"{profile}-{name}"] for name in ("regions", "registers", "set"))
     history = directory / registers["directory"] / "history.jsonl"
     return {
-        "median write, nearby": write_latency(nearby),
         "median write, 100 ms between regions": write_latency(regions),
         "writes that succeed at the node that is cut off": writes_during_partition(registers, history, True),
         "writes that succeed at the other nodes": writes_during_partition(registers, history, False),
