@@ -16,7 +16,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use splitbrain::testbed::LinkChange::{AddProfile, RemoveProfile};
-use splitbrain::testbed::host::local::RunAddress;
+use splitbrain::testbed::local::RunAddress;
 use splitbrain::testbed::network::{LinkProfile, Links as _, Proxies};
 use splitbrain_reports::record::Link;
 use splitbrain_workloads::operation::NodeId;
@@ -39,10 +39,13 @@ type Result<T> = std::result::Result<T, Box<dyn std::error::Error>>;
 fn main() -> Result<()> {
     match std::env::args().nth(1).as_deref() {
         Some("server") => server(),
-        _ => match measure()? {
-            true => Ok(()),
-            false => Err("a limit was missed".into()),
-        },
+        _ => {
+            if measure()? {
+                Ok(())
+            } else {
+                Err("a limit was missed".into())
+            }
+        }
     }
 }
 

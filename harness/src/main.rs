@@ -30,9 +30,10 @@ struct Disk {
 
 fn main() -> ExitCode {
     // The reaper and the launcher are this same program, and must start before any thread does.
-    if let Some(code) = splitbrain::testbed::host::local::reaper::main() {
+    if let Some(code) = splitbrain::testbed::local::reaper::main() {
         return code;
     }
+
     let arguments = std::env::args_os().skip(1);
     match std::env::args().nth(1).as_deref() {
         Some("node") => splitbrain_node::run(Node::parse_from(arguments).arguments),

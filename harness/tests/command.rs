@@ -217,11 +217,10 @@ fn copy(from: &Path, to: &Path) {
     for entry in fs::read_dir(from).unwrap() {
         let entry = entry.unwrap();
         let target = to.join(entry.file_name());
-        match entry.file_type().unwrap().is_dir() {
-            true => copy(&entry.path(), &target),
-            false => {
-                fs::copy(entry.path(), target).unwrap();
-            }
+        if entry.file_type().unwrap().is_dir() {
+            copy(&entry.path(), &target)
+        } else {
+            fs::copy(entry.path(), target).unwrap();
         }
     }
 }
@@ -505,6 +504,24 @@ fn everything_that_can_be_named_in_a_suite_is_listed_and_explained() {
         assert!(text.contains(name), "{text}");
         assert!(text.lines().all(|line| line.chars().count() <= 100), "{text}");
     }
+}
+
+#[test]
+fn the_further_suites_of_a_store_are_listed_only_after_its_name() {
+    let directory = tempfile::tempdir().unwrap();
+    let list = |words: &[&str]| run_to_end(splitbrain(directory.path()).arg("list").args(words));
+
+    for (code, short, _) in [list(&[]), list(&["suites"])] {
+        assert_eq!(code, 0);
+        assert!(short.contains("\n  redis ") && !short.contains("redis-locks"), "{short}");
+    }
+
+    let (code, of_store, _) = list(&["suites", "redis"]);
+    assert_eq!(code, 0);
+    assert!(of_store.contains("redis-locks") && of_store.contains("valkey"), "{of_store}");
+
+    assert_eq!(list(&["suites", "redis-locks"]).0, 2);
+    assert_eq!(list(&["faults", "redis"]).0, 2);
 }
 
 /// Runs many clients after the shell command `limits` has limited the open files.

@@ -28,7 +28,7 @@ impl Engine {
         let packages = std::env::var_os("SPLITBRAIN_TEST_ENGINE");
         let Some(packages) = packages.filter(|_| has_etcd && nix::unistd::geteuid().is_root())
         else {
-            let line = "SKIPPED: Compose needs root, etcd and SPLITBRAIN_TEST_ENGINE; see scripts/dev/engine.sh";
+            let line = "SKIPPED compose: it needs root, etcd and SPLITBRAIN_TEST_ENGINE; see scripts/dev/engine.sh";
             // The test runner would capture `eprintln!`.
             let mut stderr = std::io::stderr();
             writeln!(stderr, "{line}").unwrap();
@@ -98,7 +98,7 @@ impl Drop for Engine {
 }
 
 fn children(pid: u32) -> Vec<u32> {
-    let table = splitbrain::testbed::host::local::process_table::ProcessTable::read();
+    let table = splitbrain::testbed::local::process_table::ProcessTable::read();
     table.children(pid).map(|child| child.pid).collect()
 }
 

@@ -12,6 +12,9 @@ use splitbrain::suite::settings::{self, Assignment};
 use splitbrain_workloads::operation::NodeId;
 use splitbrain_workloads::seed::Seed;
 
+/// Ten minutes of reading. The details of a longer guide belong on a reference page.
+const GUIDE_WORDS_MAX: usize = 2000;
+
 fn root() -> &'static Path {
     Path::new(env!("CARGO_MANIFEST_DIR")).parent().unwrap()
 }
@@ -65,14 +68,37 @@ fn commands(page: &str) -> Vec<(Vec<String>, bool)> {
     commands
 }
 
-fn pages() -> Vec<PathBuf> {
-    let pages = fs::read_dir(root().join("docs")).unwrap().map(|entry| entry.unwrap().path());
-    let pages = pages.chain(crate::suites::store_pages());
-    let is_page = |path: &PathBuf| path.extension().is_some_and(|extension| extension == "md");
+/// Returns the Markdown files in a directory and in all directories below it.
+fn pages_below(directory: &Path) -> Vec<PathBuf> {
+    let mut pages = Vec::new();
+    for entry in fs::read_dir(directory).unwrap() {
+        let path = entry.unwrap().path();
+        if path.is_dir() {
+            pages.extend(pages_below(&path));
+        } else if path.extension().is_some_and(|extension| extension == "md") {
+            pages.push(path);
+        }
+    }
     pages
-        .filter(is_page)
-        .chain(["README.md", "CHANGELOG.md"].map(|file| root().join(file)))
-        .collect()
+}
+
+/// Returns all pages except ARCHITECTURE.md.
+pub(crate) fn pages() -> Vec<PathBuf> {
+    let mut pages = pages_below(&root().join("docs"));
+    pages.extend(crate::suites::store_pages());
+    pages.extend(["README.md", "CHANGELOG.md", "CONTRIBUTING.md"].map(|file| root().join(file)));
+    pages
+}
+
+#[test]
+fn no_guide_takes_more_than_ten_minutes_to_read() {
+    let guides = pages_below(&root().join("docs/guides"));
+    assert!(guides.len() > 10, "only {} guides were found", guides.len());
+
+    for guide in guides {
+        let count = fs::read_to_string(&guide).unwrap().split_whitespace().count();
+        assert!(count <= GUIDE_WORDS_MAX, "{} has {count} words", guide.display());
+    }
 }
 
 #[test]
@@ -161,7 +187,8 @@ fn the_release_gate_prints_one_screen_as_the_readme_shows_it() {
     assert!(lines <= 40, "the screen has {lines} lines");
 
     let readme = fs::read_to_string(root().join("README.md")).unwrap();
-    let shown = readme.split("```text\n").nth(1).unwrap();
+    let (_, section) = readme.split_once("## The release gate").unwrap();
+    let shown = section.split("```text\n").nth(1).unwrap();
     let (shown, _) = shown.split_once("TIMELINE").unwrap();
     let without_numbers =
         |text: &str| text.replace(|c: char| c.is_numeric() || c.is_whitespace(), "");
@@ -237,13 +264,13 @@ fn the_tutorial_does_what_it_says() {
 
 #[test]
 fn a_split_brain_by_hand_loses_a_write_as_its_page_says() {
-    assert_eq!(execute(&fs::read_to_string(root().join("docs/by-hand.md")).unwrap()), 2);
+    assert_eq!(execute(&fs::read_to_string(root().join("docs/guides/by-hand.md")).unwrap()), 2);
 }
 
 /// The two tests of all pages check the commands of Splitbrain itself.
 #[test]
 fn every_concept_has_a_command() {
-    let page = fs::read_to_string(root().join("docs/concepts.md")).unwrap();
+    let page = fs::read_to_string(root().join("docs/guides/concepts.md")).unwrap();
     let rows = page.lines().filter(|line| line.starts_with("| ") && !line.starts_with("| **"));
 
     for row in rows.skip(1) {
@@ -254,9 +281,9 @@ fn every_concept_has_a_command() {
 
 #[test]
 fn the_first_example_of_a_history_is_judged_as_its_page_says() {
-    let page = fs::read_to_string(root().join("docs/checker.md")).unwrap();
-    let (_, part) = page.split_once("## Checking a history file\n").unwrap();
-    let (example, _) = part.split_once("`splitbrain check` reads the format").unwrap();
+    let page = fs::read_to_string(root().join("docs/guides/checking-a-history.md")).unwrap();
+    let (_, part) = page.split_once("## A first example\n").unwrap();
+    let (example, _) = part.split_once("\n## ").unwrap();
     assert_eq!(execute(example), 2);
 }
 
@@ -300,8 +327,8 @@ fn every_word_of_the_reports_is_explained() {
     // The samples lack some kinds of operation and some failure reasons, so add those.
     let source = |file: &str| fs::read_to_string(root().join(file)).unwrap();
     words.extend(splitbrain_workloads::operation::OpKind::ALL.map(|kind| kind.to_string()));
-    for client in ["answer", "driver", "http"] {
-        let client = source(&format!("harness/src/store/{client}.rs"));
+    for client in ["answer", "driver", "http", "response", "exchange"] {
+        let client = source(&format!("harness/src/store/client/{client}.rs"));
         let reasons = client.split("Reason::new(\"").skip(1);
         words.extend(reasons.filter_map(|rest| Some(rest.split_once('"')?.0.to_string())));
     }

@@ -12,7 +12,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::thread;
 
 use splitbrain::store::disk;
-use splitbrain::testbed::host::local::intercept;
+use splitbrain::testbed::local::intercept;
 
 use crate::broken_stores::{FAIL, Toy, UNDECIDED};
 
@@ -20,7 +20,7 @@ fn is_possible() -> bool {
     let Some(why) = disk::cannot_mount() else { return true };
     // The test runner would capture `eprintln!`.
     let mut stderr = std::io::stderr();
-    writeln!(stderr, "SKIPPED: power cuts of other programs; {why}").unwrap();
+    writeln!(stderr, "SKIPPED fuse: {why}").unwrap();
     false
 }
 

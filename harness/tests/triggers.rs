@@ -3,7 +3,7 @@
 use std::io::Write as _;
 use std::process::Command;
 
-use splitbrain::testbed::host::local::intercept;
+use splitbrain::testbed::local::intercept;
 
 use crate::broken_stores::{FAIL, PASS, Toy, UNDECIDED, USAGE};
 
@@ -16,7 +16,7 @@ pub(crate) fn can_intercept() -> bool {
     let Some(why) = intercept::unavailable() else { return true };
     // The test runner would capture `eprintln!`.
     let mut stderr = std::io::stderr();
-    writeln!(stderr, "SKIPPED: a trigger on a system call; {why}").unwrap();
+    writeln!(stderr, "SKIPPED seccomp: {why}").unwrap();
     false
 }
 

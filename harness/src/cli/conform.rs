@@ -3,15 +3,16 @@
 use std::path::{Path, PathBuf};
 
 use anyhow::Context as _;
+use splitbrain_reports::Diagnostic;
 use splitbrain_reports::judge::ExitCode;
 use splitbrain_workloads::seed::Seed;
 
 use super::output::Output;
-use super::{CommandResult, Failure, sources, style, with_pool};
+use super::{CommandResult, Failure, sources, with_pool};
 use crate::run::batch::Targets;
-use crate::store::KnownTargets;
-use crate::store::spec::TargetSpec;
-use crate::store::{self, standalone};
+use crate::store::loading::spec::TargetSpec;
+use crate::store::loading::standalone;
+use crate::store::{self, KnownTargets};
 use crate::suite::{conformance, plan};
 
 #[derive(clap::Args)]
@@ -32,10 +33,9 @@ pub(super) fn main(args: &Args, verbose: bool) -> CommandResult {
     let kinds = store::kinds()?;
     let target = load_target(&args.target, &kinds)?;
     let suite = conformance::suite(&target, &kinds).map_err(|why| {
-        Failure::usage(format!(
-            "the conformance test of `{}` is invalid: {why}\n  \
-             = help: docs/drivers.md explains the key `conformance`",
-            target.kind
+        Failure::usage(Diagnostic::new(
+            format!("the conformance test of `{}` is invalid: {why}", target.kind),
+            "docs/guides/drivers.md explains the key `conformance`",
         ))
     })?;
 
@@ -45,22 +45,22 @@ pub(super) fn main(args: &Args, verbose: bool) -> CommandResult {
     with_pool(1, &|pool| {
         let targets = Targets::open(&runs, 1)?;
         let batch = args.output.batch(pool, targets, suite.suite.clone(), seed, None)?;
-        batch.directory.be_latest().context("cannot link `latest` to the new results")?;
+        batch.directory.link_as_latest().context("cannot link `latest` to the new results")?;
 
         let summary = batch.run(&runs, args.output.progress())?;
         args.output.publish_suite(&batch.directory, &summary, verbose)?;
-        Ok(ExitCode::of(summary.result))
+        Ok(ExitCode::from_result(summary.result))
     })
 }
 
 /// A target wins over a shipped suite of the same name.
 fn load_target(path: &Path, kinds: &KnownTargets) -> Result<TargetSpec, Failure> {
     if let Some(kind) = path.to_str().and_then(|name| kinds.get(name)) {
-        return Ok(TargetSpec::of_kind(kind.name()));
+        return Ok(TargetSpec::named(kind.name()));
     }
     if let Some(text) = standalone::text_of(path) {
         return standalone::parse(path, &text, kinds)
-            .map_err(|error| Failure::new(ExitCode::Usage, error.render(style::stderr_color())));
+            .map_err(|error| Failure::invalid_document(&error));
     }
 
     let (mut suite, _) = sources::load_one(Some(path), None)?;

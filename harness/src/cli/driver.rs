@@ -2,6 +2,7 @@
 
 use std::net::SocketAddr;
 
+use splitbrain_reports::Diagnostic;
 use splitbrain_reports::judge::ExitCode;
 
 use super::{CommandResult, Failure, print, with_pool};
@@ -9,7 +10,7 @@ use crate::run::probe::driver;
 
 #[derive(clap::Subcommand)]
 pub(super) enum Command {
-    /// Start a driver and check its responses (see docs/drivers.md)
+    /// Start a driver and check its responses (see docs/guides/drivers.md)
     Test(Args),
     /// Run every operation under contention on one healthy node, and check the histories
     Conform(super::conform::Args),
@@ -33,9 +34,9 @@ pub(super) fn main(args: &Args) -> CommandResult {
         }
         Err(driver::Defect { problem, log }) => {
             let log: String = log.lines().map(|line| format!("\n  | {line}")).collect();
-            let help = "docs/drivers.md explains every line";
-            let text = format!("error: the driver failed: {problem}{log}\n  = help: {help}");
-            Err(Failure::new(ExitCode::Fail, text))
+            let message = format!("the driver failed: {problem}{log}");
+            let help = "docs/guides/drivers.md explains every line";
+            Err(Failure::error(ExitCode::Fail, Diagnostic::new(message, help)))
         }
     })
 }

@@ -4,10 +4,11 @@
 //!
 //! - An enum is a word, or a map with one key: `set`, or `register: { keys: 8 }`. A word alone gives
 //!   every parameter its default.
-//! - A pair of structs `(A, B)` is one map with the keys of both. Unlike `#[serde(flatten)]`, this
-//!   keeps the paths of errors and refuses unknown keys.
+//! - A tuple of structs `(A, B, ...)` is one map with the keys of all. Unlike `#[serde(flatten)]`, this
+//!   keeps the paths of errors, and the last struct can refuse unknown keys. An element that is not a
+//!   struct sees the whole value and takes no keys, unless it is the last.
 
-use std::cell::Cell;
+use std::cell::RefCell;
 use std::fmt::{self, Display};
 
 use serde::de::value::StrDeserializer;
@@ -138,37 +139,45 @@ impl de::Error for Error {
 #[derive(Clone, Copy)]
 struct Reader<'t> {
     node: &'t Node,
-    share: KeySubset<'t>,
+    keys: KeySubset<'t>,
 }
 
 /// The keys of a map that a struct gets.
 #[derive(Clone, Copy)]
 enum KeySubset<'t> {
     All,
-    /// The first struct of a pair gets the keys of its fields, and stores their names here.
-    First(&'t Cell<&'static [&'static str]>),
-    /// The second struct of a pair gets all keys but these.
-    Second(&'static [&'static str]),
+    /// An element of a tuple but the last. If it is a struct, it adds the names of its fields here.
+    OwnFields(&'t RefCell<Vec<&'static str>>),
+    /// Only these keys.
+    Only(&'static [&'static str]),
+    /// The last element of a tuple gets all keys but these.
+    Except(&'t [&'static str]),
+}
+
+impl KeySubset<'_> {
+    fn contains(self, key: &str) -> bool {
+        match self {
+            KeySubset::All | KeySubset::OwnFields(_) => true,
+            KeySubset::Only(fields) => fields.contains(&key),
+            KeySubset::Except(taken) => !taken.contains(&key),
+        }
+    }
 }
 
 impl<'t> Reader<'t> {
     fn new(node: &'t Node) -> Reader<'t> {
-        Reader { node, share: KeySubset::All }
+        Reader { node, keys: KeySubset::All }
     }
 
     /// Returns the entries to read. A key without a value counts as an empty map.
     fn entries(self) -> Option<Entries<'t>> {
-        let is_mine = |entry: &&Entry| match self.share {
-            KeySubset::All => true,
-            KeySubset::First(fields) => fields.get().contains(&entry.key.as_str()),
-            KeySubset::Second(taken) => !taken.contains(&entry.key.as_str()),
-        };
-        let rest: Vec<&Entry> = self.node.entries().iter().filter(is_mine).collect();
-        matches!(self.node.value, Value::Map(_) | Value::Scalar(Scalar::Null, _)).then(|| Entries {
-            rest: rest.into_iter(),
-            current: None,
-            step: None,
-        })
+        if !matches!(self.node.value, Value::Map(_) | Value::Scalar(Scalar::Null, _)) {
+            return None;
+        }
+
+        let all = self.node.entries().iter();
+        let selected: Vec<&Entry> = all.filter(|entry| self.keys.contains(&entry.key)).collect();
+        Some(Entries { rest: selected.into_iter(), current: None, step: None })
     }
 }
 
@@ -233,8 +242,12 @@ impl<'de> Deserializer<'de> for Reader<'_> {
         visitor.visit_seq(Items(items.iter().enumerate()))
     }
 
-    fn deserialize_tuple<V: Visitor<'de>>(self, _: usize, visitor: V) -> Result<V::Value, Error> {
-        visitor.visit_seq(Pair { node: self.node, first_fields: Cell::new(&[]), is_first: true })
+    fn deserialize_tuple<V: Visitor<'de>>(self, len: usize, visitor: V) -> Result<V::Value, Error> {
+        visitor.visit_seq(TupleElements {
+            node: self.node,
+            taken: RefCell::default(),
+            remaining: len,
+        })
     }
 
     fn deserialize_map<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, Error> {
@@ -252,11 +265,13 @@ impl<'de> Deserializer<'de> for Reader<'_> {
         fields: &'static [&'static str],
         visitor: V,
     ) -> Result<V::Value, Error> {
-        if let KeySubset::First(first_fields) = self.share {
-            first_fields.set(fields);
-        }
         self.entries().ok_or(Expected::Map)?;
-        self.deserialize_map(visitor)
+        let KeySubset::OwnFields(taken) = self.keys else {
+            return self.deserialize_map(visitor);
+        };
+
+        taken.borrow_mut().extend(fields);
+        Reader { node: self.node, keys: KeySubset::Only(fields) }.deserialize_map(visitor)
     }
 
     fn deserialize_enum<V: Visitor<'de>>(
@@ -266,8 +281,12 @@ impl<'de> Deserializer<'de> for Reader<'_> {
         visitor: V,
     ) -> Result<V::Value, Error> {
         match (self.node.text(), self.node.entries()) {
-            (Some(name), _) if !name.is_empty() => visitor.visit_enum(Variant(name, None)),
-            (_, [Entry { key, value, .. }]) => visitor.visit_enum(Variant(key, Some(value))),
+            (Some(name), _) if !name.is_empty() => {
+                visitor.visit_enum(Variant { name, value: None })
+            }
+            (_, [Entry { key, value, .. }]) => {
+                visitor.visit_enum(Variant { name: key, value: Some(value) })
+            }
             (_, [_, second, ..]) => Err(second_key(second)),
             _ => Err(Expected::Other(super::suggest::alternatives(variants)).into()),
         }
@@ -299,28 +318,34 @@ impl<'de> SeqAccess<'de> for Items<'_> {
     }
 }
 
-/// Access to two structs that share one map.
-struct Pair<'t> {
+/// Access to the elements of a tuple, which share one map.
+struct TupleElements<'t> {
     node: &'t Node,
-    first_fields: Cell<&'static [&'static str]>,
-    is_first: bool,
+    /// The fields of the structs that were read.
+    taken: RefCell<Vec<&'static str>>,
+    /// The number of elements that are still to be read.
+    remaining: usize,
 }
 
-impl<'de> SeqAccess<'de> for Pair<'_> {
+impl<'de> SeqAccess<'de> for TupleElements<'_> {
     type Error = Error;
 
     fn next_element_seed<T: DeserializeSeed<'de>>(
         &mut self,
         seed: T,
     ) -> Result<Option<T::Value>, Error> {
-        let taken = self.first_fields.get();
-        let share = match std::mem::take(&mut self.is_first) {
-            true => KeySubset::First(&self.first_fields),
-            false => KeySubset::Second(taken),
-        };
-        seed.deserialize(Reader { node: self.node, share }).map(Some).map_err(|mut error| {
+        self.remaining -= 1;
+        if self.remaining > 0 {
+            let reader = Reader { node: self.node, keys: KeySubset::OwnFields(&self.taken) };
+            return seed.deserialize(reader).map(Some);
+        }
+
+        let taken = self.taken.borrow();
+        let reader = Reader { node: self.node, keys: KeySubset::Except(&taken) };
+        seed.deserialize(reader).map(Some).map_err(|mut error| {
+            // The last struct knows only its own keys, but the message must offer all.
             if let (ErrorKind::UnknownKey(_, known), [_]) = (&mut error.kind, &error.path[..]) {
-                known.extend(taken);
+                known.extend(taken.iter());
             }
             error
         })
@@ -362,16 +387,25 @@ impl<'de> MapAccess<'de> for Entries<'_> {
     }
 }
 
-/// Access to an enum: the name of the variant, and its value unless it is a word alone.
-struct Variant<'t>(&'t str, Option<&'t Node>);
+/// Access to the variant of an enum.
+struct Variant<'t> {
+    name: &'t str,
+    /// `None` if the variant is written as a word alone.
+    value: Option<&'t Node>,
+}
 
 impl Variant<'_> {
     fn read_value<T>(self, read: impl FnOnce(Reader<'_>) -> Result<T, Error>) -> Result<T, Error> {
-        let Variant(name, value) = self;
-        read(Reader::new(value.unwrap_or(&Node::default()))).map_err(|error| match value {
-            Some(_) => error.under(Some(Step::Key(name.to_string()))),
-            None => ErrorKind::MissingValue(name.to_string()).into(),
-        })
+        let Variant { name, value } = self;
+        match value {
+            Some(value) => read(Reader::new(value))
+                .map_err(|error| error.under(Some(Step::Key(name.to_string())))),
+            None => {
+                let empty = Node::default();
+                read(Reader::new(&empty))
+                    .map_err(|_| ErrorKind::MissingValue(name.to_string()).into())
+            }
+        }
     }
 }
 
@@ -380,9 +414,10 @@ impl<'de> EnumAccess<'de> for Variant<'_> {
     type Variant = Self;
 
     fn variant_seed<V: DeserializeSeed<'de>>(self, seed: V) -> Result<(V::Value, Self), Error> {
-        match seed.deserialize(StrDeserializer::<Error>::new(self.0)) {
+        match seed.deserialize(StrDeserializer::<Error>::new(self.name)) {
             Ok(variant) => Ok((variant, self)),
-            Err(error) => Err(error.under(self.1.map(|_| Step::Name(self.0.to_string())))),
+            Err(error) if self.value.is_none() => Err(error),
+            Err(error) => Err(error.under(Some(Step::Name(self.name.to_string())))),
         }
     }
 }
@@ -391,8 +426,10 @@ impl<'de> VariantAccess<'de> for Variant<'_> {
     type Error = Error;
 
     fn unit_variant(self) -> Result<(), Error> {
-        let word_alone = || Expected::Other(format!("only the word `{}`", self.0)).into();
-        self.1.map_or(Ok(()), |_| Err(word_alone()))
+        match self.value {
+            None => Ok(()),
+            Some(_) => Err(Expected::Other(format!("only the word `{}`", self.name)).into()),
+        }
     }
 
     fn newtype_variant_seed<T: DeserializeSeed<'de>>(self, seed: T) -> Result<T::Value, Error> {

@@ -13,8 +13,8 @@ use tokio::sync::watch;
 use crate::testbed::events::EventLog;
 use crate::testbed::status::{ClusterStatus, CommitIndices};
 
-/// Spawns a task that emits [`Event::CaughtUp`] for each node, and ends with the cluster at the latest.
-/// `before` is the status from before the fault.
+/// Spawns a task that emits [`Event::CaughtUp`] once for each node, when it has applied what was committed
+/// at the heal. The task ends when all have, or the cluster stops. `before` is the status before the fault.
 pub(super) fn report(
     fault: FaultId,
     before: ClusterStatus,
@@ -23,21 +23,27 @@ pub(super) fn report(
 ) {
     let healed = Instant::now();
     tokio::spawn(async move {
+        // The first commit index that is known for each group after the heal.
         let mut goals = CommitIndices::new();
         let mut caught_up = BTreeSet::new();
         while status.changed().await.is_ok() {
             let latest = status.borrow_and_update().clone();
+            // Ignore the answers to polls from before the heal.
             let fresh = latest.since(healed);
+
             for group in fresh.groups() {
                 if let Some(index) = fresh.authoritative_commit_index(group) {
                     goals.entry(group).or_insert(index);
                 }
             }
+
             for node in fresh.nodes() {
-                if fresh.has_caught_up(node, &goals, &before) && caught_up.insert(node) {
+                if fresh.has_caught_up(node, &goals, &before) && !caught_up.contains(&node) {
+                    caught_up.insert(node);
                     events.emit(Event::CaughtUp { fault, node });
                 }
             }
+
             if latest.nodes().all(|node| caught_up.contains(&node)) {
                 return;
             }

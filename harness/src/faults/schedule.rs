@@ -5,6 +5,7 @@ use std::fmt;
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
+use serde_with::skip_serializing_none;
 use splitbrain_reports::record::FaultId;
 use splitbrain_workloads::operation::NodeId;
 use splitbrain_workloads::seed::{Seed, Stream};
@@ -15,55 +16,47 @@ use crate::config::units::Time;
 use crate::testbed::FileCall;
 
 /// The keys that say when a fault starts and ends. They share one map with the fault's own keys.
+#[skip_serializing_none]
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(default)]
 pub struct Schedule {
-    /// The start time, counted from the start of the load. With `every` it is the first start; with
-    /// `when` or `trigger` it is the earliest.
-    #[serde(skip_serializing_if = "Option::is_none")]
+    /// The start time, counted from the start of the load. With `every` it is the first start, and with
+    /// `when` or `trigger` the earliest; in these cases the default is 1s.
     pub at: Option<Time>,
-    /// The interval at which the fault is repeated.
-    #[serde(skip_serializing_if = "Option::is_none")]
+    /// The interval at which the fault is repeated. It must be longer than the fault and its `jitter`
+    /// together.
     pub every: Option<Time>,
     /// With `every`: the largest random delay that is added to each start.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub jitter: Option<Time>,
-    /// The condition on which the fault starts. Requires `at_most`.
-    #[serde(skip_serializing_if = "Option::is_none")]
+    /// The condition on which the fault starts. It is checked from `at` on, and requires `at_most`.
     pub when: Option<Condition>,
-    /// The event on which the fault starts.
-    #[serde(skip_serializing_if = "Option::is_none")]
+    /// The event on which the fault starts. Events count from `at` on.
     pub trigger: Option<Trigger>,
-    /// How long the fault is active.
-    #[serde(rename = "for", skip_serializing_if = "Option::is_none")]
+    /// The time after which the fault is healed, at most the length of the load.
+    #[serde(rename = "for")]
     pub lasts: Option<Time>,
     /// The condition on which the fault is healed. Requires `at_most`.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub until: Option<Condition>,
-    /// The longest wait for `when` or `trigger`, and the longest active time with `until`.
-    #[serde(skip_serializing_if = "Option::is_none")]
+    /// The longest wait for `when` or `trigger`, after which the fault is skipped. With `until`, it is
+    /// the longest time that the fault is active.
     pub at_most: Option<Time>,
-    /// The latest time of the heal, counted from the start of the load. A fault that has not
-    /// started by then is skipped.
-    #[serde(skip_serializing_if = "Option::is_none")]
+    /// With `at`, `when` or `trigger`: the latest time of the heal, counted from the start of the load.
+    /// A fault that has not started by then is skipped.
     pub before: Option<Time>,
-    /// In a mix: the relative probability of this fault.
-    #[serde(skip_serializing_if = "Option::is_none")]
+    /// Only in a mix: the relative probability of this fault, from 1 to 1000; 1 by default.
     pub weight: Option<u32>,
-    /// The part of the cluster that must stay free of faults. Otherwise this fault is skipped.
-    #[serde(skip_serializing_if = "Option::is_none")]
+    /// The part of the cluster that must stay free of faults. The fault waits up to 5s until that is
+    /// possible, and is then skipped.
     pub keep: Option<KeepRule>,
-    /// Moves the fault to the new leader whenever the leader changes.
-    #[serde(skip_serializing_if = "Option::is_none")]
+    /// For a fault on the leader: moves the fault to the new leader whenever the leader changes.
     pub follow: Option<FollowRule>,
-    /// The node to hit if no node with the selected role can be hit at the planned time.
-    #[serde(skip_serializing_if = "Option::is_none")]
+    /// For a fault on `leader` or `follower`: the node to hit if no node with that role can be hit at
+    /// the planned time. `replay` writes this key.
     pub otherwise: Option<NodeId>,
     /// A name by which the triggers of other faults can refer to this one.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub label: Option<String>,
-    /// Whether the fault was chosen at random from a mix. Such a fault may be skipped without
-    /// making the run undecided.
+    /// Whether the fault was chosen at random from a mix; plans contain this key. Such a fault may be
+    /// skipped without making the run undecided.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub drawn: bool,
 }
@@ -99,24 +92,24 @@ impl Schedule {
 }
 
 /// A condition on the state of the run. All given keys must hold at the same time.
+#[skip_serializing_none]
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct Condition {
     /// This node is the leader.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub leader_is: Option<NodeId>,
     /// At least this many writes were acknowledged: with `when` since the load started, with
     /// `until` since the fault became active.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub acknowledged: Option<u64>,
-    /// The victims acknowledged at least this many writes since the fault became active.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
+    /// Only in `until`: the victims acknowledged at least this many writes since the fault became
+    /// active. It is refused if the fault keeps clients from the victims.
     pub acknowledged_by_victim: Option<u64>,
-    /// A node other than the victims is the leader.
+    /// Only in `until`: a node other than the victims is the leader. One that had already been replaced
+    /// when the fault began does not count.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub other_leader: bool,
-    /// With `until`: this event has happened since the fault became active, and its `delay` is over.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
+    /// Only in `until`: this event has happened since the fault became active, and its `delay` is over.
+    /// It cannot be a system call.
     pub trigger: Option<Trigger>,
 }
 
@@ -130,15 +123,23 @@ impl Condition {
 impl fmt::Display for Condition {
     /// Writes, for example, "50 writes acknowledged by the victim and another node leads".
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let parts = [
-            self.leader_is.map(|node| format!("{node} leads")),
-            self.acknowledged.map(|count| format!("{count} writes acknowledged")),
-            self.acknowledged_by_victim
-                .map(|count| format!("{count} writes acknowledged by the victim")),
-            self.other_leader.then(|| "another node leads".to_string()),
-            self.trigger.as_ref().map(|event| event.to_string().trim_start_matches("on ").into()),
-        ];
-        f.pad(&parts.into_iter().flatten().collect::<Vec<_>>().join(" and "))
+        let mut parts = Vec::new();
+        if let Some(node) = self.leader_is {
+            parts.push(format!("{node} leads"));
+        }
+        if let Some(count) = self.acknowledged {
+            parts.push(format!("{count} writes acknowledged"));
+        }
+        if let Some(count) = self.acknowledged_by_victim {
+            parts.push(format!("{count} writes acknowledged by the victim"));
+        }
+        if self.other_leader {
+            parts.push("another node leads".to_string());
+        }
+        if let Some(trigger) = &self.trigger {
+            parts.push(trigger.to_string().trim_start_matches("on ").to_string());
+        }
+        f.pad(&parts.join(" and "))
     }
 }
 
@@ -292,6 +293,16 @@ impl Start {
     /// Returns whether the fault comes before the load, while the nodes start for the first time.
     pub fn is_in_first_start(&self) -> bool {
         self.trigger().is_some_and(|trigger| trigger.during == During::FirstStart)
+    }
+}
+
+impl End {
+    /// Returns the longest time for which the fault is active.
+    pub(super) fn longest(&self) -> Time {
+        match self {
+            End::After(time) => *time,
+            End::Until { at_most, .. } => *at_most,
+        }
     }
 }
 

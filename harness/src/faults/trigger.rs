@@ -4,11 +4,12 @@ use std::fmt;
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
+use serde_with::skip_serializing_none;
 
 use super::{Feature, KINDS, Problem, Selector};
 use crate::config::units::Time;
 use crate::config::{Step, is_default};
-use crate::store::files::FilePattern;
+use crate::store::description::files::FilePattern;
 use crate::testbed::FileCall;
 
 /// The limit on the `delay` of a system call, which blocks a thread of the node for that long.
@@ -16,6 +17,7 @@ const DELAY_MAX: Time = Time::from_secs(10);
 
 /// The event on which a fault begins. The selector `source` names the node at which it happened.
 // It repeats the fields of `Awaited`, because `flatten` cannot be combined with `deny_unknown_fields`.
+#[skip_serializing_none]
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct Trigger {
@@ -23,19 +25,18 @@ pub struct Trigger {
     pub event: EventKind,
     /// Which events of that kind count: a part of the log line, the kind of the other fault, or a glob
     /// pattern for the file, relative to the data directory.
-    #[serde(default, rename = "match", skip_serializing_if = "Option::is_none")]
+    #[serde(rename = "match")]
     pub pattern: Option<String>,
-    /// For the events of faults: only the fault with this label counts.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
+    /// With `fault-active` and `fault-healed`: only the fault with this label counts, also if its event
+    /// came before the wait. If that fault is skipped, the wait ends at once.
     pub label: Option<String>,
-    /// Only events at this node count: `leader`, `follower`, or a name such as `n2`.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
+    /// Only events at this node count: `leader`, `follower`, or a name such as `n2`. With `after` it
+    /// can be `source`, the node of the previous event.
     pub node: Option<Selector>,
     /// The number of the event that fires, counted over all nodes. Default: 1.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub nth: Option<u32>,
-    /// The time between the event and the fault. A system call is held meanwhile.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
+    /// The time between the event and the fault; none by default. A system call is held meanwhile, and
+    /// its delay can be at most 10s.
     pub delay: Option<Time>,
     /// Events that must happen first, in this order. Only then are the events of the trigger counted.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
@@ -46,25 +47,23 @@ pub struct Trigger {
 }
 
 /// An event that a trigger waits for. The keys are those of a trigger.
+#[skip_serializing_none]
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct Awaited {
     /// The kind of event.
     pub event: EventKind,
     /// Which events of that kind count.
-    #[serde(default, rename = "match", skip_serializing_if = "Option::is_none")]
+    #[serde(rename = "match")]
     pub pattern: Option<String>,
     /// For the events of faults: only the fault with this label counts.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub label: Option<String>,
-    /// Only events at this node count. `source` is the node of the previous event.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
+    /// Only events at this node count. From the second event on, `source` is the node of the previous
+    /// one.
     pub node: Option<Selector>,
     /// The number of the event that ends the wait. Default: 1.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub nth: Option<u32>,
     /// The time until the next event is awaited.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub delay: Option<Time>,
 }
 
@@ -125,7 +124,7 @@ impl EventKind {
     }
 
     /// Returns the event of a family of system calls.
-    pub fn of_call(call: FileCall) -> EventKind {
+    pub fn for_call(call: FileCall) -> EventKind {
         match call {
             FileCall::Write => EventKind::FileWrite,
             FileCall::Sync => EventKind::FileSync,
@@ -175,10 +174,12 @@ impl Trigger {
         let mut problems = self.last().problems(nodes, !self.after.is_empty());
         for (index, awaited) in self.after.iter().enumerate() {
             for mut problem in awaited.problems(nodes, index > 0) {
+                // Make the path relative to the trigger.
                 problem.path.0.splice(..0, [Step::Key("after".into()), Step::Index(index)]);
                 problems.push(problem);
             }
         }
+
         let is_on_calls = self.sequence().all(|awaited| awaited.event.call().is_some());
         problems.extend(Problem::found(&[(
             self.during == During::FirstStart && !is_on_calls,
@@ -196,14 +197,21 @@ impl Awaited {
         Awaited { event, pattern: None, label: None, node: None, nth: None, delay: None }
     }
 
-    fn features(&self) -> impl Iterator<Item = Feature> + use<> {
+    /// Returns the features that the target needs for this event to be observed.
+    fn features(&self) -> Vec<Feature> {
         let names_role = self.node.as_ref().is_some_and(|node| Selector::ROLES.contains(node));
-        let needs = [
-            (self.event.is_about_roles() || names_role, Feature::Leader),
-            (self.event == EventKind::LogLine, Feature::Supervision),
-            (self.event.call().is_some(), Feature::OwnProcesses),
-        ];
-        needs.into_iter().filter(|(is_needed, _)| *is_needed).map(|(_, feature)| feature)
+
+        let mut features = Vec::new();
+        if self.event.is_about_roles() || names_role {
+            features.push(Feature::Leader);
+        }
+        if self.event == EventKind::LogLine {
+            features.push(Feature::Supervision);
+        }
+        if self.event.call().is_some() {
+            features.push(Feature::OwnProcesses);
+        }
+        features
     }
 
     /// Returns `match` as a pattern of files.
@@ -211,40 +219,51 @@ impl Awaited {
         self.pattern.clone().map(FilePattern::try_from).transpose()
     }
 
-    fn problems(&self, nodes: u16, has_previous: bool) -> Vec<Problem> {
-        let (event, pattern) = (self.event, self.pattern.as_deref());
-        let wrong_match = match (event, pattern) {
+    /// Returns why `match` does not fit the kind of event, if it does not.
+    fn match_error(&self) -> Option<String> {
+        match (self.event, self.pattern.as_deref()) {
             (EventKind::LogLine, None | Some("")) => {
                 Some("`log-line` needs a text in `match`".into())
             }
             (EventKind::LogLine, _) | (_, None) => None,
             (EventKind::FaultActive | EventKind::FaultHealed, Some(name)) => {
                 let is_known = KINDS.iter().any(|kind| kind.name == name);
-                (!is_known).then(|| format!("`{name}` is no kind of fault"))
+                if is_known { None } else { Some(format!("`{name}` is no kind of fault")) }
             }
-            _ if event.call().is_some() => self.files().err(),
-            _ => Some(format!("`match` has no meaning for `{event}`")),
+            (event, _) if event.call().is_some() => self.files().err(),
+            (event, _) => Some(format!("`match` has no meaning for `{event}`")),
+        }
+    }
+
+    /// Validates the event for a cluster of `nodes` nodes. `has_previous` is whether another event is
+    /// awaited before it, to whose node `source` can refer.
+    fn problems(&self, nodes: u16, has_previous: bool) -> Vec<Problem> {
+        let event = self.event;
+        let match_error = self.match_error();
+        let is_about_faults = matches!(event, EventKind::FaultActive | EventKind::FaultHealed);
+        let is_node_valid = match &self.node {
+            None | Some(Selector::Node(_) | Selector::Leader | Selector::Follower) => true,
+            Some(Selector::Source) => has_previous,
+            Some(_) => false,
         };
-        let is_one_node = |node: &Selector| {
-            matches!(node, Selector::Node(_) | Selector::Leader | Selector::Follower)
-                || (has_previous && *node == Selector::Source)
-        };
+
+        // Each row has the condition of a problem, the keys at which it is reported, its message and its
+        // help.
         let mut problems = Problem::found(&[
             (
-                wrong_match.is_some(),
-                if pattern.is_some() { &["match"] } else { &["event"] },
-                wrong_match.as_deref().unwrap_or_default(),
+                match_error.is_some(),
+                if self.pattern.is_some() { &["match"] } else { &["event"] },
+                match_error.as_deref().unwrap_or_default(),
                 "`match` is a part of a log line, a kind of fault, or a pattern such as `wal/*`",
             ),
             (
-                !self.node.iter().all(is_one_node),
+                !is_node_valid,
                 &["node"],
                 "the `node` of an event must be `leader`, `follower` or a name such as `n2`",
                 "remove it to count the events of all nodes",
             ),
             (
-                self.label.is_some()
-                    && !matches!(event, EventKind::FaultActive | EventKind::FaultHealed),
+                self.label.is_some() && !is_about_faults,
                 &["label"],
                 &format!("`label` has no meaning for `{event}`"),
                 "it selects the fault of `fault-active` or `fault-healed`",
@@ -257,7 +276,10 @@ impl Awaited {
                 "make it shorter",
             ),
         ]);
-        problems.extend(self.node.iter().flat_map(|node| node.problems(nodes, &["node"])));
+
+        if let Some(node) = &self.node {
+            problems.extend(node.problems(nodes, &["node"]));
+        }
         problems
     }
 }
@@ -267,7 +289,9 @@ impl fmt::Display for Trigger {
         if self.during == During::FirstStart {
             f.write_str("during the first start, ")?;
         }
-        self.after.iter().try_for_each(|awaited| write!(f, "{awaited}, then "))?;
+        for awaited in &self.after {
+            write!(f, "{awaited}, then ")?;
+        }
         self.last().fmt(f)
     }
 }
@@ -279,8 +303,15 @@ impl fmt::Display for Awaited {
             Some(delay) => write!(f, "{delay} after {}", self.event)?,
             None => write!(f, "on {}", self.event)?,
         }
-        self.pattern.iter().chain(&self.label).try_for_each(|pattern| write!(f, " `{pattern}`"))?;
-        self.node.iter().try_for_each(|node| write!(f, " at {node}"))?;
-        self.nth.iter().try_for_each(|nth| write!(f, ", number {nth}"))
+        for text in self.pattern.iter().chain(&self.label) {
+            write!(f, " `{text}`")?;
+        }
+        if let Some(node) = &self.node {
+            write!(f, " at {node}")?;
+        }
+        if let Some(nth) = self.nth {
+            write!(f, ", number {nth}")?;
+        }
+        Ok(())
     }
 }

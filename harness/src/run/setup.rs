@@ -15,11 +15,13 @@ pub(super) fn subdirectory(workload: &WorkloadSpec) -> String {
     format!("alongside-{}", workload.name())
 }
 
-/// Returns the setup of a run that begins now, for its first workload.
+/// Returns the content of the first event of a run that begins now: what is tested, and by which criteria.
+/// If the run has several workloads, the clients and the rate are the share of the first.
 pub fn setup(plan: &PlannedRun, target: &Target, record: TargetRecord) -> RunSetup {
     let now = chrono::Local::now();
-    let first = plan.by_workload().remove(0);
-    let placement = Placement::of(target.description(), &plan.hosts);
+    let first_workload = plan.by_workload().remove(0);
+    let placement = Placement::choose(target.description(), &plan.hosts);
+
     RunSetup {
         name: plan.name.clone(),
         purpose: plan.purpose.clone(),
@@ -32,14 +34,14 @@ pub fn setup(plan: &PlannedRun, target: &Target, record: TargetRecord) -> RunSet
         },
         spares: target.spares(),
         is_external: !placement.owns_nodes(),
-        leaders: target.description().leaders,
+        leaders: target.description().general.leaders,
         reads_locally: target.reads_locally(),
         promises_progress: target.promises_progress(),
         invariants: target.invariants(),
         workload: plan.workload.clone(),
         alongside: plan.alongside.iter().map(subdirectory).collect(),
-        clients: first.clients,
-        rate: first.rate.per_second(),
+        clients: first_workload.clients,
+        rate: first_workload.rate.per_second(),
         by_hand: false,
         timeout: micros(plan.timeout.duration()),
         settle_bound: micros(target.description().timeouts().settle),

@@ -1,5 +1,5 @@
 //! The control protocol of a node's disk fault layer: two JSON files in a control directory
-//! (docs/store-on-disk.md).
+//! (docs/internals/store-on-disk.md).
 //!
 //! The built-in store has its own layer. Any other store is started on splitbrain's FUSE file
 //! system, which uses the same protocol.
@@ -14,6 +14,7 @@ use nix::fcntl::{Flock, FlockArg};
 use nix::unistd::geteuid;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
+use serde_with::skip_serializing_none;
 
 use crate::results::nofollow::{Access, Dir};
 
@@ -21,25 +22,31 @@ use crate::results::nofollow::{Access, Dir};
 /// cached.
 pub fn cannot_mount() -> Option<&'static str> {
     static WHY: OnceLock<Option<String>> = OnceLock::new();
-    WHY.get_or_init(|| {
-        let device = "/dev/fuse";
-        if let Err(error) = fs::File::options().read(true).write(true).open(device) {
-            return Some(format!("it needs {device}, which cannot be opened here: {error}"));
-        }
-        // Containers and some distributions forbid it.
-        let user = if geteuid().is_root() { None } else { Some("--user") };
-        let tried = Command::new("unshare").args(user).args(["--mount", "true"]).output().ok()?;
-        let stderr = String::from_utf8_lossy(&tried.stderr);
-        let why = || format!("it needs a mount namespace, which cannot be made here: {stderr}");
-        (!tried.status.success()).then(|| why().trim_end().to_string())
-    })
-    .as_deref()
+    WHY.get_or_init(find_mount_obstacle).as_deref()
+}
+
+fn find_mount_obstacle() -> Option<String> {
+    let device = "/dev/fuse";
+    if let Err(error) = fs::File::options().read(true).write(true).open(device) {
+        return Some(format!("it needs {device}, which cannot be opened here: {error}"));
+    }
+
+    // Containers and some distributions forbid mount namespaces.
+    let user = if geteuid().is_root() { None } else { Some("--user") };
+    let tried = Command::new("unshare").args(user).args(["--mount", "true"]).output().ok()?;
+    if tried.status.success() {
+        return None;
+    }
+
+    let stderr = String::from_utf8_lossy(&tried.stderr);
+    let why = format!("it needs a mount namespace, which cannot be made here: {stderr}");
+    Some(why.trim_end().to_string())
 }
 
 /// Wraps a node's command line so that it runs with the FUSE layer mounted on `data`. Returns it
 /// unchanged if the layer cannot be mounted. `forwards_calls` says whether the harness intercepts
 /// the calls that FUSE does not get.
-pub fn under(
+pub fn wrap_command(
     data: &Path,
     orders: &Path,
     forwards_calls: bool,
@@ -48,12 +55,21 @@ pub fn under(
     if cannot_mount().is_some() {
         return Ok(words);
     }
-    let absent = (forwards_calls && !data.exists()).then(|| "--absent".to_string());
-    let own = std::env::current_exe()?;
-    let paths = [own.as_path(), data, orders].map(|path| path.display().to_string());
-    let [own, data, orders] = paths;
-    let line = [own, "disk".into(), "--data".into(), data, "--orders".into(), orders];
-    Ok(line.into_iter().chain(absent).chain(["--".into()]).chain(words).collect())
+
+    let mut line = vec![
+        std::env::current_exe()?.display().to_string(),
+        "disk".to_string(),
+        "--data".to_string(),
+        data.display().to_string(),
+        "--orders".to_string(),
+        orders.display().to_string(),
+    ];
+    if forwards_calls && !data.exists() {
+        line.push("--absent".to_string());
+    }
+    line.push("--".to_string());
+    line.extend(words);
+    Ok(line)
 }
 
 /// The layer's own files in the data directory: the undo log of unsynced changes, and the files
@@ -62,39 +78,38 @@ const UNSYNCED: [&str; 2] = ["unsynced", "unsynced.kept"];
 
 /// Returns whether a path, relative to the data directory, belongs to the layer and not to the
 /// store.
-pub fn is_of_the_layer(file: &Path) -> bool {
+pub fn belongs_to_layer(file: &Path) -> bool {
     UNSYNCED.iter().any(|own| file.starts_with(own))
 }
 
 /// Waits until the layer of a killed node has exited, and marks all its data as synced. The undo
 /// log becomes invalid once another process changes the files.
 pub fn settle(data: &Path) -> io::Result<()> {
-    let [unsynced, kept] = UNSYNCED;
-    let opened = Dir::open(data).and_then(|data| Ok((data.file(unsynced, Access::Update)?, data)));
-    let (unsynced, data) = match opened {
+    let [log_name, kept_name] = UNSYNCED;
+    let opened = Dir::open(data).and_then(|dir| Ok((dir.file(log_name, Access::Update)?, dir)));
+    let (undo_log, dir) = match opened {
         Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(()),
-        file => file?,
+        opened => opened?,
     };
+
     // The layer holds this lock while it runs.
-    let unsynced = Flock::lock(unsynced, FlockArg::LockExclusive).map_err(|(_, error)| error)?;
-    unsynced.set_len(0)?;
-    data.remove(kept)
+    let locked = Flock::lock(undo_log, FlockArg::LockExclusive).map_err(|(_, error)| error)?;
+    locked.set_len(0)?;
+    dir.remove(kept_name)
 }
 
 /// The faults that the layer injects, from the next file system call on. The default is none.
+#[skip_serializing_none]
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "kebab-case")]
 pub struct DiskControl {
     /// The format version, 1.
     pub version: u32,
     /// A power cut: unsynced changes are undone at the next start.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub power_cut: Option<PowerCut>,
     /// The writes that fail with `ENOSPC`.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub full: Option<FullDiskMode>,
     /// The calls that fail with `EIO`.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub fail: Option<FailingCall>,
     /// The delay of every sync, in milliseconds.
     pub sync_delay_ms: u64,
@@ -106,12 +121,12 @@ pub struct DiskControl {
 }
 
 /// A loss of power.
+#[skip_serializing_none]
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
 pub struct PowerCut {
     /// One more than [`DiskReport::power_cuts`] says.
     pub number: u64,
     /// For a torn write, the seed that selects which unsynced sectors survive.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub torn: Option<u64>,
     /// For a torn write, whether all names and lengths survive.
     #[serde(rename = "only-contents", skip_serializing_if = "std::ops::Not::not")]

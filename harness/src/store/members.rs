@@ -6,7 +6,7 @@ use serde_json::Value as Json;
 use splitbrain_workloads::operation::NodeId;
 
 use super::description::Description;
-use super::request::{Request, Response};
+use super::description::request::{Request, Response};
 use super::{Topology, template};
 
 /// The members of a cluster.
@@ -29,20 +29,29 @@ impl Members {
         description: &Description,
         topology: &Topology,
     ) -> Result<Members, String> {
-        let node = |member: &Json| {
-            let name = template::plain(member);
-            topology.node_of(&name).ok_or_else(|| format!("the member `{name}` is not a node"))
-        };
-        let list = |pointer: &Option<String>| -> Result<BTreeSet<NodeId>, String> {
-            let listed = pointer.as_ref().map(|pointer| answer.find(pointer)).unwrap_or_default();
-            listed.as_array().into_iter().flatten().map(node).collect()
-        };
-        let (voters, learners) = (list(&description.voters)?, list(&description.learners)?);
+        let voters = listed_nodes(answer, description.status.voters.as_deref(), topology)?;
+        let learners = listed_nodes(answer, description.status.learners.as_deref(), topology)?;
         if voters.is_empty() {
             return Err(format!("`voters` finds no member in {}", answer.excerpt()));
         }
         Ok(Members { voters, learners })
     }
+}
+
+/// Returns the nodes in the list at `pointer`; none if there is no pointer or no such list.
+fn listed_nodes(
+    answer: &Response,
+    pointer: Option<&str>,
+    topology: &Topology,
+) -> Result<BTreeSet<NodeId>, String> {
+    let Some(Json::Array(members)) = pointer.map(|pointer| answer.find(pointer)) else {
+        return Ok(BTreeSet::new());
+    };
+
+    let node_named = |name: String| {
+        topology.node_of(&name).ok_or_else(|| format!("the member `{name}` is not a node"))
+    };
+    members.iter().map(template::plain).map(node_named).collect()
 }
 
 /// A change of cluster membership.
@@ -66,9 +75,9 @@ impl MemberChange {
     /// Returns the key of the description for this change, and its request.
     pub(crate) fn request(self, description: &Description) -> (&'static str, Option<&Request>) {
         match self {
-            Self::Add(_) => ("add", description.add.as_ref()),
-            Self::Promote(_) => ("promote-learner", description.promote_learner.as_ref()),
-            Self::Remove(_) => ("remove", description.remove.as_ref()),
+            Self::Add(_) => ("add", description.admin.add.as_ref()),
+            Self::Promote(_) => ("promote-learner", description.admin.promote_learner.as_ref()),
+            Self::Remove(_) => ("remove", description.admin.remove.as_ref()),
         }
     }
 }
@@ -85,8 +94,7 @@ mod tests {
         };
         let topology =
             Topology { nodes: NodeId::first(3).map(endpoints).collect(), ..Topology::default() };
-        let (voters, learners) = (Some("/voters".to_string()), Some("/learners".to_string()));
-        let description = Description { voters, learners, ..Description::default() };
+        let description = Description::parse("{ voters: /voters, learners: /learners }").unwrap();
         Members::parse(&Response::new(200, answer.to_string()), &description, &topology)
     }
 

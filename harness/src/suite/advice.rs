@@ -34,32 +34,20 @@ const WRONG_KEY: [(&str, &str, &str); 2] = [
     ("halves", "nodes", "name the nodes on one side: `halves: [n1, n2]` separates them from the others"),
 ];
 
-/// Improves the advice on an error in a suite.
+/// Replaces the general advice on an error in a suite by more specific advice, if there is any for this kind
+/// of error at this path.
 pub(super) fn refine(failure: &Failure<'_>, advice: &mut Advice) {
     let key = failure.key();
-    let lookup = |table: &[(&str, &'static str)], key: &str| {
-        table.iter().find(|(known, _)| *known == key).map(|(_, help)| help.to_string())
-    };
     let help = match (failure.kind, &failure.path[..]) {
         (ErrorKind::UnknownKey(word, known) | ErrorKind::UnknownVariant(word, known), _) => {
             unknown(failure, word, known, advice)
         }
-        (ErrorKind::MissingKey(missing), _) => lookup(&MISSING, missing).or_else(|| {
-            fault_at(failure.path)
-                .map(|kind| format!("`splitbrain explain {kind}` shows an example"))
-        }),
-        (ErrorKind::SecondKey(key), _) => {
-            is_fault(key).then(|| format!("write `- {key}` for another fault"))
+        (ErrorKind::MissingKey(missing), _) => missing_key(failure, missing),
+        (ErrorKind::SecondKey(second), _) => {
+            is_fault(second).then(|| format!("write `- {second}` for another fault"))
         }
-        // Workloads have defaults for everything, so the value of `expect` or `stop` is missing.
-        (ErrorKind::MissingValue(name), _) => {
-            advice.problem.message = format!("`{name}` needs an anomaly");
-            advice.problem.label(format!("expected a map such as `{{ {name}: stale-read }}`"));
-            Some(format!(
-                "say which one must be found; `splitbrain list anomalies` prints all. A run that \
-                 must pass needs no `{key}`"
-            ))
-        }
+        // Only a name under `expect` or `stop` can lack its value, the anomaly. A workload needs no value.
+        (ErrorKind::MissingValue(name), _) => Some(missing_anomaly(key, name, advice)),
         (ErrorKind::WrongType(Expected::Map), [_, ..]) => not_a_map(failure, advice),
         (ErrorKind::WrongType(Expected::List), _) => None,
         (ErrorKind::WrongType(_), [.., Step::Index(_)]) if key == "faults" => {
@@ -67,14 +55,40 @@ pub(super) fn refine(failure: &Failure<'_>, advice: &mut Advice) {
         }
         (ErrorKind::WrongType(_), _) => lookup(&WRONG_TYPE, key),
         (ErrorKind::Invalid(_), [.., Step::Key(gates), _]) if gates == "gates" => {
-            // Read on with the example in place of the rule, so that the gate is still validated.
+            // Parse on with an example in place of the invalid rule, so that the gate is still validated.
             let example = key.parse().map(Metric::example);
             advice.repair = example.ok().map(|rule| Repair::Replace(rule.to_string()));
             None
         }
         (ErrorKind::Invalid(_), _) => None,
     };
-    help.into_iter().for_each(|help| advice.help(help));
+
+    if let Some(help) = help {
+        advice.help(help);
+    }
+}
+
+fn lookup(table: &[(&str, &str)], key: &str) -> Option<String> {
+    table.iter().find(|(known, _)| *known == key).map(|(_, help)| help.to_string())
+}
+
+/// Returns help for a key that is missing.
+fn missing_key(failure: &Failure<'_>, missing: &str) -> Option<String> {
+    if let Some(help) = lookup(&MISSING, missing) {
+        return Some(help);
+    }
+    let kind = fault_at(failure.path)?;
+    Some(format!("`splitbrain explain {kind}` shows an example"))
+}
+
+/// Rewords the error that the value `name` of `key` names no anomaly, and returns help for it.
+fn missing_anomaly(key: &str, name: &str, advice: &mut Advice) -> String {
+    advice.problem.message = format!("`{name}` needs an anomaly");
+    advice.problem.label(format!("expected a map such as `{{ {name}: stale-read }}`"));
+    format!(
+        "say which one must be found; `splitbrain list anomalies` prints all. A run that \
+         must pass needs no `{key}`"
+    )
 }
 
 fn is_fault(name: &str) -> bool {
@@ -89,30 +103,41 @@ fn fault_at(path: &Path) -> Option<&str> {
     })
 }
 
+/// Returns help for a value that should be a map: the parameters of a fault, a workload or a target.
 fn not_a_map(failure: &Failure<'_>, advice: &mut Advice) -> Option<String> {
-    let (key, keys) = (failure.key(), failure.schema.at(failure.path).keys());
+    let key = failure.key();
     let parent = failure.path.keys().rev().nth(1).unwrap_or_default();
-    let victims = ["node", "isolate"].into_iter().find(|victims| keys.contains(victims));
-    let is_of_target = |key: &str| key == "target" || key == "control";
-    match (victims, failure.node().text()) {
-        (Some(victims), _) if parent == "faults" => {
-            advice.problem.label("expected a map with the parameters of the fault");
-            Some(format!("write for example `{key}: {{ {victims}: leader, at: 2s, for: 1s }}`"))
-        }
-        (_, Some(value))
-            if is_of_target(parent) && failure.schema.at(failure.path).is_unknown() =>
-        {
-            advice.problem.label("expected settings such as `{ nodes: 3 }`");
-            Some(format!("name the target first: `{{ store: {{ {key}: {value} }} }}`"))
-        }
-        _ if failure.path.keys().any(is_of_target) => None,
-        _ => ["workload", "faults"]
-            .contains(&parent)
-            .then(|| format!("`splitbrain explain {key}` shows its keys")),
+
+    let keys = failure.schema.at(failure.path).keys();
+    let victim_key = ["node", "isolate"].into_iter().find(|name| keys.contains(name));
+    if parent == "faults"
+        && let Some(victim_key) = victim_key
+    {
+        advice.problem.label("expected a map with the parameters of the fault");
+        return Some(format!(
+            "write for example `{key}: {{ {victim_key}: leader, at: 2s, for: 1s }}`"
+        ));
     }
+
+    // A setting stands where the target's name belongs, as in `target: { nodes: 3 }`.
+    let is_of_target = |key: &str| key == "target" || key == "control";
+    if let Some(value) = failure.node().text()
+        && is_of_target(parent)
+        && failure.schema.at(failure.path).is_unknown()
+    {
+        advice.problem.label("expected settings such as `{ nodes: 3 }`");
+        return Some(format!("name the target first: `{{ store: {{ {key}: {value} }} }}`"));
+    }
+
+    // Only a workload or a fault of a run gets the hint to `splitbrain explain`.
+    if failure.path.keys().any(is_of_target) || !["workload", "faults"].contains(&parent) {
+        return None;
+    }
+    Some(format!("`splitbrain explain {key}` shows its keys"))
 }
 
-/// Returns help for an unknown key or name, unless the general advice is better.
+/// Returns help for the unknown key or name `word`, unless the general advice is better. `known` are the
+/// names that are valid in its place. For a fault or a gate, it also rewords the message in `advice`.
 fn unknown(
     failure: &Failure<'_>,
     word: &str,
@@ -132,29 +157,42 @@ fn unknown(
         }
         _ => {}
     }
-    // At the top of a suite, a key that is valid elsewhere is more likely misplaced than misspelled.
+
+    // A repair means that the general advice has found a likely typo. That advice stays, except at the top of
+    // a suite, where a key that is valid elsewhere is more likely misplaced than misspelled.
     if advice.repair.is_some() {
-        return proper_place(failure, word).filter(|_| failure.path.len() == 1);
+        let is_at_top = failure.path.len() == 1;
+        return if is_at_top { proper_place(failure, word) } else { None };
     }
+
     let instead =
         WRONG_KEY.iter().find(|(right, wrong, _)| *wrong == word && known.contains(right));
-    instead.map(|(.., help)| help.to_string()).or_else(|| proper_place(failure, word)).or_else(
-        || fault_at(failure.path).map(|kind| format!("`splitbrain explain {kind}` shows its keys")),
-    )
+    if let Some((.., help)) = instead {
+        return Some(help.to_string());
+    }
+    if let Some(help) = proper_place(failure, word) {
+        return Some(help);
+    }
+    let kind = fault_at(failure.path)?;
+    Some(format!("`splitbrain explain {kind}` shows its keys"))
 }
 
 /// Returns help that says where a misplaced key belongs.
 fn proper_place(failure: &Failure<'_>, key: &str) -> Option<String> {
+    // These paths are looked up in the schema, where index 0 stands for any item of a list.
     let has_key = |path: &Path| failure.schema.at(path).keys().contains(&key);
-    let run = Path::of(&["runs"]).index(0);
+    let run = Path::from_keys(&["runs"]).index(0);
     let fault = run.key("faults").index(0);
-    let workload = failure.path.get(..2).and_then(|run| failure.root.follow(run).get("workload"));
-    let workload = workload.and_then(|workload| workload.text()).unwrap_or_default();
+
+    let workload = workload_at(failure).unwrap_or_default();
     let own_workload =
         format!("to the workload, as in `workload: {{ {workload}: {{ {key}: ... }} }}`");
     let places = [
-        (Path::of(&["defaults"]), "in a run, or in `defaults` for all runs"),
-        (Path::of(&["target", "store"]), "to the target, as in `target: { store: { nodes: 3 } }`"),
+        (Path::from_keys(&["defaults"]), "in a run, or in `defaults` for all runs"),
+        (
+            Path::from_keys(&["target", "store"]),
+            "to the target, as in `target: { store: { nodes: 3 } }`",
+        ),
         (run.clone(), "in a run, which begins with `- name: ` under `runs`"),
         (fault.clone(), "under `faults` of a run, after `- `"),
         (run.key("gates"), "under `gates` of a run"),
@@ -165,7 +203,17 @@ fn proper_place(failure: &Failure<'_>, key: &str) -> Option<String> {
     if let Some((_, place)) = places.iter().find(|(path, _)| has_key(path)) {
         return Some(format!("`{key}` belongs {place}"));
     }
-    let owner = KINDS.iter().map(|kind| kind.name).find(|kind| has_key(&fault.key(kind)));
-    let owner = owner.filter(|_| fault_at(failure.path).is_none())?;
-    Some(format!("`{key}` is a key of the fault `{owner}`: `{owner}: {{ {key}: ... }}`"))
+
+    // Inside one fault, the keys of other faults are no help.
+    if fault_at(failure.path).is_some() {
+        return None;
+    }
+    let kind = KINDS.iter().map(|kind| kind.name).find(|kind| has_key(&fault.key(kind)))?;
+    Some(format!("`{key}` is a key of the fault `{kind}`: `{kind}: {{ {key}: ... }}`"))
+}
+
+/// Returns the workload of the run that has the error, if it is written as a plain name.
+fn workload_at<'a>(failure: &Failure<'a>) -> Option<&'a str> {
+    let run = failure.root.follow(failure.path.get(..2)?);
+    run.get("workload")?.text()
 }

@@ -7,11 +7,12 @@ use super::validate::validate;
 use super::{Run, Suite};
 use crate::config;
 use crate::store::KnownTargets;
-use crate::store::conformance::Configuration;
 use crate::store::description::Description;
-use crate::store::spec::TargetSpec;
+use crate::store::description::conformance::Configuration;
+use crate::store::loading::spec::TargetSpec;
 
-/// Returns the valid suite for `target`. The runs of the second configuration are named `2-LOAD`.
+/// Returns the conformance suite for `target`: a run for each configuration in its description and each load
+/// that is selected for it. A run is named after the number of the configuration and the load, as `2-LOAD`.
 ///
 /// # Errors
 ///
@@ -24,11 +25,10 @@ pub fn suite(target: &TargetSpec, kinds: &KnownTargets) -> Result<Suite, String>
     let kind = target.kind_in(kinds).ok_or_else(|| format!("unknown target `{}`", target.kind))?;
 
     for (number, configuration) in (1..).zip(kind.configurations()) {
-        // The size of an external cluster is fixed.
+        // One node is enough by default, but the size of an external cluster is fixed.
         let smallest = if kind.has_own_processes() { 1 } else { target.nodes };
         let nodes = configuration.nodes.unwrap_or(smallest);
-        let change =
-            TargetSpec { nodes, set: configuration.set.clone(), ..TargetSpec::of_kind("") };
+        let change = TargetSpec { nodes, set: configuration.set.clone(), ..TargetSpec::named("") };
         let target = change.over(target, kinds);
         let description = kind.with(&target.with_defaults(kinds).all_settings())?;
 
@@ -64,13 +64,15 @@ fn select<'l>(
         return Ok(loads.iter().filter(is_possible).collect());
     }
 
-    let named = |name: &String| {
-        loads.iter().find(|load| load.name == *name).ok_or_else(|| {
+    let mut selected = Vec::new();
+    for name in &configuration.loads {
+        let Some(load) = loads.iter().find(|load| load.name == *name) else {
             let names: Vec<&str> = loads.iter().map(|load| load.name.as_str()).collect();
-            format!("expected one of the loads {}, got `{name}`", names.join(", "))
-        })
-    };
-    configuration.loads.iter().map(named).collect()
+            return Err(format!("expected one of the loads {}, got `{name}`", names.join(", ")));
+        };
+        selected.push(load);
+    }
+    Ok(selected)
 }
 
 #[cfg(test)]
@@ -82,7 +84,7 @@ mod tests {
     fn runs(description: &str) -> Result<Vec<Run>, String> {
         let description = Description::parse(&format!("run: kv\n{description}")).unwrap();
         let kinds = KnownTargets::default();
-        let target = TargetSpec::of_kind("").with_description(description, &kinds);
+        let target = TargetSpec::named("").with_description(description, &kinds);
         suite(&target, &kinds).map(|suite| suite.runs)
     }
 

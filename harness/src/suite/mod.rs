@@ -6,7 +6,7 @@
 //!  +----------------------------- plan.yaml ---------------------------+
 //! ```
 //!
-//! docs/suite-reference.md describes every key. The doc comments of the fields are the descriptions
+//! docs/reference/suites.md describes every key. The doc comments of the fields are the descriptions
 //! in the JSON Schema, so they address users. A planned run can be written as a suite of its own,
 //! which is how a run is repeated.
 
@@ -34,6 +34,7 @@ pub(crate) mod validate;
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
+use serde_with::skip_serializing_none;
 use splitbrain_reports::record::{Expectation, KnownBug, Requirement};
 use splitbrain_workloads::history::level::{Conflicts, Level};
 use splitbrain_workloads::operation::Capability;
@@ -45,8 +46,8 @@ use crate::config::units::{Rate, Time};
 use crate::config::{Document, DocumentError, Either, Format, Node, Path, Step, is_default};
 use crate::store::KnownTargets;
 use crate::store::description::Description;
-use crate::store::like;
-use crate::store::spec::TargetSpec;
+use crate::store::loading::like;
+use crate::store::loading::spec::{DEFAULT_NODES, TargetSpec};
 use crate::testbed::ssh::HostName;
 use checks::Checks;
 use fault::FaultSpec;
@@ -61,39 +62,37 @@ pub use crate::config::write;
 pub const FORMAT_VERSION: u32 = 1;
 
 /// A Splitbrain suite: a store to test, and the runs that test it.
+#[skip_serializing_none]
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
-#[schemars(extend("x-docs" = "docs/suite-reference.md"))]
+#[schemars(extend("x-docs" = "docs/reference/suites.md"))]
 pub struct Suite {
     /// The version of the suite format. Splitbrain writes it into plans; you can leave it out.
     #[serde(default = "format_version")]
     pub version: u32,
-    /// The name of the suite.
+    /// The name of the suite: up to 64 letters, digits, `-`, `_` and `.`.
     pub suite: String,
-    /// The seed of all random choices, such as `42` or `0x5eed`. `--seed` overrides it.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
+    /// The seed of all random choices, such as `42` or `0x5eed`; random by default. `--seed` overrides
+    /// it.
     pub seed: Option<Seed>,
     /// The store to test in every run that names no target of its own.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub target: Option<TargetSpec>,
     /// The consistency level that the target promises, unless a run says otherwise. By default the
     /// strongest.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub consistency: Option<Level>,
     /// Which of several writes of a key the target may keep under `eventual` and `regular`, unless a
     /// run says otherwise. By default `any-concurrent` and `last-writer-wins`, respectively.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub conflicts: Option<Conflicts>,
     /// The regions of every run that has none of its own.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub regions: Option<Regions>,
     /// The machines on which the nodes run, as `ssh` names them. By default the nodes run on this one.
+    /// `--hosts` overrides it.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub hosts: Vec<HostName>,
     /// The load of every run that does not set its own, and the checks of every run.
     #[serde(default, skip_serializing_if = "is_default")]
     pub defaults: Defaults,
-    /// The runs, in the order of execution.
+    /// The runs, at most 200, in the order of execution.
     pub runs: Vec<Run>,
 }
 
@@ -105,13 +104,14 @@ fn format_version() -> u32 {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields, default)]
 pub struct Defaults {
-    /// The number of clients.
+    /// The number of clients, from 1 to 1000.
     pub clients: u16,
-    /// The operations per second of all clients together, or `max`.
+    /// The operations per second of all clients together, from 1 to 100000, or `max`.
     pub rate: Rate,
-    /// The length of the load. Faults happen during this time.
+    /// The length of the load, from 1s to 1h. Faults happen during this time.
     pub duration: Time,
-    /// The time after which a client gives up an operation, whose outcome is then unknown.
+    /// The time after which a client gives up an operation, whose outcome is then unknown. It is from
+    /// 10ms to 60s, and at most `duration`.
     pub timeout: Time,
     /// Your own checks, by name: commands that run after the final reads of every run.
     #[serde(skip_serializing_if = "Checks::is_empty")]
@@ -131,13 +131,14 @@ impl Default for Defaults {
 }
 
 /// One run: a new cluster, a workload, and faults.
+#[skip_serializing_none]
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct Run {
-    /// The name of the run and of its directory, unique in the suite.
+    /// The name of the run and of its directory, unique in the suite: up to 64 letters, digits, `-`,
+    /// `_` and `.`.
     pub name: String,
     /// The store to test. By default that of the suite.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub target: Option<TargetSpec>,
     /// The operations of the clients, and the checkers that judge them.
     #[schemars(schema_with = "schema::workload")]
@@ -147,41 +148,38 @@ pub struct Run {
     #[schemars(schema_with = "schema::workloads")]
     pub alongside: Vec<WorkloadSpec>,
     /// The consistency level that the target promises. By default that of the suite.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub consistency: Option<Level>,
     /// Which of several writes of a key the target may keep under `eventual` and `regular`. By default
-    /// the rule of the suite.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
+    /// the rule of the suite, or else `any-concurrent` and `last-writer-wins`, respectively.
     pub conflicts: Option<Conflicts>,
     /// Simulated distances between groups of nodes. By default those of the suite.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub regions: Option<Regions>,
-    /// The number of clients. Each talks to one node.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
+    /// The number of clients, from 1 to 1000. They are distributed over the nodes in turn. By default
+    /// that of `defaults`.
     pub clients: Option<u16>,
-    /// The operations per second of all clients together, or `max`.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
+    /// The operations per second of all clients together, from 1 to 100000, whether or not the target
+    /// keeps up. With `max`, each client sends its next operation as soon as the last one has ended. By
+    /// default that of `defaults`.
     pub rate: Option<Rate>,
-    /// The length of the load. Faults happen during this time.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
+    /// The length of the load, from 1s to 1h. Faults happen during this time. By default that of
+    /// `defaults`.
     pub duration: Option<Time>,
-    /// The time after which a client gives up an operation, whose outcome is then unknown.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
+    /// The time after which a client gives up an operation, whose outcome is then unknown. It is from
+    /// 10ms to 60s, and at most `duration`. By default that of `defaults`.
     pub timeout: Option<Time>,
     /// The seed of this run. By default derived from the seed of the suite and the name of the run.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub seed: Option<Seed>,
     /// The faults to inject, each with its schedule.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub faults: Vec<FaultSpec>,
     /// Further faults, drawn at random.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub mix: Option<Mix>,
-    /// Whether a fault waits until all earlier ones have begun or were skipped. The plan of a
-    /// repeated run has this key.
+    /// Whether a fault waits until all faults with an earlier time have begun or were skipped; `false`
+    /// by default. `replay` writes this key into its plan.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub in_order: bool,
-    /// Whether all files are synced before the load, so that no power cut loses what the first start wrote.
+    /// Whether all files are synced before the load, so that no power cut loses what the first start
+    /// wrote; `false` by default.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub sync_before_load: bool,
     /// Thresholds on measured values, such as `recovery: "<= 3s"`.
@@ -190,11 +188,13 @@ pub struct Run {
     /// Your own checks, by name: commands that run after the final reads, besides those of `defaults`.
     #[serde(default, skip_serializing_if = "Checks::is_empty")]
     pub checks: Checks,
-    /// The longest time that a connected majority may leave writes unanswered.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
+    /// The longest time that a connected majority may leave writes unanswered; it must be shorter than
+    /// the load. For a target that promises progress, the default is half of the load, but at least 5s
+    /// and at most `timeouts.settle`. With `leaders: many` it is 3s, or twice the `timeout` if that is
+    /// longer.
     pub liveness: Option<Time>,
-    /// The time at which the store is backed up. A restored copy is compared with the history.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
+    /// The time at which the store is backed up, counted from the start of the load. A restored copy is
+    /// compared with the history.
     pub backup: Option<Time>,
     /// The situations that the faults must hit, or else the run is undecided.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
@@ -207,14 +207,14 @@ pub struct Run {
     )]
     #[schemars(with = "Either<KnownBug, Vec<KnownBug>>")]
     pub known: Vec<KnownBug>,
-    /// Whether the run ends as soon as a violation is proven.
+    /// The condition that ends the run; `at-end` by default.
     #[serde(default, skip_serializing_if = "is_default")]
     pub stop: Stop,
-    /// The expected verdict. Anything but `pass` makes the run a canary.
+    /// The expected verdict; `pass` by default. Anything else makes the run a canary.
     #[serde(default = "pass", skip_serializing_if = "is_pass")]
     pub expect: Expectation,
-    /// In a canary: the target that differs in one setting and must pass.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
+    /// The target of a canary's control run, which differs in one setting and must pass. It is required
+    /// in a canary, and allowed only there.
     pub control: Option<TargetSpec>,
 }
 
@@ -222,15 +222,12 @@ impl Run {
     /// Returns the level that the target promises in this run, with its conflict rule.
     pub fn level(&self, suite: &Suite) -> Option<Level> {
         let level = self.consistency.or(suite.consistency)?;
+
         // A rule in the run's level, as in `eventual=siblings`, takes precedence over the suite's.
-        let inherited =
-            suite.conflicts.filter(|_| !self.consistency.is_some_and(|own| own.names_conflicts()));
-        Some(
-            self.conflicts
-                .or(inherited)
-                .and_then(|rule| level.with_conflicts(rule))
-                .unwrap_or(level),
-        )
+        let has_own_rule = self.consistency.is_some_and(|own| own.names_conflicts());
+        let inherited = if has_own_rule { None } else { suite.conflicts };
+        let rule = self.conflicts.or(inherited);
+        Some(rule.and_then(|rule| level.with_conflicts(rule)).unwrap_or(level))
     }
 
     /// Returns the load of this run, with the defaults of the suite filled in.
@@ -247,27 +244,34 @@ impl Run {
 
     /// Returns the run with its workloads as they run on `target`, one of the `kinds`.
     fn adapted_to(&self, target: &TargetSpec, kinds: &KnownTargets) -> Run {
-        let alters_keys = self.possible_faults().any(|fault| fault.fault.needs().alters_keys);
-        let adapt = |workload: WorkloadSpec, target: &TargetSpec| {
-            let Some(kind) = target.kind_in(kinds) else { return workload };
-            let description = kind.with(&target.with_defaults(kinds).all_settings());
-            let mut capabilities = description.as_ref().unwrap_or(kind).capabilities();
-            // A list returns only values, so it would not show that one has moved to another key.
-            if alters_keys {
-                capabilities.retain(|capability| *capability != Capability::AtomicList);
-            }
-            workload.adapted(&capabilities)
-        };
-        // A canary and its control have the same workload.
-        let adapted = |workload: &WorkloadSpec| {
-            std::iter::once(target).chain(&self.control).fold(workload.clone(), adapt)
-        };
+        let mut run = self.clone();
 
-        Run {
-            workload: adapted(&self.workload),
-            alongside: self.alongside.iter().map(adapted).collect(),
-            ..self.clone()
+        // A canary and its control have the same workload.
+        for target in std::iter::once(target).chain(&self.control) {
+            let Some(capabilities) = self.usable_capabilities(target, kinds) else { continue };
+            run.workload = run.workload.adapted(&capabilities);
+            for workload in &mut run.alongside {
+                *workload = workload.adapted(&capabilities);
+            }
         }
+        run
+    }
+
+    /// Returns the capabilities of `target` that the workloads of this run may use; `None` for an unknown target.
+    fn usable_capabilities(
+        &self,
+        target: &TargetSpec,
+        kinds: &KnownTargets,
+    ) -> Option<Vec<Capability>> {
+        let kind = target.kind_in(kinds)?;
+        let description = kind.with(&target.with_defaults(kinds).all_settings());
+        let mut capabilities = description.as_ref().unwrap_or(kind).capabilities();
+
+        // A list returns only values, so it would not show that one has moved to another key.
+        if self.possible_faults().any(|spec| spec.fault.needs().alters_keys) {
+            capabilities.retain(|capability| *capability != Capability::AtomicList);
+        }
+        Some(capabilities)
     }
 
     /// Returns whether the run has neither faults nor a mix.
@@ -297,20 +301,32 @@ pub fn parse(file: &str, text: &str, kinds: &KnownTargets) -> Result<Suite, Docu
     let mut document = Document::parse(file, text)?;
     let format = Format { schema: &|| schema::schema(kinds), refine: advice::refine };
     let mut suite = document.read::<Suite>(&format);
+
     if let Some(suite) = &mut suite {
         let written = suite.target.clone();
         match complete_targets(suite, &document, kinds) {
+            Ok(()) => report_problems(&mut document, suite, written.as_ref(), kinds),
             Err(error) if !document.has_problems() => return Err(error),
             Err(_) => {}
-            Ok(()) => {
-                let mut problems = validate::validate(suite, kinds);
-                problems.extend(validate::unused::of_declared(written.as_ref(), suite));
-                problems.retain(|problem| is_certain(&document.root, &problem.path));
-                problems.into_iter().for_each(|problem| document.report(problem));
-            }
         }
     }
     document.finish(suite)
+}
+
+/// Validates a suite, and adds the problems to its document. `written` is its target before `like` was resolved.
+fn report_problems(
+    document: &mut Document,
+    suite: &Suite,
+    written: Option<&TargetSpec>,
+    kinds: &KnownTargets,
+) {
+    let mut problems = validate::validate(suite, kinds);
+    problems.extend(validate::unused::of_declared(written, suite));
+    problems.retain(|problem| is_certain(&document.root, &problem.path));
+
+    for problem in problems {
+        document.report(problem);
+    }
 }
 
 /// Returns whether a validation problem at `path` is independent of the invalid values that the
@@ -321,12 +337,14 @@ pub fn parse(file: &str, text: &str, kinds: &KnownTargets) -> Result<Suite, Docu
 fn is_certain(suite: &Node, path: &[Step]) -> bool {
     let is_whole = |node: &Node, key: &str| node.get(key).is_none_or(|child| !child.is_partial);
     let [_, Step::Index(_), rest @ ..] = path else { return !suite.follow(path).is_partial };
+
     let run = suite.follow(&path[..2]);
     let subject = match rest {
         [Step::Key(faults), Step::Index(_), ..] if faults == "faults" => suite.follow(&path[..4]),
         [Step::Key(_), ..] if is_whole(run, "faults") => suite.follow(&path[..3]),
         _ => run,
     };
+
     let affects_nothing = |key: &String| ["clients", "rate", "seed"].contains(&key.as_str());
     suite.removed_keys.iter().chain(&run.removed_keys).all(affects_nothing)
         && is_whole(suite, "target")
@@ -341,34 +359,13 @@ fn complete_targets(
     document: &Document,
     kinds: &KnownTargets,
 ) -> Result<(), DocumentError> {
-    let file = std::path::Path::new(&document.file);
-    let complete = |target: &mut Option<TargetSpec>, at: Path| -> Result<(), DocumentError> {
-        let Some(spec) = target else { return Ok(()) };
-        let whole = match &spec.own {
-            Some(own) => {
-                let written = like::Source { document, at, own };
-                Some(written.whole(kinds, &[])?)
-            }
-            None => like::in_file(&file.with_file_name(&spec.kind), kinds, &[])?,
-        };
-        if spec.nodes == 0 && !spec.kind.is_empty() {
-            spec.nodes = whole
-                .as_ref()
-                .or_else(|| spec.kind_in(kinds))
-                .and_then(Description::size)
-                .unwrap_or(crate::store::spec::DEFAULT_NODES);
-        }
-        if let Some(whole) = whole {
-            *spec = spec.clone().with_description(whole, kinds);
-        } else if let Some(kind) = kinds.get(&spec.kind) {
-            spec.sort_settings(kind);
-        }
-        Ok(())
-    };
-    complete(&mut suite.target, Path::of(&["target"]))?;
+    complete_target(&mut suite.target, Path::from_keys(&["target"]), document, kinds)?;
+
     for (index, run) in suite.runs.iter_mut().enumerate() {
-        complete(&mut run.target, Path::of(&["runs"]).index(index).key("target"))?;
-        complete(&mut run.control, Path::of(&["runs"]).index(index).key("control"))?;
+        let path = Path::from_keys(&["runs"]).index(index);
+        complete_target(&mut run.target, path.key("target"), document, kinds)?;
+        complete_target(&mut run.control, path.key("control"), document, kinds)?;
+
         let over = |target: TargetSpec, base: Option<&TargetSpec>| match base {
             Some(base) => target.over(base, kinds),
             None => target,
@@ -376,6 +373,38 @@ fn complete_targets(
         run.target = run.target.take().map(|target| over(target, suite.target.as_ref()));
         let base = run.target.as_ref().or(suite.target.as_ref());
         run.control = run.control.take().map(|control| over(control, base));
+    }
+    Ok(())
+}
+
+/// Resolves the description of the target at the path `at`, and gives it a size if it has none.
+fn complete_target(
+    target: &mut Option<TargetSpec>,
+    at: Path,
+    document: &Document,
+    kinds: &KnownTargets,
+) -> Result<(), DocumentError> {
+    let Some(spec) = target else { return Ok(()) };
+
+    // The description is written in the suite, or in a file beside it. For a known target, this is `None`.
+    let resolved = match &spec.own {
+        Some(own) => Some(like::Source { document, at, own }.resolve(kinds, &[])?),
+        None => {
+            let file = std::path::Path::new(&document.file).with_file_name(&spec.kind);
+            like::in_file(&file, kinds, &[])?
+        }
+    };
+
+    // 0 means that the suite gives no size. A target without a kind only changes another, and keeps its size.
+    if spec.nodes == 0 && !spec.kind.is_empty() {
+        let description = resolved.as_ref().or_else(|| spec.kind_in(kinds));
+        spec.nodes = description.and_then(Description::size).unwrap_or(DEFAULT_NODES);
+    }
+
+    if let Some(description) = resolved {
+        *spec = spec.clone().with_description(description, kinds);
+    } else if let Some(kind) = kinds.get(&spec.kind) {
+        spec.sort_settings(kind);
     }
     Ok(())
 }

@@ -2,15 +2,21 @@
 //!
 //! [`cluster::Cluster`] owns all of it for one run, and faults see it through the [`Testbed`] trait. It
 //! reaches processes and files through a [`host::Host`], and links through [`network::Links`].
+//!
+//! There are four hosts: [`local`] for processes on this machine, [`ssh`] for processes on other machines,
+//! [`compose`] for containers, and `external` for nodes that another program has started. [`Placement`]
+//! chooses among them.
 
 mod channel;
 pub mod clock;
 pub mod cluster;
 pub mod compose;
 pub mod events;
+pub(crate) mod external;
 pub mod file_layer;
 pub mod host;
 mod interface;
+pub mod local;
 pub mod network;
 mod placement;
 pub mod ssh;

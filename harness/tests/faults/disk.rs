@@ -11,15 +11,15 @@ use std::time::Duration;
 use async_trait::async_trait;
 use splitbrain::faults::{ActivePeriod, ClusterView, Evidence};
 use splitbrain::results::directory::SuiteDirectory;
+use splitbrain::store::description::files::{FilePattern, FileRole};
 use splitbrain::store::disk::DiskReport;
-use splitbrain::store::files::{FilePattern, FileRole};
 use splitbrain::store::{MemberChange, Members};
 use splitbrain::testbed::host::files::{NodeFile, NodeFiles as _};
-use splitbrain::testbed::host::local::address::RunAddress;
-use splitbrain::testbed::host::local::files::LocalFiles;
-use splitbrain::testbed::host::local::limits;
-use splitbrain::testbed::host::local::process::{Owner, Process, ProcessSpec, Processes, Reaper};
-use splitbrain::testbed::host::local::process_table::ProcessStat;
+use splitbrain::testbed::local::address::RunAddress;
+use splitbrain::testbed::local::files::LocalFiles;
+use splitbrain::testbed::local::limits;
+use splitbrain::testbed::local::process::{Process, ProcessSpec, Processes, Purpose, Reaper};
+use splitbrain::testbed::local::process_table::ProcessStat;
 use splitbrain::testbed::network::Links;
 use splitbrain::testbed::status::ClusterStatus;
 use splitbrain::testbed::{
@@ -94,7 +94,7 @@ impl StoreNode {
             }
         }
         let spec = ProcessSpec {
-            owner: Owner::Node(NODE),
+            purpose: Purpose::Node(NODE),
             program: env!("CARGO_BIN_EXE_splitbrain").into(),
             args,
             env: BTreeMap::new(),
@@ -330,9 +330,12 @@ async fn run_fault(store: &Arc<StoreNode>, fault: &str) -> (Evidence, BTreeSet<u
     let is_counted =
         ["disk-full", "disk-error", "disk-slow"].iter().any(|kind| fault.starts_with(kind));
     let deadline = tokio::time::Instant::now() + TIMEOUT;
-    let was_hit = async || match store.layered {
-        true => store.disk_report(NODE).await != before,
-        false => store.running().exit_status().is_some(),
+    let was_hit = async || {
+        if store.layered {
+            store.disk_report(NODE).await != before
+        } else {
+            store.running().exit_status().is_some()
+        }
     };
     while is_counted
         && store.applies_changes

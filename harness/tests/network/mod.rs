@@ -15,7 +15,7 @@ use nix::sys::socket::{
     ControlMessage, MsgFlags, Shutdown, SockaddrIn, getsockname, sendmsg, shutdown,
 };
 use splitbrain::testbed::LinkChange::*;
-use splitbrain::testbed::host::local::process_table::Root;
+use splitbrain::testbed::local::process_table::Root;
 use splitbrain::testbed::network::{CutAction, LinkProfile, Links as _};
 use splitbrain_reports::record::Link;
 
@@ -465,9 +465,10 @@ async fn half_open_resets_one_end_and_keeps_the_other_silent_until_the_heal() {
         let before = (fixture.evidence(link), fixture.evidence(back));
         let from_victim = [if victim == N1 { link } else { back }];
         fixture.network.change(&from_victim, HalfOpen).await.unwrap();
-        let (gone, silent) = match victim == N1 {
-            true => (&mut dialled, &mut accepted),
-            false => (&mut accepted, &mut dialled),
+        let (gone, silent) = if victim == N1 {
+            (&mut dialled, &mut accepted)
+        } else {
+            (&mut accepted, &mut dialled)
         };
         assert_eq!(rest(gone).await, b"");
         expect_nothing(silent).await;

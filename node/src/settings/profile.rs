@@ -1,5 +1,5 @@
 //! Profiles: named presets for all switches.
-//! `docs/protections.md` says which real system's configuration each one mirrors.
+//! `docs/reference/protections.md` says which real system's configuration each one mirrors.
 
 use std::time::Duration;
 
@@ -72,6 +72,7 @@ pub const PROFILES: [Profile; 8] = [
     },
 ];
 
+/// The settings with all protections on, with which the node is Raft.
 pub(super) fn raft() -> Settings {
     Settings {
         replication: Replication::Quorum,

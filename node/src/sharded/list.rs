@@ -15,7 +15,8 @@ use crate::types::Now;
 /// The most lists across groups that a node coordinates at once. Each can hold megabytes.
 const LISTS_MAX: usize = 32;
 
-/// One attempt of `request`, which lists `prefix`.
+/// Makes one attempt of `request`, which lists the keys with `prefix`. If a single group can own
+/// such keys, it gets the request as it is. Otherwise each group lists its part.
 pub(super) async fn list(
     task: &Task,
     request: &Request,
@@ -33,11 +34,12 @@ pub(super) async fn list(
         let why = "too many lists are read at once; help: try again later";
         return Outcome::Failed(Failure::definite(FailureKind::Overloaded, why));
     }
-    let scope = |ranges| Scope {
-        listing: Some(Listing { prefix: Arc::clone(prefix), ranges }),
-        ..Scope::default()
-    };
-    let scopes = parts.into_iter().map(|(group, ranges)| (group, scope(ranges))).collect();
+
+    let mut scopes = Scopes::new();
+    for (group, ranges) in parts {
+        let listing = Listing { prefix: Arc::clone(prefix), ranges };
+        scopes.insert(group, Scope { listing: Some(listing), ..Scope::default() });
+    }
 
     task.host().lists += 1;
     let outcome = list_across(task, request, scopes, &positions, deadline).await;
@@ -45,6 +47,7 @@ pub(super) async fn list(
     outcome
 }
 
+/// Reads the parts of a list from several groups, with or without locks.
 async fn list_across(
     task: &Task,
     request: &Request,

@@ -20,20 +20,23 @@ use crate::types::Now;
 
 /// An operator's request: moves each part of a range from its owner, and waits until `to` has all.
 pub(super) async fn request(task: &Task, mut range: Range, to: GroupId, deadline: Now) -> Outcome {
-    if let Err(why) = check(task, &range, to) {
+    if let Err(why) = check_move(task, &range, to) {
         return Outcome::Failed(Failure::definite(FailureKind::BadRequest, why));
     }
+
     let freezes = task.settings.freezes_first;
     while task.now() < deadline {
         let group = task.host().map.owner(&range.start);
         let command = ShardCommand::Move { range: range.clone(), to, freezes };
         let outcome = task.propose(group, command).await;
-        if is_full(&outcome) {
+        if is_quota_exceeded(&outcome) {
             return outcome;
         }
 
         if let Some(Answer::Owner(placement)) = outcome.answer() {
             task.host().map.assign(&placement.range, placement.group);
+            // A part has arrived only when the target itself says that it owns it. The rest of the
+            // range, if there is one, starts at the end of that part.
             if group == to && placement.group == to {
                 match placement.range.end.clone().filter(|end| range.ends_after(end)) {
                     Some(next) => range.start = next,
@@ -46,11 +49,12 @@ pub(super) async fn request(task: &Task, mut range: Range, to: GroupId, deadline
     unknown("the range has not arrived yet; help: send the request again to wait for it")
 }
 
-fn check(task: &Task, range: &Range, to: GroupId) -> Result<(), String> {
+fn check_move(task: &Task, range: &Range, to: GroupId) -> Result<(), String> {
     let shards = task.settings.shards;
     if to.0 >= shards {
         return Err(format!("to: expected g1 to g{shards}, got {to}"));
     }
+
     let mut bounds = range.end.iter().chain([&range.start]);
     match bounds.find(|bound| !task.settings.partitioning.is_bound(bound)) {
         Some(bound) => Err(format!(
@@ -61,7 +65,7 @@ fn check(task: &Task, range: &Range, to: GroupId) -> Result<(), String> {
     }
 }
 
-fn is_full(outcome: &Outcome) -> bool {
+fn is_quota_exceeded(outcome: &Outcome) -> bool {
     outcome.answer() == Some(&Answer::Refused(Refusal::QuotaExceeded))
 }
 
@@ -102,7 +106,7 @@ async fn copy_chunk(
     let install = ShardCommand::Install { source, number, range, entries, is_last: next.is_none() };
     let outcome = task.propose(to, install).await;
 
-    if is_full(&outcome) {
+    if is_quota_exceeded(&outcome) {
         return task.propose(source, ShardCommand::Cancel { number }).await.is_written();
     }
     if outcome.is_written() {

@@ -26,6 +26,7 @@ impl<E> Network<E> {
 }
 
 impl<S: Simulated, E> World<S, E> {
+    /// Sends a frame of a replica. It can be reported as unsent, damaged or repeated.
     pub(super) fn send(
         &mut self,
         from: NodeId,
@@ -37,7 +38,8 @@ impl<S: Simulated, E> World<S, E> {
             return;
         }
 
-        // The sender may have noticed that it has no connection.
+        // A receipt asks for a report if the frame is dropped unsent. That happens only if the sender has
+        // noticed that it has no connection.
         let is_broken = self.replica(to).is_none() || self.network.cuts.contains(&(from, to));
         if let Some(receipt) = receipt
             && is_broken
@@ -48,9 +50,11 @@ impl<S: Simulated, E> World<S, E> {
 
         if self.conditions.damages_frames && self.chance(20) {
             let at = self.random.random_range(0..payload.len());
-            payload[at] = [0, 1, 0xff, self.random.random()][self.random.random_range(0..4)];
+            let replacements: [u8; 4] = [0, 1, 0xff, self.random.random()];
+            payload[at] = replacements[self.random.random_range(0..4)];
         }
 
+        // Frames are repeated as often as they are lost. The loss itself happens in `transmit`.
         if self.chance(self.conditions.loss) && self.model.may_repeat(&payload, receipt.is_some()) {
             let again = Input::Frame { from, payload: payload.clone() };
             self.transmit(from, to, Event::Input(to, again));

@@ -72,7 +72,7 @@ enum Event {
     Operate(RequestId),
 }
 
-struct Run<'a, S: Simulated> {
+struct WorkloadRun<'a, S: Simulated> {
     world: World<S, Event>,
     setup: Setup,
     clients: Clients,
@@ -86,7 +86,7 @@ pub(crate) fn run<S: Simulated>(
     setup: Setup,
     extension: &mut dyn Extension<S::Replica>,
 ) -> Finished {
-    let mut run = Run {
+    let mut run = WorkloadRun {
         world: World::new(model, setup.conditions(), setup.seed),
         clients: Clients::new(&setup),
         setup,
@@ -97,12 +97,14 @@ pub(crate) fn run<S: Simulated>(
     for client in 0..run.clients.count() {
         run.world.after_micros(0..20_000, Event::Request(client));
     }
+    // `Concurrency` stands for a run with concurrent clients and no faults.
     if run.setup.faults != Cause::Concurrency {
         run.after_paced(50_000..200_000, Event::Fault);
     }
     run.after_paced(50_000..200_000, Event::Operate(OPERATOR));
     run.run_until(run.setup.phase());
 
+    // In the second phase the nodes converge, without faults and with correct clocks.
     run.world.end_faults();
     run.world.ids().for_each(|node| run.world.skew(node, 0));
     run.run_until(2 * run.setup.phase());
@@ -139,7 +141,7 @@ impl Setup {
     }
 }
 
-impl<S: Simulated> Run<'_, S> {
+impl<S: Simulated> WorkloadRun<'_, S> {
     fn after_paced(&mut self, micros: Range<u64>, event: Event) {
         let pace = u64::from(self.setup.pace);
         self.world.after_micros(micros.start * pace..micros.end * pace, event);

@@ -71,6 +71,7 @@ pub(crate) struct Jobs {
 }
 
 impl Context {
+    /// The state of a node at its start. Only the entries in the snapshot are known to be committed.
     pub(crate) fn new(
         me: NodeId,
         initial_peers: Option<Vec<NodeId>>,
@@ -82,7 +83,8 @@ impl Context {
         let mut cx = Context {
             me,
             boot_id: seed,
-            invariants: Invariants::of(&settings, 0),
+            // `reload_configuration` below replaces this, once the number of voters is known.
+            invariants: Invariants::promised_by(&settings, 0),
             settings,
             limits: Limits::default(),
             now,
@@ -109,6 +111,8 @@ impl Context {
             listed: 0,
             counters: Counters::default(),
         };
+
+        // The log on disk does not reach the snapshot, so it must begin anew before anything is appended.
         if recovered.needs_reset {
             cx.barrier.write(WalRecord::Reset(cx.log.base()));
         }
@@ -116,10 +120,12 @@ impl Context {
         cx
     }
 
+    /// Submits the records of the batch to the disk, and returns all its actions.
     pub(crate) fn finish_batch(&mut self) -> Vec<Action> {
         self.maybe_snapshot();
         self.log.free_some();
         self.check_positions();
+
         if let Some((records, token)) = self.barrier.submit() {
             self.actions.push(Action::Persist { records, token });
         }
@@ -127,6 +133,7 @@ impl Context {
         if let Some(upto) = self.snapshots.purge.take() {
             self.actions.push(Action::Purge { upto });
         }
+
         self.listed = 0;
         std::mem::take(&mut self.actions)
     }
@@ -198,8 +205,10 @@ impl Context {
 
     /// Runs a job in another thread. Its result arrives with `Input::Computed`.
     pub(crate) fn compute(&mut self, work: impl Fn() -> Computed + Send + Sync + 'static) {
-        let (number, result) = (self.jobs.next, Arc::new(OnceLock::new()));
+        let number = self.jobs.next;
         self.jobs.next += 1;
+
+        let result = Arc::new(OnceLock::new());
         self.jobs.running.insert(number, Arc::clone(&result));
         let job = Job::new(move || drop(result.set(work())));
         self.actions.push(Action::Compute { number: Some(number), job });

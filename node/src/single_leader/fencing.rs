@@ -14,33 +14,41 @@ use crate::settings::{Bug, Demote};
 use crate::types::LeaderId;
 
 impl Core {
-    /// Decides whether to obey a leader, and follows it if it is new.
+    /// Returns whether this node obeys a leader that it has heard, and becomes its follower if it is new.
     pub(crate) fn recognize_leader(&mut self, leader_id: LeaderId) -> bool {
         let cx = &mut self.cx;
         if cx.rejects_second_leader(leader_id) {
             return false;
         }
-        let (epoch, known) = (cx.hard.epoch(), cx.hard.leader_id());
+
+        let epoch = cx.hard.epoch();
+        let known = cx.hard.leader_id();
+        // A leader below the known one is always outdated. With fencing, so is any of an earlier epoch,
+        // even if this node knows no leader of its own epoch yet.
         let is_fenced = cx.settings.fencing && leader_id.epoch < epoch;
-        if (is_fenced || leader_id < known) && !cx.has_bug(Bug::AcceptLowerEpoch) {
+        let is_outdated = is_fenced || leader_id < known;
+        if is_outdated && !cx.has_bug(Bug::AcceptLowerEpoch) {
             if cx.settings.fencing {
                 cx.send(leader_id.node, Message::Refused { epoch, leader_id: known });
             }
             return false;
         }
+
         let keeps_role = match &mut self.role {
             Role::Follower(follower) if follower.leader_id == leader_id => return true,
             Role::Leader(leader) => leader.defies(cx, leader_id),
-            // With `resume` it leads as soon as its epoch is on disk, even beside another leader.
+            // With `resume`, this node leads as soon as its epoch is on disk, even beside another leader.
             Role::Candidate(Candidate::Persisting(_)) => {
                 cx.settings.resume && cx.settings.demote != Demote::OnContact
             }
             _ => false,
         };
-        if !keeps_role {
-            self.become_follower(leader_id);
+        if keeps_role {
+            return false;
         }
-        !keeps_role
+
+        self.become_follower(leader_id);
+        true
     }
 
     /// Handles an epoch that a message mentions. Without fencing a leader ignores it.
@@ -79,6 +87,7 @@ impl Core {
             }
             self.timer.forget_heartbeats();
         }
+
         self.leave_role("a later leader");
         self.role = Role::Follower(Follower::new(&mut self.cx, leader_id));
         self.fail_forwards(None);

@@ -62,6 +62,24 @@ pub struct Blame {
     pub after: Option<Micros>,
 }
 
+impl Blame {
+    /// Returns a blame without any operation.
+    fn new(fault: FaultId) -> Blame {
+        Blame { fault, count: 0, during: false, before: None, after: None }
+    }
+
+    /// Adds an operation that was invoked at `at`. `fault` is the record of the blamed fault.
+    fn add(&mut self, at: Micros, fault: &FaultRecord) {
+        self.count += 1;
+        // Use the time at which the fault took effect, as all reports do.
+        match (fault.in_force, fault.healed) {
+            (Some(from), _) if from > at => self.before = self.before.max(Some(from - at)),
+            (_, Some(to)) if to <= at => self.after = self.after.max(Some(at - to)),
+            _ => self.during = true,
+        }
+    }
+}
+
 /// Returns all lost writes in order of invocation. Returns `None` if that is unknown: no checker names
 /// them, or it did not decide.
 pub fn lost_writes(judgements: &[Judgement]) -> Option<Vec<OperationId>> {
@@ -80,7 +98,8 @@ pub fn still_held(history: &History, lost: &[OperationId]) -> BTreeMap<NodeId, u
     });
     let written: BTreeSet<Value> = written.collect();
 
-    // The audit repeats its reads, and a node can drop a write between two of them.
+    // The audit repeats its reads, and a node can drop a write between two of them. So a later answer of a
+    // node to the same read replaces the earlier one.
     let mut last_reads = BTreeMap::new();
     for read in history.operations.iter().filter(|read| read.is_final && read.op.is_local()) {
         if read.reply().is_some() {
@@ -106,7 +125,7 @@ pub fn still_held(history: &History, lost: &[OperationId]) -> BTreeMap<NodeId, u
 }
 
 /// Summarizes the `lost` writes. Returns `None` if there are none.
-pub fn of(
+pub fn summarize(
     history: &History,
     lost: &[OperationId],
     faults: &[FaultRecord],
@@ -114,38 +133,57 @@ pub fn of(
 ) -> Option<Loss> {
     let writes: Vec<_> =
         lost.iter().filter_map(|id| history.operations.get(id.0 as usize)).collect();
-    let acknowledged =
-        |write: &Operation| write.completed.map_or(write.invoked.at, |stamp| stamp.at);
     let first_invoked = writes.iter().map(|write| write.invoked.at).min()?;
-    let last_acknowledged = writes.iter().map(|write| acknowledged(write)).max()?;
-    // The interval of lost writes for each fault.
-    let mut spans: BTreeMap<FaultId, (Micros, Micros)> = BTreeMap::new();
-    for write in &writes {
-        for fault in culprits(write, faults, cluster, true) {
-            let struck = fault.in_force.unwrap_or(acknowledged(write));
-            let (from, to) = spans.entry(fault.id).or_insert((write.invoked.at, struck));
-            (*from, *to) = ((*from).min(write.invoked.at), (*to).max(acknowledged(write)));
-        }
-    }
-    let lengths = merged(spans.into_values()).map(|(from, to)| Micros(to.0 - from.0));
-    let whole = Micros(last_acknowledged.0.saturating_sub(first_invoked.0));
+    let last_acknowledged = writes.iter().copied().map(acknowledged_at).max()?;
+
+    // If no fault explains the loss, all lost writes count as one failure.
+    let whole = Window { from: first_invoked, to: last_acknowledged };
+    let recovery_point = recovery_point(&writes, faults, cluster).unwrap_or(whole.length());
+
     Some(Loss {
         count: writes.len() as u64,
         first_invoked,
         last_acknowledged,
-        recovery_point: lengths.max().unwrap_or(whole),
+        recovery_point,
         blamed: blamed(&writes, faults, cluster, true),
     })
+}
+
+/// Returns the time of a write's completion, or of its invocation if it has none.
+fn acknowledged_at(write: &Operation) -> Micros {
+    write.completed.map_or(write.invoked.at, |stamp| stamp.at)
+}
+
+/// Returns the longest interval of `writes` that one failure lost; `None` if no fault explains any.
+fn recovery_point(
+    writes: &[&Operation],
+    faults: &[FaultRecord],
+    cluster: &ClusterHistory,
+) -> Option<Micros> {
+    // The interval of lost writes for each fault.
+    let mut spans: BTreeMap<FaultId, (Micros, Micros)> = BTreeMap::new();
+    for write in writes {
+        let acknowledged = acknowledged_at(write);
+        for fault in culprits(write, faults, cluster, true) {
+            let struck = fault.in_force.unwrap_or(acknowledged);
+            let (from, to) = spans.entry(fault.id).or_insert((write.invoked.at, struck));
+            *from = write.invoked.at.min(*from);
+            *to = acknowledged.max(*to);
+        }
+    }
+
+    merged(spans.into_values()).map(|(from, to)| to - from).max()
 }
 
 /// Merges intervals that overlap or touch.
 fn merged(spans: impl Iterator<Item = (Micros, Micros)>) -> impl Iterator<Item = (Micros, Micros)> {
     let mut spans: Vec<_> = spans.collect();
     spans.sort_unstable();
+
     let mut merged: Vec<(Micros, Micros)> = Vec::new();
     for (from, to) in spans {
         match merged.last_mut() {
-            Some(before) if from <= before.1 => before.1 = before.1.max(to),
+            Some((_, end)) if from <= *end => *end = to.max(*end),
             _ => merged.push((from, to)),
         }
     }
@@ -175,61 +213,63 @@ pub fn blamed(
 ) -> Vec<Blame> {
     let mut blamed: BTreeMap<FaultId, Blame> = BTreeMap::new();
     for operation in operations {
-        let at = &operation.invoked.at;
         for fault in culprits(operation, faults, cluster, is_loss) {
-            let blame = blamed.entry(fault.id).or_insert(Blame {
-                fault: fault.id,
-                count: 0,
-                during: false,
-                before: None,
-                after: None,
-            });
-            blame.count += 1;
-            // Use the time at which the fault took effect, as all reports do.
-            match (fault.in_force, fault.healed) {
-                (Some(from), _) if from > *at => {
-                    blame.before = blame.before.max(Some(Micros(from.0 - at.0)));
-                }
-                (_, Some(to)) if to <= *at => {
-                    blame.after = blame.after.max(Some(Micros(at.0 - to.0)));
-                }
-                _ => blame.during = true,
-            }
+            let blame = blamed.entry(fault.id).or_insert(Blame::new(fault.id));
+            blame.add(operation.invoked.at, fault);
         }
     }
     blamed.into_values().collect()
 }
 
-/// Returns the faults that an operation is attributed to.
+/// Returns the faults that an anomalous operation is attributed to: those that were active when it was
+/// invoked, or else the nearest one in time. `is_loss` says whether it is a lost write.
 fn culprits<'a>(
     operation: &Operation,
     faults: &'a [FaultRecord],
     cluster: &ClusterHistory,
     is_loss: bool,
 ) -> Vec<&'a FaultRecord> {
-    let (at, group) = (operation.invoked.at, cluster.group_of(operation));
-    let cluster = cluster.of_group(group);
-    let is_of_another_group = |fault: &FaultRecord| {
-        let hits_member = cluster.nodes().any(|node| fault.victims.contains(&node));
-        // A task runs at one node, but may change any group.
-        group.is_some() && fault.group.is_some() && !hits_member && !fault.is_task()
-    };
-    let faults = faults.iter().filter(|fault| !is_of_another_group(fault));
-    let split = cluster.split_brains().iter().find(|split| split.contains(at));
-    let at = split.map_or(at, |split| split.from);
-    let windows = faults.filter_map(|fault| Some((fault, Window::of_fault(fault)?)));
-    let windows: Vec<_> = windows.filter(|(_, window)| is_loss || window.from <= at).collect();
-    let during = windows.iter().filter(|(_, window)| window.contains(at));
-    let during: Vec<_> = during.map(|(fault, _)| *fault).collect();
+    let group = cluster.group_of(operation);
+    let roles = cluster.of_group(group);
+
+    // An operation during a split brain counts as invoked when that began.
+    let invoked = operation.invoked.at;
+    let split_brain = roles.split_brains().iter().find(|split| split.contains(invoked));
+    let at = split_brain.map_or(invoked, |split| split.from);
+
+    let mut candidates: Vec<(&FaultRecord, Window)> = Vec::new();
+    for fault in faults {
+        if group.is_some() && is_aimed_at_another_group(fault, roles) {
+            continue;
+        }
+        // Only a lost write can be caused by a later fault.
+        if let Some(window) = Window::from_fault(fault)
+            && (is_loss || window.from <= at)
+        {
+            candidates.push((fault, window));
+        }
+    }
+
+    let active = candidates.iter().filter(|(_, window)| window.contains(at));
+    let during: Vec<_> = active.map(|(fault, _)| *fault).collect();
     if !during.is_empty() {
         return during;
     }
-    let distance = |window: &Window| match window.from > at {
-        true => window.from.0 - at.0,
-        false => at.0.saturating_sub(window.to.0),
-    };
-    let nearest = windows.iter().min_by_key(|(_, window)| distance(window));
+
+    let nearest = candidates.iter().min_by_key(|(_, window)| distance(*window, at));
     nearest.map(|(fault, _)| *fault).into_iter().collect()
+}
+
+/// Returns whether a fault chose its victims in some group, and none of them is a member of `group`.
+fn is_aimed_at_another_group(fault: &FaultRecord, group: &ClusterHistory) -> bool {
+    let hits_member = group.nodes().any(|node| fault.victims.contains(&node));
+    // A task runs at one node, but may change any group.
+    fault.group.is_some() && !hits_member && !fault.is_task()
+}
+
+/// Returns how long before or after `window` the time `at` is.
+fn distance(window: Window, at: Micros) -> Micros {
+    if window.from > at { window.from - at } else { at.saturating_sub(window.to) }
 }
 
 #[cfg(test)]
@@ -240,8 +280,8 @@ mod tests {
     use crate::record::Role;
     use crate::samples::{Events, HistoryBuilder, fault};
 
-    fn of(history: &History, lost: &[OperationId], faults: &[FaultRecord]) -> Option<Loss> {
-        super::of(history, lost, faults, &ClusterHistory::of(3, &[], faults))
+    fn summarize(history: &History, lost: &[OperationId], faults: &[FaultRecord]) -> Option<Loss> {
+        super::summarize(history, lost, faults, &ClusterHistory::reconstruct(3, &[], faults))
     }
 
     fn during(fault: u32, count: u64) -> Blame {
@@ -265,7 +305,7 @@ mod tests {
             fault(2, "kill", &[2], 4_900_000, 6_000_000),
         ];
         let lost = [OperationId(1), OperationId(2)];
-        let loss = of(&history, &lost, &faults).unwrap();
+        let loss = summarize(&history, &lost, &faults).unwrap();
         assert_eq!(loss.count, 2);
         assert_eq!(loss.first_invoked, Micros(2_100_000));
         assert_eq!(loss.last_acknowledged, Micros(2_203_000));
@@ -290,7 +330,7 @@ mod tests {
             fault(2, "kill", &[2], 4_900_000, 6_000_000),
         ];
         let lost = [OperationId(0)];
-        let loss = of(&history, &lost, &faults).unwrap();
+        let loss = summarize(&history, &lost, &faults).unwrap();
         let before = Blame { during: false, before: Some(Micros(2_000)), ..during(1, 1) };
         assert_eq!(loss.blamed, [before]);
         assert_eq!(loss.recovery_point, Micros(2_000), "from the write to the kill");
@@ -305,7 +345,7 @@ mod tests {
         ];
         let lost = [OperationId(1)];
         let after = Blame { during: false, after: Some(Micros(10_000)), ..during(1, 1) };
-        assert_eq!(of(&history, &lost, &faults).unwrap().blamed, [after]);
+        assert_eq!(summarize(&history, &lost, &faults).unwrap().blamed, [after]);
     }
 
     #[test]
@@ -316,16 +356,16 @@ mod tests {
             fault(1, "partition", &[1], 2_000_000, 3_000_000),
             fault(2, "kill", &[2], 4_900_000, 6_000_000),
         ];
-        let cluster = ClusterHistory::of(3, &events.records(), &faults);
+        let cluster = ClusterHistory::reconstruct(3, &events.records(), &faults);
         let lost = [OperationId(2), OperationId(3)];
-        let loss = super::of(&builder().history(), &lost, &faults, &cluster).unwrap();
+        let loss = super::summarize(&builder().history(), &lost, &faults, &cluster).unwrap();
         assert_eq!(loss.blamed, [Blame { after: Some(Micros(2_000_000)), ..during(1, 2) }]);
     }
 
     #[test]
     fn only_a_lost_write_is_attributed_to_a_later_fault() {
         let faults = [fault(1, "kill", &[1], 2_000_000, 3_000_000)];
-        let cluster = ClusterHistory::of(3, &[], &faults);
+        let cluster = ClusterHistory::reconstruct(3, &[], &faults);
         let mut builder = HistoryBuilder::new("register", 3);
         builder.write(0, 1, "r0", 1, 1_900_000, 1_901_000);
         let history = builder.history();
@@ -358,14 +398,14 @@ mod tests {
             fault(2, "kill", &[2], 5_500_000, 6_000_000),
         ];
         let lost = [OperationId(1), OperationId(2), OperationId(3)];
-        assert_eq!(of(&history, &lost, &faults).unwrap().recovery_point, Micros(500_000));
+        assert_eq!(summarize(&history, &lost, &faults).unwrap().recovery_point, Micros(500_000));
     }
 
     #[test]
     fn a_loss_needs_lost_writes_but_no_fault() {
         let history = builder().history();
-        assert_eq!(of(&history, &[], &[]), None);
-        let loss = of(&history, &[OperationId(1)], &[]).unwrap();
+        assert_eq!(summarize(&history, &[], &[]), None);
+        let loss = summarize(&history, &[OperationId(1)], &[]).unwrap();
         assert!(loss.blamed.is_empty());
     }
 

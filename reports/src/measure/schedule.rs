@@ -41,6 +41,7 @@ pub fn accuracy(load_began: Micros, faults: &[FaultRecord]) -> Option<ScheduleAc
     let missed = |fault: &FaultRecord| Some((miss(load_began, fault)?, fault.id));
     let mut misses: Vec<(Micros, FaultId)> = faults.iter().filter_map(missed).collect();
     misses.sort();
+
     let (most, _) = *misses.last()?;
     Some(ScheduleAccuracy {
         timed: misses.len() as u64,
@@ -67,7 +68,7 @@ pub struct FaultTiming {
 impl FaultTiming {
     /// Returns how long the fault was in force before its heal began.
     pub fn lasted(&self) -> Option<Micros> {
-        Some(Micros(self.heal_requested?.0.saturating_sub(self.in_force?.0)))
+        Some(self.heal_requested?.saturating_sub(self.in_force?))
     }
 }
 
@@ -75,11 +76,12 @@ impl FaultTiming {
 pub fn fault_timings(events: &[EventRecord]) -> BTreeMap<FaultId, FaultTiming> {
     let load = events.iter().find(|record| record.event == Event::Phase(Phase::Load));
     let Some(load) = load else { return BTreeMap::new() };
+
     let mut faults: BTreeMap<FaultId, FaultTiming> = BTreeMap::new();
     for record in events {
         let Event::Fault { fault, step } = &record.event else { continue };
         let timing = faults.entry(*fault).or_default();
-        let at = Some(Micros(record.us.0.saturating_sub(load.us.0)));
+        let at = Some(record.us.saturating_sub(load.us));
         match step {
             FaultStep::Requested { victims, .. } => {
                 timing.requested = at;

@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
+use serde_with::skip_serializing_none;
 use splitbrain_workloads::history::Micros;
 use splitbrain_workloads::operation::NodeId;
 use thiserror::Error;
@@ -90,10 +91,10 @@ pub struct FaultRecord {
     /// The time at which that failure ended the fault.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub failed: Option<Micros>,
-    /// The longest outage of writes that began during the fault, as `measure/recovery.rs` defines it;
+    /// The longest outage of writes that began during the fault, as `measure/recovery/` defines it;
     /// `None` if there was none or if it never ended.
     pub unavailable: Option<Micros>,
-    /// The time from `healed` and `backoff` until every node was back, as `measure/recovery.rs` defines it.
+    /// The time from `healed` and `backoff` until every node was back, as `measure/recovery/` defines it.
     pub recovered_after: Option<Micros>,
     /// The lost writes that `measure/loss.rs` attributes to this fault.
     pub lost_writes: Option<u64>,
@@ -102,7 +103,7 @@ pub struct FaultRecord {
 impl FaultRecord {
     /// Returns the time from which the store can recover: the heal, plus the backoff of TCP.
     pub fn ended(&self) -> Option<Micros> {
-        Some(Micros(self.healed?.0 + self.backoff.unwrap_or_default().0))
+        Some(self.healed? + self.backoff.unwrap_or_default())
     }
 
     /// Whether it is an operator's task, which may change any group and any membership.
@@ -207,6 +208,7 @@ impl OnData {
 }
 
 /// The event on which a fault began.
+#[skip_serializing_none]
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct TriggerRecord {
@@ -216,6 +218,17 @@ pub struct TriggerRecord {
     pub what: String,
     /// The time at which the harness saw it.
     pub at: Micros,
+    /// The system call, if the event was one.
+    pub call: Option<CallRecord>,
+}
+
+/// A system call on files.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct CallRecord {
+    /// Its family, such as `sync`.
+    pub name: String,
+    /// Its files, relative to the data directory: one, or the old and the new name.
+    pub files: Vec<String>,
 }
 
 /// The effect of a fault on its links.
@@ -249,6 +262,7 @@ pub enum Effect {
 
 /// A failure of the target, such as a node that does not answer after a restart. Unlike an error of
 /// the machine or of a user's command, it counts against the target.
+#[skip_serializing_none]
 #[derive(Clone, Debug, PartialEq, Eq, Error, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 #[error("{summary}{details}")]
@@ -256,7 +270,6 @@ pub struct TargetFailure {
     /// One line, such as "n2 did not answer for 15 s".
     pub summary: String,
     /// The line of the node's log that most likely names the cause.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub log_line: Option<String>,
     /// Further lines, each preceded by a newline, such as the tail of the log.
     #[serde(default, skip_serializing_if = "String::is_empty")]

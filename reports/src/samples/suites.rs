@@ -195,6 +195,16 @@ struct RunSpec {
     why: &'static str,
 }
 
+/// Adds that every node caught up when a fault was healed.
+fn with_catch_ups(mut events: Vec<EventRecord>, faults: &[FaultRecord]) -> Vec<EventRecord> {
+    for (fault, us) in faults.iter().filter_map(|fault| Some((fault.id, fault.healed?))) {
+        let caught_up = |node| EventRecord { us, event: Event::CaughtUp { fault, node } };
+        events.extend(NodeId::first(3).map(caught_up));
+    }
+    events.sort_by_key(|record| record.us);
+    events
+}
+
 /// Builds the record of a run and computes its measures.
 fn run(
     spec: RunSpec,
@@ -206,13 +216,9 @@ fn run(
     let load = Window { from: Micros(BEGAN), to: Micros(ENDED) };
     let judgements = judge(&history, Options::default()).judgements;
     let shed = if faults.is_empty() { 0 } else { 2 };
-    let mut events = events.records();
-    for (fault, us) in faults.iter().filter_map(|fault| Some((fault.id, fault.healed?))) {
-        let caught_up = |node| EventRecord { us, event: Event::CaughtUp { fault, node } };
-        events.extend(NodeId::first(3).map(caught_up));
-    }
-    events.sort_by_key(|record| record.us);
-    let measures = RunMeasures::of(MeasureInput {
+    let events = with_catch_ups(events.records(), &faults);
+
+    let measures = RunMeasures::compute(MeasureInput {
         history: &history,
         load,
         shed,
@@ -221,6 +227,7 @@ fn run(
         judgements: &judgements,
     });
     measures.fill(&mut faults);
+
     let verdict = judgements.iter().map(|j| j.verdict).reduce(Verdict::and).unwrap();
     let availability = measures.availability;
     let gates = gates(availability.ok, availability.asked);
@@ -236,6 +243,7 @@ fn run(
     let levels = (spec.result == RunResult::Fail)
         .then(|| consistency::summarize_levels(&history, &judgements))
         .flatten();
+
     let record = RunRecord {
         checks: Vec::new(),
         leaders: Default::default(),
@@ -342,7 +350,7 @@ fn evidence(faults: &[FaultRecord], history: &History) -> Vec<EvidenceRecord> {
     let rules = ok.iter().map(|(kind, _)| format!("{kind} >= 10")).collect::<Vec<_>>().join(", ");
     let counts = ok.iter().map(|(kind, count)| format!("{kind} {count}"));
     let counts = counts.collect::<Vec<_>>().join(", ");
-    let answered = Coverage::of(history).ok_by_node.into_iter();
+    let answered = Coverage::from_history(history).ok_by_node.into_iter();
     let answered = answered.map(|(node, count)| format!("{node} {count}")).collect::<Vec<_>>();
     let finals = history.operations.iter().filter(|operation| operation.is_final).count();
     let mut questions = vec![
@@ -353,9 +361,10 @@ fn evidence(faults: &[FaultRecord], history: &History) -> Vec<EvidenceRecord> {
         questions.push(question(
             "faults-took-effect",
             "every listed or injected fault",
-            match seen == faults.len() {
-                true => format!("{seen} of {}", faults.len()),
-                false => format!("{seen} of {}; no effect: #1 partition", faults.len()),
+            if seen == faults.len() {
+                format!("{seen} of {}", faults.len())
+            } else {
+                format!("{seen} of {}; no effect: #1 partition", faults.len())
             },
             seen == faults.len(),
         ));

@@ -32,7 +32,7 @@ pub(super) fn width() -> usize {
 ///
 /// `None` is for a file or a pipe: the page has [`WIDTH`] columns, and commands and paths stay on
 /// one line, so that `grep` finds them.
-pub fn of_width<T>(columns: Option<usize>, lay_out: impl FnOnce() -> T) -> T {
+pub fn with_width<T>(columns: Option<usize>, lay_out: impl FnOnce() -> T) -> T {
     let before = COLUMNS.replace(columns.map(|columns| columns.max(NARROWEST)));
     let text = lay_out();
     COLUMNS.set(before);
@@ -50,10 +50,12 @@ pub(super) fn fit(line: &str) -> Vec<String> {
     if length(line.trim_end()) <= limit {
         return vec![line.trim_end().to_string()];
     }
-    let blanks = line.len() - line.trim_start_matches(' ').len();
+
     // Indent less rather than break a word, such as a path, that fits on a line of its own.
+    let blanks = line.len() - line.trim_start_matches(' ').len();
     let longest = line.split(' ').map(length).filter(|word| *word <= limit).max().unwrap_or(0);
     let indent = " ".repeat((blanks + HANGING_INDENT).min(limit / 2).min(limit - longest));
+
     let options = textwrap::Options::new(limit)
         .subsequent_indent(&indent)
         .word_splitter(textwrap::WordSplitter::NoHyphenation);
@@ -65,34 +67,43 @@ pub(super) fn fit(line: &str) -> Vec<String> {
 /// so that it can still be copied.
 pub(super) fn command(label: &str, command: &str) -> Vec<String> {
     let whole = format!("{label}{command}");
-    let Some(limit) = COLUMNS.get().filter(|limit| length(&whole) > *limit) else {
-        return vec![whole];
-    };
-    let arguments = arguments(command);
+    match COLUMNS.get() {
+        Some(limit) if length(&whole) > limit => break_command(label, &arguments(command), limit),
+        _ => vec![whole],
+    }
+}
+
+/// Distributes the arguments of a shell command over lines of at most `limit` columns. The first line
+/// begins with `label`, and all but the last end with a backslash.
+fn break_command(label: &str, arguments: &[String], limit: usize) -> Vec<String> {
     let mut lines = Vec::new();
     let mut line = label.to_string();
     for (index, argument) in arguments.iter().enumerate() {
-        let room = if index + 1 == arguments.len() { limit } else { limit - CONTINUATION.len() };
+        // The line may be broken after any argument but the last, so those leave room for the
+        // backslash.
+        let is_last = index + 1 == arguments.len();
+        let room = if is_last { limit } else { limit - CONTINUATION.len() };
+
         let separator = if index == 0 { "" } else { " " };
         if index == 0 || length(&line) + separator.len() + length(argument) <= room {
             line = format!("{line}{separator}{argument}");
             continue;
         }
+
         lines.push(line + CONTINUATION);
-        line = match room.checked_sub(length(argument)) {
-            Some(spare) => {
-                let indent = if length(label) <= spare { length(label) } else { HANGING_INDENT };
-                " ".repeat(indent.min(spare)) + argument
-            }
-            None => {
-                // The shell joins the pieces only if no blank separates them.
-                let mut pieces = pieces(argument, limit - CONTINUATION.len());
-                let last = pieces.pop().unwrap_or_default();
-                lines.extend(pieces.into_iter().map(|piece| piece + "\\"));
-                last
-            }
-        };
+        if let Some(spare) = room.checked_sub(length(argument)) {
+            // Align the argument with the start of the command, if it fits there.
+            let indent = if length(label) <= spare { length(label) } else { HANGING_INDENT };
+            line = " ".repeat(indent.min(spare)) + argument;
+        } else {
+            // The argument is longer than a line. The shell joins its pieces only if no blank
+            // separates them.
+            let mut pieces = pieces(argument, limit - CONTINUATION.len());
+            line = pieces.pop().unwrap_or_default();
+            lines.extend(pieces.into_iter().map(|piece| piece + "\\"));
+        }
     }
+
     lines.push(line);
     lines
 }
@@ -102,6 +113,7 @@ fn arguments(command: &str) -> Vec<String> {
     let mut arguments: Vec<String> = Vec::new();
     for word in command.split(' ') {
         match arguments.last_mut() {
+            // The previous argument has an unclosed quote, so the blank belongs to it.
             Some(open) if shlex::split(open).is_none() => *open = format!("{open} {word}"),
             _ => arguments.push(word.to_string()),
         }
@@ -138,7 +150,7 @@ mod tests {
             for directory in ["runs/", "My Projects/", "it's/"] {
                 let path = words::quoted(&format!("{}run", directory.repeat(repeats)));
                 let whole = format!("splitbrain replay {path} -n 20");
-                let lines = of_width(Some(60), || command("  again  ", &whole));
+                let lines = with_width(Some(60), || command("  again  ", &whole));
                 assert!(lines.iter().all(|line| length(line) <= 60), "{lines:#?}");
                 // A shell removes a backslash with its newline, but not between single quotes.
                 let is_closed = |line: &String| shlex::split(line.trim_end_matches('\\')).is_some();
@@ -153,7 +165,7 @@ mod tests {
     fn a_broken_line_fits_and_loses_only_blanks() {
         for (indent, word) in [(0, 5), (10, 58), (2, 61), (70, 3), (4, 200)] {
             let line = format!("{}{}", " ".repeat(indent), vec!["é".repeat(word); 9].join(" "));
-            let lines = of_width(Some(60), || fit(&line));
+            let lines = with_width(Some(60), || fit(&line));
             assert!(lines.iter().all(|line| length(line) <= 60), "{lines:#?}");
             assert_eq!(lines.concat().replace(' ', ""), line.replace(' ', ""));
         }

@@ -85,6 +85,8 @@ impl CounterCalls {
         let mut sums = SubsetSums::new(self.additions.iter().map(|(_, amount)| *amount));
         let mut result = Ok(());
 
+        // Reads are visited in the order of their ends, so the set of possible sums only grows. `added` is
+        // the sum that a read returned, less the initial value.
         for (read, added) in reads {
             let ended = history.calls[read].ended.unwrap_or(u64::MAX);
             while let Some((_, amount)) =
@@ -102,12 +104,14 @@ impl CounterCalls {
                     );
                     return Err(violation(AnomalyKind::Phantom, read, Vec::new(), sentence));
                 }
+                // Undecided. Go on, because a later read may still prove a violation.
                 None => result = Err(too_many_sums()),
             }
         }
         result
     }
 
+    /// Returns each client's last final read, in the form of [`CounterCalls::reads`].
     fn last_final_reads(&self, history: &Calls<Counter>) -> BTreeMap<ClientId, (usize, i128)> {
         let mut last = BTreeMap::new();
         for (read, added) in self.reads.iter().copied() {
@@ -118,10 +122,13 @@ impl CounterCalls {
         last
     }
 
+    /// Checks that the last final reads of all clients agree, and include every acknowledged addition.
     fn check_final_reads(&self, history: &Calls<Counter>) -> Result<(), Objection> {
         let last = self.last_final_reads(history);
-        let settled = self.additions.iter().filter_map(|(add, _)| history.calls[*add].ended).max();
-        let are_late = last.values().all(|(read, _)| Some(history.calls[*read].began) > settled);
+        let last_addition =
+            self.additions.iter().filter_map(|(add, _)| history.calls[*add].ended).max();
+        let are_late =
+            last.values().all(|(read, _)| Some(history.calls[*read].began) > last_addition);
         if last.is_empty() || !are_late {
             let why = "a counter has no final reads that all began after its last addition";
             return Err(Objection::Undecided(why.to_string()));
@@ -140,6 +147,8 @@ impl CounterCalls {
         self.check_final_sum(history, read, added)
     }
 
+    /// Checks that `added`, the sum of the call `read` less the initial value, consists of the additions
+    /// that were acknowledged before the read began and a subset of the others.
     fn check_final_sum(
         &self,
         history: &Calls<Counter>,
@@ -156,7 +165,7 @@ impl CounterCalls {
             }
         }
 
-        let sums = SubsetSums::of(&unanswered);
+        let sums = SubsetSums::from_amounts(&unanswered);
         if sums.contains(added - acknowledged).ok_or_else(too_many_sums)? {
             return Ok(());
         }

@@ -8,6 +8,7 @@ use std::collections::BTreeSet;
 use rand::RngExt;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
+use serde_with::skip_serializing_none;
 
 use super::{Generator, Workload};
 use crate::history::level::Level;
@@ -16,21 +17,21 @@ use crate::seed::{Seed, Stream};
 use consistency_checker::counted;
 
 /// Parameters of the `append` workload.
+#[skip_serializing_none]
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields, rename_all = "kebab-case", default)]
 pub struct AppendSpec {
-    /// The number of lists, named from `l0`. Clients stop when all are full. Default: no limit.
-    #[serde(skip_serializing_if = "Option::is_none")]
+    /// The number of lists in all, from 1 to 10000, named from `l0`. Clients stop when all are full.
+    /// Default: no limit.
     pub keys: Option<u32>,
-    /// The number of lists in use at a time. Default: 4, so that transactions conflict.
-    #[serde(skip_serializing_if = "Option::is_none")]
+    /// The number of lists in use at a time, from 1 to 100. Default: 4, so that transactions conflict.
     pub open: Option<u32>,
-    /// The maximum number of elements per list.
+    /// The maximum number of elements per list, from 1 to 5000.
     pub elements: u32,
-    /// The percentage of steps that are reads.
+    /// The percentage of steps that are reads, up to 99.
     pub reads: u8,
-    /// The maximum number of steps per transaction. With 1, clients issue single operations
-    /// instead.
+    /// The maximum number of steps per transaction, from 1 to 16. With 1, clients issue single
+    /// operations instead.
     pub steps: u8,
 }
 
@@ -100,7 +101,7 @@ impl Workload for AppendSpec {
         Box::new(AppendGenerator {
             spec: self.clone(),
             random: seed.stream("workload"),
-            open: (0..open).map(|list| (list, 0)).collect(),
+            open: (0..open).map(OpenList::new).collect(),
             changed: BTreeSet::new(),
             next_list: open,
             next_element: 1,
@@ -121,11 +122,23 @@ fn key(list: u32) -> Key {
     Key::new(format!("l{list}"))
 }
 
+/// A list in use.
+struct OpenList {
+    number: u32,
+    /// The number of appends that were issued and have not failed.
+    elements: u32,
+}
+
+impl OpenList {
+    fn new(number: u32) -> Self {
+        OpenList { number, elements: 0 }
+    }
+}
+
 struct AppendGenerator {
     spec: AppendSpec,
     random: Stream,
-    /// The lists in use, each with its number of elements.
-    open: Vec<(u32, u32)>,
+    open: Vec<OpenList>,
     /// The lists with an acknowledged append since the last retirement.
     changed: BTreeSet<Key>,
     next_list: u32,
@@ -139,24 +152,31 @@ impl AppendGenerator {
         if self.open.is_empty() {
             return None;
         }
-        let place = self.random.random_range(0..self.open.len());
-        let (list, count) = &mut self.open[place];
-        let key = key(*list);
+
+        let slot = self.random.random_range(0..self.open.len());
+        let key = key(self.open[slot].number);
         if self.random.random_range(0..100) < self.spec.reads {
             return Some(Step::ReadList(key));
         }
-        *count += 1;
-        if *count == self.spec.elements {
-            if self.spec.keys.is_none_or(|keys| self.next_list < keys) {
-                self.open[place] = (self.next_list, 0);
-                self.next_list += 1;
-            } else {
-                self.open.swap_remove(place);
-            }
+
+        self.open[slot].elements += 1;
+        if self.open[slot].elements == self.spec.elements {
+            self.replace_full_list(slot);
         }
+
         let element = Value(self.next_element);
         self.next_element += 1;
         Some(Step::Append(key, element))
+    }
+
+    /// Puts the next list into a slot, or removes the slot if the number of lists is used up.
+    fn replace_full_list(&mut self, slot: usize) {
+        if self.spec.keys.is_none_or(|keys| self.next_list < keys) {
+            self.open[slot] = OpenList::new(self.next_list);
+            self.next_list += 1;
+        } else {
+            self.open.swap_remove(slot);
+        }
     }
 }
 
@@ -171,6 +191,7 @@ impl Generator for AppendGenerator {
                 }
             });
         }
+
         let count = self.random.random_range(1..=self.spec.steps);
         let then: Vec<Step> = (0..count).map_while(|_| self.step()).collect();
         (!then.is_empty()).then(|| Op::transaction(then))
@@ -185,11 +206,11 @@ impl Generator for AppendGenerator {
 
         let changed = std::mem::take(&mut self.changed);
         let half = self.open.len().div_ceil(2);
-        self.open.sort_by_key(|(_, elements)| Reverse(*elements));
+        self.open.sort_by_key(|list| Reverse(list.elements));
 
-        let candidates = self.open.iter_mut().filter(|(list, _)| changed.contains(&key(*list)));
+        let candidates = self.open.iter_mut().filter(|list| changed.contains(&key(list.number)));
         for list in candidates.take(half) {
-            *list = (self.next_list, 0);
+            *list = OpenList::new(self.next_list);
             self.next_list += 1;
         }
     }
@@ -209,9 +230,10 @@ impl Generator for AppendGenerator {
         match outcome {
             Outcome::Ok(_) => self.changed.extend(lists.into_iter().cloned()),
             Outcome::Fail(_) => {
-                for (list, count) in &mut self.open {
-                    *count -=
-                        lists.iter().filter(|refused| ***refused == key(*list)).count() as u32;
+                for list in &mut self.open {
+                    let failed =
+                        lists.iter().filter(|refused| ***refused == key(list.number)).count();
+                    list.elements -= failed as u32;
                 }
             }
             Outcome::Info(_) => {}

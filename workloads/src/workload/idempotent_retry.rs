@@ -9,6 +9,7 @@ use rand::RngExt;
 use rustc_hash::FxHashMap;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
+use serde_with::skip_serializing_none;
 
 use super::{Generator, Workload};
 use crate::operation::{
@@ -18,20 +19,22 @@ use crate::seed::{Seed, Stream};
 use consistency_checker::counted;
 
 /// Parameters of the `idempotent-retry` workload.
+#[skip_serializing_none]
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields, rename_all = "kebab-case", default)]
 pub struct IdempotentRetrySpec {
-    /// The number of lists, named from `l0`. Clients stop when all are full. Default: no limit.
-    #[serde(skip_serializing_if = "Option::is_none")]
+    /// The number of lists in all, from 1 to 10000, named from `l0`. Clients stop when all are full.
+    /// Default: no limit.
     pub keys: Option<u32>,
-    /// The maximum number of elements per list.
+    /// The maximum number of elements per list, from 1 to 5000.
     pub elements: u32,
-    /// The percentage of operations that read a list.
+    /// The percentage of operations that read a list, up to 90.
     pub reads: u8,
-    /// The percentage of acknowledged requests that are sent again.
+    /// The percentage of acknowledged requests that are sent again. Unless it is 0, so is the last one
+    /// before each fault and heal.
     pub again: u8,
-    /// The minimum number of new requests between an acknowledged request and its repetition,
-    /// unless the lists are full.
+    /// The minimum number of new requests, up to 10000, between an acknowledged request and its
+    /// repetition. It does not apply once the lists are full.
     pub apart: u32,
 }
 
@@ -121,26 +124,42 @@ struct RetryGenerator {
     last_done: Option<Op>,
 }
 
-impl Generator for RetryGenerator {
-    fn next(&mut self, _client: ClientId) -> Option<Op> {
+impl RetryGenerator {
+    /// Returns the number of elements that all lists can hold together.
+    fn capacity(&self) -> u32 {
+        self.spec.keys.map_or(u32::MAX, |keys| keys * self.spec.elements)
+    }
+
+    /// Removes and returns a request that is to be resent now. When the lists are full, all are.
+    fn take_due_request(&mut self) -> Option<Op> {
         if let Some(op) = self.again.pop_front() {
             return Some(op);
         }
-        let all = self.spec.keys.map_or(u32::MAX, |keys| keys * self.spec.elements);
-        let is_due = |(due, _): &(u32, Op)| *due <= self.appended || self.appended == all;
-        if self.later.front().is_some_and(is_due)
-            && let Some((_, op)) = self.later.pop_front()
-        {
+
+        let (due, _) = self.later.front()?;
+        if *due > self.appended && self.appended != self.capacity() {
+            return None;
+        }
+        self.later.pop_front().map(|(_, op)| op)
+    }
+}
+
+impl Generator for RetryGenerator {
+    fn next(&mut self, _client: ClientId) -> Option<Op> {
+        if let Some(op) = self.take_due_request() {
             return Some(op);
         }
-        let list = self.position.min(all - 1) / self.spec.elements;
+
+        let capacity = self.capacity();
+        let list = self.position.min(capacity - 1) / self.spec.elements;
         if self.random.random_range(0..100) < self.spec.reads {
             let consistency = Consistency::Linearizable;
             return Some(Op::ReadList { key: key(list), consistency });
         }
-        if self.appended == all {
+        if self.appended == capacity {
             return None;
         }
+
         self.appended += 1;
         self.position += 1;
         let number = u64::from(self.appended);
@@ -163,35 +182,37 @@ impl Generator for RetryGenerator {
         }
     }
 
+    /// Decides whether a request is sent again with the same idempotency key, and when.
     fn completed(&mut self, _client: ClientId, op: &Op, outcome: &Outcome) {
         let Op::Once { request, .. } = op else { return };
 
-        // The repetitions that fall into an outage are the ones that test what the store remembers of
-        // the time before it. With a limited number of lists, they would keep the load from ending.
+        // A repetition that was refused, as during an outage, is tried again later: it tests whether the
+        // store remembers the key across the outage. Not so with a limited number of lists, because the
+        // load would then never end.
         let is_repetition = self.sent.contains_key(request);
         if is_repetition && matches!(outcome, Outcome::Fail(_)) && self.spec.keys.is_none() {
             let due = self.appended.saturating_add(self.spec.apart.max(1));
-            return self.later.push_back((due, op.clone()));
-        }
-
-        let sent = self.sent.remove(request).unwrap_or(0) + 1;
-        // After a lost response, retry at once, as a real client would.
-        let is_lost = matches!(outcome, Outcome::Info(_));
-        // One repetition shows whether the store remembers the key.
-        let is_repeated = matches!(outcome, Outcome::Ok(_))
-            && sent == 1
-            && self.random.random_range(0..100) < self.spec.again;
-        if !(is_lost || is_repeated) || sent >= SENDINGS_MAX {
-            if matches!(outcome, Outcome::Ok(_)) {
-                self.last_done = Some(op.clone());
-            }
+            self.later.push_back((due, op.clone()));
             return;
         }
-        self.sent.insert(*request, sent);
-        if is_lost {
+
+        let attempts = self.sent.remove(request).unwrap_or(0) + 1;
+        // After a lost response, retry at once, as a real client would.
+        let is_lost = matches!(outcome, Outcome::Info(_));
+        // Some acknowledged requests are repeated once, to see whether the store remembers their keys.
+        let will_repeat = matches!(outcome, Outcome::Ok(_))
+            && attempts == 1
+            && self.random.random_range(0..100) < self.spec.again;
+
+        if is_lost && attempts < SENDINGS_MAX {
+            self.sent.insert(*request, attempts);
             self.again.push_back(op.clone());
-        } else {
+        } else if will_repeat {
+            self.sent.insert(*request, attempts);
             self.later.push_back((self.appended.saturating_add(self.spec.apart), op.clone()));
+        } else if matches!(outcome, Outcome::Ok(_)) {
+            // `retire_keys` sends this request again at the next fault or heal.
+            self.last_done = Some(op.clone());
         }
     }
 }

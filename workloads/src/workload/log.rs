@@ -19,11 +19,12 @@ use consistency_checker::counted;
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields, rename_all = "kebab-case", default)]
 pub struct LogSpec {
-    /// The number of logs, named from `p000`.
+    /// The number of logs, from 1 to 1000, named from `p000`.
     pub logs: u32,
-    /// The percentage of operations that are polls.
+    /// The percentage of operations that are polls, up to 90. The rest are sends.
     pub polls: u8,
-    /// Whether a message may be stored more than once, as with a producer that delivers at least once.
+    /// Whether a message may be stored more than once, as with a producer that sends it again after a
+    /// lost answer. The report counts such messages.
     pub duplicates: bool,
 }
 
@@ -51,7 +52,7 @@ impl Workload for LogSpec {
     }
 
     fn kinds(&self) -> Vec<OpKind> {
-        [OpKind::Send].into_iter().chain((self.polls > 0).then_some(OpKind::Poll)).collect()
+        if self.polls > 0 { vec![OpKind::Send, OpKind::Poll] } else { vec![OpKind::Send] }
     }
 
     fn generator(&self, seed: Seed) -> Box<dyn Generator + Send> {
@@ -97,12 +98,15 @@ impl Generator for LogGenerator {
             let from = own.or(self.last_polled.get(&log)).copied().unwrap_or(0);
             return Some(Op::Poll { log, from });
         }
+
+        let value = Value(self.next_value);
         self.next_value += 1;
-        Some(Op::Send { log, value: Value(self.next_value - 1) })
+        Some(Op::Send { log, value })
     }
 
     fn completed(&mut self, client: ClientId, op: &Op, outcome: &Outcome) {
-        if let (Op::Poll { from: began, .. }, Outcome::Ok(reply)) = (op, outcome)
+        if let Op::Poll { from: began, .. } = op
+            && let Outcome::Ok(reply) = outcome
             && let Some(Op::Poll { log, from }) = op.continuation(reply)
         {
             self.last_polled.insert(log.clone(), *began);

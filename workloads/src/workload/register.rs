@@ -17,13 +17,15 @@ use consistency_checker::counted;
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields, rename_all = "kebab-case", default)]
 pub struct RegisterSpec {
-    /// The number of registers in use at a time. The first are named from `r0`.
+    /// The number of registers in use at a time, from 1 to 10000. The first are named from `r0`.
     pub keys: u32,
-    /// The percentage of operations that are reads.
+    /// The percentage of operations that are reads, up to 99.
     pub reads: u8,
-    /// The percentage of operations that are compare-and-sets. The rest are writes.
+    /// The percentage of operations that are compare-and-sets, at most 100 together with `reads`. The
+    /// rest are writes.
     pub compare_and_sets: u8,
-    /// The percentage of operations that go to `r0`, in addition to its share of the others.
+    /// The percentage of operations that go to `r0`. The rest are spread evenly over all keys,
+    /// including that one.
     pub hot: u8,
 }
 
@@ -54,6 +56,7 @@ impl Workload for RegisterSpec {
                 self.keys
             ));
         }
+
         let sum = u32::from(self.reads) + u32::from(self.compare_and_sets);
         if sum > 100 {
             return Err(format!(
@@ -67,6 +70,7 @@ impl Workload for RegisterSpec {
                         writes nothing proves nothing"
                 .to_string());
         }
+
         if self.hot > 100 {
             return Err(format!("hot: expected at most 100 of 100 operations, got {}", self.hot));
         }
@@ -79,14 +83,12 @@ impl Workload for RegisterSpec {
 
     fn kinds(&self) -> Vec<OpKind> {
         let writes = 100 - self.reads.saturating_add(self.compare_and_sets).min(100);
-        [
+        let shares = [
             (OpKind::Read, self.reads),
             (OpKind::Write, writes),
             (OpKind::CompareAndSet, self.compare_and_sets),
-        ]
-        .into_iter()
-        .filter_map(|(kind, share)| (share > 0).then_some(kind))
-        .collect()
+        ];
+        shares.into_iter().filter(|(_, share)| *share > 0).map(|(kind, _)| kind).collect()
     }
 
     fn generator(&self, seed: Seed) -> Box<dyn Generator + Send> {
@@ -176,8 +178,9 @@ impl Generator for RegisterGenerator {
             _ => return,
         };
 
-        let register = self.keys.slot_of(op.key()).map(|slot| &mut self.registers[slot]);
-        if let Some(register) = register.filter(|register| register.last != seen) {
+        let Some(slot) = self.keys.slot_of(op.key()) else { return };
+        let register = &mut self.registers[slot];
+        if register.last != seen {
             register.before = register.last;
             register.last = seen;
         }

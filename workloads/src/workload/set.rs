@@ -6,6 +6,7 @@ use std::collections::BTreeSet;
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
+use serde_with::skip_serializing_none;
 
 use super::set_by_key::ByKeyGenerator;
 use super::{Generator, Workload};
@@ -19,24 +20,25 @@ use consistency_checker::counted;
 const SET_SIZE: u32 = 50_000;
 
 /// Parameters of the `set` workload.
+#[skip_serializing_none]
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields, rename_all = "kebab-case", default)]
 pub struct SetSpec {
-    /// The maximum number of whole-set reads during the load. A fixed number keeps the history's
-    /// size linear. With 0, a set without removes is read only at the end, also `by-key`.
+    /// The maximum number of whole-set reads during the load, up to 1000. A fixed number keeps the
+    /// history's size linear. With 0, a set without removes is read only at the end, also `by-key`.
     pub lists: u32,
-    /// The maximum number of elements. Once all are added, clients only perform the remaining
-    /// whole-set reads. Default: no limit.
-    #[serde(skip_serializing_if = "Option::is_none")]
+    /// The maximum number of elements, from 1 to 1000000. Once all are added, clients only perform the
+    /// remaining whole-set reads. By default there is no limit, and a new set begins after every 50000.
     pub elements: Option<u32>,
-    /// The percentage of elements that are removed. Some of those are added again. Implies `by-key`.
+    /// The percentage of elements that are removed, up to 90; 0 by default. Some of those are added
+    /// again. It needs the operation `delete`, and implies `by-key`.
     #[serde(skip_serializing_if = "is_zero")]
     pub removes: u8,
-    /// Whether each element is read by itself, which is so anyway if the target has no `list`.
+    /// Whether each element is read by itself; `false` by default. That is automatic if the target has
+    /// no `list`, and with `disk-flip`, because a list does not show a damaged key.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub by_key: bool,
     /// The most elements of each final list that the final audit also reads by their keys. Default: 5000.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub key_reads: Option<u32>,
 }
 
@@ -130,6 +132,7 @@ impl Workload for SetSpec {
         if self.is_by_key() {
             return Box::new(ByKeyGenerator::new(self, seed.stream("workload")));
         }
+
         // The run's duration is unknown here, so the lists are spaced geometrically, up to the full
         // set. Their total size is then a small multiple of the largest, and a run of any length
         // gets some.
@@ -145,14 +148,18 @@ impl Workload for SetSpec {
     }
 
     fn needs(&self) -> Vec<Capability> {
-        Vec::from_iter((self.removes > 0).then_some(Capability::Delete))
+        if self.removes > 0 { vec![Capability::Delete] } else { Vec::new() }
     }
 
     fn kinds(&self) -> Vec<OpKind> {
-        let read = if self.is_by_key() { OpKind::Read } else { OpKind::List };
-        let read = self.is_read_during_load().then_some(read);
-        let remove = (self.removes > 0).then_some(OpKind::Delete);
-        [OpKind::Write].into_iter().chain(read).chain(remove).collect()
+        let mut kinds = vec![OpKind::Write];
+        if self.is_read_during_load() {
+            kinds.push(if self.is_by_key() { OpKind::Read } else { OpKind::List });
+        }
+        if self.removes > 0 {
+            kinds.push(OpKind::Delete);
+        }
+        kinds
     }
 
     fn final_reads(&self, written: &BTreeSet<Key>, consistency: Consistency) -> Vec<Op> {
@@ -160,8 +167,8 @@ impl Workload for SetSpec {
             return written.iter().map(|key| Op::Read { key: key.clone(), consistency }).collect();
         }
 
-        let prefixes = written.iter().filter_map(|key| key.as_str().split_inclusive('/').next());
-        let prefixes: BTreeSet<&str> = prefixes.collect();
+        let prefixes: BTreeSet<&str> =
+            written.iter().filter_map(|key| key.as_str().split_inclusive('/').next()).collect();
         prefixes
             .into_iter()
             .map(|prefix| Op::List { prefix: Key::new(prefix), consistency })
@@ -177,7 +184,9 @@ struct SetGenerator {
     spec: SetSpec,
     lists_left: u32,
     next_element: u32,
+    /// The number of adds at which the next list is due.
     list_at: f64,
+    /// The factor by which `list_at` grows with each list.
     ratio: f64,
 }
 
@@ -194,6 +203,7 @@ impl Generator for SetGenerator {
         if full {
             return None;
         }
+
         let element = self.next_element;
         self.next_element += 1;
         Some(Op::Write { key: self.spec.key(element), value: Value(i64::from(element)) })

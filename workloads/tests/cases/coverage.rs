@@ -1,4 +1,4 @@
-//! Checks that every anomaly has a case with expected output, and a row in docs/anomalies.md.
+//! Checks that every anomaly has a case with expected output, and a row in docs/reference/anomalies.md.
 
 use std::collections::BTreeSet;
 
@@ -104,11 +104,11 @@ fn covered() -> BTreeSet<(String, String, &'static str)> {
         for judgement in assessment.judgements {
             let checker = judgement.checker;
             let is_level = checker.parse::<Level>().is_ok();
-            let (subject, checker) = match is_level && ["append", "rw-register"].contains(&subject)
-            {
-                // The transaction checker decides the levels of both workloads.
-                true => ("append", "transactions"),
-                false => (subject, checker.as_str()),
+            // The transaction checker decides the levels of both workloads.
+            let (subject, checker) = if is_level && ["append", "rw-register"].contains(&subject) {
+                ("append", "transactions")
+            } else {
+                (subject, checker.as_str())
             };
             for anomaly in judgement.anomalies {
                 covered.insert((subject.to_string(), checker.to_string(), anomaly.kind.name()));
@@ -134,10 +134,13 @@ fn every_anomaly_of_every_checker_has_a_case() {
 
 #[test]
 fn the_documentation_explains_every_anomaly() {
-    let path = concat!(env!("CARGO_MANIFEST_DIR"), "/../docs/anomalies.md");
-    let page = std::fs::read_to_string(path).expect("docs/anomalies.md");
+    let path = concat!(env!("CARGO_MANIFEST_DIR"), "/../docs/reference/anomalies.md");
+    let page = std::fs::read_to_string(path).expect("docs/reference/anomalies.md");
     for kind in AnomalyKind::ALL {
         let row = format!("| `{kind}` |");
-        assert!(page.contains(&row), "docs/anomalies.md: expected a row that begins {row}");
+        assert!(
+            page.contains(&row),
+            "docs/reference/anomalies.md: expected a row that begins {row}"
+        );
     }
 }

@@ -8,6 +8,7 @@ use anyhow::{bail, ensure};
 use async_trait::async_trait;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
+use serde_with::skip_serializing_none;
 use splitbrain_reports::record::OnData;
 use splitbrain_workloads::operation::NodeId;
 use splitbrain_workloads::seed::Stream;
@@ -26,6 +27,7 @@ const POLL_INTERVAL: Duration = Duration::from_millis(100);
 const NOT_EXECUTED: [u16; 2] = [126, 127];
 
 /// Runs your own commands to break something and to heal it.
+#[skip_serializing_none]
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields, rename_all = "kebab-case")]
 pub struct Command {
@@ -34,11 +36,9 @@ pub struct Command {
     /// The command that injects the fault, run once for each victim.
     pub inject: String,
     /// The command that heals the fault, run once for each victim.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub heal: Option<String>,
     /// A command that succeeds only while the fault is active. Without it, the fault counts only if
     /// clients notice a failover.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub proof: Option<String>,
     /// Whether the commands may destroy synced data. The invariants are then not checked after them.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
@@ -92,6 +92,7 @@ struct CommandAction {
     contradiction: Option<String>,
 }
 
+/// Runs the command `line` of the key `key` for a node, and fails unless it succeeds.
 async fn run(ctx: &FaultContext<'_>, node: NodeId, key: &str, line: &str) -> anyhow::Result<()> {
     let (status, text) = ctx.run(node, line).await?;
     ensure!(status == 0, "`{key}: {line}` failed for {node} with exit code {status}: {text}");
@@ -139,6 +140,7 @@ impl CommandAction {
 #[async_trait]
 impl Action for CommandAction {
     async fn inject(&mut self, ctx: &FaultContext<'_>) -> anyhow::Result<()> {
+        // The proof must fail before the fault.
         for node in ctx.victims {
             if let Some(proof) = &self.command.proof
                 && ctx.probe(*node, proof).await? == 0
@@ -148,6 +150,7 @@ impl Action for CommandAction {
                 ));
             }
         }
+
         for node in ctx.victims {
             ctx.set_cleanup(*node, self.command.heal.as_deref()).await?;
             self.injected.push(*node);
@@ -158,11 +161,13 @@ impl Action for CommandAction {
 
     async fn heal(&mut self, ctx: &FaultContext<'_>) -> anyhow::Result<()> {
         let Some(heal) = self.command.heal.clone() else { return Ok(()) };
+
         // Heal every victim even after an error.
         let mut healed = self.prove(ctx, "before the heal").await;
         for node in &self.injected {
             healed = healed.and(self.heal_node(ctx, *node, &heal).await);
         }
+
         if let Err(error) = &healed {
             self.contradiction.get_or_insert(error.to_string());
         }

@@ -3,28 +3,30 @@
 use rand::RngExt;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
+use serde_with::skip_serializing_none;
 use splitbrain_workloads::seed::Stream;
 
 use crate::config::is_default;
 use crate::faults::support::damage::{self, Damage, DamageAction};
 use crate::faults::support::stored_byte::ByteKind;
-use crate::faults::{ClusterView, Fault, Needs, Problem, ResolvedFault, Selector, Skip};
-use crate::store::files::Files;
+use crate::faults::{
+    ClusterView, Fault, InRandomPlans, Needs, Problem, ResolvedFault, Selector, Skip,
+};
+use crate::store::description::files::Files;
 
 /// Kills a node, flips one bit of its data, and restarts it.
+#[skip_serializing_none]
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct DiskFlip {
     /// The node whose data is damaged.
     pub node: Selector,
     /// The seed that chooses the byte and the bit. Random by default.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub seed: Option<u32>,
     /// The bytes that may be chosen.
     #[serde(default, skip_serializing_if = "is_default")]
     pub of: ByteKind,
     /// The files that may be chosen. All by default.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub files: Option<Files>,
 }
 
@@ -34,7 +36,11 @@ impl Fault for DiskFlip {
     }
 
     fn needs(&self) -> Needs {
-        Needs { alters_keys: true, ..damage::needs(self.files.as_ref()) }
+        Needs {
+            alters_keys: true,
+            in_random_plans: InRandomPlans::Alone,
+            ..damage::needs(self.files.as_ref())
+        }
     }
 
     fn describe(&self) -> String {

@@ -3,17 +3,21 @@
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
+use serde_with::skip_serializing_none;
 use splitbrain_workloads::seed::Stream;
 
 use crate::config::units::Time;
 use crate::faults::support::damage::{self, Damage, DamageAction};
-use crate::faults::{ClusterView, Fault, Needs, Problem, ResolvedFault, Selector, Skip};
-use crate::store::files::Files;
+use crate::faults::{
+    ClusterView, Fault, InRandomPlans, Needs, Problem, ResolvedFault, Selector, Skip,
+};
+use crate::store::description::files::Files;
 
 /// The limit on `age`, because the end of a run may have to wait that long.
 const AGE_MAX: Time = Time::from_secs(30);
 
 /// Kills a node, restores an old copy of its data, and restarts it.
+#[skip_serializing_none]
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct DiskRollback {
@@ -22,7 +26,6 @@ pub struct DiskRollback {
     /// The age of the copy when it is restored, at most 30s.
     pub age: Time,
     /// The files to restore. All by default.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub files: Option<Files>,
 }
 
@@ -32,7 +35,12 @@ impl Fault for DiskRollback {
     }
 
     fn needs(&self) -> Needs {
-        Needs { preparation: self.age, ..damage::needs(self.files.as_ref()) }
+        Needs {
+            preparation: self.age,
+            // A correct store may lose writes if a node silently forgets what it has acknowledged.
+            in_random_plans: InRandomPlans::Never,
+            ..damage::needs(self.files.as_ref())
+        }
     }
 
     fn describe(&self) -> String {

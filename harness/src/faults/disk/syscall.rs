@@ -6,22 +6,23 @@ use async_trait::async_trait;
 use nix::errno::Errno;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
+use serde_with::skip_serializing_none;
 use splitbrain_reports::units;
 use splitbrain_workloads::seed::Stream;
 
 use crate::faults::{
-    Action, ClusterView, Evidence, Fault, FaultContext, Feature, HasSelector, Needs, ResolvedFault,
-    Resource, Selector, Skip,
+    Action, ClusterView, Evidence, Fault, FaultContext, Feature, HasSelector, Needs, Prerequisite,
+    ResolvedFault, Resource, Selector, Skip,
 };
 use crate::testbed::clock::micros;
 use crate::testbed::{HeldCall, NodeChange};
 
 /// Delays the system call that triggered the fault, or makes it fail.
+#[skip_serializing_none]
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct Syscall {
     /// The error that the call returns at once. Without it, the call waits until the heal.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub error: Option<CallError>,
 }
 
@@ -56,11 +57,15 @@ impl Fault for Syscall {
         Vec::new()
     }
 
+    fn prerequisite() -> Option<Prerequisite> {
+        Some(Prerequisite::Feature(Feature::OwnProcesses))
+    }
+
     fn needs(&self) -> Needs {
         Needs {
             held_call: true,
             holds: Resource::ProcessesAndDisk,
-            ..Needs::of(&[Feature::OwnProcesses])
+            ..Needs::from_features(&[Feature::OwnProcesses])
         }
     }
 
@@ -109,8 +114,13 @@ impl Action for SyscallAction {
         if self.error.is_none() {
             return Ok(());
         }
-        if let (Ok(seen), Some(exit)) = (&mut self.evidence, ctx.exit(ctx.victims[0]).await) {
-            seen.push_str(&format!(", and {} ended ({exit})", ctx.victims[0]));
+
+        // The error may have made the node exit.
+        let node = ctx.victims[0];
+        if let Some(exit) = ctx.exit(node).await
+            && let Ok(seen) = &mut self.evidence
+        {
+            seen.push_str(&format!(", and {node} ended ({exit})"));
         }
         ctx.change_victims(NodeChange::Revive).await
     }

@@ -2,6 +2,7 @@
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
+use serde_with::skip_serializing_none;
 use splitbrain_reports::record::{Link, OnLinks};
 use splitbrain_workloads::seed::Stream;
 
@@ -15,11 +16,11 @@ use crate::testbed::network::{DelayStats, LinkProfile};
 const DELAY_MAX: Time = Time::from_secs(60);
 
 /// Delays the bytes on the links of nodes.
+#[skip_serializing_none]
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct Delay {
     /// The nodes whose links are delayed.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub node: Option<Selector>,
     /// Single directed links such as `n1->n2`, instead of `node`.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
@@ -33,7 +34,6 @@ pub struct Delay {
     #[serde(default)]
     pub spread: Time,
     /// The direction to delay, as seen from the victims. Both by default.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub direction: Option<Direction>,
     /// The links to delay.
     #[serde(default)]
@@ -48,16 +48,15 @@ impl Delay {
 
 impl Fault for Delay {
     fn examples() -> Vec<Self> {
-        let (by, spread, scope) = (Time::from_millis(80), Time::from_millis(60), Scope::Peers);
         Selector::ROLES
             .map(|node| Delay {
                 node: Some(node),
                 links: Vec::new(),
-                by,
+                by: Time::from_millis(80),
                 ramp: Time::ZERO,
-                spread,
+                spread: Time::from_millis(60),
                 direction: None,
-                scope,
+                scope: Scope::Peers,
             })
             .into()
     }
@@ -67,14 +66,14 @@ impl Fault for Delay {
     }
 
     fn describe(&self) -> String {
-        let jitter = match self.spread.is_zero() {
-            true => String::new(),
-            false => format!(" +-{}", self.spread),
-        };
-        let (links, by) = (self.links().describe(), self.by);
-        match self.ramp.is_zero() {
-            true => format!("{links}, {by}{jitter}"),
-            false => format!("{links}, growing to {by}{jitter} in {}", self.ramp),
+        let links = self.links().describe();
+        let by = self.by;
+        let jitter =
+            if self.spread.is_zero() { String::new() } else { format!(" +-{}", self.spread) };
+        if self.ramp.is_zero() {
+            format!("{links}, {by}{jitter}")
+        } else {
+            format!("{links}, growing to {by}{jitter} in {}", self.ramp)
         }
     }
 
@@ -109,22 +108,24 @@ fn evidence(profile: &LinkProfile, seen: DelayStats, lasted: std::time::Duration
     if seen.early > 0 {
         return Err(format!("{} chunks of bytes were delayed less than planned", seen.early));
     }
-    let millis = |micros: u64| micros as f64 / 1000.0 / seen.chunks.max(1) as f64;
     if lasted < profile.ramp {
         return Err(format!("it was healed after {} ms, while it still grew", lasted.as_millis()));
     }
-    let least = match profile.ramp.is_zero() {
-        true => (profile.delay - profile.jitter).as_secs_f64() * 1000.0,
-        false => millis(seen.asked),
+
+    let mean_millis = |total_micros: u64| total_micros as f64 / 1000.0 / seen.chunks.max(1) as f64;
+    let measured = mean_millis(seen.late);
+    let planned = mean_millis(seen.asked);
+    let minimum = if profile.ramp.is_zero() {
+        (profile.delay - profile.jitter).as_secs_f64() * 1000.0
+    } else {
+        planned
     };
-    if millis(seen.late) < least {
-        return Err(format!("bytes were delayed by only {:.1} ms", millis(seen.late)));
+    if measured < minimum {
+        return Err(format!("bytes were delayed by only {measured:.1} ms"));
     }
+
     Ok(format!(
         "{} chunks of bytes ({} bytes) were delayed by {:.1} ms on average, {:.1} ms planned",
-        seen.chunks,
-        seen.bytes,
-        millis(seen.late),
-        millis(seen.asked)
+        seen.chunks, seen.bytes, measured, planned
     ))
 }

@@ -7,6 +7,7 @@ use async_trait::async_trait;
 use rand_xoshiro::rand_core::Rng as _;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
+use serde_with::skip_serializing_none;
 use splitbrain_reports::record::{Link, OnLinks};
 use splitbrain_reports::units;
 use splitbrain_workloads::seed::Stream;
@@ -27,29 +28,24 @@ const HOLD: Time = Time::from_millis(150);
 const HOLD_MAX: Time = Time::from_secs(10);
 
 /// Drops, duplicates and reorders the TCP and UDP packets between nodes.
+#[skip_serializing_none]
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct Packet {
     /// The nodes whose links to other nodes are affected.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub node: Option<Selector>,
     /// Single directed links such as `n1->n2`, instead of `node`.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub links: Vec<Link>,
     /// The direction to affect, as seen from the victims. Both by default.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub direction: Option<Direction>,
     /// The share of the packets that are dropped.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub loss: Option<Percent>,
     /// The share of the packets that are delivered twice.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub duplicate: Option<Percent>,
     /// The share of the packets that are held back, so that later ones overtake them.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub reorder: Option<Percent>,
     /// How long those packets are held back, 1ms to 10s. Default: 150ms.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub hold: Option<Time>,
 }
 
@@ -76,44 +72,72 @@ impl Fault for Packet {
     }
 
     fn describe(&self) -> String {
-        let shares = self.shares().map(|(key, share)| format!(", {key} {share}"));
-        let hold = self.hold.map(|hold| format!(" by {hold}"));
-        self.links().describe() + &shares.chain(hold).collect::<String>()
+        let mut text = self.links().describe();
+        for (key, share) in self.shares() {
+            text.push_str(&format!(", {key} {share}"));
+        }
+        if let Some(hold) = self.hold {
+            text.push_str(&format!(" by {hold}"));
+        }
+        text
     }
 
     fn validate(&self, nodes: u16) -> Vec<Problem> {
-        let none = "the fault has none of `loss`, `duplicate` and `reorder`";
-        let has_client = !self.links.iter().all(Link::is_between_nodes);
-        let client = "only packets between nodes can be disturbed";
-        let is_invalid = self.hold.is_some_and(|hold| hold.is_zero() || hold > HOLD_MAX);
-        let invalid = format!("`hold` is out of range: 1ms to {HOLD_MAX}");
-        let is_unused = self.hold.is_some() && self.reorder.is_none();
-        let all = "if all packets are held back, none overtakes another";
-        let mut problems = Problem::found(&[
-            (self.shares().next().is_none(), &[], none, "add for example `loss: 10%`"),
-            (has_client, &["links"], client, "for clients, use `delay` or `reset`"),
-            (is_invalid, &["hold"], &invalid, ""),
-            (is_unused, &["hold"], "`hold` has no effect without `reorder`", "remove it"),
-            (self.reorder == Some(Percent::WHOLE), &["reorder"], all, "use `delay`"),
-        ]);
-        for (key, share) in self.shares() {
-            let zero = format!("`{key}` is zero");
-            problems.extend(Problem::found(&[(
-                share.hundredths() == 0,
-                &[key],
-                &zero,
+        let mut problems = self.links().problems(nodes);
+
+        // Each row has the condition of a problem, the keys at which it is reported, its message and its
+        // help.
+        problems.extend(Problem::found(&[
+            (
+                self.shares().next().is_none(),
+                &[],
+                "the fault has none of `loss`, `duplicate` and `reorder`",
+                "add for example `loss: 10%`",
+            ),
+            (
+                !self.links.iter().all(Link::is_between_nodes),
+                &["links"],
+                "only packets between nodes can be disturbed",
+                "for clients, use `delay` or `reset`",
+            ),
+            (
+                self.hold.is_some_and(|hold| hold.is_zero() || hold > HOLD_MAX),
+                &["hold"],
+                &format!("`hold` is out of range: 1ms to {HOLD_MAX}"),
+                "",
+            ),
+            (
+                self.hold.is_some() && self.reorder.is_none(),
+                &["hold"],
+                "`hold` has no effect without `reorder`",
                 "remove it",
-            )]));
+            ),
+            (
+                self.reorder == Some(Percent::WHOLE),
+                &["reorder"],
+                "if all packets are held back, none overtakes another",
+                "use `delay`",
+            ),
+        ]));
+
+        for (key, share) in self.shares() {
+            let is_zero = share.hundredths() == 0;
+            let message = format!("`{key}` is zero");
+            problems.extend(Problem::found(&[(is_zero, &[key], &message, "remove it")]));
         }
-        [self.links().problems(nodes), problems].concat()
+        problems
     }
 
     fn resolve(&self, view: &ClusterView, rng: &mut Stream) -> Result<ResolvedFault, Skip> {
         let (victims, links) = self.links().resolve(view, rng)?;
-        let [loss, duplicate, reorder] = [self.loss, self.duplicate, self.reorder]
-            .map(|share| share.map_or(0, Percent::hundredths));
-        let hold = self.hold.unwrap_or(HOLD).duration();
-        let profile = PacketProfile { loss, duplicate, reorder, hold, seed: rng.next_u64() };
+        let hundredths = |share: Option<Percent>| share.map_or(0, Percent::hundredths);
+        let profile = PacketProfile {
+            loss: hundredths(self.loss),
+            duplicate: hundredths(self.duplicate),
+            reorder: hundredths(self.reorder),
+            hold: self.hold.unwrap_or(HOLD).duration(),
+            seed: rng.next_u64(),
+        };
         let action = PacketAction { profile, before: LinkCounters::default() };
         Ok(ResolvedFault { links, ..ResolvedFault::new(victims, action) })
     }
@@ -133,9 +157,18 @@ impl PacketAction {
             (self.profile.reorder, "reordered", stats.reordered),
         ];
         all.into_iter()
-            .filter(|effect| effect.0 > 0)
+            .filter(|(share, ..)| *share > 0)
             .map(|(_, what, count)| (what, count))
             .collect()
+    }
+
+    /// Describes the effects on one protocol, such as "90 TCP packets: 7 dropped, 3 reordered".
+    fn describe_effects(&self, stats: PacketStats, noun: &str) -> String {
+        let mut effects = Vec::new();
+        for (what, count) in self.effects(stats) {
+            effects.push(format!("{count} {what}"));
+        }
+        format!("{}: {}", units::counted(stats.sent, noun), effects.join(", "))
     }
 }
 
@@ -154,22 +187,25 @@ impl Action for PacketAction {
         let seen: BTreeMap<Link, LinkEvidence> = self.before.since(ctx)?;
         let tcp = seen.values().map(|link| link.tcp_packets).fold(PacketStats::default(), Add::add);
         let udp = seen.values().map(|link| link.udp_packets).fold(PacketStats::default(), Add::add);
+
+        // Every effect must have hit a packet.
         let all = tcp + udp;
         if let Some((what, _)) = self.effects(all).into_iter().find(|(_, count)| *count == 0) {
             return Err(format!("of {}, none was {what}", units::counted(all.sent, "packet")));
         }
+
         let was_hit = |link: Link| {
             let stats = seen[&link].tcp_packets + seen[&link].udp_packets;
             self.effects(stats).iter().any(|(_, count)| *count > 0)
         };
         check_every_part(ctx, ctx.links, was_hit, "no packet was disturbed")?;
-        let used = [(tcp, "TCP packet"), (udp, "UDP packet")].into_iter();
-        let parts = used.filter(|(stats, _)| stats.sent > 0).map(|(stats, name)| {
-            let effects = self.effects(stats).into_iter();
-            let effects: Vec<String> =
-                effects.map(|(what, count)| format!("{count} {what}")).collect();
-            format!("{}: {}", units::counted(stats.sent, name), effects.join(", "))
-        });
-        Ok(parts.collect::<Vec<_>>().join("; "))
+
+        let mut parts = Vec::new();
+        for (stats, noun) in [(tcp, "TCP packet"), (udp, "UDP packet")] {
+            if stats.sent > 0 {
+                parts.push(self.describe_effects(stats, noun));
+            }
+        }
+        Ok(parts.join("; "))
     }
 }

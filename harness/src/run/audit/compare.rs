@@ -12,8 +12,8 @@ use splitbrain_workloads::history::Micros;
 use splitbrain_workloads::operation::{Consistency, Op, Outcome};
 
 use super::replicas::{Answers, Replicas};
-use crate::run::Run;
-use crate::run::clients::Worker;
+use crate::run::ActiveRun;
+use crate::run::load::clients::Worker;
 use crate::store::Target;
 use crate::suite::plan::PlannedRun;
 use crate::testbed::clock::{Clock, micros};
@@ -38,7 +38,8 @@ pub(in crate::run) fn convergence_timeout(plan: &PlannedRun, target: &Target) ->
 
     let description = target.description();
     let is_eventual = plan.consistency.is_some_and(|level| level.conflicts().is_some());
-    let is_measured = !description.leaders.is_one() || is_eventual || twice_the_gate.is_some();
+    let is_measured =
+        !description.general.leaders.is_one() || is_eventual || twice_the_gate.is_some();
     let is_comparable = !plan.workload.first_reads(Consistency::Local).is_empty();
 
     let timeout = micros(description.timeouts().settle).max(twice_the_gate.unwrap_or_default());
@@ -76,11 +77,13 @@ impl Comparison {
     }
 
     /// Returns whether the last round ends the comparison. Times count to the beginning of that round,
-    /// because what it read first may be outdated when it ends.
+    /// because what it read first may be outdated when it ends. `extended` adds to a timeout the time in
+    /// which the machine was starved.
     fn is_over(&self, extended: impl Fn(Duration) -> Duration) -> bool {
         let last = self.rounds.last().expect("a round was made");
         let since = |time: Micros| Duration::from_micros(last.began.0 - time.0);
-        if since(self.began) >= extended(self.silence_timeout) * TIMEOUTS_MAX {
+        let elapsed = since(self.began);
+        if elapsed >= extended(self.silence_timeout) * TIMEOUTS_MAX {
             return true;
         }
 
@@ -90,18 +93,19 @@ impl Comparison {
             return agreement.is_stable;
         }
         if !last.silent.is_empty() {
-            return since(self.began) >= extended(self.silence_timeout);
+            return elapsed >= extended(self.silence_timeout);
         }
 
         // A replica that is still catching up is late, and not divergent.
         let last_change = self.rounds.iter().rfind(|round| round.changed);
         let is_changing = last_change.is_some_and(|round| since(round.began) < self.timeout / 4);
-        last.differing == 0 || (since(self.began) >= extended(self.timeout) && !is_changing)
+        last.differing == 0 || (elapsed >= extended(self.timeout) && !is_changing)
     }
 }
 
-impl Run<'_> {
-    /// Chooses the nodes to compare, and the time that they get.
+impl ActiveRun<'_> {
+    /// Prepares a comparison of the replicas: chooses the nodes, connects to them, and sets the time that
+    /// they get to agree. Convergence is measured from the time `healed`.
     pub(super) async fn begin_comparison(
         &self,
         healed: Micros,
@@ -111,22 +115,14 @@ impl Run<'_> {
 
         let mut nodes = self.running_nodes().await;
         let convergence = convergence_timeout(self.plan, &self.target);
-        if let (None, Settling::Never { behind, .. }) = (convergence, settling) {
-            // The gate `settled` is already broken, and what these nodes lack is no divergence.
+        if convergence.is_none()
+            && let Settling::Never { behind, .. } = settling
+        {
+            // Nodes that never caught up already fail the gate `settled`. Leave them out, so that the data
+            // they lack is not also reported as a divergence.
             nodes.retain(|node| !behind.contains(node));
         }
-
-        let have_caught_up = match settling {
-            Settling::After(_) => true,
-            Settling::NoPositions => false,
-            Settling::Never { .. } => self.cluster.status().borrow().has_positions(),
-        };
-        let timeout = match convergence {
-            Some(timeout) => Duration::from_micros(timeout.0),
-            // A store may count an entry as applied shortly before a read can see it.
-            None if have_caught_up => self.settle_timeout() / 4,
-            None => self.settle_timeout(),
-        };
+        let timeout = self.comparison_timeout(convergence, settling);
 
         let reads = self.reads_of_all_data(Consistency::Local);
         let mut clients = Vec::new();
@@ -148,6 +144,22 @@ impl Run<'_> {
             healed,
             began: self.clock.now(),
         })
+    }
+
+    /// Returns the time for which replicas may differ. `convergence` is the [`convergence_timeout`].
+    fn comparison_timeout(&self, convergence: Option<Micros>, settling: &Settling) -> Duration {
+        let have_caught_up = match settling {
+            Settling::After(_) => true,
+            Settling::NoPositions => false,
+            Settling::Never { .. } => self.cluster.status().borrow().has_positions(),
+        };
+
+        match convergence {
+            Some(timeout) => Duration::from_micros(timeout.0),
+            // A store may count an entry as applied shortly before a read can see it.
+            None if have_caught_up => self.settle_timeout() / 4,
+            None => self.settle_timeout(),
+        }
     }
 
     /// Returns whether the time for which replicas may differ is over.
@@ -180,13 +192,15 @@ impl Run<'_> {
         let answers = join_all(reading).await;
         let round = replicas.update(answers, asked.len(), Window { from, to: self.clock.now() });
 
-        if comparison.has_events && clients.len() == self.target.client_nodes().len() {
+        let has_all_nodes = clients.len() == self.target.client_nodes().len();
+        if comparison.has_events && has_all_nodes {
             self.events.emit_own(Event::Compared(round.clone()));
         }
         comparison.rounds.push(round);
     }
 
-    /// Sends the reads with the indices `asked` to one node.
+    /// Sends the reads with the indices `asked` to one node, and returns those answers that it gave itself.
+    /// Gives up after [`FAILURES_MAX`] failures in a row.
     async fn read_locally(&self, client: &mut Worker, reads: &[Op], asked: &[usize]) -> Answers {
         let status = self.cluster.status();
         let mut answers = Answers::new();
@@ -194,6 +208,7 @@ impl Run<'_> {
 
         for &index in asked {
             let read = &reads[index];
+            // In a sharded store, the node may have no replica of the key.
             let is_elsewhere = |key| status.borrow().is_no_replica(client.node(), key);
             if read.keys().into_iter().any(is_elsewhere) {
                 answers.insert(index, client.skip_final_read(read));

@@ -15,7 +15,7 @@ use splitbrain_workloads::workload::WorkloadSpec;
 use tokio::time::Instant;
 
 use super::requirements::{Goal, Refusals, Requirement, refusal};
-use crate::run::Run;
+use crate::run::ActiveRun;
 
 /// The default of `key-reads`. It keeps the audit of a long run short.
 const LIMIT: u32 = 5_000;
@@ -38,29 +38,36 @@ pub(in crate::run) struct Readers {
     refusals: BTreeSet<Reason>,
 }
 
-impl Run<'_> {
+impl ActiveRun<'_> {
     /// Finds out at which levels a key can be read, given the last write of the preflight.
     pub(in crate::run) async fn try_key_reads(&self, write: Option<(Key, Value)>) {
         let description = self.target.description();
-        let may_read = description.driver.is_some() || description.http.contains_key(&OpKind::Read);
-        if !may_read || self.plan.workload.kind() != Kind::Set || self.plan.purpose != Purpose::Test
-        {
+        let may_read = description.client.driver.is_some()
+            || description.client.http.contains_key(&OpKind::Read);
+        let is_set = self.plan.workload.kind() == Kind::Set;
+        if !may_read || !is_set || self.plan.purpose != Purpose::Test {
             return;
         }
 
         let mut levels = ReadableLevels::new();
         if let Some((key, value)) = write {
-            let local = self.target.reads_locally().then_some(Consistency::Local);
-            for consistency in [Consistency::Linearizable].into_iter().chain(local) {
+            let mut candidates = vec![Consistency::Linearizable];
+            if self.target.reads_locally() {
+                candidates.push(Consistency::Local);
+            }
+
+            for consistency in candidates {
                 let read = Op::Read { key: key.clone(), consistency };
-                let readers = self.await_value(&read, value).await;
-                levels.extend(readers.map(|readers| (consistency, readers)));
+                if let Some(readers) = self.await_value(&read, value).await {
+                    levels.insert(consistency, readers);
+                }
             }
         }
         *self.readable_levels.lock() = Some(levels);
     }
 
-    /// Sends a read to all nodes until one returns `value`. Returns `None` if time is up.
+    /// Sends a read to all nodes, in rounds, until one returns `value`. Returns which nodes served the read
+    /// in that round and how the others refused it, or `None` if time is up.
     async fn await_value(&self, read: &Op, value: Value) -> Option<Readers> {
         let began = Instant::now();
         loop {
@@ -72,6 +79,7 @@ impl Run<'_> {
                         readers.nodes.insert(node);
                         is_found |= reply == Reply::Read(Some(value));
                     }
+                    // A node without a replica of the key neither serves nor refuses a local read.
                     other if other.is_no_replica() && read.is_local() => {}
                     other => readers.refusals.extend(refusal(&other).cloned()),
                 }
@@ -80,6 +88,7 @@ impl Run<'_> {
                 return Some(readers);
             }
 
+            // A node that serves the read may still receive the value, so it gets more time than errors do.
             let may_be_late = !readers.nodes.is_empty();
             let patience = if may_be_late { self.settle_timeout() } else { ERROR_PATIENCE };
             if began.elapsed() >= patience {
@@ -89,8 +98,9 @@ impl Run<'_> {
         }
     }
 
-    /// Returns reads of the elements of the final lists, and how much they cover; `None` if the run has no
-    /// such reads. Of a list with more than `key-reads` elements, they are evenly spaced.
+    /// Returns the requirements to read each element of a set's final lists by its key, and what they leave
+    /// out. Of a list with more than `key-reads` elements, an evenly spaced sample is read. Returns `None`
+    /// if the workload is no set, or the preflight has not tried such reads.
     pub(super) fn key_reads(&self, history: &History) -> Option<(Vec<Requirement>, KeyReads)> {
         let WorkloadSpec::Set(set) = &self.plan.workload else { return None };
         let limit = set.key_reads.unwrap_or(LIMIT);
@@ -109,13 +119,14 @@ impl Run<'_> {
             }
 
             let places = self.where_to_read(&list, readers);
-            extent.is_unsupported |= places.iter().any(|(_, refusals)| !refusals.are_excluded());
+            let may_be_refused = places.iter().any(|(_, refusals)| !refusals.are_excluded());
+            extent.is_unsupported |= may_be_refused;
 
             for &key in evenly_spaced(list.values, limit).filter_map(|value| keys.get(value)) {
-                requirements.extend(places.iter().cloned().map(|(scope, refusals)| {
+                for (scope, refusals) in places.iter().cloned() {
                     let example = Op::Read { key: key.clone(), consistency: list.consistency };
-                    Requirement { example, goal: Goal::Served(scope), refusals }
-                }));
+                    requirements.push(Requirement { example, goal: Goal::Served(scope), refusals });
+                }
             }
         }
         Some((requirements, extent))
@@ -137,14 +148,16 @@ impl Run<'_> {
 
         let mut places: Vec<_> = self.target.client_nodes().into_iter().map(at).collect();
         let may_all_refuse = !readers.refusals.is_empty();
-        places.extend(may_all_refuse.then_some(at_leader));
+        if may_all_refuse {
+            places.push(at_leader);
+        }
         places
     }
 
     /// Returns the last final list of each replica, and the ordinary one. Without one leader, each node has its
     /// own ordinary list too.
     fn final_lists<'a>(&self, history: &'a History) -> Vec<FinalList<'a>> {
-        let has_one_leader = self.target.description().leaders.is_one();
+        let has_one_leader = self.target.description().general.leaders.is_one();
 
         let mut lists = BTreeMap::<_, FinalList>::new();
         for list in history.operations.iter().filter(|operation| operation.is_final) {
@@ -154,6 +167,7 @@ impl Run<'_> {
                 Some(node) if list.op.is_local() || !has_one_leader => ProbeScope::Node(node),
                 _ => ProbeScope::Key,
             };
+
             // An ordinary read can repair a replica, so the local ones come first.
             let order = (!list.op.is_local(), scope, prefix);
             let mut nodes = lists.remove(&order).map(|earlier| earlier.nodes).unwrap_or_default();
@@ -164,7 +178,9 @@ impl Run<'_> {
     }
 }
 
+/// The last answer to a final list of a set.
 struct FinalList<'a> {
+    /// The node whose own list it is, or [`ProbeScope::Key`] for the list of the whole cluster.
     scope: ProbeScope,
     consistency: Consistency,
     values: &'a [Value],

@@ -37,7 +37,7 @@ use tokio::task::spawn_blocking;
 
 pub(super) use self::compare::convergence_timeout;
 pub(super) use self::elements::ReadableLevels;
-use super::Run;
+use super::ActiveRun;
 use super::evaluate::read_history;
 use crate::testbed::status::ClusterStatus;
 
@@ -47,7 +47,7 @@ const REREAD_PAUSE: Duration = Duration::from_millis(250);
 /// A starved machine extends a timeout by at most this many times its length.
 const EXTENSIONS_MAX: u32 = 4;
 
-impl Run<'_> {
+impl ActiveRun<'_> {
     /// Audits the healed cluster. `before` is its status before the load.
     pub(super) async fn audit(&self, before: &ClusterStatus) -> anyhow::Result<()> {
         let healed = self.clock.now();
@@ -55,7 +55,7 @@ impl Run<'_> {
 
         // Without a leader there are no positions to wait for, and waiting would count as convergence.
         let settling;
-        if self.target.description().leaders.is_one() {
+        if self.target.description().general.leaders.is_one() {
             settling = self.settle(before).await;
             self.read_final_state(healed, &settling).await?;
         } else {
@@ -76,6 +76,8 @@ impl Run<'_> {
         let mut comparison = self.begin_comparison(healed, settling).await?;
         self.compare(&mut comparison).await;
 
+        // If the load ended before the cluster had recovered, run more of it and compare again. The
+        // convergence that the judge measures is that after the heal, so these rounds emit no events.
         if self.needs_more_load(settling).await? {
             self.resume_load().await?;
             let again = self.begin_comparison(self.clock.now(), &Settling::NoPositions).await?;
@@ -90,9 +92,9 @@ impl Run<'_> {
         }
 
         loop {
-            let is_last = self.is_late(&comparison) || !self.may_read_old_data();
-            self.final_reads(&reads).await?;
-            if is_last || !self.final_state_fails().await? {
+            let is_last_round = self.is_late(&comparison) || !self.may_read_old_data();
+            self.send_final_reads(&reads).await?;
+            if is_last_round || !self.final_state_fails().await? {
                 return Ok(());
             }
 
@@ -116,6 +118,7 @@ impl Run<'_> {
             )
     }
 
+    /// Returns whether the final reads so far already show a violation.
     async fn final_state_fails(&self) -> anyhow::Result<bool> {
         let history = self.history_so_far().await?;
         Ok(spawn_blocking(move || final_state_fails(history)).await?)
@@ -149,7 +152,7 @@ impl Run<'_> {
 
     /// Returns whether the healed store must accept writes without the help of an operator.
     fn may_write(&self) -> bool {
-        self.target.description().final_write != Some(false)
+        self.target.description().admin.final_write != Some(false)
     }
 
     fn settle_timeout(&self) -> Duration {

@@ -44,21 +44,25 @@ impl Strategy for Runs<'_> {
             .cloned()
     }
 
+    /// Corrects the result of a run by whether it crashed at its planned site. The files are kept unless the
+    /// run will be repeated.
     fn assess(&mut self, log: &Log, run: &mut FinishedRun) -> Files {
         findings::diagnose(run, log, self.known);
 
         // A trial that did not crash at its site never passes.
         let trial = &mut run.trial;
         let planned = self.all.iter().find(|planned| planned.proposal.plan.name == trial.plan);
-        let missed = planned.and_then(|planned| miss(&run.record.faults, planned.site.as_ref()?));
+        let site = planned.and_then(|planned| planned.site.as_ref());
+        let missed = site.and_then(|site| miss(&run.record.faults, site));
         trial.is_complete = missed.is_none();
+
         match (trial.result, missed) {
             (RunResult::Pass | RunResult::Undecided, Some(why)) => {
                 trial.result = RunResult::Undecided;
                 trial.why = why;
             }
             (RunResult::Fail, Some(why)) => trial.why += &format!("; but {why}"),
-            // A node that a known bug keeps down cannot give the missing evidence in any run.
+            // A known bug kept a node down. No repetition could give the missing evidence, so this passes.
             (RunResult::Undecided, None) if is_known_outage(trial, &run.record) => {
                 trial.result = RunResult::Pass
             }
@@ -67,19 +71,19 @@ impl Strategy for Runs<'_> {
 
         run.record.result = trial.result;
         run.record.why.clone_from(&trial.why);
-        let is_repeated =
-            trial.result == RunResult::Undecided && log.runs_of(&trial.plan).count() + 1 < ATTEMPTS;
-        if is_repeated { Files::Remove } else { Files::Keep }
+
+        // This run is not in the log yet.
+        let attempts = log.runs_of(&trial.plan).count() + 1;
+        let will_be_repeated = trial.result == RunResult::Undecided && attempts < ATTEMPTS;
+        if will_be_repeated { Files::Remove } else { Files::Keep }
     }
 
     fn observe(&mut self, campaign: &Campaign<'_>, trial: &Trial) -> anyhow::Result<Next> {
-        // The summary must not pass if this process is killed.
-        campaign.batch.save(campaign.records.clone(), campaign.records.len() + 1)?;
-        if is_done(&campaign.log, &trial.plan) {
-            (self.progress)(
-                &outcome(&campaign.log, &trial.plan),
-                self.pending(&campaign.log).count(),
-            );
+        campaign.save_unfinished_summary()?;
+
+        let log = &campaign.log;
+        if is_done(log, &trial.plan) {
+            (self.progress)(&outcome(log, &trial.plan), self.pending(log).count());
         }
 
         let is_over = self.until_failure && trial.result == RunResult::Fail;
@@ -117,7 +121,7 @@ pub(super) fn outcome(log: &Log, plan: &str) -> text::Trial {
 /// Returns what happened instead, unless the last of the faults crashed a node at `site`.
 fn miss(faults: &[FaultRecord], site: &Site) -> Option<String> {
     match faults.last().and_then(|crash| crash.trigger.as_ref()) {
-        Some(fired) if site.is_described_by(&fired.what) => None,
+        Some(fired) if fired.call.as_ref().is_some_and(|call| site.matches(call)) => None,
         Some(fired) => Some(format!("{} crashed when it {} instead", fired.node, fired.what)),
         None => Some("no node made this call in time".to_string()),
     }
@@ -125,24 +129,31 @@ fn miss(faults: &[FaultRecord], site: &Site) -> Option<String> {
 
 #[cfg(test)]
 mod tests {
-    use splitbrain_reports::record::{FaultId, TriggerRecord};
+    use splitbrain_reports::record::{CallRecord, FaultId, TriggerRecord};
     use splitbrain_workloads::operation::NodeId;
 
     use super::*;
-    use crate::search::crash_points::sites::Call;
+    use crate::search::crash_points::sites::RecordedCall;
     use crate::testbed::FileCall;
 
     #[test]
     fn a_trial_reaches_its_point_only_by_a_crash_at_its_site() {
         let at = Micros(0);
         let node = NodeId(1);
-        let site = Call { at, node, call: FileCall::Sync, files: vec!["wal/1".into()] }.site();
-        let fault = |what: Option<&str>| FaultRecord {
-            trigger: what.map(|what| TriggerRecord { node, what: what.into(), at }),
+        let site =
+            RecordedCall { at, node, call: FileCall::Sync, files: vec!["wal/1".into()] }.site();
+        let sync_of = |file: &str| TriggerRecord {
+            node,
+            what: String::new(),
+            at,
+            call: Some(CallRecord { name: "sync".into(), files: vec![file.into()] }),
+        };
+        let fault = |file: Option<&str>| FaultRecord {
+            trigger: file.map(sync_of),
             ..FaultRecord::pending(FaultId(1), "kill")
         };
-        assert_eq!(miss(&[fault(None), fault(Some("began the sync of wal/2"))], &site), None);
-        assert!(miss(&[fault(Some("began the sync of wal/2.tmp"))], &site).is_some());
+        assert_eq!(miss(&[fault(None), fault(Some("wal/2"))], &site), None);
+        assert!(miss(&[fault(Some("wal/2.tmp"))], &site).is_some());
         assert!(miss(&[fault(None)], &site).is_some());
     }
 }

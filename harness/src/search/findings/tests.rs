@@ -9,7 +9,7 @@ use super::*;
 use crate::config::from_json;
 use crate::search::campaign::log::Header;
 use crate::search::campaign::trial::{Failure, Observation};
-use crate::store::exploration::Harm::{self, Network, PowerCut, Restart};
+use crate::store::description::exploration::Harm::{self, Network, PowerCut, Restart};
 
 fn passed(plan: &str) -> Trial {
     Trial::new(plan.to_string(), RunResult::Pass, String::new())
@@ -51,7 +51,7 @@ fn log(trials: &[Trial]) -> Log {
 }
 
 fn findings(trials: &[Trial]) -> Vec<Finding> {
-    of(&log(trials), &SuiteDirectory::at(Path::new("no-such-directory")))
+    from_log(&log(trials), &SuiteDirectory::at(Path::new("no-such-directory")))
 }
 
 /// Returns the shown run and the number of plans of each finding.

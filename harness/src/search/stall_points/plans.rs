@@ -58,6 +58,7 @@ pub(super) struct Planner<'a> {
 }
 
 impl<'a> Planner<'a> {
+    /// Chooses the promise to test and the roles to stall. Fails if the store allows no role to be stalled.
     pub(super) fn new(subject: &'a Subject) -> anyhow::Result<Self> {
         let of_cluster = subject.variants.iter().find(|variant| variant.base.target.nodes > 1);
         let variant = of_cluster.unwrap_or(&subject.variants[0]);
@@ -66,6 +67,7 @@ impl<'a> Planner<'a> {
             variant,
             victims: Vec::new(),
             left_out: Vec::new(),
+            // A placeholder: the real example is built below, with this planner.
             example: variant.base.clone(),
         };
 
@@ -81,6 +83,7 @@ impl<'a> Planner<'a> {
             return Err(usage(format!("--stall-points: {}", planner.left_out.join(" "))));
         };
 
+        // Planning one stall now reports an invalid plan early. The name of the function does not matter.
         let point = Point { victim, function: "main".to_string() };
         planner.example = planner.stalls("example", &[point], WITHOUT_FAILOVER)?;
         Ok(planner)
@@ -100,7 +103,13 @@ impl<'a> Planner<'a> {
     /// Returns a run that pauses the leader until another node leads.
     pub(super) fn failover(&self, name: &str) -> anyhow::Result<PlannedRun> {
         let until = json!({ "other_leader": true });
-        let pause = json!({ "node": "leader", "at": "1s", "until": until, "at_most": FAILOVER_MAX, "drawn": true });
+        let pause = json!({
+            "node": "leader",
+            "at": "1s",
+            "until": until,
+            "at_most": FAILOVER_MAX,
+            "drawn": true,
+        });
         self.plan(name, FAILOVER_MAX.plus(TIME_AROUND), vec![json!({ "pause": pause })])
     }
 
@@ -127,7 +136,8 @@ impl<'a> Planner<'a> {
         self.in_turn(name, "pause", points.iter().map(pause).collect(), length)
     }
 
-    /// Begins each fault when the store serves again after the one before.
+    /// Plans a run with `faults` of one `kind`, each lasting `length`. A fault begins when the one before it
+    /// is healed and the store has acknowledged some writes again.
     fn in_turn(
         &self,
         name: &str,
@@ -140,21 +150,24 @@ impl<'a> Planner<'a> {
             faults.iter().fold(TIME_AROUND, |sum, _| sum.plus(each)).min(limits::DURATION_MAX);
         let label = |number: usize| format!("{kind}-{number}");
 
-        let schedule = |(index, mut fault): (usize, Json)| {
-            let previous =
-                (index > 0).then(|| json!({ "event": "fault-healed", "label": label(index) }));
-            let after = Vec::from_iter(previous);
+        let mut scheduled = Vec::new();
+        for (number, mut fault) in (1..).zip(faults) {
+            let mut after = Vec::new();
+            if number > 1 {
+                after.push(json!({ "event": "fault-healed", "label": label(number - 1) }));
+            }
+
             fault["trigger"] =
                 json!({ "after": after, "event": "acknowledged-write", "nth": WRITES_BETWEEN });
             fault["at"] = json!("500ms");
             fault["at_most"] = json!(duration);
             fault["for"] = json!(length);
-            fault["label"] = json!(label(index + 1));
-            // A function may not be reached, which is no reason to doubt the other stalls.
+            fault["label"] = json!(label(number));
+            // A function may never be reached. Skipping a `drawn` fault does not make the run undecided.
             fault["drawn"] = json!(true);
-            json!({ kind: fault })
-        };
-        self.plan(name, duration, faults.into_iter().enumerate().map(schedule).collect())
+            scheduled.push(json!({ kind: fault }));
+        }
+        self.plan(name, duration, scheduled)
     }
 
     /// Plans a run through its text, so that it is validated like any suite.
@@ -186,18 +199,16 @@ impl<'a> Planner<'a> {
     /// Returns a workload whose writes stay visible until the end, and registers, which show stale reads.
     fn workloads(&self) -> (WorkloadSpec, Vec<WorkloadSpec>) {
         let variant = self.variant;
-        let supported = |choices: Json| {
-            let choices: Vec<WorkloadSpec> = from_json(&choices).expect("these are workloads");
-            choices.into_iter().find(|workload| variant.check_workload(workload).is_ok())
-        };
-
-        let lasting = supported(
-            json!([{ "set": { "lists": 0, "key-reads": 40 } }, { "append": { "reads": 25 } }, "log"]),
-        );
-        let registers = supported(json!([
+        let lasting = variant.first_supported(&json!([
+            { "set": { "lists": 0, "key-reads": 40 } },
+            { "append": { "reads": 25 } },
+            "log",
+        ]));
+        let registers = variant.first_supported(&json!([
             { "register": { "keys": 2, "reads": 60, "compare-and-sets": 20 } },
             { "register": { "keys": 2, "reads": 60, "compare-and-sets": 0 } },
         ]));
+
         match lasting {
             Some(lasting) => (lasting, Vec::from_iter(registers)),
             None => (registers.unwrap_or_else(|| variant.base.workload.clone()), Vec::new()),
@@ -205,13 +216,16 @@ impl<'a> Planner<'a> {
     }
 }
 
+/// Returns the roles that the nodes of a variant can have.
 fn roles(variant: &Variant) -> Vec<Victim> {
     let description = &variant.description;
-    match (description.leaders.is_one() && description.reports_leader(), variant.base.target.nodes)
-    {
-        (false, _) => vec![Victim::Random],
-        (true, 1) => vec![Victim::Leader],
-        (true, _) => vec![Victim::Leader, Victim::Follower],
+    let has_known_leader = description.general.leaders.is_one() && description.reports_leader();
+    if !has_known_leader {
+        vec![Victim::Random]
+    } else if variant.base.target.nodes == 1 {
+        vec![Victim::Leader]
+    } else {
+        vec![Victim::Leader, Victim::Follower]
     }
 }
 

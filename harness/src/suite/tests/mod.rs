@@ -12,7 +12,7 @@ use super::{Suite, parse};
 use crate::config::{Path, from_json};
 use crate::store::KnownTargets;
 use crate::store::description::Description;
-use crate::store::spec::TargetSpec;
+use crate::store::loading::spec::TargetSpec;
 
 /// Returns two kinds of target: one that supports everything, and one that supports little.
 pub(crate) fn kinds() -> KnownTargets {
@@ -48,7 +48,7 @@ pub(crate) fn kinds() -> KnownTargets {
         once: id
     "#;
     let mut store = described(store);
-    store.switches = Some(["election", "fencing", "fsync"].map(str::to_string).to_vec());
+    store.general.switches = Some(["election", "fencing", "fsync"].map(str::to_string).to_vec());
     let cache = r#"
         name: cache
         run: cache {copies} {prefer}
@@ -71,16 +71,16 @@ pub(super) fn parsed(text: &str) -> Suite {
 #[test]
 fn a_bare_word_takes_every_default() {
     let suite = parsed("suite: s\ntarget: store\nruns:\n- { name: a, workload: set }\n");
-    assert_eq!(suite.target, Some(TargetSpec::of_kind("store")));
+    assert_eq!(suite.target, Some(TargetSpec::named("store")));
     let text = "suite: s\ntarget: { store: {} }\nruns:\n- { name: a, workload: { set: {} } }\n";
     assert_eq!(suite, parsed(text));
 }
 
 #[test]
 fn absent_settings_equal_their_defaults() {
-    let mut full = TargetSpec::of_kind("store");
+    let mut full = TargetSpec::named("store");
     full.settings = BTreeMap::from([("profile".to_string(), "raft".to_string())]);
-    assert_eq!(TargetSpec::of_kind("store").with_defaults(&kinds()), full);
+    assert_eq!(TargetSpec::named("store").with_defaults(&kinds()), full);
 }
 
 #[test]
@@ -92,12 +92,13 @@ fn the_built_in_suite_is_valid() {
 #[test]
 fn the_reference_names_every_key_default_and_limit() {
     let reference = concat!(
-        include_str!("../../../../docs/suite-reference.md"),
-        include_str!("../../../../docs/faults.md")
+        include_str!("../../../../docs/reference/suites.md"),
+        include_str!("../../../../docs/reference/keys.md"),
+        include_str!("../../../../docs/reference/faults.md")
     );
     use super::limits;
     let schema = super::schema::schema(&kinds());
-    let run = Path::of(&["runs"]).index(0);
+    let run = Path::from_keys(&["runs"]).index(0);
     let maps = [Path::root(), run.key("faults").index(0).key("kill"), run];
     let keys = maps.iter().flat_map(|map| schema.at(map).keys());
     let mut words: Vec<String> = keys.map(|key| format!("`{key}`")).collect();
@@ -144,16 +145,16 @@ fn the_reference_names_every_key_default_and_limit() {
     let register = splitbrain_workloads::workload::RegisterSpec::default();
     let set = splitbrain_workloads::workload::SetSpec::default();
     words.extend([
-        format!("| `nodes` | number | {} |", crate::store::spec::DEFAULT_NODES),
-        format!("| `keys` | number | {} |", register.keys),
-        format!("| `reads` | of 100 | {} |", register.reads),
-        format!("| `compare-and-sets` | of 100 | {} |", register.compare_and_sets),
-        format!("| `hot` | of 100 | {} |", register.hot),
-        format!("| `lists` | number | {} |", set.lists),
+        format!("| `nodes` | number | {} |", crate::store::loading::spec::DEFAULT_NODES),
+        format!("| `keys` | whole number | `{}` |", register.keys),
+        format!("| `reads` | whole number | `{}` |", register.reads),
+        format!("| `compare-and-sets` | whole number | `{}` |", register.compare_and_sets),
+        format!("| `hot` | whole number | `{}` |", register.hot),
+        format!("| `lists` | whole number | `{}` |", set.lists),
         format!("waits {} s at most", crate::faults::MAX_WAIT.as_secs()),
     ]);
     let missing: Vec<&String> = words.iter().filter(|word| !reference.contains(*word)).collect();
-    assert!(missing.is_empty(), "docs/suite-reference.md lacks {missing:#?}");
+    assert!(missing.is_empty(), "docs/reference/suites.md lacks {missing:#?}");
 }
 
 /// Returns the keys of a YAML text, each in backticks.
@@ -169,7 +170,7 @@ fn keys_of(text: &str) -> Vec<String> {
 
 #[test]
 fn the_examples_of_the_reference_are_valid() {
-    let reference = include_str!("../../../../docs/suite-reference.md");
+    let reference = include_str!("../../../../docs/reference/suites.md");
     let examples: Vec<&str> = reference
         .split("```yaml\n")
         .skip(1)

@@ -19,14 +19,16 @@ use parking_lot::Mutex;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use serde_json::Value as Json;
+use splitbrain_reports::Diagnostic;
 use splitbrain_reports::record::TargetFailure;
 use tokio::sync::{oneshot, watch};
 
+use crate::config::usage::find_diagnostic;
 use frame::{Heartbeat, Sender, Timed};
 
 /// A message to a helper.
 #[derive(Serialize, Deserialize)]
-pub(crate) struct Request<C> {
+pub(crate) struct NumberedCall<C> {
     pub(crate) number: u64,
     pub(crate) call: C,
 }
@@ -39,15 +41,19 @@ pub(crate) enum Message<R> {
     Report(R),
 }
 
-/// The error of a call. A finding about the store keeps its type.
+/// The error of a call. A finding about the store and an error with a help text keep their types.
 #[derive(Serialize, Deserialize)]
 pub(crate) enum Failure {
     Target(TargetFailure),
+    Diagnostic(Diagnostic),
     Other(String),
 }
 
 impl From<anyhow::Error> for Failure {
     fn from(error: anyhow::Error) -> Failure {
+        if let Some(diagnostic) = find_diagnostic(&error) {
+            return Failure::Diagnostic(diagnostic);
+        }
         error.downcast().map_or_else(|other| Failure::Other(format!("{other:#}")), Failure::Target)
     }
 }
@@ -69,6 +75,7 @@ pub(crate) trait Observer<C>: Send + 'static {
     fn closed(self, error: io::Error) -> String;
 }
 
+/// The result of a call, and the raw bytes of its frame.
 type Answer = (Result<Json, Failure>, Vec<u8>);
 
 /// The harness's end of a connection whose calls have the type `C`. Dropping it ends the helper.
@@ -115,20 +122,25 @@ impl<C: Serialize + 'static> Channel<C> {
         Ok(channel)
     }
 
+    /// Reads the messages of the helper process, and passes each answer to its caller and each report to
+    /// `observer`. When the connection ends, it fails the channel and all calls that still wait.
     fn read(channel: Weak<Self>, mut input: impl io::Read, mut observer: impl Observer<C>) {
         let error = loop {
-            match (frame::receive(&mut input), channel.upgrade()) {
-                (Ok((Message::Answer(number, result), bytes)), Some(channel)) => {
-                    channel.answer(number, (result, bytes))
-                }
-                (Ok((Message::Report(report), bytes)), Some(channel)) => {
+            let (message, bytes) = match frame::receive(&mut input) {
+                Ok(frame) => frame,
+                Err(error) => break error,
+            };
+            // Keep reading after the channel was dropped: the helper must not block on its output while
+            // it cleans up.
+            let Some(channel) = channel.upgrade() else { continue };
+
+            match message {
+                Message::Answer(number, result) => channel.answer(number, (result, bytes)),
+                Message::Report(report) => {
                     if let Err(error) = observer.report(&channel, report, bytes) {
                         channel.fail(format!("{}: {error:#}", channel.name));
                     }
                 }
-                // The helper must not block on its output while it cleans up.
-                (Ok(_), None) => {}
-                (Err(error), _) => break error,
             }
         };
 
@@ -172,6 +184,7 @@ impl<C: Serialize + 'static> Channel<C> {
         self.begin(call, &[]).ok();
     }
 
+    /// Sends a call, and returns the receiver of its answer.
     fn begin(&self, call: C, bytes: &[u8]) -> io::Result<oneshot::Receiver<Answer>> {
         let number = self.next_call.fetch_add(1, Ordering::Relaxed);
         let (answer, answered) = oneshot::channel();
@@ -179,7 +192,7 @@ impl<C: Serialize + 'static> Channel<C> {
             calls.insert(number, answer);
         }
 
-        self.sender.send(&Request { number, call }, bytes)?;
+        self.sender.send(&NumberedCall { number, call }, bytes)?;
         Ok(answered)
     }
 
@@ -187,6 +200,11 @@ impl<C: Serialize + 'static> Channel<C> {
         match answer.with_context(|| self.failure().unwrap_or_default())? {
             (Ok(json), bytes) => Ok((serde_json::from_value(json)?, bytes)),
             (Err(Failure::Target(failure)), _) => Err(failure.into()),
+            (Err(Failure::Diagnostic(diagnostic)), _) => Err(Diagnostic::new(
+                format!("{}: {}", self.name, diagnostic.message),
+                diagnostic.help,
+            )
+            .into()),
             (Err(Failure::Other(why)), _) => Err(anyhow!("{}: {why}", self.name)),
         }
     }

@@ -3,9 +3,10 @@
 //! Unlike every other process of a run, it is no child of the reaper. A failover script may start a
 //! server, and that is the operator's database, which must outlive the run.
 
-use std::io::{Read as _, Seek as _};
+use std::fs::File;
+use std::io::{self, Read as _, Seek as _};
 use std::os::unix::process::{CommandExt as _, ExitStatusExt as _};
-use std::process::{Child, Command, Stdio};
+use std::process::{Child, Command, ExitStatus, Stdio};
 use std::time::Duration;
 
 use anyhow::{Context as _, bail};
@@ -22,6 +23,21 @@ const QUOTED_MAX: usize = 2_000;
 /// Kills a command that has not ended, with its process group.
 struct Running(Child);
 
+impl Running {
+    async fn wait(&mut self, timeout: Duration) -> anyhow::Result<ExitStatus> {
+        let deadline = Instant::now() + timeout;
+        loop {
+            if let Some(status) = self.0.try_wait()? {
+                return Ok(status);
+            }
+            if Instant::now() >= deadline {
+                bail!("the command did not end within {} s", timeout.as_secs());
+            }
+            sleep(POLL_INTERVAL).await;
+        }
+    }
+}
+
 impl Drop for Running {
     fn drop(&mut self) {
         if matches!(self.0.try_wait(), Ok(None)) {
@@ -32,7 +48,10 @@ impl Drop for Running {
 }
 
 /// Runs a command in the working directory. Returns its exit code, as a shell would, and its output.
-pub(super) async fn run(argv: &[String], timeout: Duration) -> anyhow::Result<(u16, String)> {
+pub(in crate::testbed) async fn run(
+    argv: &[String],
+    timeout: Duration,
+) -> anyhow::Result<(u16, String)> {
     // A server that the command starts would keep a pipe open for ever.
     let mut output = tempfile::tempfile().context("cannot create a file for a command's output")?;
     let mut command = Command::new(&argv[0]);
@@ -42,22 +61,19 @@ pub(super) async fn run(argv: &[String], timeout: Duration) -> anyhow::Result<(u
     command.process_group(0);
     let mut running = Running(command.spawn().with_context(|| format!("cannot run {}", argv[0]))?);
 
-    let deadline = Instant::now() + timeout;
-    let status = loop {
-        if let Some(status) = running.0.try_wait()? {
-            break status;
-        }
-        if Instant::now() >= deadline {
-            bail!("the command did not end within {} s", timeout.as_secs());
-        }
-        sleep(POLL_INTERVAL).await;
-    };
+    let status = running.wait(timeout).await?;
+    let text = read_end(&mut output)?;
+    let code = status.code().or(status.signal().map(|signal| 128 + signal));
+    Ok((code.context("the command has no exit code")? as u16, text))
+}
 
+/// Returns the last [`QUOTED_MAX`] characters of a command's output, with secrets masked.
+fn read_end(output: &mut File) -> io::Result<String> {
     let mut bytes = Vec::new();
-    output.rewind().and_then(|()| output.read_to_end(&mut bytes))?;
+    output.rewind()?;
+    output.read_to_end(&mut bytes)?;
+
     let text = secret::masked(String::from_utf8_lossy(&bytes).trim());
     let skipped = text.chars().count().saturating_sub(QUOTED_MAX);
-
-    let code = status.code().or(status.signal().map(|signal| 128 + signal));
-    Ok((code.context("the command has no exit code")? as u16, text.chars().skip(skipped).collect()))
+    Ok(text.chars().skip(skipped).collect())
 }

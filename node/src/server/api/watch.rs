@@ -6,14 +6,13 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use axum::extract::{Query as Parameters, State};
+use axum::extract::State;
 use axum::http::HeaderMap;
 use serde::Deserialize;
 use tokio::time::{Instant, sleep};
 
 use super::Shared;
-use super::error::ApiError;
-use super::kv::{ApiResult, InFlight, ParsedQuery, respond, submit};
+use super::kv::{ApiResult, InFlight, ParsedQuery, query_parameters, respond, submit};
 use crate::request::{Request, TIMEOUT_MAX};
 use crate::settings::Bug;
 use crate::state::{Answer, Query};
@@ -41,37 +40,43 @@ enum Consistency {
     Linearizable,
 }
 
-/// `GET /watch?prefix=&from=&wait-ms=`
+/// `GET /watch?prefix=&from=&wait-ms=`: returns the changes from a revision on. If there are none
+/// yet, polls for them until `wait-ms` has passed.
 pub(super) async fn watch(
     State(shared): State<Arc<Shared>>,
     parameters: ParsedQuery<WatchParameters>,
     headers: HeaderMap,
 ) -> ApiResult {
-    let Parameters(parameters) = parameters.map_err(|e| ApiError::bad_request(e.body_text()))?;
-    let WatchParameters { prefix, from, wait_ms, consistency } = parameters;
+    let WatchParameters { prefix, from, wait_ms, consistency } = query_parameters(parameters)?;
     // No change has revision 0.
     let from = from.max(1);
     let query = Query::Changes { prefix: prefix.into(), from };
     let deadline = Instant::now() + Duration::from_millis(wait_ms).min(TIMEOUT_MAX);
+
     loop {
         let request = match consistency {
             Consistency::Local => Request::ReadLocal(query.clone()),
             Consistency::Linearizable => Request::Read(query.clone()),
         };
         let (answer, source) = submit(&shared, &headers, request).await?;
+
         let answer = match answer {
+            // The node no longer has all changes from this revision on.
             Answer::Changes { oldest, .. }
                 if from < oldest && !shared.model.bugs().has(Bug::WatchIgnoresCompaction) =>
             {
                 Answer::Compacted { oldest }
             }
+            // Nothing has changed yet, and the client still waits.
             Answer::Changes { events, .. } if events.is_empty() && Instant::now() < deadline => {
+                // A sleeping watch counts toward the limit of requests in flight.
                 let _waiting = InFlight::take(&shared)?;
                 sleep(PAUSE).await;
                 continue;
             }
             answer => answer,
         };
-        return respond(&shared, answer, source, false);
+        let is_write = false;
+        return respond(&shared, answer, source, is_write);
     }
 }

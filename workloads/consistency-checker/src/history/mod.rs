@@ -27,6 +27,7 @@ mod kind;
 pub mod level;
 mod operations;
 
+use derive_more::{Add, Sub};
 use serde::{Deserialize, Serialize};
 
 pub use error::HistoryError;
@@ -111,12 +112,29 @@ pub struct Timestamp {
 
 /// Microseconds since the start of the run, on the recorder's monotonic clock.
 #[derive(
-    Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize,
+    Clone,
+    Copy,
+    Debug,
+    Default,
+    PartialEq,
+    Eq,
+    PartialOrd,
+    Ord,
+    Hash,
+    Serialize,
+    Deserialize,
+    Add,
+    Sub,
 )]
 #[serde(transparent)]
 pub struct Micros(pub u64);
 
 impl Micros {
+    /// Returns the time since `earlier`, or zero if that is later.
+    pub fn saturating_sub(self, earlier: Micros) -> Micros {
+        Micros(self.0.saturating_sub(earlier.0))
+    }
+
     /// Returns the time in seconds.
     pub fn as_secs_f64(self) -> f64 {
         self.0 as f64 / 1e6
@@ -226,7 +244,8 @@ impl History {
     /// Returns whether a read was sent before the last write, as a predicate. The audit may resume the
     /// load after its first final reads, which then no longer show the final state.
     pub fn precedes_last_write(&self) -> impl Fn(&Operation) -> bool + use<> {
-        let last = self.operations.iter().rfind(|one| !one.op.is_read()).map(|write| write.id);
+        let last_write = self.operations.iter().rfind(|operation| !operation.op.is_read());
+        let last = last_write.map(|write| write.id);
         move |read| last.is_some_and(|last| read.id < last)
     }
 
@@ -262,12 +281,18 @@ impl History {
     /// Returns whether the sequence numbers run from 0 without a gap. A truncated history can prove
     /// a violation only if no earlier event is missing.
     pub fn is_prefix(&self) -> bool {
-        let seqs = self.operations.iter().flat_map(|operation| {
+        let stamps = self.operations.iter().flat_map(|operation| {
             [Some(operation.invoked), operation.completed].into_iter().flatten()
         });
+
+        let mut count: u64 = 0;
+        let mut last: Option<u64> = None;
+        for stamp in stamps {
+            count += 1;
+            last = last.max(Some(stamp.seq));
+        }
+
         // Sequence numbers are distinct, so the largest one reveals any gap.
-        let (count, last) =
-            seqs.fold((0, None), |(count, last), stamp| (count + 1, last.max(Some(stamp.seq))));
         last.is_none_or(|last| last + 1 == count + self.header.probe_events)
     }
 }

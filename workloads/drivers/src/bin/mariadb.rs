@@ -42,7 +42,7 @@ const INCREMENT: &str = "INSERT INTO pairs VALUES (:name, :value)
 
 const DELETE: &str = "DELETE FROM pairs WHERE name = :name";
 
-const HOLD: &str = "SELECT value FROM pairs WHERE name = :name FOR UPDATE";
+const READ_FOR_UPDATE: &str = "SELECT value FROM pairs WHERE name = :name FOR UPDATE";
 
 /// Every promotion adds a replicated row to `promotions`, which serves as the epoch.
 const STATUS: &str = "SELECT @@read_only, (SELECT MAX(number) FROM promotions), @@gtid_current_pos";
@@ -102,11 +102,14 @@ impl Store for Driver {
 
     async fn execute(&self, server: &mut Conn, operation: Operation) -> Result<Json, OpError> {
         if operation.is_final() && self.server == Server::MariaDb {
-            // A Galera node may lag. Other servers may not have this variable.
+            // Makes a Galera node catch up before it reads. A server without Galera may not have this
+            // variable, so an error is ignored.
             server.query_drop("SET wsrep_sync_wait = 1").await.ok();
         }
+
         let replica_may_answer = self.reads_at_replicas && !operation.is_final();
         let needs_primary = |level| level == Consistency::Linearizable && !replica_may_answer;
+
         Ok(match operation {
             Operation::Read { key, consistency, .. } => {
                 let rows = read(server, READ, key, needs_primary(consistency)).await?;
@@ -126,22 +129,8 @@ impl Store for Driver {
                 None => self.step(server, Step::Write(key, value)).await?,
             },
             Operation::Append { key, value } => self.step(server, Step::Append(key, value)).await?,
-            Operation::Delete { key } => {
-                let answer = self.step(server, Step::Delete(key)).await?;
-                // Another server of the ring may have the row. Whether the statement deletes it
-                // there depends on the format of the binary log.
-                if self.server == Server::MariaDbRing && server.affected_rows() == 0 {
-                    return Err(OpError::Unknown("no row was changed".to_string()));
-                }
-                answer
-            }
-            Operation::Increment { key, by } => {
-                let mut txn =
-                    server.start_transaction(TxOpts::default()).await.map_err(classify)?;
-                let sum = self.step(&mut txn, Step::Increment(key, by)).await?;
-                txn.commit().await.map_err(classify)?;
-                sum
-            }
+            Operation::Delete { key } => self.delete(server, key).await?,
+            Operation::Increment { key, by } => self.increment(server, key, by).await?,
             Operation::CompareAndSet { key, expect, value } => {
                 compare_and_set(server, key, expect, value).await?
             }
@@ -158,28 +147,52 @@ impl Store for Driver {
 }
 
 impl Driver {
+    async fn delete(&self, server: &mut Conn, key: String) -> Result<Json, OpError> {
+        let answer = self.step(server, Step::Delete(key)).await?;
+        // Another server of the ring may have the row. Whether the statement deletes it there
+        // depends on the format of the binary log.
+        if self.server == Server::MariaDbRing && server.affected_rows() == 0 {
+            return Err(OpError::Unknown("no row was changed".to_string()));
+        }
+        Ok(answer)
+    }
+
+    /// Increments in a transaction, because the sum is read by a second statement.
+    async fn increment(&self, server: &mut Conn, key: String, by: i64) -> Result<Json, OpError> {
+        let mut txn = server.start_transaction(TxOpts::default()).await.map_err(classify)?;
+        let sum = self.step(&mut txn, Step::Increment(key, by)).await?;
+        txn.commit().await.map_err(classify)?;
+        Ok(sum)
+    }
+
+    /// Runs the steps of `then` if all conditions hold, and else those of `otherwise`, in one transaction.
     async fn transact(&self, server: &mut Conn, request: Transaction) -> Result<Json, OpError> {
         let mut txn = server.start_transaction(TxOpts::default()).await.map_err(classify)?;
-        // Another node may have newer values.
+        // A read-only node must refuse even a transaction that only reads: its values may be stale.
         let read_only: Option<bool> = txn.query_first("SELECT @@read_only").await?;
         if read_only == Some(true) {
             return Err(OpError::Failed("this node is read-only".to_string()));
         }
 
-        let mut done = true;
+        let mut conditions_hold = true;
         let mut absent = HashSet::new();
         for (key, expected) in request.conditions {
             let current = result(self.step(&mut txn, Step::Read(key.clone())).await?);
-            done &= current == json!(expected);
+            conditions_hold &= current == json!(expected);
             if current.is_null() {
                 absent.insert(key);
             }
         }
 
         let mut results = Vec::new();
-        for step in if done { request.then } else { request.otherwise } {
+        for step in if conditions_hold { request.then } else { request.otherwise } {
+            let creates_row = match &step {
+                Step::Write(key, _) => absent.remove(key),
+                _ => false,
+            };
             match step {
-                Step::Write(key, value) if absent.remove(&key) => {
+                // Reading an absent row may not have locked it, so another client may have inserted it.
+                Step::Write(key, value) if creates_row => {
                     if !create(&mut txn, key, value).await? {
                         txn.rollback().await?;
                         return Err(OpError::Failed("created-meanwhile".to_string()));
@@ -191,20 +204,21 @@ impl Driver {
         }
 
         txn.commit().await.map_err(classify)?;
-        Ok(json!({ "done": done, "results": results }))
+        Ok(json!({ "done": conditions_hold, "results": results }))
     }
 
+    /// Executes one read or write. `server` is a connection or an open transaction.
     async fn step(&self, server: &mut impl Queryable, step: Step) -> Result<Json, OpError> {
-        let locks = self.locks;
+        let lock_clause = self.locks;
         match step {
             Step::Read(key) => {
-                let statement = format!("SELECT value FROM pairs WHERE name = :name {locks}");
+                let statement = format!("SELECT value FROM pairs WHERE name = :name {lock_clause}");
                 let value = server.exec_first(statement, params! { "name" => key }).await;
                 let value: Option<i64> = value.map_err(classify)?;
                 Ok(json!({ "value": value }))
             }
             Step::ReadList(key) => {
-                let statement = format!("SELECT items FROM lists WHERE name = :name {locks}");
+                let statement = format!("SELECT items FROM lists WHERE name = :name {lock_clause}");
                 let items = server.exec_first(statement, params! { "name" => key }).await;
                 list(items.map_err(classify)?)
             }
@@ -218,7 +232,7 @@ impl Driver {
             Step::Increment(key, by) => {
                 // MySQL has no `RETURNING`. The row stays locked until the transaction ends.
                 change(server, INCREMENT, params! { "name" => &key, "value" => by }).await?;
-                let sum = server.exec_first(HOLD, params! { "name" => key });
+                let sum = server.exec_first(READ_FOR_UPDATE, params! { "name" => key });
                 let sum: Option<i64> = sum.await.map_err(classify)?;
                 Ok(json!({ "value": sum }))
             }
@@ -240,7 +254,7 @@ async fn compare_and_set(
     value: i64,
 ) -> Result<Json, OpError> {
     let mut txn = server.start_transaction(TxOpts::default()).await.map_err(classify)?;
-    let current = txn.exec_first(HOLD, params! { "name" => &name }).await;
+    let current = txn.exec_first(READ_FOR_UPDATE, params! { "name" => &name }).await;
     let current: Option<i64> = current.map_err(classify)?;
 
     let answer = if current != expect {
@@ -319,16 +333,15 @@ async fn mariadb_status(server: &mut Conn) -> Result<Json, OpError> {
     let (read_only, promotions, position) = row.expect("there is always one row");
     let replica: Option<Row> = server.query_first("SHOW SLAVE STATUS").await?;
     let column = |name: &str| replica.as_ref()?.get::<Option<String>, _>(name)?;
-    // A position is `domain-server-number`.
-    let number =
-        |position: String| position.rsplit('-').next().and_then(|last| last.parse::<u64>().ok());
-    let applied = number(position);
+
+    let applied = sequence_number(&position);
+    let received = column("Gtid_IO_Pos").and_then(|position| sequence_number(&position));
     let role = role(read_only, column("Slave_IO_Running").as_deref() == Some("Yes"));
     Ok(json!({
         "role": role,
-        "promotions": promotions.filter(|_| role != "alone"),
+        "promotions": unless_alone(role, promotions),
         "applied": applied,
-        "received": column("Gtid_IO_Pos").and_then(number).max(applied),
+        "received": received.max(applied),
         "behind": column("Seconds_Behind_Master"),
     }))
 }
@@ -338,10 +351,11 @@ async fn mysql_status(server: &mut Conn) -> Result<Json, OpError> {
     let (read_only, promotions, executed) = row.expect("there is always one row");
     let replica: Option<Row> = server.query_first("SHOW REPLICA STATUS").await?;
     let column = |name: &str| replica.as_ref()?.get::<Option<String>, _>(name)?;
+
     let role = role(read_only, column("Replica_IO_Running").as_deref() == Some("Yes"));
     Ok(json!({
         "role": role,
-        "promotions": promotions.filter(|_| role != "alone"),
+        "promotions": unless_alone(role, promotions),
         "applied": count_gtids(&executed)?,
         "behind": column("Seconds_Behind_Source"),
     }))
@@ -351,11 +365,12 @@ async fn group_status(server: &mut Conn) -> Result<Json, OpError> {
     let row: Option<(bool, String, Option<String>, Option<String>)> =
         server.query_first(GROUP_STATUS).await?;
     let (read_only, executed, state, view) = row.expect("there is always one row");
+
     let role = role(read_only, state.as_deref() == Some("ONLINE"));
     let view = view.and_then(|id| id.rsplit(':').next()?.parse::<u64>().ok());
     Ok(json!({
         "role": role,
-        "view": view.filter(|_| role != "alone"),
+        "view": unless_alone(role, view),
         "applied": count_gtids(&executed)?,
     }))
 }
@@ -366,6 +381,16 @@ fn role(read_only: bool, replicates: bool) -> &'static str {
         (true, true) => "replica",
         (true, false) => "alone",
     }
+}
+
+/// Returns the epoch, except for a read-only server that does not replicate.
+fn unless_alone(role: &str, epoch: Option<u64>) -> Option<u64> {
+    if role == "alone" { None } else { epoch }
+}
+
+/// Returns the last part of a position of MariaDB, which is `domain-server-number`.
+fn sequence_number(position: &str) -> Option<u64> {
+    position.rsplit('-').next()?.parse().ok()
 }
 
 /// Counts the transactions in a GTID set of MySQL, such as `UUID:1-30:32,UUID:1-5`. The last number is

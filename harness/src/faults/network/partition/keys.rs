@@ -43,6 +43,7 @@ pub(super) struct PartitionKeys {
 impl TryFrom<PartitionKeys> for Partition {
     type Error = String;
 
+    /// Fails unless exactly one of the keys that select a form of partition is given.
     fn try_from(keys: PartitionKeys) -> Result<Self, String> {
         let PartitionKeys { direction, scope, action, flap, .. } = keys;
         let forms = [
@@ -55,6 +56,7 @@ impl TryFrom<PartitionKeys> for Partition {
             keys.bridge.map(PartitionForm::Bridge),
             keys.one_way.map(PartitionForm::OneWay),
         ];
+
         let mut given = forms.into_iter().flatten();
         match (given.next(), given.next()) {
             (Some(form), None) => Ok(Partition { form, direction, scope, action, flap }),

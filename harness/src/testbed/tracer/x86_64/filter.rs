@@ -57,6 +57,7 @@ pub(super) fn program() -> Vec<sock_filter> {
 
     for (call, condition) in &CALLS {
         let tests = allow_unless(condition);
+        // Any other call skips these tests and the answer that follows them.
         program.push(skip_if(libc::BPF_JEQ, *call as u32, 0, tests.len() as u8 + 1));
         program.extend(tests);
         program.push(answer(libc::SECCOMP_RET_TRACE));
@@ -66,14 +67,18 @@ pub(super) fn program() -> Vec<sock_filter> {
     program
 }
 
-/// Returns instructions that let the call pass if the condition is false, and otherwise run to their end.
+/// Returns BPF instructions that let the system call pass if the condition is false, and otherwise fall
+/// through to the instructions after them.
 fn allow_unless(condition: &Condition) -> Vec<sock_filter> {
+    // The last two arguments of `skip_if` are the instructions to skip if the test holds, and if it does not.
     let allow_if = |test, value| vec![skip_if(test, value, 0, 1), answer(libc::SECCOMP_RET_ALLOW)];
+    // The offset of the low 32 bits of an argument. Each argument takes 8 bytes.
     let low_half = |argument: usize| offset_of!(seccomp_data, args) + 8 * argument;
 
     match *condition {
         Condition::Always => Vec::new(),
         Condition::NotNull(argument) => {
+            // BPF words have 32 bits, so the pointer is null if the OR of its halves is 0.
             let both_halves = vec![
                 load(low_half(argument)),
                 instruction(libc::BPF_MISC | libc::BPF_TAX, 0),
@@ -89,6 +94,7 @@ fn allow_unless(condition: &Condition) -> Vec<sock_filter> {
         ]
         .concat(),
         Condition::FutexWait => {
+            // The arguments of futex(2) at the positions 1 and 3 are the operation and the timeout.
             let other_commands = vec![
                 load(low_half(1)),
                 instruction(libc::BPF_ALU | libc::BPF_AND | libc::BPF_K, FUTEX_COMMAND),

@@ -22,7 +22,7 @@ impl SubsetSums {
     }
 
     /// Returns the sums of all subsets of `amounts`.
-    pub fn of(amounts: &[i64]) -> Self {
+    pub fn from_amounts(amounts: &[i64]) -> Self {
         let mut sums = SubsetSums::new(amounts.iter().copied());
         for amount in amounts {
             sums.include(*amount);
@@ -30,18 +30,23 @@ impl SubsetSums {
         sums
     }
 
-    /// Makes one more amount available.
+    /// Adds an amount to those from which the subsets are formed. Beyond `RANGES_MAX` ranges of sums,
+    /// only the least and the greatest sum are tracked.
     pub fn include(&mut self, amount: i64) {
         let amount = i128::from(amount);
         assert_eq!(amount % self.divisor, 0, "every amount was announced");
-        self.bounds = (self.bounds.0 + amount.min(0), self.bounds.1 + amount.max(0));
+        let (least, greatest) = self.bounds;
+        self.bounds = (least + amount.min(0), greatest + amount.max(0));
 
         let Some(ranges) = &mut self.ranges else { return };
+        // A subset either leaves the amount out, or includes it, which shifts its sum.
         let shift = amount / self.divisor;
         for index in 0..ranges.len() {
-            ranges.push((ranges[index].0 + shift, ranges[index].1 + shift));
+            let (first, last) = ranges[index];
+            ranges.push((first + shift, last + shift));
         }
 
+        // Merge the ranges that overlap or touch: extend `kept`, and let `dedup_by` remove `next`.
         ranges.sort();
         ranges.dedup_by(|next, kept| {
             let is_adjacent = next.0 <= kept.1 + 1;
@@ -78,8 +83,8 @@ impl SubsetSums {
     }
 }
 
-fn greatest_common_divisor(one: i128, other: i128) -> i128 {
-    if other == 0 { one.abs() } else { greatest_common_divisor(other, one % other) }
+fn greatest_common_divisor(a: i128, b: i128) -> i128 {
+    if b == 0 { a.abs() } else { greatest_common_divisor(b, a % b) }
 }
 
 #[cfg(test)]
@@ -92,7 +97,7 @@ mod tests {
             let sum = |subset: usize| -> i64 {
                 (0..4).filter(|index| subset >> index & 1 == 1).map(|index| amounts[index]).sum()
             };
-            let sums = SubsetSums::of(&amounts);
+            let sums = SubsetSums::from_amounts(&amounts);
             for wanted in -40..40 {
                 let expected = (0..16).any(|subset| sum(subset) == wanted);
                 assert_eq!(sums.contains(wanted.into()), Some(expected), "{wanted} of {amounts:?}");
@@ -102,7 +107,7 @@ mod tests {
 
     #[test]
     fn among_too_many_sums_only_the_extremes_are_known() {
-        let sums = SubsetSums::of(&Vec::from_iter((0..20).map(|power| 3_i64.pow(power))));
+        let sums = SubsetSums::from_amounts(&Vec::from_iter((0..20).map(|power| 3_i64.pow(power))));
         assert_eq!([-1, 0, 2].map(|sum| sums.contains(sum)), [Some(false), Some(true), None]);
     }
 }

@@ -23,12 +23,18 @@ pub fn level_judged(history: &History, judgement: &Judgement) -> Option<Level> {
     if let Some(level) = history.header.consistency.filter(Level::is_convergent) {
         return Some(level);
     }
-    let level = judgement.checker.parse::<Level>().ok();
-    let level = level.filter(|_| author(history, judgement).is_none());
-    match history.header.lacks_real_time && level.is_none_or(|level| level.spec.needs_real_time()) {
-        true => Some(STRONG_SESSION_SERIALIZABLE.level()),
-        false => level,
+
+    // The checker of a level has the level's name.
+    let level = match author(history, judgement) {
+        Some(_) => None,
+        None => judgement.checker.parse::<Level>().ok(),
+    };
+
+    let needs_real_time = level.is_none_or(|level| level.spec.needs_real_time());
+    if needs_real_time && history.header.lacks_real_time {
+        return Some(STRONG_SESSION_SERIALIZABLE.level());
     }
+    level
 }
 
 /// Returns a minimal history that still shows `anomaly`, which `judgement` must have found in `history`.
@@ -47,18 +53,22 @@ pub fn minimal(
     if let Some(excerpt) = recheck::unordered::excerpt(history, anomaly) {
         return Ok(excerpt);
     }
+
+    // No level means linearizability, or strict serializability for transactions.
     let Some(level) = level_judged(history, judgement) else {
         let checker = author(history, judgement)
             .ok_or("the level of consistency needs no single order of all operations")?;
         return Ok(recheck::minimal::minimal(history, anomaly, checker));
     };
     if level.is_convergent() {
-        return Ok(eventual::excerpt::of(history, anomaly));
+        return Ok(eventual::excerpt::extract(history, anomaly));
     }
     if history.header.kind == Kind::Set {
         return Err("the second checker does not know the weaker levels of sets");
     }
-    let mut part = recheck::minimal::of_level(history, anomaly);
+
+    // For the other levels, extract the proof, and make sure that it still fails by itself.
+    let mut part = recheck::minimal::for_level(history, anomaly);
     part.header.consistency = Some(level);
     match consistency::judge(&part, level, Budget::default()).verdict {
         Verdict::Fail => Ok(part),
@@ -66,6 +76,8 @@ pub fn minimal(
     }
 }
 
+/// Returns the reason why the brute-force checker cannot confirm this anomaly from a few operations, or
+/// `None` if nothing is known to prevent that. In the reasons, "it" is that checker.
 fn why_not_minimal(
     history: &History,
     judgement: &Judgement,

@@ -15,17 +15,21 @@ impl<T: Copy> Rows<T> {
     /// # Panics
     ///
     /// If there are 2^32 items or more, or if a row number is not below `rows`.
-    pub(crate) fn of(rows: usize, pairs: &[(u32, T)]) -> Rows<T> {
+    pub(crate) fn from_pairs(rows: usize, pairs: &[(u32, T)]) -> Rows<T> {
         Rows::collect(rows, pairs.iter().copied())
     }
 
-    /// Like [`Rows::of`], but iterates over the pairs twice instead of storing them.
+    /// Like [`Rows::from_pairs`], but iterates over the pairs twice instead of storing them.
     pub(crate) fn collect(rows: usize, pairs: impl Iterator<Item = (u32, T)> + Clone) -> Rows<T> {
+        // Count each row two places to the right. After summing up, `starts[row + 1]` is the start
+        // of `row`.
         let mut starts = vec![0_u32; rows + 2];
         pairs.clone().for_each(|(row, _)| starts[row as usize + 2] += 1);
         for row in 2..starts.len() {
             starts[row] = starts[row].checked_add(starts[row - 1]).expect("fewer than 2^32 items");
         }
+
+        // Filling a row advances `starts[row + 1]` to its end, which is the start of the next row.
         let count = starts[rows + 1] as usize;
         let mut items = pairs.clone().next().map_or_else(Vec::new, |(_, first)| vec![first; count]);
         pairs.for_each(|(row, item)| {
@@ -33,6 +37,7 @@ impl<T: Copy> Rows<T> {
             items[*next as usize] = item;
             *next += 1;
         });
+
         starts.pop();
         Rows { starts, items }
     }
@@ -53,9 +58,9 @@ mod tests {
 
     #[test]
     fn items_are_found_by_their_row_in_their_order() {
-        let rows = Rows::of(4, &[(2, 'a'), (0, 'b'), (2, 'c')]);
+        let rows = Rows::from_pairs(4, &[(2, 'a'), (0, 'b'), (2, 'c')]);
         let all: Vec<String> = (0..4).map(|row| rows.get(row).iter().collect()).collect();
         assert_eq!(all, ["b", "", "ac", ""]);
-        assert_eq!((rows.len(), Rows::<char>::of(1, &[]).get(0).len()), (4, 0));
+        assert_eq!((rows.len(), Rows::<char>::from_pairs(1, &[]).get(0).len()), (4, 0));
     }
 }

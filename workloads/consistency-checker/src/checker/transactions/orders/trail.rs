@@ -200,19 +200,24 @@ impl<'p> Trail<'p> {
         Ok(())
     }
 
-    /// Derives a nogood that has only one pair of the conflict's last level, and backtracks to where that
-    /// pair is forced the other way. Returns the assignment to make.
+    /// Learns from a conflict, as a SAT solver does: derives a nogood (pairs that cannot all hold) with
+    /// only one pair of the latest decision level, and backtracks to where that pair is forced the
+    /// other way. Returns the assignment to make, or the refutation if the conflict depends on no
+    /// guess.
     fn learn(&mut self, conflict: &Conflict) -> Result<(Pair, Reason), Refutation> {
         let mut premises = Premises::default();
         self.add_conflict(conflict, &mut premises);
 
+        // Replace the latest assignment by its reason, until it is the only one of its level (the first
+        // unique implication point). If all are at level 0, no guess is to blame.
         let (last, level) = loop {
-            let mut indices = premises.assignments.iter().rev().copied();
-            let last = indices.next();
-            let level = indices.next().map_or(0, |second| self.level(second));
+            let mut latest_first = premises.assignments.iter().rev().copied();
+            let last = latest_first.next();
+            let level_of_others = latest_first.next().map_or(0, |second| self.level(second));
+
             match last {
-                Some(last) if self.level(last) > level => break (last, level),
-                Some(last) if level > 0 => {
+                Some(last) if self.level(last) > level_of_others => break (last, level_of_others),
+                Some(last) if level_of_others > 0 => {
                     premises.assignments.remove(&last);
                     self.add_reason(last, &mut premises);
                 }
@@ -230,6 +235,7 @@ impl<'p> Trail<'p> {
         self.assignments[index as usize].level
     }
 
+    /// Records that the assignments of `premises` above level 0 cannot all hold. Returns the nogood's index.
     fn add_nogood(&mut self, mut premises: Premises) -> usize {
         let proven = self.assignments.partition_point(|assignment| assignment.level == 0);
         let guessed = premises.assignments.split_off(&(proven as u32));
@@ -246,6 +252,7 @@ impl<'p> Trail<'p> {
         nogood
     }
 
+    /// Adds the assignments that a conflict consists of.
     fn add_conflict(&self, conflict: &Conflict, premises: &mut Premises) {
         match conflict {
             Conflict::Cycle(cycle) => {
@@ -289,8 +296,10 @@ impl<'p> Trail<'p> {
         cycles.min_by_key(|cycle| dag::cost(cycle)).expect("the opposite order closed a cycle")
     }
 
-    /// Collects everything that a conflict at level 0 follows from.
+    /// Builds the refutation for a conflict that depends on no guess (level 0), from all the
+    /// assignments and nogoods that it follows from.
     fn refute(&mut self, conflict: &Conflict, mut premises: Premises) -> Refutation {
+        // `premises` serves as the work list, and these sets have what was already expanded.
         let mut assignments = BTreeSet::new();
         let mut nogoods = BTreeSet::new();
         loop {
@@ -310,6 +319,8 @@ impl<'p> Trail<'p> {
             }
         }
 
+        // A nogood stands for a case distinction, so with one the proof cannot be shown as a single
+        // cycle.
         let proof = match conflict {
             Conflict::Cycle(cycle) if nogoods.is_empty() => Some(self.prove(cycle, assignments)),
             _ => None,
@@ -339,11 +350,16 @@ impl<'p> Trail<'p> {
             std::mem::swap(opposite, &mut cycle);
         }
 
-        let forced = |(pair, opposite): &(Pair, Vec<Edge>)| ForcedOrder {
+        let orders = orders.iter().map(|(pair, opposite)| self.forced_order(*pair, opposite));
+        Proof { orders: orders.collect(), steps: self.polygraph.steps(&cycle) }
+    }
+
+    /// Explains a pair by the cycle that its opposite order closes, without the closing step.
+    fn forced_order(&self, pair: Pair, opposite: &[Edge]) -> ForcedOrder {
+        ForcedOrder {
             earlier: self.polygraph.version(pair.earlier),
             later: self.polygraph.version(pair.later),
             path: self.polygraph.steps(opposite).split_off(1),
-        };
-        Proof { orders: orders.iter().map(forced).collect(), steps: self.polygraph.steps(&cycle) }
+        }
     }
 }
