@@ -26,7 +26,7 @@ pub use de::from_json;
 pub(crate) use de::{ErrorKind, Expected};
 pub use document::{Document, parse};
 pub use error::DocumentError;
-pub use problem::{Path, Problem, ProblemRow, Problems, Step};
+pub use problem::{Path, Problem, Problems, Step};
 pub use schema::Schema;
 pub(crate) use schema::{Either, as_text};
 pub(crate) use suggest::{nearest, one_of, similar};

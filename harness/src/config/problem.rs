@@ -16,31 +16,20 @@ pub struct Problem {
     pub help: Option<String>,
 }
 
-/// A row of the table that [`Problem::found`] takes: whether the problem exists, the keys that lead
-/// to the value, the message, and the help (empty for none).
-pub type ProblemRow<'a> = (bool, &'a [&'static str], &'a str, &'a str);
-
 impl Problem {
     /// Creates a problem without label and help.
     pub fn new(path: Path, message: impl Into<String>) -> Problem {
         Problem { path, message: message.into(), ..Problem::default() }
     }
 
-    /// Returns the problems of those rows whose condition holds.
-    pub fn found(rows: &[ProblemRow<'_>]) -> Vec<Problem> {
-        let mut problems = Vec::new();
-        for &(exists, keys, message, help) in rows {
-            if !exists {
-                continue;
-            }
+    /// Creates a problem without label and help, at the value that these nested keys lead to.
+    pub fn at(keys: &[&'static str], message: impl Into<String>) -> Problem {
+        Problem::new(Path::from_keys(keys), message)
+    }
 
-            let mut problem = Problem::new(Path::from_keys(keys), message);
-            if !help.is_empty() {
-                problem.help(help);
-            }
-            problems.push(problem);
-        }
-        problems
+    /// Returns the problem with this help.
+    pub fn with_help(self, help: impl Into<String>) -> Problem {
+        Problem { help: Some(help.into()), ..self }
     }
 
     /// Sets the label.

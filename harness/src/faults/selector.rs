@@ -162,18 +162,17 @@ impl Selector {
             return unknown_node(*node, nodes, keys, &format!("or name a role: {KEYWORDS}"));
         }
 
-        let no_follower = self.is_role() && !self.is_leader() && nodes == 1;
-        let no_minority = *self == Selector::Minority && nodes < 3;
-        let lost = format!("a cluster of {nodes} cannot lose a node and keep a majority");
-        Problem::found(&[
-            (
-                no_follower,
-                keys,
-                "a cluster of one node has no follower",
-                "raise `nodes` of the target",
-            ),
-            (no_minority, keys, &lost, "raise `nodes` of the target to 3 or more"),
-        ])
+        let mut problems = Vec::new();
+        if self.is_role() && !self.is_leader() && nodes == 1 {
+            let message = "a cluster of one node has no follower";
+            problems.push(Problem::at(keys, message).with_help("raise `nodes` of the target"));
+        }
+        if *self == Selector::Minority && nodes < 3 {
+            let message = format!("a cluster of {nodes} cannot lose a node and keep a majority");
+            let help = "raise `nodes` of the target to 3 or more";
+            problems.push(Problem::at(keys, message).with_help(help));
+        }
+        problems
     }
 
     /// Returns the error message for a selector of several nodes where only one is allowed.
@@ -189,9 +188,13 @@ pub(super) fn unknown_node(
     keys: &[&'static str],
     help: &str,
 ) -> Vec<Problem> {
+    if node.0 <= nodes {
+        return Vec::new();
+    }
+
     let expected = if nodes == 1 { "only `n1`".to_string() } else { format!("`n1` to `n{nodes}`") };
-    let unknown = format!("the cluster has no node `{node}`: it has {expected}");
-    Problem::found(&[(node.0 > nodes, keys, &unknown, help)])
+    let problem = Problem::at(keys, format!("the cluster has no node `{node}`: it has {expected}"));
+    if help.is_empty() { vec![problem] } else { vec![problem.with_help(help)] }
 }
 
 /// Returns a random one of `nodes` that no other fault has reserved.

@@ -181,12 +181,11 @@ impl Trigger {
         }
 
         let is_on_calls = self.sequence().all(|awaited| awaited.event.call().is_some());
-        problems.extend(Problem::found(&[(
-            self.during == During::FirstStart && !is_on_calls,
-            &["during"],
-            "only system calls can be awaited during the first start",
-            "choose events that begin with `file-`, or remove `during`",
-        )]));
+        if self.during == During::FirstStart && !is_on_calls {
+            let message = "only system calls can be awaited during the first start";
+            let help = "choose events that begin with `file-`, or remove `during`";
+            problems.push(Problem::at(&["during"], message).with_help(help));
+        }
         problems
     }
 }
@@ -239,7 +238,6 @@ impl Awaited {
     /// awaited before it, to whose node `source` can refer.
     fn problems(&self, nodes: u16, has_previous: bool) -> Vec<Problem> {
         let event = self.event;
-        let match_error = self.match_error();
         let is_about_faults = matches!(event, EventKind::FaultActive | EventKind::FaultHealed);
         let is_node_valid = match &self.node {
             None | Some(Selector::Node(_) | Selector::Leader | Selector::Follower) => true,
@@ -247,35 +245,33 @@ impl Awaited {
             Some(_) => false,
         };
 
-        // Each row has the condition of a problem, the keys at which it is reported, its message and its
-        // help.
-        let mut problems = Problem::found(&[
-            (
-                match_error.is_some(),
-                if self.pattern.is_some() { &["match"] } else { &["event"] },
-                match_error.as_deref().unwrap_or_default(),
-                "`match` is a part of a log line, a kind of fault, or a pattern such as `wal/*`",
-            ),
-            (
-                !is_node_valid,
-                &["node"],
-                "the `node` of an event must be `leader`, `follower` or a name such as `n2`",
-                "remove it to count the events of all nodes",
-            ),
-            (
-                self.label.is_some() && !is_about_faults,
-                &["label"],
-                &format!("`label` has no meaning for `{event}`"),
-                "it selects the fault of `fault-active` or `fault-healed`",
-            ),
-            (self.nth == Some(0), &["nth"], "`nth` is zero", "the first event is `nth: 1`"),
-            (
-                event.call().is_some() && self.delay.is_some_and(|delay| delay > DELAY_MAX),
-                &["delay"],
-                &format!("`delay` is out of range: 0s to {DELAY_MAX}"),
-                "make it shorter",
-            ),
-        ]);
+        let mut problems = Vec::new();
+        if let Some(message) = self.match_error() {
+            let key = if self.pattern.is_some() { "match" } else { "event" };
+            let help =
+                "`match` is a part of a log line, a kind of fault, or a pattern such as `wal/*`";
+            problems.push(Problem::at(&[key], message).with_help(help));
+        }
+        if !is_node_valid {
+            let message =
+                "the `node` of an event must be `leader`, `follower` or a name such as `n2`";
+            let help = "remove it to count the events of all nodes";
+            problems.push(Problem::at(&["node"], message).with_help(help));
+        }
+        if self.label.is_some() && !is_about_faults {
+            let message = format!("`label` has no meaning for `{event}`");
+            let help = "it selects the fault of `fault-active` or `fault-healed`";
+            problems.push(Problem::at(&["label"], message).with_help(help));
+        }
+
+        if self.nth == Some(0) {
+            let message = "`nth` is zero";
+            problems.push(Problem::at(&["nth"], message).with_help("the first event is `nth: 1`"));
+        }
+        if event.call().is_some() && self.delay.is_some_and(|delay| delay > DELAY_MAX) {
+            let message = format!("`delay` is out of range: 0s to {DELAY_MAX}");
+            problems.push(Problem::at(&["delay"], message).with_help("make it shorter"));
+        }
 
         if let Some(node) = &self.node {
             problems.extend(node.problems(nodes, &["node"]));

@@ -56,7 +56,7 @@ pub(in crate::cli) fn main(args: &Args, verbose: bool) -> CommandResult {
 
         output.note(&format!("starting {}", plan.target));
         let terminal = SavedTerminal::new();
-        let scheme = scheme(batch.targets.get(&plan).0.description());
+        let scheme = scheme(batch.targets.get(&plan).target.description());
         let (prompt, exited) = prompt::start(scheme);
         let record = batch.run_by_hand(plan, prompt)?;
         drop(terminal);

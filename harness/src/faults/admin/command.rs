@@ -69,12 +69,13 @@ impl Fault for Command {
     }
 
     fn validate(&self, _nodes: u16) -> Vec<Problem> {
-        Problem::found(&[(
-            self.proof.is_some() && self.heal.is_none(),
-            &["proof"],
-            "a `proof` must fail again after the fault, which needs `heal`",
-            "add `heal`, or leave out `proof`",
-        )])
+        let mut problems = Vec::new();
+        if self.proof.is_some() && self.heal.is_none() {
+            let message = "a `proof` must fail again after the fault, which needs `heal`";
+            let help = "add `heal`, or leave out `proof`";
+            problems.push(Problem::at(&["proof"], message).with_help(help));
+        }
+        problems
     }
 
     fn resolve(&self, view: &ClusterView, rng: &mut Stream) -> Result<ResolvedFault, Skip> {

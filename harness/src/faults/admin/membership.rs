@@ -117,7 +117,7 @@ impl Fault for Membership {
             ),
             (_, Some(_)) => return Vec::new(),
         };
-        Problem::found(&[(true, &["node"], &message, help)])
+        vec![Problem::at(&["node"], message).with_help(help)]
     }
 
     fn resolve(&self, view: &ClusterView, rng: &mut Stream) -> Result<ResolvedFault, Skip> {

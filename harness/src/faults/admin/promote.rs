@@ -38,11 +38,16 @@ impl Fault for Promote {
 
     fn validate(&self, _nodes: u16) -> Vec<Problem> {
         let help = "name one node or a role: `follower`, `random`";
-        let is_leader = self.node.is_leader();
-        Problem::found(&[
-            (is_leader, &["node"], "`leader` is already the leader", help),
-            (self.node.is_many(), &["node"], &self.node.several("only one can lead"), help),
-        ])
+
+        let mut problems = Vec::new();
+        if self.node.is_leader() {
+            problems.push(Problem::at(&["node"], "`leader` is already the leader").with_help(help));
+        }
+        if self.node.is_many() {
+            let message = self.node.several("only one can lead");
+            problems.push(Problem::at(&["node"], message).with_help(help));
+        }
+        problems
     }
 
     fn resolve(&self, view: &ClusterView, rng: &mut Stream) -> Result<ResolvedFault, Skip> {

@@ -67,12 +67,13 @@ impl Fault for RunTask {
     }
 
     fn validate(&self, _nodes: u16) -> Vec<Problem> {
-        Problem::found(&[(
-            self.node.is_many(),
-            &["node"],
-            "a task runs for one node",
-            "select `leader`, `follower`, `random` or a node such as `n2`",
-        )])
+        let mut problems = Vec::new();
+        if self.node.is_many() {
+            let message = "a task runs for one node";
+            let help = "select `leader`, `follower`, `random` or a node such as `n2`";
+            problems.push(Problem::at(&["node"], message).with_help(help));
+        }
+        problems
     }
 
     fn resolve(&self, view: &ClusterView, rng: &mut Stream) -> Result<ResolvedFault, Skip> {

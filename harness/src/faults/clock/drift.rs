@@ -108,8 +108,12 @@ impl Fault for ClockDrift {
     }
 
     fn validate(&self, _nodes: u16) -> Vec<Problem> {
-        let what = "a clock with a rate of 100% does not drift";
-        Problem::found(&[(self.rate == ClockRate::REAL_TIME, &["rate"], what, "try 50% or 200%")])
+        let mut problems = Vec::new();
+        if self.rate == ClockRate::REAL_TIME {
+            let message = "a clock with a rate of 100% does not drift";
+            problems.push(Problem::at(&["rate"], message).with_help("try 50% or 200%"));
+        }
+        problems
     }
 
     fn resolve(&self, view: &ClusterView, rng: &mut Stream) -> Result<ResolvedFault, Skip> {

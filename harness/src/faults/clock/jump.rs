@@ -82,11 +82,16 @@ impl Fault for ClockJump {
     }
 
     fn validate(&self, _nodes: u16) -> Vec<Problem> {
-        let back = (self.clock, self.to) == (ClockKind::Steady, JumpDirection::Back);
-        Problem::found(&[
-            (self.by.is_zero(), &["by"], "a jump of 0s changes nothing", "try `by: 1m`"),
-            (back, &["to"], "a steady clock cannot go back", "remove `to` or `clock`"),
-        ])
+        let mut problems = Vec::new();
+        if self.by.is_zero() {
+            let message = "a jump of 0s changes nothing";
+            problems.push(Problem::at(&["by"], message).with_help("try `by: 1m`"));
+        }
+        if self.clock == ClockKind::Steady && self.to == JumpDirection::Back {
+            let message = "a steady clock cannot go back";
+            problems.push(Problem::at(&["to"], message).with_help("remove `to` or `clock`"));
+        }
+        problems
     }
 
     fn resolve(&self, view: &ClusterView, rng: &mut Stream) -> Result<ResolvedFault, Skip> {

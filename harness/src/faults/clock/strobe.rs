@@ -47,10 +47,16 @@ impl Fault for ClockStrobe {
     }
 
     fn validate(&self, _nodes: u16) -> Vec<Problem> {
-        Problem::found(&[
-            (self.by.is_zero(), &["by"], "a strobe of 0s changes nothing", "try `by: 2s`"),
-            (self.period.is_zero(), &["period"], "`period` is zero", "try `period: 10ms`"),
-        ])
+        let mut problems = Vec::new();
+        if self.by.is_zero() {
+            let message = "a strobe of 0s changes nothing";
+            problems.push(Problem::at(&["by"], message).with_help("try `by: 2s`"));
+        }
+        if self.period.is_zero() {
+            let message = "`period` is zero";
+            problems.push(Problem::at(&["period"], message).with_help("try `period: 10ms`"));
+        }
+        problems
     }
 
     fn resolve(&self, view: &ClusterView, rng: &mut Stream) -> Result<ResolvedFault, Skip> {

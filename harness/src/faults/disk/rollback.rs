@@ -48,10 +48,12 @@ impl Fault for DiskRollback {
     }
 
     fn validate(&self, _nodes: u16) -> Vec<Problem> {
-        let out = format!("an age of {} is out of range: 1ms to {AGE_MAX}", self.age);
-        let is_invalid = self.age.is_zero() || self.age > AGE_MAX;
-        let age = Problem::found(&[(is_invalid, &["age"], &out, "")]);
-        damage::problems(&self.node).into_iter().chain(age).collect()
+        let mut problems = damage::problems(&self.node);
+        if self.age.is_zero() || self.age > AGE_MAX {
+            let message = format!("an age of {} is out of range: 1ms to {AGE_MAX}", self.age);
+            problems.push(Problem::at(&["age"], message));
+        }
+        problems
     }
 
     fn resolve(&self, view: &ClusterView, rng: &mut Stream) -> Result<ResolvedFault, Skip> {

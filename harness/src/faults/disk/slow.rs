@@ -45,10 +45,13 @@ impl Fault for DiskSlow {
     }
 
     fn validate(&self, _nodes: u16) -> Vec<Problem> {
-        let is_invalid = self.by.is_zero() || self.by > DELAY_MAX;
-        let what = format!("a delay of {} is out of range: 1ms to {DELAY_MAX}", self.by);
-        let help = "for a disk that never answers, use `disk-error`";
-        Problem::found(&[(is_invalid, &["by"], &what, help)])
+        let mut problems = Vec::new();
+        if self.by.is_zero() || self.by > DELAY_MAX {
+            let message = format!("a delay of {} is out of range: 1ms to {DELAY_MAX}", self.by);
+            let help = "for a disk that never answers, use `disk-error`";
+            problems.push(Problem::at(&["by"], message).with_help(help));
+        }
+        problems
     }
 
     fn resolve(&self, view: &ClusterView, rng: &mut Stream) -> Result<ResolvedFault, Skip> {

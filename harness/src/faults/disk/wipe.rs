@@ -38,15 +38,19 @@ impl Fault for Wipe {
     }
 
     fn validate(&self, nodes: u16) -> Vec<Problem> {
-        let is_small = nodes < 3 && self.node.problems(nodes, &["node"]).is_empty();
-        let small = format!("a cluster of {nodes} cannot lose a disk and keep a majority");
-        let help = "name one node or a role: `leader`, `follower`, `random`; no store survives the \
-                    loss of a majority of disks";
-        let many = self.node.several("only one disk can be lost");
-        Problem::found(&[
-            (is_small, &["node"], &small, "raise `nodes` of the target to 3 or more"),
-            (self.node.is_many(), &["node"], &many, help),
-        ])
+        let mut problems = Vec::new();
+        if nodes < 3 && self.node.problems(nodes, &["node"]).is_empty() {
+            let message = format!("a cluster of {nodes} cannot lose a disk and keep a majority");
+            let help = "raise `nodes` of the target to 3 or more";
+            problems.push(Problem::at(&["node"], message).with_help(help));
+        }
+        if self.node.is_many() {
+            let message = self.node.several("only one disk can be lost");
+            let help = "name one node or a role: `leader`, `follower`, `random`; no store survives \
+                        the loss of a majority of disks";
+            problems.push(Problem::at(&["node"], message).with_help(help));
+        }
+        problems
     }
 
     fn resolve(&self, view: &ClusterView, rng: &mut Stream) -> Result<ResolvedFault, Skip> {

@@ -83,13 +83,18 @@ impl Fault for Delay {
 
     fn validate(&self, nodes: u16) -> Vec<Problem> {
         let Delay { by, spread, .. } = *self;
-        let out = format!("a delay of {by} is out of range: 1ms to {DELAY_MAX}");
-        let wide = format!("a spread of {spread} is greater than the delay of {by}");
-        let own = Problem::found(&[
-            (by.is_zero() || by > DELAY_MAX, &["by"], &out, ""),
-            (spread > by, &["spread"], &wide, "no byte can arrive before it was sent"),
-        ]);
-        [self.links().problems(nodes), own].concat()
+
+        let mut problems = self.links().problems(nodes);
+        if by.is_zero() || by > DELAY_MAX {
+            let message = format!("a delay of {by} is out of range: 1ms to {DELAY_MAX}");
+            problems.push(Problem::at(&["by"], message));
+        }
+        if spread > by {
+            let message = format!("a spread of {spread} is greater than the delay of {by}");
+            let help = "no byte can arrive before it was sent";
+            problems.push(Problem::at(&["spread"], message).with_help(help));
+        }
+        problems
     }
 
     fn resolve(&self, view: &ClusterView, rng: &mut Stream) -> Result<ResolvedFault, Skip> {

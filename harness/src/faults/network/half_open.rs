@@ -58,10 +58,12 @@ impl Fault for HalfOpen {
     }
 
     fn validate(&self, nodes: u16) -> Vec<Problem> {
-        let is_of_client = self.links.iter().any(|link| link.from == Party::Clients);
-        let what = "only a node can lose its end of a connection";
-        let own = Problem::found(&[(is_of_client, &["links"], what, "write `n1->client`")]);
-        [self.links().problems(nodes), own].concat()
+        let mut problems = self.links().problems(nodes);
+        if self.links.iter().any(|link| link.from == Party::Clients) {
+            let message = "only a node can lose its end of a connection";
+            problems.push(Problem::at(&["links"], message).with_help("write `n1->client`"));
+        }
+        problems
     }
 
     fn resolve(&self, view: &ClusterView, rng: &mut Stream) -> Result<ResolvedFault, Skip> {

@@ -84,46 +84,34 @@ impl Fault for Packet {
 
     fn validate(&self, nodes: u16) -> Vec<Problem> {
         let mut problems = self.links().problems(nodes);
+        if self.shares().next().is_none() {
+            let message = "the fault has none of `loss`, `duplicate` and `reorder`";
+            problems.push(Problem::at(&[], message).with_help("add for example `loss: 10%`"));
+        }
+        if !self.links.iter().all(Link::is_between_nodes) {
+            let message = "only packets between nodes can be disturbed";
+            let help = "for clients, use `delay` or `reset`";
+            problems.push(Problem::at(&["links"], message).with_help(help));
+        }
 
-        // Each row has the condition of a problem, the keys at which it is reported, its message and its
-        // help.
-        problems.extend(Problem::found(&[
-            (
-                self.shares().next().is_none(),
-                &[],
-                "the fault has none of `loss`, `duplicate` and `reorder`",
-                "add for example `loss: 10%`",
-            ),
-            (
-                !self.links.iter().all(Link::is_between_nodes),
-                &["links"],
-                "only packets between nodes can be disturbed",
-                "for clients, use `delay` or `reset`",
-            ),
-            (
-                self.hold.is_some_and(|hold| hold.is_zero() || hold > HOLD_MAX),
-                &["hold"],
-                &format!("`hold` is out of range: 1ms to {HOLD_MAX}"),
-                "",
-            ),
-            (
-                self.hold.is_some() && self.reorder.is_none(),
-                &["hold"],
-                "`hold` has no effect without `reorder`",
-                "remove it",
-            ),
-            (
-                self.reorder == Some(Percent::WHOLE),
-                &["reorder"],
-                "if all packets are held back, none overtakes another",
-                "use `delay`",
-            ),
-        ]));
+        if self.hold.is_some_and(|hold| hold.is_zero() || hold > HOLD_MAX) {
+            let message = format!("`hold` is out of range: 1ms to {HOLD_MAX}");
+            problems.push(Problem::at(&["hold"], message));
+        }
+        if self.hold.is_some() && self.reorder.is_none() {
+            let message = "`hold` has no effect without `reorder`";
+            problems.push(Problem::at(&["hold"], message).with_help("remove it"));
+        }
+        if self.reorder == Some(Percent::WHOLE) {
+            let message = "if all packets are held back, none overtakes another";
+            problems.push(Problem::at(&["reorder"], message).with_help("use `delay`"));
+        }
 
         for (key, share) in self.shares() {
-            let is_zero = share.hundredths() == 0;
-            let message = format!("`{key}` is zero");
-            problems.extend(Problem::found(&[(is_zero, &[key], &message, "remove it")]));
+            if share.hundredths() == 0 {
+                problems
+                    .push(Problem::at(&[key], format!("`{key}` is zero")).with_help("remove it"));
+            }
         }
         problems
     }

@@ -66,11 +66,13 @@ impl Fault for Reset {
     }
 
     fn validate(&self, nodes: u16) -> Vec<Problem> {
-        let is_often = self.again.is_some_and(|again| again < AGAIN_MIN);
-        let often = format!("expected {AGAIN_MIN} or more between two resets");
-        let help = "to block links completely, use `partition`";
-        let own = Problem::found(&[(is_often, &["again"], &often, help)]);
-        [self.links().problems(nodes), own].concat()
+        let mut problems = self.links().problems(nodes);
+        if self.again.is_some_and(|again| again < AGAIN_MIN) {
+            let message = format!("expected {AGAIN_MIN} or more between two resets");
+            let help = "to block links completely, use `partition`";
+            problems.push(Problem::at(&["again"], message).with_help(help));
+        }
+        problems
     }
 
     fn resolve(&self, view: &ClusterView, rng: &mut Stream) -> Result<ResolvedFault, Skip> {

@@ -74,10 +74,14 @@ impl Fault for Kill {
     }
 
     fn validate(&self, nodes: u16) -> Vec<Problem> {
-        let is_unused = self.order.is_empty() && !self.apart.is_zero();
-        let message = "`apart` has no effect without `order`";
-        let own = Problem::found(&[(is_unused, &["apart"], message, "add `order: [n2, n1]`")]);
-        [own, restart_order::problems(&self.order, &self.node, nodes)].concat()
+        let mut problems = Vec::new();
+        if self.order.is_empty() && !self.apart.is_zero() {
+            let message = "`apart` has no effect without `order`";
+            problems.push(Problem::at(&["apart"], message).with_help("add `order: [n2, n1]`"));
+        }
+
+        problems.extend(restart_order::problems(&self.order, &self.node, nodes));
+        problems
     }
 
     fn resolve(&self, view: &ClusterView, rng: &mut Stream) -> Result<ResolvedFault, Skip> {

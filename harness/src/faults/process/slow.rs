@@ -74,15 +74,18 @@ impl Fault for Slow {
     fn validate(&self, _nodes: u16) -> Vec<Problem> {
         let mut problems = Vec::new();
         for (key, phase) in [("stopped", self.stopped), ("running", self.running)] {
-            let is_invalid = !(PHASE_MIN..=PHASE_MAX).contains(&phase);
-            let what = format!("a phase of {phase} is out of range: {PHASE_MIN} to {PHASE_MAX}");
-            let help = "for one long stop, use `pause`";
-            problems.extend(Problem::found(&[(is_invalid, &[key], &what, help)]));
+            if !(PHASE_MIN..=PHASE_MAX).contains(&phase) {
+                let message =
+                    format!("a phase of {phase} is out of range: {PHASE_MIN} to {PHASE_MAX}");
+                problems
+                    .push(Problem::at(&[key], message).with_help("for one long stop, use `pause`"));
+            }
         }
 
-        let is_empty = self.processes.is_some_and(|share| share.hundredths() == 0);
-        let what = "with 0% no process would be stopped";
-        problems.extend(Problem::found(&[(is_empty, &["processes"], what, "try 15%")]));
+        if self.processes.is_some_and(|share| share.hundredths() == 0) {
+            let message = "with 0% no process would be stopped";
+            problems.push(Problem::at(&["processes"], message).with_help("try 15%"));
+        }
         problems
     }
 

@@ -73,10 +73,10 @@ impl Fault for Stall {
     fn validate(&self, _nodes: u16) -> Vec<Problem> {
         let mut problems = Vec::new();
         for (key, time) in [("late", self.late), ("within", self.within)] {
-            let is_invalid = time.is_zero() || time > WAIT_MAX;
-            let what = format!("`{key}` is out of range: 1ms to {WAIT_MAX}");
-            let help = "remove it for the default";
-            problems.extend(Problem::found(&[(is_invalid, &[key], &what, help)]));
+            if time.is_zero() || time > WAIT_MAX {
+                let message = format!("`{key}` is out of range: 1ms to {WAIT_MAX}");
+                problems.push(Problem::at(&[key], message).with_help("remove it for the default"));
+            }
         }
         problems
     }

@@ -90,20 +90,25 @@ impl Fault for Upgrade {
     }
 
     fn validate(&self, nodes: u16) -> Vec<Problem> {
+        let mut problems = Vec::new();
+        if self.to.is_empty() {
+            let message = "`to` is empty";
+            let help = "give the path of an executable file, or `copy`";
+            problems.push(Problem::at(&["to"], message).with_help(help));
+        }
+
         let each = self.down.plus(self.apart);
         let all = u64::from(each.as_millis()) * u64::from(nodes);
-        let is_long = all > u64::from(DOWNGRADE_MAX.as_millis());
-        let long = format!(
-            "to go back would take {each} for each of {nodes} nodes, more than {DOWNGRADE_MAX} in all"
-        );
-
-        let key = if self.down > self.apart { "down" } else { "apart" };
-        let shorter = "the time to go back is limited; make `down` or `apart` shorter";
-        let path = "give the path of an executable file, or `copy`";
-        Problem::found(&[
-            (self.to.is_empty(), &["to"], "`to` is empty", path),
-            (is_long, &[key], &long, shorter),
-        ])
+        if all > u64::from(DOWNGRADE_MAX.as_millis()) {
+            let key = if self.down > self.apart { "down" } else { "apart" };
+            let message = format!(
+                "to go back would take {each} for each of {nodes} nodes, more than {DOWNGRADE_MAX} \
+                 in all"
+            );
+            let help = "the time to go back is limited; make `down` or `apart` shorter";
+            problems.push(Problem::at(&[key], message).with_help(help));
+        }
+        problems
     }
 
     fn resolve(&self, view: &ClusterView, rng: &mut Stream) -> Result<ResolvedFault, Skip> {

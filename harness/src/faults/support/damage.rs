@@ -49,9 +49,13 @@ pub(crate) fn needs(files: Option<&Files>) -> Needs {
 
 /// Refuses a selector of several nodes: no store can survive damage on a majority of disks.
 pub(crate) fn problems(node: &Selector) -> Vec<Problem> {
-    let many = node.several("only one disk can be damaged");
-    let help = "name one node or a role: `leader`, `follower`, `random`";
-    Problem::found(&[(node.is_many(), &["node"], &many, help)])
+    let mut problems = Vec::new();
+    if node.is_many() {
+        let message = node.several("only one disk can be damaged");
+        let help = "name one node or a role: `leader`, `follower`, `random`";
+        problems.push(Problem::at(&["node"], message).with_help(help));
+    }
+    problems
 }
 
 /// Describes the selected files, as the end of a phrase.

@@ -113,41 +113,33 @@ impl<'a> LinkSelection<'a> {
         let has_node = self.node.is_some();
         let has_list = !self.links.is_empty();
 
-        // Each row has the condition of a problem, the keys at which it is reported, its message and its
-        // help.
-        let of_keys = Problem::found(&[
-            (
-                !has_node && !has_list,
-                &[],
-                "the fault has neither `node` nor `links`",
-                "add `node: leader`, or `links: [n1->n2]`",
-            ),
-            (
-                has_node && has_list,
-                &["links"],
-                "`node` and `links` cannot be combined",
-                "remove one",
-            ),
-            (
-                has_list && self.direction.is_some(),
-                &["direction"],
-                "`links` already names a direction for every link",
-                "remove `direction`",
-            ),
-            (
-                has_list && self.scope != Scope::Peers,
-                &["scope"],
-                "`links` names every link, also those of clients",
-                "remove `scope`, and list links such as `client->n1`",
-            ),
-            (
-                has_node && nodes < 2 && !self.scope.has_clients(),
-                &[],
-                "a cluster of one node has no links between nodes",
-                "add `scope: clients`",
-            ),
-        ]);
-        [of_keys, link_problems(self.links, nodes)].concat()
+        let mut problems = Vec::new();
+        if !has_node && !has_list {
+            let message = "the fault has neither `node` nor `links`";
+            let help = "add `node: leader`, or `links: [n1->n2]`";
+            problems.push(Problem::at(&[], message).with_help(help));
+        }
+        if has_node && has_list {
+            let message = "`node` and `links` cannot be combined";
+            problems.push(Problem::at(&["links"], message).with_help("remove one"));
+        }
+
+        if has_list && self.direction.is_some() {
+            let message = "`links` already names a direction for every link";
+            problems.push(Problem::at(&["direction"], message).with_help("remove `direction`"));
+        }
+        if has_list && self.scope != Scope::Peers {
+            let message = "`links` names every link, also those of clients";
+            let help = "remove `scope`, and list links such as `client->n1`";
+            problems.push(Problem::at(&["scope"], message).with_help(help));
+        }
+        if has_node && nodes < 2 && !self.scope.has_clients() {
+            let message = "a cluster of one node has no links between nodes";
+            problems.push(Problem::at(&[], message).with_help("add `scope: clients`"));
+        }
+
+        problems.extend(link_problems(self.links, nodes));
+        problems
     }
 
     /// Returns the victims and their links, both sorted. The victims of a list are its ends.
@@ -185,10 +177,13 @@ pub(crate) fn ends_of(links: &[Link]) -> impl Iterator<Item = NodeId> {
 /// Validates the key `links` for a cluster of `nodes` nodes.
 pub(crate) fn link_problems(links: &[Link], nodes: u16) -> Vec<Problem> {
     let unknown = ends_of(links).flat_map(|node| unknown_node(node, nodes, &["links"], ""));
-    let help = "name each link once, such as `[n1->n2]`";
-    let twice =
-        Problem::found(&[(has_duplicates(links), &["links"], "a link is named twice", help)]);
-    unknown.chain(twice).collect()
+    let mut problems: Vec<Problem> = unknown.collect();
+    if has_duplicates(links) {
+        let message = "a link is named twice";
+        let help = "name each link once, such as `[n1->n2]`";
+        problems.push(Problem::at(&["links"], message).with_help(help));
+    }
+    problems
 }
 
 pub(crate) fn has_duplicates<T: PartialEq>(listed: &[T]) -> bool {

@@ -41,9 +41,13 @@ pub(crate) fn describe(node: &Selector, down: Time) -> String {
 
 /// Validates the parameters that both faults share.
 pub(crate) fn problems(down: Time) -> Vec<Problem> {
-    let what = format!("a `down` of {down} is out of range: 0s to {DOWN_MAX}");
-    let help = "to keep a node down for longer, use `kill`";
-    Problem::found(&[(down > DOWN_MAX, &["down"], &what, help)])
+    let mut problems = Vec::new();
+    if down > DOWN_MAX {
+        let message = format!("a `down` of {down} is out of range: 0s to {DOWN_MAX}");
+        let help = "to keep a node down for longer, use `kill`";
+        problems.push(Problem::at(&["down"], message).with_help(help));
+    }
+    problems
 }
 
 pub(crate) struct PowerCutAction {

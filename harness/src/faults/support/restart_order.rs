@@ -29,28 +29,22 @@ pub(crate) fn problems(order: &[Selector], victims: &Selector, nodes: u16) -> Ve
     // The cluster also has a leader, even if `order` does not list it.
     let nodes_needed = order.len().max(followers + 1);
 
-    // Each row has the condition of a problem, the keys at which it is reported, its message and its help.
-    let mut problems = Problem::found(&[
-        (
-            !order.iter().all(is_valid),
-            &["order"],
-            "an entry of `order` must be `leader`, `follower` or a name such as `n2`",
-            "",
-        ),
-        (has_duplicates(&fixed), &["order"], "a node is named twice", ""),
-        (
-            nodes_needed > usize::from(nodes),
-            &["order"],
-            &format!("`order` lists more nodes than a cluster of {nodes} has"),
-            "remove some",
-        ),
-        (
-            !order.is_empty() && !victims.is_many(),
-            &["order"],
-            &format!("`order` needs several victims, but `{victims}` is one node"),
-            "write `node: all`",
-        ),
-    ]);
+    let mut problems = Vec::new();
+    if !order.iter().all(is_valid) {
+        let message = "an entry of `order` must be `leader`, `follower` or a name such as `n2`";
+        problems.push(Problem::at(&["order"], message));
+    }
+    if has_duplicates(&fixed) {
+        problems.push(Problem::at(&["order"], "a node is named twice"));
+    }
+    if nodes_needed > usize::from(nodes) {
+        let message = format!("`order` lists more nodes than a cluster of {nodes} has");
+        problems.push(Problem::at(&["order"], message).with_help("remove some"));
+    }
+    if !order.is_empty() && !victims.is_many() {
+        let message = format!("`order` needs several victims, but `{victims}` is one node");
+        problems.push(Problem::at(&["order"], message).with_help("write `node: all`"));
+    }
 
     for name in order.iter().filter(|entry| is_name(entry)) {
         problems.extend(name.problems(nodes, &["order"]));

@@ -7,7 +7,7 @@ use anyhow::bail;
 use splitbrain_reports::Diagnostic;
 use splitbrain_reports::record::TargetRecord;
 
-use super::Targets;
+use super::{OpenTarget, Targets};
 use crate::config::usage::find_diagnostic;
 use crate::faults::Feature;
 use crate::faults::schedule::PlannedFault;
@@ -29,7 +29,7 @@ pub(crate) fn check(runs: &[PlannedRun], targets: &Targets) -> Result<(), Diagno
 fn check_all(runs: &[&PlannedRun], targets: &Targets) -> anyhow::Result<()> {
     // These refusals need no login, so they come first.
     for run in runs {
-        let (target, _) = targets.get(run);
+        let target = &targets.get(run).target;
         if let Some(why) = run.refusal_of_hosts(target.description()) {
             bail!(why);
         }
@@ -37,7 +37,7 @@ fn check_all(runs: &[&PlannedRun], targets: &Targets) -> anyhow::Result<()> {
 
     let mut inspections = Inspections::default();
     for &run in runs {
-        let (target, record) = targets.get(run);
+        let OpenTarget { target, record } = targets.get(run);
         for (host, inspection) in inspections.inspect(run, target, record)? {
             check_faults(run, target, host, inspection)?;
         }

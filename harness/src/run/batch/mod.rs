@@ -18,7 +18,7 @@ use splitbrain_reports::record::{
 use splitbrain_workloads::history::Micros;
 use splitbrain_workloads::seed::Seed;
 
-pub use targets::Targets;
+pub use targets::{OpenTarget, Targets};
 
 use super::by_hand::Prompt;
 use super::pool::job::Job;
@@ -96,7 +96,7 @@ impl Batch<'_> {
 
     /// Returns a job that executes `plan` in a subdirectory of `parent` that is named after it.
     pub fn job(&self, plan: PlannedRun, parent: &SuiteDirectory) -> Job {
-        let (target, record) = self.targets.get(&plan).clone();
+        let OpenTarget { target, record } = self.targets.get(&plan).clone();
         let Origin { seed, started, command, .. } = &self.origin;
         let header = vec![
             format!("splitbrain {}, seed {seed}, {started}", crate::VERSION),
@@ -183,8 +183,8 @@ impl Batch<'_> {
 
     /// Returns the record of a run whose job ended with an error of the environment.
     fn record_of_error(&self, plan: &PlannedRun, error: &anyhow::Error) -> RunRecord {
-        let (target, target_record) = self.targets.get(plan);
-        let setup = setup(plan, target, target_record.clone());
+        let OpenTarget { target, record } = self.targets.get(plan);
+        let setup = setup(plan, target, record.clone());
         RunRecord::new(&setup, RunResult::Environment, format!("{error:#}"))
     }
 

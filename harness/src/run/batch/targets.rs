@@ -18,7 +18,13 @@ use crate::testbed::Replacement;
 use crate::testbed::local::limits;
 
 /// An opened target with its record.
-type OpenTarget = (Arc<Target>, TargetRecord);
+#[derive(Clone)]
+pub struct OpenTarget {
+    /// The target, which all of its runs share.
+    pub target: Arc<Target>,
+    /// What the report says about the target.
+    pub record: TargetRecord,
+}
 
 /// The targets of a batch. Each is opened once.
 pub struct Targets {
@@ -38,7 +44,7 @@ impl Targets {
 
         let targets = Targets::open_each_once(runs)?;
         for run in runs {
-            let (target, _) = targets.get(run);
+            let target = &targets.get(run).target;
             check_support(run, target)?;
             if let Some(obstacle) = machine::obstacle(run, target.description()) {
                 return Err(obstacle);
@@ -46,7 +52,7 @@ impl Targets {
         }
 
         for run in runs {
-            let (target, _) = targets.get(run);
+            let target = &targets.get(run).target;
             check_file_limit(run, target, jobs)?;
         }
 
@@ -63,14 +69,14 @@ impl Targets {
             }
             let target = store::open(&run.target)?;
             let record = target_record(&run.target, &target, &mut hashes)?;
-            opened.push((run.target.clone(), (target, record)));
+            opened.push((run.target.clone(), OpenTarget { target, record }));
         }
         Ok(Targets { opened })
     }
 
     /// Returns the name, the version and the hash of each program.
     pub fn programs(&self) -> BTreeSet<String> {
-        let records = self.opened.iter().map(|(_, (_, record))| record);
+        let records = self.opened.iter().map(|(_, opened)| &opened.record);
         records
             .map(|record| {
                 format!("{} {} (sha256 {:.12})", record.name, record.version, record.binary)
@@ -238,7 +244,7 @@ mod tests {
         let suite = suite::parse("two.yaml", &text, &KnownTargets::default()).unwrap();
         let runs = plan::expand(&suite, &KnownTargets::default(), Seed(1), None).unwrap();
         let targets = Targets::open(&runs, 1).unwrap();
-        let numbers = runs.iter().map(|run| &targets.get(run).0.description().launch.env["N"]);
+        let numbers = runs.iter().map(|run| &targets.get(run).target.description().launch.env["N"]);
         assert_eq!(numbers.collect::<Vec<_>>(), ["1", "2"]);
     }
 }

@@ -49,7 +49,7 @@ pub type Pointers = Vec<(&'static str, Option<String>)>;
 pub fn probe(pool: &Pool, target: &mut Json) -> anyhow::Result<Pointers> {
     let plan = plan_without_faults(target)?;
     let targets = Targets::open(std::slice::from_ref(&plan), 1)?;
-    let (opened_target, _) = targets.get(&plan);
+    let opened_target = &targets.get(&plan).target;
     let mut directory = tempfile::TempDir::with_prefix("splitbrain-init-")
         .context("cannot create a temporary directory")?;
 

@@ -204,14 +204,20 @@ impl Fault for Partition {
     }
 
     fn validate(&self, nodes: u16) -> Vec<Problem> {
+        let mut problems = self.form.problems(nodes);
+
         let needed = self.form.nodes_needed();
-        let message = format!(
-            "a partition of this form needs at least {needed} nodes, the cluster has {nodes}"
-        );
-        let help = "raise `nodes` of the target, or use `kill` or `pause`";
-        let too_few_nodes = Problem::found(&[(nodes < needed, &[], &message, help)]);
-        [self.form.problems(nodes), too_few_nodes, self.contradictions(), self.flap_problems()]
-            .concat()
+        if nodes < needed {
+            let message = format!(
+                "a partition of this form needs at least {needed} nodes, the cluster has {nodes}"
+            );
+            let help = "raise `nodes` of the target, or use `kill` or `pause`";
+            problems.push(Problem::at(&[], message).with_help(help));
+        }
+
+        problems.extend(self.contradictions());
+        problems.extend(self.flap_problems());
+        problems
     }
 
     fn draw(&mut self, nodes: u16, rng: &mut Stream) {
@@ -286,46 +292,37 @@ impl Partition {
         let is_one_way = matches!(self.form, PartitionForm::OneWay(_));
         let is_list = matches!(self.form, PartitionForm::Links(_));
 
-        // Each row has the condition of a problem, the keys at which it is reported, its message and its
-        // help.
-        Problem::found(&[
-            (
-                is_ring && has_direction,
-                &["direction"],
-                "`majorities-ring` already cuts links in one direction",
-                "remove `direction`",
-            ),
-            (
-                is_one_way && has_direction,
-                &["direction"],
-                "`one-way` already has a direction",
-                "remove it, or use `isolate` with `direction`",
-            ),
-            (
-                is_list && has_direction,
-                &["direction"],
-                "`links` already names a direction for every link",
-                "remove `direction`",
-            ),
-            (
-                is_list && self.scope != Scope::Peers,
-                &["scope"],
-                "`links` names every link, also those of clients",
-                "remove `scope`, and list links such as `client->n1`",
-            ),
-            (
-                is_ring && self.scope.has_clients(),
-                &["scope"],
-                "`majorities-ring` has no victims whose clients could be cut off",
-                "remove `scope`",
-            ),
-            (
-                self.form.redrawn() && self.flap.is_none(),
-                &[self.form.key()],
-                "`redrawn` is random anew for each cut, but there is only one cut",
-                "add `flap: { cut: 300ms, healed: 200ms }`, or write `random`",
-            ),
-        ])
+        let mut problems = Vec::new();
+        if is_ring && has_direction {
+            let message = "`majorities-ring` already cuts links in one direction";
+            problems.push(Problem::at(&["direction"], message).with_help("remove `direction`"));
+        }
+        if is_one_way && has_direction {
+            let message = "`one-way` already has a direction";
+            let help = "remove it, or use `isolate` with `direction`";
+            problems.push(Problem::at(&["direction"], message).with_help(help));
+        }
+        if is_list && has_direction {
+            let message = "`links` already names a direction for every link";
+            problems.push(Problem::at(&["direction"], message).with_help("remove `direction`"));
+        }
+
+        if is_list && self.scope != Scope::Peers {
+            let message = "`links` names every link, also those of clients";
+            let help = "remove `scope`, and list links such as `client->n1`";
+            problems.push(Problem::at(&["scope"], message).with_help(help));
+        }
+        if is_ring && self.scope.has_clients() {
+            let message = "`majorities-ring` has no victims whose clients could be cut off";
+            problems.push(Problem::at(&["scope"], message).with_help("remove `scope`"));
+        }
+
+        if self.form.redrawn() && self.flap.is_none() {
+            let message = "`redrawn` is random anew for each cut, but there is only one cut";
+            let help = "add `flap: { cut: 300ms, healed: 200ms }`, or write `random`";
+            problems.push(Problem::at(&[self.form.key()], message).with_help(help));
+        }
+        problems
     }
 
     /// Validates the lengths of the phases of `flap`.
@@ -334,9 +331,12 @@ impl Partition {
 
         let mut problems = Vec::new();
         for (key, phase) in [("cut", flap.cut), ("healed", flap.healed)] {
-            let short = format!("a phase of {phase} is too short: expected {PHASE_MIN} or more");
-            let help = "in a shorter cut, often no byte is sent";
-            problems.extend(Problem::found(&[(phase < PHASE_MIN, &["flap", key], &short, help)]));
+            if phase < PHASE_MIN {
+                let message =
+                    format!("a phase of {phase} is too short: expected {PHASE_MIN} or more");
+                let help = "in a shorter cut, often no byte is sent";
+                problems.push(Problem::at(&["flap", key], message).with_help(help));
+            }
         }
         problems
     }
@@ -407,18 +407,22 @@ impl PartitionForm {
             PartitionForm::Isolate(node) => node.problems(nodes, &["isolate"]),
             PartitionForm::OneWay(one_way) => one_way.node.problems(nodes, &["one-way", "node"]),
             PartitionForm::Bridge(node) if node.is_many() => {
-                let many = node.several("a bridge is one node");
+                let message = node.several("a bridge is one node");
                 let help = "name one node or `leader`, `follower`, `random`";
-                Problem::found(&[(true, &["bridge"], &many, help)])
+                vec![Problem::at(&["bridge"], message).with_help(help)]
             }
             PartitionForm::Bridge(node) => node.problems(nodes, &["bridge"]),
             PartitionForm::Halves(ListOrRandom::Listed(side)) => side_problems(side, nodes),
             PartitionForm::Groups(ListOrRandom::Listed(groups)) => group_problems(groups, nodes),
             PartitionForm::Links(ListOrRandom::Listed(links)) => {
-                let message = "no link is named, so nothing is cut";
-                let help = "name each link once, such as `[n1->n2]`, or write `random`";
-                let empty = Problem::found(&[(links.is_empty(), &["links"], message, help)]);
-                [empty, link_problems(links, nodes)].concat()
+                let mut problems = Vec::new();
+                if links.is_empty() {
+                    let message = "no link is named, so nothing is cut";
+                    let help = "name each link once, such as `[n1->n2]`, or write `random`";
+                    problems.push(Problem::at(&["links"], message).with_help(help));
+                }
+                problems.extend(link_problems(links, nodes));
+                problems
             }
             PartitionForm::MajoritiesRing(ListOrRandom::Listed(ring)) => ring_problems(ring, nodes),
             _ => Vec::new(),
