@@ -54,11 +54,11 @@ pub(super) fn detect(start: &[u8]) -> Result<Format, HistoryError> {
         [b'[', ..] if is_log() => Ok(Format::JepsenLog),
         // "# " starts a comment in many formats, and is invalid in EDN.
         [b'#', rest @ ..] if rest.first().is_none_or(u8::is_ascii_whitespace) => {
-            Err(HistoryError::UnknownFormat { found: excerpt(text) })
+            Err(HistoryError::unknown_format(excerpt(text)))
         }
         [b'{' | b'[' | b'(' | b';' | b'#', ..] => Ok(Format::JepsenEdn),
         _ if text.starts_with(b"INFO") || is_log() => Ok(Format::JepsenLog),
-        _ => Err(HistoryError::UnknownFormat { found: describe_unknown(start) }),
+        _ => Err(unknown_format(start)),
     }
 }
 
@@ -68,24 +68,24 @@ fn is_json_object(text: &[u8]) -> bool {
 
 /// Detects the format of a file that starts with a JSON object. `members` follows its brace.
 fn detect_json_object(start: &[u8], members: &[u8]) -> Result<Format, HistoryError> {
-    let found = match history_value(members) {
-        Some([b'[', ..]) => format!(
-            "the JSON object {} around the events; help: keep only the array, for example with \
-             jq .history",
-            excerpt(start)
-        ),
-        // Our header begins with the format version, under the key "history".
-        Some(_) => return Ok(Format::Jsonl),
-        None if contains(members, b"\"process\"") || contains(members, b"\"type\"") => {
-            return Ok(Format::JepsenJson);
+    match history_value(members) {
+        Some([b'[', ..]) => {
+            let found = format!("the JSON object {} around the events", excerpt(start));
+            let help = "keep only the array, for example with jq .history";
+            Err(HistoryError::unknown_format(found).with_help(help))
         }
-        None => format!(
-            "the JSON object {} without \"process\" and \"type\"; help: docs/reference/checker.md says \
-             which events are supported",
-            excerpt(start)
-        ),
-    };
-    Err(HistoryError::UnknownFormat { found })
+        // Our header begins with the format version, under the key "history".
+        Some(_) => Ok(Format::Jsonl),
+        None if contains(members, b"\"process\"") || contains(members, b"\"type\"") => {
+            Ok(Format::JepsenJson)
+        }
+        None => {
+            let found =
+                format!("the JSON object {} without \"process\" and \"type\"", excerpt(start));
+            let help = "docs/reference/checker.md says which events are supported";
+            Err(HistoryError::unknown_format(found).with_help(help))
+        }
+    }
 }
 
 /// Returns the text from the value of the first member on, if that member is named "history".
@@ -95,20 +95,18 @@ fn history_value(members: &[u8]) -> Option<&[u8]> {
     Some(value.trim_ascii_start())
 }
 
-/// Describes a file in an unknown format, with advice for the common mistakes.
-fn describe_unknown(start: &[u8]) -> String {
+/// Returns the error for a file in an unknown format, with advice for the common mistakes.
+fn unknown_format(start: &[u8]) -> HistoryError {
     if start.starts_with(b"\x1f\x8b") {
-        "a gzip file; help: unpack it first".to_string()
+        HistoryError::unknown_format("a gzip file").with_help("unpack it first")
     } else if start.iter().take(64).any(|byte| *byte < b'\t' || *byte > 0xf7) {
-        "binary data; help: convert a history.fressian or test.jepsen of Jepsen to EDN first"
-            .to_string()
+        let help = "convert a history.fressian or test.jepsen of Jepsen to EDN first";
+        HistoryError::unknown_format("binary data").with_help(help)
     } else if contains(first_line(start.trim_ascii_start()), b"jepsen.") {
-        format!(
-            "{}; help: from a jepsen.log keep only the lines of jepsen.util, or use the history.edn or \
-             history.txt beside it",
-            excerpt(start)
-        )
+        let help = "from a jepsen.log keep only the lines of jepsen.util, or use the history.edn \
+                    or history.txt beside it";
+        HistoryError::unknown_format(excerpt(start)).with_help(help)
     } else {
-        excerpt(start)
+        HistoryError::unknown_format(excerpt(start))
     }
 }

@@ -22,11 +22,12 @@ pub(crate) struct IndexDisorder {
 impl IndexDisorder {
     pub(crate) fn into_error(self) -> HistoryError {
         let IndexDisorder { position, last, index } = self;
-        position.malformed(format!(
+        let what = format!(
             "expected an :index greater than {last}, that of the event before, got {index}: events \
-             are missing, duplicated or out of order; help: if the lines are in order and :index counts \
-             something else, remove it"
-        ))
+             are missing, duplicated or out of order"
+        );
+        let help = "if the lines are in order and :index counts something else, remove it";
+        position.malformed(what).with_help(help)
     }
 }
 

@@ -173,11 +173,9 @@ fn parse_event<'a>(
 ) -> Result<(Position, Event<'a>), HistoryError> {
     let Some(at) = event_offset(text) else {
         let shown: String = String::from_utf8_lossy(text).chars().take(80).collect();
-        let what = format!(
-            "expected an event such as \"0 :invoke :write 1\", got \"{shown}\"; help: keep only the \
-             lines of jepsen.util"
-        );
-        return Err(HistoryError::at_column(line, 1, what));
+        let what = format!("expected an event such as \"0 :invoke :write 1\", got \"{shown}\"");
+        let help = "keep only the lines of jepsen.util";
+        return Err(HistoryError::at_column(line, 1, what).with_help(help));
     };
 
     let position = Position { line, column: at + 1 };

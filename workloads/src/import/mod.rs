@@ -53,9 +53,8 @@ pub fn read(input: &mut dyn BufRead, options: &ReadOptions) -> Result<ParsedFile
     let mut remarks = Vec::new();
     let (history, format) = match format {
         Format::Jsonl if options.initial.is_some() => {
-            let what =
-                "in a jsonl history every key begins without a value; help: leave out --initial";
-            return Err(HistoryError::Incompatible { what: what.to_string() });
+            let what = "in a jsonl history every key begins without a value";
+            return Err(HistoryError::incompatible(what).with_help("leave out --initial"));
         }
         Format::Jsonl => (expect_model(jsonl::read(input)?, options)?, format),
         Format::Plume => {
@@ -77,13 +76,14 @@ pub fn read(input: &mut dyn BufRead, options: &ReadOptions) -> Result<ParsedFile
 fn expect_model(history: History, options: &ReadOptions) -> Result<ParsedHistory, HistoryError> {
     let history = ParsedHistory::Operations(history);
     match options.model {
-        Some(expected) if expected != history.model() => Err(HistoryError::Incompatible {
-            what: format!(
-                "expected a history of a {}, got one of a {}; help: leave out --model",
+        Some(expected) if expected != history.model() => {
+            let what = format!(
+                "expected a history of a {}, got one of a {}",
                 expected.name(),
                 history.model().name()
-            ),
-        }),
+            );
+            Err(HistoryError::incompatible(what).with_help("leave out --model"))
+        }
         _ => Ok(history),
     }
 }

@@ -42,10 +42,11 @@ impl Overlaps {
     ) -> Result<(), HistoryError> {
         if self.0.len() == OPEN_MAX {
             let line = self.0[0].invocation.position.line;
-            return Err(next.malformed(format!(
-                "more than {OPEN_MAX} operations of one process are open, the first since line {line}; \
-                 help: give each client a :process of its own"
-            )));
+            let what = format!(
+                "more than {OPEN_MAX} operations of one process are open, the first since line \
+                 {line}"
+            );
+            return Err(next.malformed(what).with_help("give each client a :process of its own"));
         }
 
         invocation.overtaken.get_or_insert(next);
@@ -111,11 +112,14 @@ impl Overlaps {
         let ends_differently = arguments.twin.as_ref().is_some_and(|known| *known != end);
         if !are_identical || ends_differently {
             let line = invocation.position.line;
-            return Err(position.malformed(format!(
-                ":{function} {} may be the answer to line {line} or to another operation that was open at the \
-                 same time; help: give each client a :process of its own",
+            let what = format!(
+                ":{function} {} may be the answer to line {line} or to another operation that was \
+                 open at the same time",
                 shortened(&value)
-            )));
+            );
+            return Err(position
+                .malformed(what)
+                .with_help("give each client a :process of its own"));
         }
 
         for other in others {

@@ -109,8 +109,9 @@ pub(crate) fn read(
 /// Parses the argument of `--initial`.
 fn initial_value(text: Option<&str>) -> Result<Value, HistoryError> {
     let Some(text) = text else { return Ok(Value::number(0)) };
-    text.parse().map(Value::number).map_err(|_| HistoryError::Incompatible {
-        what: format!("--initial: expected a number for a plume history, got \"{text}\""),
+    text.parse().map(Value::number).map_err(|_| {
+        let what = format!("--initial: expected a number for a plume history, got \"{text}\"");
+        HistoryError::incompatible(what)
     })
 }
 

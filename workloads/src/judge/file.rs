@@ -263,19 +263,19 @@ fn expect_level_applies(file: &ParsedFile, level: Level) -> Result<(), HistoryEr
     };
     if !applies {
         let what = format!(
-            "--consistency asks for an order of operations, but the model {} asks for other promises; \
-             help: leave it out",
+            "--consistency asks for an order of operations, but the model {} asks for other \
+             promises",
             model.name()
         );
-        return Err(HistoryError::Incompatible { what });
+        return Err(HistoryError::incompatible(what).with_help("leave it out"));
     }
 
     if level.needs_times() && file.remarks.contains(&Remark::NoTimes) {
         let what = format!(
-            "the file has no times in a known unit, so it does not show whether it keeps {level}; \
-             help: give each invocation and completion a :time in nanoseconds"
+            "the file has no times in a known unit, so it does not show whether it keeps {level}"
         );
-        return Err(HistoryError::Incompatible { what });
+        let help = "give each invocation and completion a :time in nanoseconds";
+        return Err(HistoryError::incompatible(what).with_help(help));
     }
     Ok(())
 }

@@ -30,14 +30,16 @@ pub enum HistoryError {
         "line 1, column 1: not a history: expected a header such as \
          {{\"history\":{FORMAT_VERSION},\"workload\":\"register\",\"nodes\":3}}, a line of \
          jepsen.util, or EDN, got {}",
-        with_help(found)
+        describe(found, help)
     )]
     UnknownFormat {
         /// A description of the start of the file.
         found: String,
+        /// Advice on how to fix the error.
+        help: Option<&'static str>,
     },
     /// A line is malformed or inconsistent.
-    #[error("line {line}, column {column}: {}", with_help(what))]
+    #[error("line {line}, column {column}: {}", describe(what, help))]
     Malformed {
         /// Starts at 1.
         line: u64,
@@ -45,15 +47,19 @@ pub enum HistoryError {
         column: u64,
         /// The problem. It may quote the file, so it is escaped and shortened for display.
         what: String,
+        /// Advice on how to fix the error.
+        help: Option<&'static str>,
     },
     /// The file contains only whitespace and comments.
     #[error("the history is empty: expected at least one event")]
     NoEvent,
     /// The caller's options do not fit the history.
-    #[error("{}", with_help(what))]
+    #[error("{}", describe(what, help))]
     Incompatible {
         /// The problem.
         what: String,
+        /// Advice on how to fix the error.
+        help: Option<&'static str>,
     },
     /// The input could not be read.
     #[error("cannot read the history: {0}")]
@@ -61,24 +67,51 @@ pub enum HistoryError {
 }
 
 impl HistoryError {
+    /// Creates a [`HistoryError::UnknownFormat`] without help.
+    pub fn unknown_format(found: impl Into<String>) -> Self {
+        HistoryError::UnknownFormat { found: found.into(), help: None }
+    }
+
+    /// Creates a [`HistoryError::Malformed`] without help.
     pub fn at_column(line: u64, column: usize, what: String) -> Self {
-        HistoryError::Malformed { line, column: column as u64, what }
+        HistoryError::Malformed { line, column: column as u64, what, help: None }
+    }
+
+    /// Creates a [`HistoryError::Incompatible`] without help.
+    pub fn incompatible(what: impl Into<String>) -> Self {
+        HistoryError::Incompatible { what: what.into(), help: None }
+    }
+
+    /// Returns the error with this help. A variant without a `help` field stays as it is.
+    #[must_use]
+    pub fn with_help(mut self, advice: &'static str) -> Self {
+        if let HistoryError::UnknownFormat { help, .. }
+        | HistoryError::Malformed { help, .. }
+        | HistoryError::Incompatible { help, .. } = &mut self
+        {
+            *help = Some(advice);
+        }
+        self
     }
 }
 
-/// How many characters of a long message are shown from its start and its end. The expectation is
-/// at the start and the help at the end; the quoted input between them can be arbitrarily long.
+/// How many characters of a long message are shown from its start and its end, where the help
+/// counts as a part of the end. The quoted input in the middle can be arbitrarily long.
 const SHOWN_FIRST: usize = 400;
 const SHOWN_LAST: usize = 200;
 
 /// Formats a message, with its help on a separate line.
-fn with_help(what: &str) -> String {
-    on_one_line(what).replace("; help: ", "\n  = help: ")
+fn describe(what: &str, help: &Option<&'static str>) -> String {
+    let Some(help) = help else { return on_one_line(what, SHOWN_LAST) };
+
+    let help = format!("= help: {help}");
+    let shown_last = SHOWN_LAST.saturating_sub(help.chars().count());
+    format!("{}\n  {help}", on_one_line(what, shown_last))
 }
 
 /// Escapes control characters and shortens a message, so that quoted input cannot look like several
-/// errors.
-fn on_one_line(what: &str) -> String {
+/// errors. Of a long message, `shown_last` characters are kept at the end.
+fn on_one_line(what: &str, shown_last: usize) -> String {
     let mut shown = String::new();
     for character in what.chars() {
         if character.is_control() {
@@ -89,11 +122,11 @@ fn on_one_line(what: &str) -> String {
     }
 
     let count = shown.chars().count();
-    if count <= SHOWN_FIRST + SHOWN_LAST {
+    if count <= SHOWN_FIRST + shown_last {
         return shown;
     }
     let first: String = shown.chars().take(SHOWN_FIRST).collect();
-    let last: String = shown.chars().skip(count - SHOWN_LAST).collect();
+    let last: String = shown.chars().skip(count - shown_last).collect();
     format!("{first} ... {last}")
 }
 
@@ -103,9 +136,8 @@ mod tests {
 
     #[test]
     fn quoted_input_is_escaped_and_shortened() {
-        let quoted =
-            format!("expected a number, got :{}\n\u{7}end; help: write one", "[".repeat(9000));
-        let message = HistoryError::at_column(3, 7, quoted).to_string();
+        let quoted = format!("expected a number, got :{}\n\u{7}end", "[".repeat(9000));
+        let message = HistoryError::at_column(3, 7, quoted).with_help("write one").to_string();
         assert!(message.starts_with("line 3, column 7: expected a number, got :[[["), "{message}");
         assert!(message.ends_with("[[[\\n\\u{7}end\n  = help: write one"), "{message}");
         assert!(message.len() < 700 && message.lines().count() == 2, "{message}");

@@ -220,6 +220,7 @@ fn parse<'a, T: Deserialize<'a>>(bytes: &'a [u8], number: u64) -> Result<T, Hist
 struct EventError {
     field: &'static str,
     what: String,
+    help: Option<&'static str>,
 }
 
 impl EventError {
@@ -227,12 +228,13 @@ impl EventError {
         let name = format!("\"{}\":", self.field);
         let column = bytes.windows(name.len()).position(|window| window == name.as_bytes());
         // Report a missing field at the start of the line.
-        HistoryError::at_column(line, column.unwrap_or(0) + 1, self.what)
+        let column = column.unwrap_or(0) as u64 + 1;
+        HistoryError::Malformed { line, column, what: self.what, help: self.help }
     }
 }
 
 fn event_error<T>(field: &'static str, what: String) -> Result<T, EventError> {
-    Err(EventError { field, what })
+    Err(EventError { field, what, help: None })
 }
 
 /// The state of [`read`].
@@ -360,18 +362,24 @@ impl Reader {
 
     /// Fails if a client may not invoke an operation now.
     fn expect_idle(&self, client: ClientId) -> Result<(), EventError> {
-        let what = match self.clients.get(&client) {
-            None | Some(ClientState::Idle) => return Ok(()),
-            Some(ClientState::Open(_, line) | ClientState::Probing(line)) => format!(
-                "client {client} invokes an operation, but its operation of line {line} is \
-                 still open"
-            ),
-            Some(ClientState::Retired(line)) => format!(
-                "client {client} continues, but its operation of line {line} ended with \
-                 \"info\" and may still be running; help: continue with a new client number"
-            ),
-        };
-        event_error("client", what)
+        match self.clients.get(&client) {
+            None | Some(ClientState::Idle) => Ok(()),
+            Some(ClientState::Open(_, line) | ClientState::Probing(line)) => {
+                let what = format!(
+                    "client {client} invokes an operation, but its operation of line {line} is \
+                     still open"
+                );
+                event_error("client", what)
+            }
+            Some(ClientState::Retired(line)) => {
+                let what = format!(
+                    "client {client} continues, but its operation of line {line} ended with \
+                     \"info\" and may still be running"
+                );
+                let help = Some("continue with a new client number");
+                Err(EventError { field: "client", what, help })
+            }
+        }
     }
 
     /// Opens an operation. A probe is only counted.
@@ -436,11 +444,9 @@ impl Reader {
         self.header.probe_events = self.probe_events;
 
         let Some(ClientState::Open(id, _)) = self.clients.get(&client) else {
-            let what = format!(
-                "client {client} ends an operation that it has not begun; help: a line before this \
-                 one may be missing"
-            );
-            return event_error("client", what);
+            let what = format!("client {client} ends an operation that it has not begun");
+            let help = Some("a line before this one may be missing");
+            return Err(EventError { field: "client", what, help });
         };
         let operation = &mut self.operations[id.0 as usize];
         if let Outcome::Ok(reply) = &outcome

@@ -167,11 +167,8 @@ fn no_history(position: Position, notation: Notation, form: &Edn<'_>) -> History
         Notation::Log => "0 :invoke :read nil",
         Notation::Json => r#"{"process": 0, "type": "invoke", "f": "read", "value": null}"#,
     };
-    position.malformed(format!(
-        "not a history: expected an event such as {event}, got {}; help: docs/reference/checker.md says \
-         which events are supported",
-        shortened(form)
-    ))
+    let what = format!("not a history: expected an event such as {event}, got {}", shortened(form));
+    position.malformed(what).with_help("docs/reference/checker.md says which events are supported")
 }
 
 fn no_event(position: Position, form: &Edn<'_>) -> HistoryError {

@@ -217,10 +217,9 @@ impl SessionTracker {
         }
 
         let process = event.process;
-        let error = event.position.malformed(format!(
-            "{process} ends an operation that it has not begun; help: a line before this one \
-             may be missing"
-        ));
+        let what = format!("{process} ends an operation that it has not begun");
+        let help = "a line before this one may be missing";
+        let error = event.position.malformed(what).with_help(help);
         if self.count > 0 {
             return Err(error);
         }
@@ -295,8 +294,10 @@ fn expect_no_other_times(position: Position, event: &Event<'_>) -> Result<(), Hi
     let (Some(first), Some(second)) = (names.next(), names.next()) else { return Ok(()) };
 
     let [first, second] = [first, second].map(String::from_utf8_lossy);
-    Err(position.malformed(format!(
-        "this operation has no invocation, and it is not known whether :{first} and :{second} say when it \
-         ran; help: name the times of invocation and completion :start and :end, or remove the fields"
-    )))
+    let what = format!(
+        "this operation has no invocation, and it is not known whether :{first} and :{second} say \
+         when it ran"
+    );
+    let help = "name the times of invocation and completion :start and :end, or remove the fields";
+    Err(position.malformed(what).with_help(help))
 }

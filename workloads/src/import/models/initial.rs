@@ -6,7 +6,6 @@
 
 use rustc_hash::{FxHashMap, FxHashSet};
 
-use super::incompatible;
 use crate::history::{
     History, HistoryError, Micros, Operation, OperationId, Operations, Timestamp,
 };
@@ -30,7 +29,7 @@ pub(super) fn value(text: Option<&str>) -> Option<Value> {
 }
 
 pub(super) fn invalid_value(expected: &str, got: &str) -> HistoryError {
-    incompatible(format!("--initial: expected {expected}, got \"{got}\""))
+    HistoryError::incompatible(format!("--initial: expected {expected}, got \"{got}\""))
 }
 
 /// A value that a successful operation read from a register, or wrote to it.

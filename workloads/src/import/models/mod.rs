@@ -110,8 +110,8 @@ fn expect_initial_applies(model: ModelName) -> Result<(), HistoryError> {
         return Ok(());
     }
 
-    let what = format!("the model {} always begins empty; help: leave out --initial", model.name());
-    Err(incompatible(what))
+    let what = format!("the model {} always begins empty", model.name());
+    Err(HistoryError::incompatible(what).with_help("leave out --initial"))
 }
 
 /// Returns whether the file follows Knossos, which initializes registers to 0. Enclosing brackets
@@ -365,10 +365,6 @@ fn no_answer(raw: &RawOperation<'_>) -> Outcome {
         Completion::Info => Outcome::Info(why("info")),
         Completion::Open => Outcome::Info(Reason::new("open")),
     }
-}
-
-fn incompatible(what: String) -> HistoryError {
-    HistoryError::Incompatible { what }
 }
 
 /// Converts a value, treating nil as an ordinary value.

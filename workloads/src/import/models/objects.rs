@@ -42,9 +42,10 @@ pub(super) fn several(
     first: &Edn<'_>,
     other: &Edn<'_>,
 ) -> HistoryError {
-    raw.position.malformed(format!(
-        "expected operations on one object, as the model {} knows only one, got {first} and {other}; \
-         help: put the operations of each into a file of its own",
+    let what = format!(
+        "expected operations on one object, as the model {} knows only one, got {first} and \
+         {other}",
         model.name()
-    ))
+    );
+    raw.position.malformed(what).with_help("put the operations of each into a file of its own")
 }

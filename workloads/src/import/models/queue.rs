@@ -12,7 +12,7 @@
 
 use rustc_hash::FxHashMap;
 
-use super::{ModelCall, calls, incompatible, outcome, value_or_nil};
+use super::{ModelCall, calls, outcome, value_or_nil};
 use crate::history::{History, HistoryError, Kind};
 use crate::import::Calls;
 use crate::import::edn::Edn;
@@ -184,7 +184,7 @@ fn add_absences(
             if enqueued > 1
                 && let Some(dequeue) = indeterminate.first()
             {
-                return Err(incompatible(format!(
+                return Err(HistoryError::incompatible(format!(
                     "line {}: {element} was added more than once, and it is not known what the \
                      dequeue of line {} took; expected different elements",
                     enqueue.position.line, dequeue.position.line

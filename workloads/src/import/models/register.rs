@@ -149,11 +149,13 @@ impl RegisterConverter {
     /// reads return collections although no write has one.
     pub(super) fn finish(self, choices: &Choices<'_>) -> Result<(), HistoryError> {
         if let (Some(keyed), Some(unkeyed)) = (self.keyed, self.unkeyed) {
-            return Err(keyed.malformed(format!(
-                "expected a key in every operation or in none, but this one has a key and that of line {} \
-                 has none; help: if [a b] is one value, say so with --pairs values",
+            let what = format!(
+                "expected a key in every operation or in none, but this one has a key and that of \
+                 line {} has none",
                 unkeyed.line
-            )));
+            );
+            let help = "if [a b] is one value, say so with --pairs values";
+            return Err(keyed.malformed(what).with_help(help));
         }
 
         if let Some(line) = self.key_in_answer

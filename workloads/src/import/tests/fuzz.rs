@@ -45,7 +45,7 @@ fn parser_case(stream: &mut Stream, case: usize) -> Result<bool, String> {
     };
     let lines = bytes.split(|byte| *byte == b'\n').count() as u64;
     let is_clear = match &error {
-        HistoryError::Malformed { line, column, what } => {
+        HistoryError::Malformed { line, column, what, .. } => {
             (1..=lines).contains(line) && *column > 0 && !what.is_empty()
         }
         _ => true,
