@@ -8,7 +8,8 @@
 //!
 //! It does no I/O and reads no clock, so `splitbrain check` gets the same result from the files of a
 //! run, on any machine and any day. [`evaluate`] judges one workload, [`with_workloads`] combines
-//! those of a run, and [`with_controls`] and [`worst`] combine the runs of a suite.
+//! those of a run, and [`with_controls`] and [`worst`] combine the runs of a suite. [`trial`] has the
+//! rules for the runs of a search.
 
 mod audit;
 mod baseline;
@@ -31,6 +32,7 @@ mod serving;
 pub(crate) mod shards;
 #[cfg(test)]
 mod tests;
+pub mod trial;
 pub mod violation;
 pub mod wording;
 mod workloads;
@@ -52,7 +54,8 @@ pub use evidence::successes_required;
 pub use exit_code::{ExitCode, exit_reason, worst};
 use facts::Facts;
 pub use recheck::recheck;
-use result::{Decision, Findings};
+pub use result::Decision;
+use result::Findings;
 pub use workloads::with_workloads;
 
 /// The name of the evidence that the faults of a run took effect.

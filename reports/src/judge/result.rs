@@ -17,7 +17,8 @@ use crate::record::{
 use crate::units;
 
 /// A result and its reason.
-pub(super) struct Decision {
+#[derive(Debug)]
+pub struct Decision {
     /// The result of the run.
     pub result: RunResult,
     /// The reason, for people.

@@ -143,6 +143,32 @@ fn a_fault_on_data_counts_only_if_it_met_the_data_of_the_load() {
 }
 
 #[test]
+fn a_trial_passes_only_with_a_fault_that_took_effect_and_at_its_crash_point() {
+    use RunResult::{Fail, Pass, Undecided};
+    use trial::{Explanation, Requirement};
+
+    let passed = judge_case("pass", &[], &[]);
+    let without_effect = judge_case("pass", &[NO_EFFECT], &[]);
+    let failed = judge_case("lost-write", &[], &[]);
+    let missed = Requirement::CrashPoint { missed: Some("no node made this call".to_string()) };
+    let known = Explanation::KnownBugs(vec!["#7".to_string()]);
+    let refused = Explanation::RefusedDamage("n1 crashed".to_string());
+
+    for (record, requirement, explanation, expected) in [
+        (&passed, &Requirement::AnyFault, None, Pass),
+        (&without_effect, &Requirement::AnyFault, None, Undecided),
+        (&passed, &missed, None, Undecided),
+        (&failed, &missed, None, Fail),
+        (&failed, &Requirement::AnyFault, Some(&known), Pass),
+        (&failed, &missed, Some(&known), Undecided),
+        (&failed, &Requirement::AnyFault, Some(&refused), Undecided),
+    ] {
+        let decision = trial::decide(record, requirement, explanation);
+        assert_eq!(decision.result, expected, "{requirement:?}, {explanation:?}: {}", decision.why);
+    }
+}
+
+#[test]
 fn a_crash_before_the_load_is_a_problem_of_the_environment() {
     let no_load = (r#"{"phase":"load"}"#, r#"{"aborted":"n3 did not start"}"#);
     assert_eq!(decision("crash", &[no_load], &[]), "environment: n3 did not start");

@@ -1,6 +1,7 @@
 //! The strategy of a sweep: runs a list of plans, and repeats those that decide nothing.
 
-use splitbrain_reports::record::{FaultRecord, RunRecord, RunResult};
+use splitbrain_reports::judge::trial::Requirement;
+use splitbrain_reports::record::{FaultRecord, RunResult};
 use splitbrain_reports::text::{self, TrialOutcome};
 use splitbrain_workloads::history::Micros;
 
@@ -44,31 +45,18 @@ impl Strategy for Runs<'_> {
             .cloned()
     }
 
-    /// Corrects the result of a run by whether it crashed at its planned site. The files are kept unless the
-    /// run will be repeated.
+    /// Has a run judged by whether it crashed at its planned site. The files are kept unless the run will be
+    /// repeated.
     fn assess(&mut self, log: &Log, run: &mut FinishedRun) -> Files {
-        findings::diagnose(run, log, self.known);
-
-        // A trial that did not crash at its site never passes.
-        let trial = &mut run.trial;
-        let planned = self.all.iter().find(|planned| planned.proposal.plan.name == trial.plan);
+        let planned = self.all.iter().find(|planned| planned.proposal.plan.name == run.trial.plan);
         let site = planned.and_then(|planned| planned.site.as_ref());
         let missed = site.and_then(|site| miss(&run.record.faults, site));
-        trial.is_complete = missed.is_none();
+        run.trial.is_complete = missed.is_none();
 
-        match (trial.result, missed) {
-            (RunResult::Pass | RunResult::Undecided, Some(why)) => {
-                trial.result = RunResult::Undecided;
-                trial.why = why;
-            }
-            (RunResult::Fail, Some(why)) => trial.why += &format!("; but {why}"),
-            // A known bug kept a node down. No repetition could give the missing evidence, so this passes.
-            (RunResult::Undecided, None) if is_known_outage(trial, &run.record) => {
-                trial.result = RunResult::Pass
-            }
-            _ => {}
-        }
+        findings::diagnose(run, &Requirement::CrashPoint { missed }, log, self.known);
 
+        // The summary of a sweep has the results of its trials.
+        let trial = &run.trial;
         run.record.result = trial.result;
         run.record.why.clone_from(&trial.why);
 
@@ -89,14 +77,6 @@ impl Strategy for Runs<'_> {
         let is_over = self.until_failure && trial.result == RunResult::Fail;
         Ok(if is_over { Next::Stop } else { Next::Continue })
     }
-}
-
-/// Returns whether a node did not come back, and known bugs explain all symptoms of the run.
-fn is_known_outage(trial: &Trial, record: &RunRecord) -> bool {
-    record.result == RunResult::Fail
-        && trial.failure.is_none()
-        && !trial.known.is_empty()
-        && record.faults.iter().any(|fault| fault.failure.is_some())
 }
 
 fn is_done(log: &Log, plan: &str) -> bool {

@@ -23,11 +23,11 @@ use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use splitbrain_reports::judge::{ExitCode, FAULTS_TOOK_EFFECT, WAITS_MET};
-use splitbrain_reports::record::{Effect, FaultRecord, GateRecord, RunRecord, RunResult};
+use splitbrain_reports::judge::ExitCode;
+use splitbrain_reports::judge::trial::Requirement;
+use splitbrain_reports::record::{Effect, RunResult};
 use splitbrain_reports::text::{ExploreReport, ExploreStep, Finding, Offer, Waiver};
 use splitbrain_workloads::seed::Seed;
-use splitbrain_workloads::verdict::Verdict;
 
 pub(super) use self::calibration::time_until_met;
 use self::calibration::{Cause, Failover};
@@ -45,10 +45,6 @@ use crate::config::usage::usage;
 use crate::faults::schedule::End;
 use crate::run::batch::selection::Part;
 use crate::suite::plan::PlannedRun;
-
-/// The evidence that a correct store may lack because of the faults that were drawn.
-const ABOUT_FAULTS: [&str; 4] =
-    [FAULTS_TOOK_EFFECT, "traffic-into-faults", "served-around-faults", WAITS_MET];
 
 /// What the user asks of a search.
 #[derive(Clone, Debug, Default)]
@@ -181,6 +177,7 @@ impl<'a> Explorer<'a> {
         }
 
         if run.trial.result == RunResult::Pass
+            && run.trial.known.is_empty()
             && !run.trial.is_complete
             && let Some(why) = gap
         {
@@ -195,15 +192,12 @@ impl Strategy for Explorer<'_> {
     }
 
     fn assess(&mut self, log: &Log, run: &mut FinishedRun) -> Files {
-        if passes_apart_from_faults(&run.record) {
-            run.trial.result = RunResult::Pass;
-        }
+        findings::diagnose(run, &Requirement::AnyFault, log, &self.planner.space.subject.known);
         self.assess_completeness(run);
 
         let cause = Cause::measured_by(&run.trial.parts);
         run.trial.failover = cause.and_then(|cause| cause.measure(&run.record));
         run.trial.file_calls = file_calls::of_run(run);
-        findings::diagnose(run, log, &self.planner.space.subject.known);
 
         if run.trial.failure.is_some() && !run.trial.is_repetition() {
             self.failed.push(Proposal { plan: run.plan.clone(), parts: run.trial.parts.clone() });
@@ -277,22 +271,4 @@ fn usual_duration(log: &Log) -> Duration {
     let mut durations: Vec<u64> = log.trials.iter().map(|trial| trial.took.0).collect();
     durations.sort_unstable();
     Duration::from_micros(durations.get(durations.len() / 2).copied().unwrap_or(0))
-}
-
-/// Returns whether a run is undecided, although each workload has passed or [`lacks_only_faults`].
-pub(super) fn passes_apart_from_faults(record: &RunRecord) -> bool {
-    let is_enough =
-        |workload: &RunRecord| workload.result == RunResult::Pass || lacks_only_faults(workload);
-    record.result == RunResult::Undecided && record.workloads().all(is_enough)
-}
-
-/// Returns whether a run is undecided only because some of its faults did too little. That is normal for
-/// drawn faults; one that took effect is enough.
-fn lacks_only_faults(record: &RunRecord) -> bool {
-    let mut missed = record.evidence.iter().filter(|evidence| evidence.is_missed()).peekable();
-    record.verdict == Verdict::Pass
-        && record.faults.iter().any(FaultRecord::took_effect)
-        && !record.gates.iter().any(GateRecord::is_missed)
-        && missed.peek().is_some()
-        && missed.all(|missed| ABOUT_FAULTS.contains(&missed.name.as_str()))
 }

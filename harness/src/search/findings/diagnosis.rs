@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use splitbrain_reports::judge::trial::{self, Explanation, Requirement};
 use splitbrain_reports::record::{
     Event, ExitCause, GateOutcome, GateRecord, OnData, ProcessChange, RunRecord, RunResult,
     Symptom, WorkerExit,
@@ -14,7 +15,7 @@ use super::symptoms::{self, Severity, TIME_LIMITS};
 use crate::faults::{Feature, Needs, Resource};
 use crate::search::campaign::FinishedRun;
 use crate::search::campaign::log::Log;
-use crate::search::campaign::trial::{Failure, Observation};
+use crate::search::campaign::trial::{Failure, LogLine, Observation};
 use crate::search::known::KnownBugs;
 use crate::search::to_yaml;
 use crate::store::description::exploration::{Harm, KnownFinding};
@@ -22,22 +23,38 @@ use crate::store::description::exploration::{Harm, KnownFinding};
 /// The unusual log lines that are remembered of a failed run. Later runs that pass explain most of them.
 const LINES_MAX: usize = 60;
 
-/// Fills in the failure of a trial, the `known` bugs that it shows, and the patterns of its log.
-pub(in crate::search) fn diagnose(run: &mut FinishedRun, log: &Log, known: &KnownBugs) {
+/// Fills in the failure of a trial, the `known` bugs that it shows and the patterns of its log, and has the
+/// judge decide its result.
+pub(in crate::search) fn diagnose(
+    run: &mut FinishedRun,
+    requirement: &Requirement,
+    log: &Log,
+    known: &KnownBugs,
+) {
     let usual = log_lines::of_passing_runs(log);
-    let mut lines = log_lines::unusual(&run.directory, run.record.target.nodes, &usual);
-    if run.trial.result == RunResult::Pass {
+    let lines = log_lines::unusual(&run.directory, run.record.target.nodes, &usual);
+
+    let mut decision = trial::decide(&run.record, requirement, None);
+    if decision.result == RunResult::Pass {
         run.trial.new_patterns = lines.iter().map(|line| line.pattern).collect();
-        return;
+    } else if let Some(explanation) = record_failure(run, lines, known) {
+        decision = trial::decide(&run.record, requirement, Some(&explanation));
     }
 
+    run.trial.result = decision.result;
+    run.trial.why = decision.why;
+}
+
+/// Records the symptoms of a run that has not passed. If none of them is a new finding, it returns why.
+fn record_failure(
+    run: &mut FinishedRun,
+    mut lines: Vec<LogLine>,
+    known: &KnownBugs,
+) -> Option<Explanation> {
     let symptoms = observations_of_all(&run.record);
-    let Some(worst) = symptoms.first() else { return };
+    let worst = symptoms.first()?;
     if Severity::for_symptom(&worst.symptom) >= Severity::Crash && has_refused_damage(run) {
-        run.trial.result = RunResult::Undecided;
-        run.trial.why =
-            format!("a node stopped on its damaged or missing data, as it may: {}", worst.what);
-        return;
+        return Some(Explanation::RefusedDamage(worst.what.clone()));
     }
 
     lines.truncate(LINES_MAX);
@@ -48,22 +65,14 @@ pub(in crate::search) fn diagnose(run: &mut FinishedRun, log: &Log, known: &Know
         lines,
         suite: to_yaml(&run.plan),
     };
+
     run.trial.known = remove_known(&mut failure, &known.for_run(&run.record));
-
     if failure.symptoms.is_empty() {
-        let is_decided = run.record.workloads().all(is_decided);
-        run.trial.result = if is_decided { RunResult::Pass } else { RunResult::Undecided };
-        run.trial.why = format!("only known bugs: {}", run.trial.known.join(", "));
-    } else {
-        run.trial.failure = Some(failure);
+        return Some(Explanation::KnownBugs(run.trial.known.clone()));
     }
-}
 
-/// Returns whether a workload has the verdicts and the evidence to pass, if its symptoms are known bugs.
-fn is_decided(record: &RunRecord) -> bool {
-    matches!(record.result, RunResult::Pass | RunResult::Fail)
-        && record.judgements.iter().all(|judgement| judgement.verdict != Verdict::Unknown)
-        && !record.evidence.iter().any(|evidence| evidence.is_missed())
+    run.trial.failure = Some(failure);
+    None
 }
 
 /// Returns the symptoms of the workloads that have the result of the run, the most severe first.

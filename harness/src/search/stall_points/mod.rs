@@ -16,6 +16,7 @@ mod stalls;
 use std::time::Duration;
 
 use splitbrain_reports::judge::ExitCode;
+use splitbrain_reports::judge::trial::Requirement;
 use splitbrain_reports::record::RunResult;
 use splitbrain_reports::text::{
     self, ExploreStep, Finding, StallOutcome, StallRow, StallSweepReport,
@@ -30,7 +31,6 @@ use super::campaign::log::{Header, Kind, Log};
 use super::campaign::trial::Trial;
 use super::campaign::{Campaign, FinishedRun};
 use super::explore::outcome::stopped_by;
-use super::explore::passes_apart_from_faults;
 use super::findings;
 use super::subject::Subject;
 use crate::config::units::Time;
@@ -117,11 +117,9 @@ impl<'a> StallSweep<'a> {
 
     /// Gives a run of the sweep its result and its failure.
     fn judge(&self, log: &Log, run: &mut FinishedRun) {
-        if passes_apart_from_faults(&run.record) {
-            run.trial.result = RunResult::Pass;
-        }
-        findings::diagnose(run, log, &self.subject.known);
+        findings::diagnose(run, &Requirement::AnyFault, log, &self.subject.known);
 
+        // The summary of a sweep has the results of its trials.
         run.record.result = run.trial.result;
         run.record.why.clone_from(&run.trial.why);
     }

@@ -1,0 +1,98 @@
+//! Decides the result of a trial, which is a run of a search.
+//!
+//! A search makes its plans itself, so it asks less of their faults than a suite does, and it goes on
+//! after failures that are already explained. It gives the facts, and [`decide`] gives the result.
+
+use splitbrain_workloads::verdict::Verdict;
+
+use super::result::Decision;
+use super::{FAULTS_TOOK_EFFECT, WAITS_MET};
+use crate::record::RunResult::{Fail, Pass, Undecided};
+use crate::record::{FaultRecord, GateRecord, RunRecord};
+
+/// The evidence that a correct store may lack because of the faults that were drawn.
+const ABOUT_FAULTS: [&str; 4] =
+    [FAULTS_TOOK_EFFECT, "traffic-into-faults", "served-around-faults", WAITS_MET];
+
+/// What a trial has to do in order to pass.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Requirement {
+    /// Its faults were drawn, so one that takes effect is enough.
+    AnyFault,
+    /// It must crash a node at a planned file operation, if it has one.
+    CrashPoint {
+        /// What happened instead of that crash.
+        missed: Option<String>,
+    },
+}
+
+/// The reason why the failure of a trial is no new finding.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Explanation {
+    /// Only nodes whose files were damaged have stopped. It has the worst symptom, as a sentence.
+    RefusedDamage(String),
+    /// The bugs with these issues explain all symptoms.
+    KnownBugs(Vec<String>),
+}
+
+/// Returns the result of a trial whose run was judged as `record` says.
+pub fn decide(
+    record: &RunRecord,
+    requirement: &Requirement,
+    explanation: Option<&Explanation>,
+) -> Decision {
+    let decision = match explanation {
+        Some(Explanation::RefusedDamage(what)) => {
+            let why = format!("a node stopped on its damaged or missing data, as it may: {what}");
+            Decision::new(Undecided, why)
+        }
+        Some(Explanation::KnownBugs(issues)) => {
+            let passes = record.workloads().all(is_decided) || is_outage(record, requirement);
+            let why = format!("only known bugs: {}", issues.join(", "));
+            Decision::new(if passes { Pass } else { Undecided }, why)
+        }
+        None if *requirement == Requirement::AnyFault && passes_apart_from_faults(record) => {
+            Decision::new(Pass, record.why.clone())
+        }
+        None => Decision::new(record.result, record.why.clone()),
+    };
+
+    // A trial that did not crash at its point never passes.
+    let Requirement::CrashPoint { missed: Some(missed) } = requirement else { return decision };
+    match decision.result {
+        Pass | Undecided => Decision::new(Undecided, missed.clone()),
+        Fail => Decision::new(Fail, format!("{}; but {missed}", decision.why)),
+        _ => decision,
+    }
+}
+
+/// Returns whether a workload has the verdicts and the evidence to pass, if its symptoms are known bugs.
+fn is_decided(record: &RunRecord) -> bool {
+    matches!(record.result, Pass | Fail)
+        && record.judgements.iter().all(|judgement| judgement.verdict != Verdict::Unknown)
+        && !record.evidence.iter().any(|evidence| evidence.is_missed())
+}
+
+/// Returns whether a node did not come back after its crash point. If a known bug causes that, no
+/// repetition could give the missing evidence.
+fn is_outage(record: &RunRecord, requirement: &Requirement) -> bool {
+    matches!(requirement, Requirement::CrashPoint { .. })
+        && record.result == Fail
+        && record.faults.iter().any(|fault| fault.failure.is_some())
+}
+
+/// Returns whether a run is undecided, although each workload has passed or [`lacks_only_faults`].
+fn passes_apart_from_faults(record: &RunRecord) -> bool {
+    let is_enough = |workload: &RunRecord| workload.result == Pass || lacks_only_faults(workload);
+    record.result == Undecided && record.workloads().all(is_enough)
+}
+
+/// Returns whether a run is undecided only because some of its faults did too little.
+fn lacks_only_faults(record: &RunRecord) -> bool {
+    let mut missed = record.evidence.iter().filter(|evidence| evidence.is_missed()).peekable();
+    record.verdict == Verdict::Pass
+        && record.faults.iter().any(FaultRecord::took_effect)
+        && !record.gates.iter().any(GateRecord::is_missed)
+        && missed.peek().is_some()
+        && missed.all(|missed| ABOUT_FAULTS.contains(&missed.name.as_str()))
+}
