@@ -49,7 +49,7 @@ cargo build --release --locked --manifest-path workloads/drivers/Cargo.toml --ta
 for driver in workloads/drivers/src/bin/*.rs; do
   install -m 755 "$built/release/splitbrain-$(basename "$driver" .rs)" "$staging/$name/bin/"
 done
-env -u CARGO_BUILD_TARGET cargo run --quiet --locked -p splitbrain --example pages -- "$staging/$name/share"
+env -u CARGO_BUILD_TARGET cargo run --quiet --locked -p splitbrain-harness --example pages -- "$staging/$name/share"
 installer=(scripts/install-targets.sh workloads/stores/*/install-*.sh)
 cp --parents "${installer[@]}" "$staging/$name/"
 install -m 644 LICENSE README.md CHANGELOG.md "$staging/$name/"

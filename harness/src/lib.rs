@@ -5,8 +5,6 @@
 //! [`faults`] breaks the cluster, [`testbed`] runs it, [`store`] describes and calls the store,
 //! [`results`] owns the run directory, and [`config`] reads YAML. ARCHITECTURE.md follows one run
 //! through them.
-//!
-//! This is a library only so that its tests can use it.
 
 /// The version in `--version` and in every summary, such as `0.1.0 (1a2b3c4, x86_64)`. Set by
 /// `build.rs`.

@@ -20,7 +20,7 @@ pub(crate) struct Source {
 }
 
 fn root() -> &'static Path {
-    Path::new(env!("CARGO_MANIFEST_DIR")).parent().expect("the harness is a member of a workspace")
+    Path::new(env!("CARGO_MANIFEST_DIR"))
 }
 
 fn rust_files(directory: &Path, found: &mut Vec<PathBuf>) {
@@ -77,10 +77,8 @@ fn dependencies_run_one_way() {
     assert_eq!(ours(CHECKER), Vec::<String>::new());
     assert_eq!(ours("workloads"), ["consistency-checker"]);
     assert_eq!(ours("reports"), ["splitbrain-workloads"]);
-    assert_eq!(
-        ours("harness"),
-        ["splitbrain-disk", "splitbrain-node", "splitbrain-reports", "splitbrain-workloads"]
-    );
+    assert_eq!(ours("harness"), ["splitbrain-disk", "splitbrain-reports", "splitbrain-workloads"]);
+    assert_eq!(ours("."), ["splitbrain-harness", "splitbrain-node"]);
 }
 
 #[test]
@@ -101,23 +99,12 @@ fn workloads_and_reports_are_pure() {
 }
 
 #[test]
-fn only_the_command_links_the_node() {
-    let harness = sources(&["harness/src"]);
-    let bad = offenders(&harness, |source| {
-        source.path != "harness/src/main.rs" && source.text.contains("splitbrain_node")
-    });
-    assert_eq!(bad, Vec::<&str>::new());
-}
-
-#[test]
 fn only_the_command_prints() {
     // The node's library prints its own description; its log is a log.
     let sources =
         sources(&["harness/src", "reports/src", "workloads/src", &format!("{CHECKER}/src")]);
     let bad = offenders(&sources, |source| {
-        let may = source.path.starts_with("harness/src/cli")
-            || source.path == "harness/src/main.rs"
-            || source.path.ends_with("/tests.rs");
+        let may = source.path.starts_with("harness/src/cli") || source.path.ends_with("/tests.rs");
         let prints = ["println!(", "print!(", "eprintln!(", "eprint!(", "io::stdout()"];
         let code = source.text.split("#[cfg(test)]").next().unwrap_or_default();
         !may && prints.iter().any(|print| code.contains(print))

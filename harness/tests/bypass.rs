@@ -6,7 +6,7 @@
 
 use crate::broken_stores::{ENVIRONMENT, FAIL, PASS, Toy, UNDECIDED};
 
-const SCRIPT: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/side_channel.py");
+const SCRIPT: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/harness/tests/side_channel.py");
 
 const CUT: &str = "faults: [{ partition: { isolate: n2, at: 1s, for: 700ms } }]";
 

@@ -9,7 +9,7 @@ use serde_yaml::Value;
 
 /// Returns the YAML example that contains `text`.
 fn example(text: &str) -> Value {
-    let page = concat!(env!("CARGO_MANIFEST_DIR"), "/../docs/guides/ci.md");
+    let page = concat!(env!("CARGO_MANIFEST_DIR"), "/docs/guides/ci.md");
     let page = fs::read_to_string(page).unwrap();
     let mut blocks = page.split("```yaml\n").skip(1).filter_map(|item| item.split("```").next());
     let block = blocks.find(|block| block.contains(text)).expect(text);

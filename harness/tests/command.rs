@@ -43,7 +43,7 @@ impl Smoke {
 }
 
 fn root() -> &'static Path {
-    Path::new(env!("CARGO_MANIFEST_DIR")).parent().unwrap()
+    Path::new(env!("CARGO_MANIFEST_DIR"))
 }
 
 fn splitbrain(directory: &Path) -> Command {

@@ -11,7 +11,7 @@ use std::time::{Duration, Instant};
 const SPLITBRAIN: &str = env!("CARGO_BIN_EXE_splitbrain");
 
 fn root() -> &'static Path {
-    Path::new(env!("CARGO_MANIFEST_DIR")).parent().unwrap()
+    Path::new(env!("CARGO_MANIFEST_DIR"))
 }
 
 /// A running engine with the image `etcd-example`, and a working directory with the example's files.

@@ -16,7 +16,7 @@ use splitbrain_workloads::seed::Seed;
 const GUIDE_WORDS_MAX: usize = 2000;
 
 fn root() -> &'static Path {
-    Path::new(env!("CARGO_MANIFEST_DIR")).parent().unwrap()
+    Path::new(env!("CARGO_MANIFEST_DIR"))
 }
 
 /// Replaces each shell or workflow variable in a line with `1`.

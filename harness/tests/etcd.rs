@@ -22,7 +22,7 @@ fn etcd_survives_a_partition_of_its_leader_and_its_status_shows_it() {
         return;
     }
     let directory = tempfile::tempdir().unwrap();
-    let root = Path::new(env!("CARGO_MANIFEST_DIR")).parent().unwrap();
+    let root = Path::new(env!("CARGO_MANIFEST_DIR"));
     let output = Command::new(env!("CARGO_BIN_EXE_splitbrain"))
         .arg("run")
         .arg(root.join("workloads/stores/etcd/suites/etcd.yaml"))

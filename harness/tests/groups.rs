@@ -10,7 +10,7 @@ use crate::broken_stores::{ENVIRONMENT, FAIL, PASS, UNDECIDED, ends};
 /// the description or in the program, and `run` has the keys of the run.
 #[track_caller]
 fn sharded(bug: &str, edit: (&str, &str), run: &[&str], code: i32, expected: &[&str]) -> String {
-    let example = Path::new(env!("CARGO_MANIFEST_DIR")).join("../workloads/examples/sharded-store");
+    let example = Path::new(env!("CARGO_MANIFEST_DIR")).join("workloads/examples/sharded-store");
     let directory = tempfile::tempdir().unwrap();
     let mut is_edited = false;
     for file in ["store.py", "target.yaml"] {

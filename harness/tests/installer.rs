@@ -13,7 +13,7 @@ mkdir -p "$4/bin" && install -m 755 /dev/null "$4/bin/kv"
 
 /// Creates a copy of the installer that knows one store, `kv`.
 fn create_project(root: &Path) {
-    let installer = Path::new(env!("CARGO_MANIFEST_DIR")).join("../scripts/install-targets.sh");
+    let installer = Path::new(env!("CARGO_MANIFEST_DIR")).join("scripts/install-targets.sh");
     for directory in ["scripts", "bin", "workloads/stores/kv"] {
         fs::create_dir_all(root.join(directory)).unwrap();
     }

@@ -6,7 +6,7 @@
 use crate::broken_stores::{COMMAND, ENVIRONMENT, PASS, Toy, UNDECIDED};
 use crate::namespaces::are_possible;
 
-const SCRIPT: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/data_channel.py");
+const SCRIPT: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/harness/tests/data_channel.py");
 
 const CUT: &str = "partition: { isolate: n2, at: 1s, for: 1500ms }";
 
@@ -104,7 +104,7 @@ fn nodes_can_be_given_the_real_addresses_of_their_peers() {
 #[test]
 fn datagrams_are_lost_duplicated_and_reordered() {
     if are_possible("net") {
-        let script = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/packets.py");
+        let script = concat!(env!("CARGO_MANIFEST_DIR"), "/harness/tests/packets.py");
         let fault = "links: [n2->n1], loss: 15%, duplicate: 15%, reorder: 15%, hold: 50ms";
         Toy::new()
             .nodes(2)

@@ -17,7 +17,7 @@ const MAIN_TYPES: [&str; 5] = ["Run", "WorkloadSpec", "Fault", "Gates", "Descrip
 
 #[test]
 fn the_reference_of_keys_is_that_of_the_schema() {
-    let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("../docs/reference/keys.md");
+    let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("docs/reference/keys.md");
     let page = page(&crate::schema::schema());
     if std::env::var_os("SPLITBRAIN_UPDATE_CASES").is_some() {
         fs::write(&path, &page).unwrap();

@@ -27,7 +27,7 @@ async fn run_and_judge(delay_ms: u64, run: &str, falls_silent: bool) -> RunRecor
     let directory = SuiteDirectory::at(scratch.path()).run("it");
     let (_stop, interrupt) = tokio::sync::watch::channel(false);
     let silence = scratch.path().join("silence");
-    let driver = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/memory_driver.py");
+    let driver = concat!(env!("CARGO_MANIFEST_DIR"), "/harness/tests/memory_driver.py");
     let text = format!(
         "suite: load
 target:
@@ -105,7 +105,7 @@ async fn the_run_ends_even_if_the_final_reads_get_no_answer() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn final_watches_and_polls_of_a_driver_are_continued_to_the_end() {
-    for workload in ["watch: { deletes: 0 }", "log: { logs: 1, polls: 0 }"] {
+    for workload in ["watch: { deletes: 0 }", "log: { logs: 1 }"] {
         let run = format!("workload: {{ {workload} }}, rate: 100, duration: 3s, timeout: 3s");
         let record = run_and_judge(0, &run, false).await;
         assert_eq!(record.result, RunResult::Pass, "{}", record.why);

@@ -75,7 +75,7 @@ fn a_directory_that_only_resembles_results_is_neither_pruned_nor_replaced() {
     let files = files.map(|name| directory.join(name));
     files.iter().for_each(|file| fs::write(file, "theirs").unwrap());
     assert_eq!(splitbrain(out.path(), &["prune", "--keep-last", "0"]), Some(PASS));
-    let smoke = concat!(env!("CARGO_MANIFEST_DIR"), "/../workloads/suites/smoke.yaml");
+    let smoke = concat!(env!("CARGO_MANIFEST_DIR"), "/workloads/suites/smoke.yaml");
     assert_eq!(splitbrain(out.path(), &["run", smoke]), Some(ENVIRONMENT));
     assert!(files.iter().all(|file| fs::read_to_string(file).unwrap() == "theirs"));
 }

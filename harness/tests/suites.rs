@@ -24,7 +24,7 @@ pub(crate) fn kinds() -> KnownTargets {
 }
 
 fn suites() -> PathBuf {
-    Path::new(env!("CARGO_MANIFEST_DIR")).join("../workloads/suites")
+    Path::new(env!("CARGO_MANIFEST_DIR")).join("workloads/suites")
 }
 
 /// Returns all files below a directory.
@@ -115,7 +115,7 @@ fn every_value_of_every_switch_is_exercised_by_a_run_of_a_shipped_suite() {
     let profiles = described["profiles"].as_array().unwrap();
     let word = |value: &serde_json::Value| value.as_str().unwrap().to_string();
 
-    let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("..");
+    let root = Path::new(env!("CARGO_MANIFEST_DIR"));
     let mut suites = String::new();
     let mut directories = vec![root.join("workloads/suites")];
     while let Some(directory) = directories.pop() {
@@ -159,7 +159,7 @@ fn every_value_of_every_switch_is_exercised_by_a_run_of_a_shipped_suite() {
 /// A seeded bug is only useful if some run or test is shown to catch it.
 #[test]
 fn every_seeded_bug_is_caught_where_the_docs_say() {
-    let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("..");
+    let root = Path::new(env!("CARGO_MANIFEST_DIR"));
     let page = fs::read_to_string(root.join("docs/internals/seeded-bugs.md")).unwrap();
     let read = |name: &str| fs::read_to_string(suites().join(name)).unwrap();
     let (bugs, disk) = (read("seeded-bugs.yaml"), read("disk.yaml"));

@@ -11,7 +11,7 @@ use nix::unistd::Pid;
 const SPLITBRAIN: &str = env!("CARGO_BIN_EXE_splitbrain");
 
 fn root() -> &'static Path {
-    Path::new(env!("CARGO_MANIFEST_DIR")).parent().unwrap()
+    Path::new(env!("CARGO_MANIFEST_DIR"))
 }
 
 fn splitbrain(directory: &Path, args: &[&str]) -> (i32, String) {

@@ -2,7 +2,7 @@
 
 use crate::broken_stores::{PASS, Toy};
 
-const SCRIPT: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/datagrams.py");
+const SCRIPT: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/harness/tests/datagrams.py");
 
 /// The router is no HTTP server, so the run fails if it is sent an operation or asked for a position.
 #[test]

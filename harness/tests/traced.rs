@@ -24,7 +24,7 @@ impl Server {
     /// Compiles a file of this directory with these options.
     pub(crate) fn compile(source: &str, options: &[&str]) -> Server {
         let directory = tempfile::tempdir().unwrap();
-        let source = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests").join(source);
+        let source = Path::new(env!("CARGO_MANIFEST_DIR")).join("harness/tests").join(source);
 
         let mut compiler = Command::new("cc");
         compiler.arg(source).args(["-pthread", "-oserver"]).args(options).current_dir(&directory);
@@ -37,7 +37,7 @@ impl Server {
         let path = self.path().display();
         fs::write(self.path().join("start.sh"), format!("cd {path}\n{script}\n")).unwrap();
 
-        let driver = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/memory_driver.py");
+        let driver = concat!(env!("CARGO_MANIFEST_DIR"), "/harness/tests/memory_driver.py");
         let suite = format!(
             "suite: traced
 target:

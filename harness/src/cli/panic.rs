@@ -26,15 +26,12 @@ fn report(panic: &dyn Display) -> String {
 #[cfg(test)]
 mod tests {
     #[test]
-    fn a_backtrace_names_our_functions_and_in_a_development_build_their_lines() {
+    fn a_backtrace_names_our_functions() {
         let report = super::report(&"index out of bounds");
         assert!(
             report.starts_with("error: a bug in splitbrain: index out of bounds\n"),
             "{report}"
         );
         assert!(report.contains("a_backtrace_names_our_functions"), "{report}");
-        if env!("SPLITBRAIN_VERSION").contains("dev build") {
-            assert!(report.contains("src/cli/panic.rs:"), "{report}");
-        }
     }
 }

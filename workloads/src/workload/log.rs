@@ -15,14 +15,15 @@ use crate::operation::{Capability, ClientId, Consistency, Key, Op, OpKind, Outco
 use crate::seed::{Seed, Stream};
 use consistency_checker::counted;
 
+/// The share of operations that are polls. The rest are sends.
+const POLL_PERCENT: u8 = 30;
+
 /// Parameters of the `log` workload.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields, rename_all = "kebab-case", default)]
 pub struct LogSpec {
     /// The number of logs, from 1 to 1000, named from `p000`.
     pub logs: u32,
-    /// The percentage of operations that are polls, up to 90. The rest are sends.
-    pub polls: u8,
     /// Whether a message may be stored more than once, as with a producer that sends it again after a
     /// lost answer. The report counts such messages.
     pub duplicates: bool,
@@ -30,7 +31,7 @@ pub struct LogSpec {
 
 impl Default for LogSpec {
     fn default() -> Self {
-        LogSpec { logs: 4, polls: 30, duplicates: false }
+        LogSpec { logs: 4, duplicates: false }
     }
 }
 
@@ -41,10 +42,7 @@ impl Workload for LogSpec {
     }
 
     fn validate(&self) -> Result<(), String> {
-        super::in_ranges(&[
-            ("logs", self.logs, 1, 1_000, "each is read at the end"),
-            ("polls", u32::from(self.polls), 0, 90, "a run that sends little proves little"),
-        ])
+        super::in_ranges(&[("logs", self.logs, 1, 1_000, "each is read at the end")])
     }
 
     fn needs(&self) -> Vec<Capability> {
@@ -52,7 +50,7 @@ impl Workload for LogSpec {
     }
 
     fn kinds(&self) -> Vec<OpKind> {
-        if self.polls > 0 { vec![OpKind::Send, OpKind::Poll] } else { vec![OpKind::Send] }
+        vec![OpKind::Send, OpKind::Poll]
     }
 
     fn generator(&self, seed: Seed) -> Box<dyn Generator + Send> {
@@ -93,7 +91,7 @@ struct LogGenerator {
 impl Generator for LogGenerator {
     fn next(&mut self, client: ClientId) -> Option<Op> {
         let log = key(self.random.random_range(0..self.spec.logs));
-        if self.random.random_range(0..100) < self.spec.polls {
+        if self.random.random_range(0..100) < POLL_PERCENT {
             let own = self.offsets.get(&(client, log.clone()));
             let from = own.or(self.last_polled.get(&log)).copied().unwrap_or(0);
             return Some(Op::Poll { log, from });

@@ -1,7 +1,7 @@
 //! The entry point: dispatches to the reaper, a node of the built-in store, the file layer, the
 //! agent on a host, or `cli`.
 //!
-//! Only this file of the harness links the node, so that there is one program to install. The
+//! Only this file links the node, so that there is one program to install. The
 //! harness talks to the built-in store as it does to any other.
 
 use std::process::ExitCode;
