@@ -33,6 +33,13 @@ fn each_kind_of_write_of_the_audit_must_take_effect() {
 }
 
 #[test]
+fn one_stale_read_of_the_audit_fails_a_linearizable_store() {
+    let toy = Toy::new().workload("register").flaw("stale-once-in-audit");
+
+    toy.ends(FAIL, &["a read of the audit was stale"]);
+}
+
+#[test]
 fn a_write_of_the_audit_does_not_repair_a_key_for_another_kind_of_write() {
     for (workload, kind) in [("register", "compare-and-set"), ("deletes", "delete")] {
         let toy = killed_until_the_end(1).workload(workload);

@@ -9,7 +9,7 @@ use crate::measure::Window;
 use crate::record::GateOutcome::{Broken, Held, NotMeasured};
 use crate::record::{
     GateOutcome, GateRecord, ProbeFailure, ProbeScope, Probed, Quantity, SERVING_GATE, Serving,
-    Unserved,
+    StaleProbe, Unserved,
 };
 use crate::units;
 
@@ -23,6 +23,13 @@ pub(super) fn gate(run: &Facts<'_>) -> GateRecord {
     match run.serving {
         Some(Serving::Served(probed)) => record(Reading::new(Held, describe_probed(*probed), None)),
         Some(Serving::Skipped(why)) => record(not_measured(why)),
+        Some(Serving::Stale(StaleProbe { operation, node, answer, expected })) => {
+            let observed = format!(
+                "a read of the audit was stale: `{operation}` at {node} returned {answer} after {expected}"
+            );
+            let rule = "current reads".to_string();
+            GateRecord { rule, ..record(Reading::new(Broken, observed, None)) }
+        }
         None => undecided(gates::ENDED_BEFORE.to_string()),
         Some(Serving::Failed { from, to, failures }) => {
             let wait = Window { from: *from, to: *to };
@@ -42,7 +49,11 @@ pub(super) fn gate(run: &Facts<'_>) -> GateRecord {
 
 /// Returns whether the healed cluster accepted writes at all, given the record of the gate.
 pub(super) fn accepts_writes(run: &Facts<'_>, gate: &GateRecord) -> GateOutcome {
-    let Some(Serving::Failed { failures, .. }) = run.serving else { return gate.outcome };
+    let failures = match run.serving {
+        Some(Serving::Failed { failures, .. }) => failures,
+        Some(Serving::Stale(_)) => return Held,
+        _ => return gate.outcome,
+    };
 
     let of_kinds = || failures.iter().filter(|failure| failure.scope == ProbeScope::Kind);
     if of_kinds().any(|failure| failure.is_write) {

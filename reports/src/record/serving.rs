@@ -23,8 +23,24 @@ pub enum Serving {
         /// The last attempts of at most ten of them, the most recent first.
         failures: Vec<Unserved>,
     },
+    /// Every probe succeeded in the end, but one read broke the promise of linearizability.
+    Stale(StaleProbe),
     /// No write was probed, for this reason.
     Skipped(String),
+}
+
+/// A read of a probe that missed an earlier write.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct StaleProbe {
+    /// The read, as a report shows it.
+    pub operation: String,
+    /// The node that answered.
+    pub node: NodeId,
+    /// What it returned.
+    pub answer: String,
+    /// The earlier event that rules this answer out, as a clause.
+    pub expected: String,
 }
 
 /// What the probes covered.

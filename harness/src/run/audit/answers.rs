@@ -87,6 +87,11 @@ pub(super) fn describe(answer: &Reply, reference: NodeId, expected: &Reply) -> S
     }
 }
 
+/// Returns the value of a register, and for other replies only that they were out of date.
+pub(super) fn summarize(stale: &Reply) -> String {
+    if let Reply::Read(held) = stale { shown(*held) } else { "an older state".to_string() }
+}
+
 /// Returns the result of a read as a message shows it.
 pub(super) fn shown(held: Option<Value>) -> String {
     held.map_or("nothing".to_string(), |value| value.to_string())

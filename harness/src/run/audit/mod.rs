@@ -14,6 +14,7 @@ mod compare;
 mod connections;
 mod effect;
 mod elements;
+mod expectation;
 mod final_reads;
 mod followers;
 mod probe;

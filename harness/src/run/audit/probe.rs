@@ -5,12 +5,13 @@
 //! the invariants of the workload, which the user's checks may test afterwards.
 
 use std::collections::{BTreeMap, HashMap};
+use std::sync::OnceLock;
 use std::sync::atomic::{AtomicI64, Ordering};
 use std::time::Duration;
 
 use async_trait::async_trait;
 use parking_lot::{Mutex, MutexGuard};
-use splitbrain_reports::record::{ProbeFailure, ProbeScope, Unserved};
+use splitbrain_reports::record::{ProbeFailure, ProbeScope, StaleProbe, Unserved};
 use splitbrain_workloads::history::Origin;
 use splitbrain_workloads::operation::{
     Condition, Consistency, Key, NodeId, Op, Outcome, Reply, RequestKey, Step, StepReply,
@@ -38,6 +39,8 @@ pub(super) struct ProbeContext {
     /// Whether a write may rightly lose a conflict with an earlier one that its node had not yet received.
     pub has_conflicts: bool,
     pub written: Mutex<WrittenKeys>,
+    /// The first answer that a linearizable store cannot give.
+    pub stale_read: OnceLock<StaleProbe>,
 }
 
 impl ProbeContext {
@@ -389,8 +392,21 @@ impl<'a> Prober<'a> {
 
     /// Sends an operation to one node. Anything but a reply that took effect is a miss.
     async fn send(&mut self, node: NodeId, op: Op) -> Result<Reply, Miss> {
+        let expected = self.context.written().expected_of(&op);
+        self.context.written().begin(&op);
         let outcome = self.connections.at(node).call(&op, Origin::Probe).await;
         self.context.written().record(node, &op, &outcome);
+
+        if let (Some(expected), Outcome::Ok(answer)) = (expected, &outcome)
+            && self.context.written().is_stale(&op, expected, answer)
+        {
+            self.context.stale_read.get_or_init(|| StaleProbe {
+                operation: op.to_string(),
+                node,
+                answer: answers::summarize(answer),
+                expected: expected.effect.to_string(),
+            });
+        }
 
         match outcome {
             Outcome::Ok(reply) if why_ineffective(&reply).is_none() => Ok(reply),

@@ -7,6 +7,7 @@ use splitbrain_workloads::history::History;
 use splitbrain_workloads::operation::{Key, NodeId, Op, OpKind, Outcome, Reply, Step, Value};
 
 use super::effect::Effect;
+use super::expectation::{Expectation, Expected};
 use super::requirements::{Goal, Refusals, Requirement};
 
 /// What is known about each key that has an answered final read of its own.
@@ -25,6 +26,9 @@ struct WrittenKey {
     late: BTreeSet<Option<Value>>,
     /// The last acknowledged write of a probe, unless it has been read back.
     unread: Option<UnreadWrite>,
+    expectation: Expectation,
+    /// Whether a write of unknown outcome may still change it in a way that `late` does not describe.
+    may_change: bool,
 }
 
 /// An acknowledged write of a probe.
@@ -48,26 +52,64 @@ impl WrittenKeys {
         }
 
         for operation in &history.operations {
-            if let Outcome::Info(_) = operation.outcome
-                && let Some(key) = keys.0.get_mut(operation.op.key())
-            {
-                key.record_unknown(&operation.op);
+            if let Outcome::Info(_) = operation.outcome {
+                keys.update_written(&operation.op, |key| key.record_unknown(&operation.op));
             }
         }
         keys
     }
 
+    /// Notes that a probe is about to send an operation.
+    pub(super) fn begin(&mut self, op: &Op) {
+        self.update_written(op, |key| key.expectation.begin_write());
+    }
+
     /// Records the outcome of an operation that a probe has sent to `node`.
     pub(super) fn record(&mut self, node: NodeId, op: &Op, outcome: &Outcome) {
-        let Some(key) = self.0.get_mut(op.key()) else { return };
-        match outcome {
-            Outcome::Info(_) => key.record_unknown(op),
-            Outcome::Ok(reply) if op.is_acknowledged_write(outcome) => {
-                let effect = key.apply(op, reply);
-                key.unread = effect.map(|effect| UnreadWrite { kind: op.kind(), node, effect });
-            }
-            _ => {}
+        let mut effect = None;
+        if let Outcome::Ok(reply) = outcome
+            && op.is_acknowledged_write(outcome)
+            && let Some(key) = self.0.get_mut(op.key())
+        {
+            effect = key.apply(op, reply);
+            key.unread = effect.map(|effect| UnreadWrite { kind: op.kind(), node, effect });
         }
+
+        if let Outcome::Info(_) = outcome {
+            self.update_written(op, |key| key.record_unknown(op));
+        }
+
+        // The effect describes only the first key of an operation.
+        let effect_on_all = if op.keys().len() == 1 { effect } else { None };
+        self.update_written(op, |key| key.expectation.end_write(effect_on_all));
+    }
+
+    /// Calls `update` for each key that an operation may change.
+    fn update_written(&mut self, op: &Op, update: impl Fn(&mut WrittenKey)) {
+        if op.is_read() {
+            return;
+        }
+        for name in op.keys() {
+            if let Some(key) = self.0.get_mut(name) {
+                update(key);
+            }
+        }
+    }
+
+    /// Returns what `op` must show now, if it is the read of a key and the store is linearizable.
+    pub(super) fn expected_of(&self, op: &Op) -> Option<Expected> {
+        let key = self.0.get(op.key())?;
+        if key.read != *op || key.may_change {
+            return None;
+        }
+        key.expectation.current()
+    }
+
+    /// Returns whether the answer to a read contradicts what was `expected` when the read was sent.
+    pub(super) fn is_stale(&self, read: &Op, expected: Expected, answer: &Reply) -> bool {
+        self.expected_of(read) == Some(expected)
+            && !expected.effect.is_shown_by(answer)
+            && !self.shows_late_write(read.key(), answer)
     }
 
     /// Returns the requirement to read back the write with which `probe` was met. There is none if it was
@@ -113,7 +155,17 @@ impl WrittenKey {
         };
 
         let sum = final_value.map_or(0, |value| value.0);
-        WrittenKey { read, final_value, elements, sum, late: BTreeSet::new(), unread: None }
+        let unchanged = matches!(answer, Reply::Read(_)).then_some(Effect::Unchanged(final_value));
+        WrittenKey {
+            read,
+            final_value,
+            elements,
+            sum,
+            late: BTreeSet::new(),
+            unread: None,
+            expectation: Expectation::new(unchanged),
+            may_change: false,
+        }
     }
 
     /// Notes what an operation of unknown outcome may still do to the key.
@@ -123,8 +175,11 @@ impl WrittenKey {
             | Op::CompareAndSet { value, .. }
             | Op::WriteGuarded { value, .. } => _ = self.late.insert(Some(value)),
             Op::Delete { .. } => _ = self.late.insert(None),
-            Op::Dequeue { .. } => self.elements.clear(),
-            _ => {}
+            Op::Dequeue { .. } => {
+                self.elements.clear();
+                self.may_change = true;
+            }
+            _ => self.may_change = true,
         }
     }
 
@@ -173,6 +228,7 @@ mod tests {
             WrittenKeys([(key.clone(), WrittenKey::new(read, &Reply::Read(None)))].into());
 
         let write = Op::Write { key: key.clone(), value: Value(7) };
+        keys.begin(&write);
         keys.record(NodeId(1), &write, &Outcome::Info(Reason::new("timeout")));
 
         let answers = [None, Some(6), Some(7)].map(|held| Reply::Read(held.map(Value)));

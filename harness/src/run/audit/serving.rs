@@ -3,6 +3,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::ControlFlow;
+use std::sync::OnceLock;
 use std::sync::atomic::AtomicI64;
 use std::time::Duration;
 
@@ -86,6 +87,14 @@ impl ActiveRun<'_> {
             return Ok(failed);
         }
 
+        // A probe that succeeds when it is repeated does not make up for its earlier, wrong answer.
+        if let Some(stale) = context.stale_read.get()
+            && self.expects_current_reads(&history)
+            && !self.final_state_fails().await?
+        {
+            return Ok(Serving::Stale(stale.clone()));
+        }
+
         // Only the reads were probed, which is too little to say that the cluster serves.
         if !self.may_write() {
             return Ok(Serving::Skipped("the description says `final-write: false`".to_string()));
@@ -161,6 +170,16 @@ impl ActiveRun<'_> {
         self.target.description().general.leaders.is_one() || !is_convergent
     }
 
+    /// Returns whether a stale read of a probe breaks the promise, and cannot be one of the known bugs.
+    fn expects_current_reads(&self, history: &History) -> bool {
+        !self.is_weak(history) && self.plan.known.is_empty()
+    }
+
+    /// Returns whether a read may rightly miss an acknowledged write.
+    fn is_weak(&self, history: &History) -> bool {
+        self.may_read_old_data() || history.header.kind == Kind::CounterWithoutSums
+    }
+
     /// A weak promise lets a store order writes by their timestamps, which a wrong clock puts in the future.
     fn may_prefer_older_writes(&self) -> bool {
         let mut faults = self.plan.faults.iter();
@@ -199,7 +218,7 @@ impl ActiveRun<'_> {
             _ => None,
         });
 
-        let is_weak = self.may_read_old_data() || history.header.kind == Kind::CounterWithoutSums;
+        let is_weak = self.is_weak(history);
         let reads_back = self.plan.purpose == Purpose::Test && !self.may_prefer_older_writes();
         let written =
             if reads_back { WrittenKeys::from_history(history) } else { WrittenKeys::default() };
@@ -209,6 +228,7 @@ impl ActiveRun<'_> {
             ttl_ms,
             has_conflicts: is_weak && !self.target.description().general.leaders.is_one(),
             written: Mutex::new(written),
+            stale_read: OnceLock::new(),
         }
     }
 
