@@ -250,9 +250,8 @@ fn none_lost(run: &RunRecord, acknowledged: u64) -> String {
         return NOT_MEASURED.to_string();
     }
 
-    // Only a linearizable history proves that an overwritten write was not lost before.
-    let overwritten =
-        if has_passed(run, is_strongest) { 0 } else { lost_write_counter(run, "superseded") };
+    // A write may have been lost before it was overwritten.
+    let overwritten = lost_write_counter(run, "superseded");
     let judged = acknowledged.saturating_sub(overwritten + lost_write_counter(run, "unjudged"));
 
     if judged > 0 {

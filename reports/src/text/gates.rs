@@ -2,7 +2,7 @@
 
 use std::cmp::Ordering;
 
-use splitbrain_workloads::verdict::{AnomalyKind, Judgement};
+use splitbrain_workloads::verdict::{AnomalyKind, Judgement, Verdict};
 
 use super::{table, words};
 use crate::record::{EvidenceRecord, GateOutcome, GateRecord, RunRecord, RunResult, Sufficiency};
@@ -79,6 +79,11 @@ fn by_name(judgement: &Judgement) -> String {
 pub(super) fn not_held(run: &RunRecord) -> Vec<String> {
     let mut lines = gate_table(run, run.gates.iter().filter(|gate| gate.is_missed()));
     lines.extend(output_of_checks(run));
+
+    // Missing evidence does not weaken a proven violation.
+    if run.result == RunResult::Fail && run.verdict == Verdict::Fail {
+        return lines;
+    }
 
     let mut rows = Vec::new();
     for missed in run.evidence.iter().filter(|evidence| evidence.is_missed()) {

@@ -445,6 +445,9 @@ fn proven(suite: &SuiteRecord) -> Vec<String> {
 fn tests_passed(tests: &[&RunRecord]) -> String {
     let successes: u64 = tests.iter().map(|run| words::successes(run)).sum();
     let faults = match tests.iter().map(|run| words::faults_seen(run).0).sum() {
+        0 if tests.iter().all(|run| run.faults.is_empty()) => {
+            ", but no fault was planned, so the store was not tested under faults".to_string()
+        }
         0 => ", but no fault took effect, so the store was not tested under faults".to_string(),
         faults => format!(" under {}", units::counted(faults, "fault")),
     };

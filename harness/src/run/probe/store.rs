@@ -245,13 +245,18 @@ fn pointer_to(key: &str) -> String {
 
 /// Returns a suite for `target` with a run without faults, one with kills and one with a partition.
 pub fn first_suite(target: &Json) -> String {
+    // A few random victims can all be followers, whose loss tests little.
+    let has_leader = !target["leader"].is_null() && target["leaders"] != "many";
+    let victim = if has_leader { "leader" } else { "random" };
     let partition = if target["nodes"] == 1 {
         // One node has no links to cut.
-        ""
+        String::new()
     } else {
-        "  - name: node-cut-off\n    \
-         workload: { register: { compare-and-sets: 0 } }\n    \
-         faults: [{ partition: { isolate: random, at: 3s, for: 4s } }]\n"
+        format!(
+            "  - name: node-cut-off\n    \
+             workload: {{ register: {{ compare-and-sets: 0 }} }}\n    \
+             faults: [{{ partition: {{ isolate: {victim}, at: 3s, for: 4s }} }}]\n"
+        )
     };
     let consistency = if target["leaders"] == "many" { "consistency: eventual\n" } else { "" };
 
@@ -268,7 +273,7 @@ pub fn first_suite(target: &Json) -> String {
          workload: {{ register: {{ compare-and-sets: 0 }} }}\n  \
          - name: nodes-killed\n    \
          workload: {{ register: {{ compare-and-sets: 0 }} }}\n    \
-         faults: [{{ kill: {{ node: random, every: 3s, for: 1s }} }}]\n{partition}",
+         faults: [{{ kill: {{ node: {victim}, every: 3s, for: 1s }} }}]\n{partition}",
         target_as_yaml(target)
     )
 }

@@ -393,7 +393,7 @@ fn check_canary(
             let kind = expect.anomaly().map_or("the failure", AnomalyKind::name);
             problems
                 .add(path.key("expect"), format!("the canary `{}` has no control", run.name))
-                .label("a run with `expect: { fail: ... }` needs `control: <target>`")
+                .label("a run that is expected to fail needs `control: <target>`")
                 .help(format!(
                     "add the same target with the protection on; if it passes, the missing \
                      protection causes {kind}"
