@@ -76,8 +76,14 @@ fn the_known_bug_of_a_suite_does_not_excuse_a_further_workload() {
         .run("alongside: [{ register: { keys: 2, compare-and-sets: 0 } }]")
         .run("known: { anomaly: stale-read, issue: only-lists }");
 
-    // The list of symptoms ends before `where`. It begins with `lost-write` only if a final read was stale.
-    explore(toy, "--shape own-pause -n 1", FAIL, &["stale-read where", "(workload: register"]);
+    let directory = explore(toy, "--shape own-pause -n 1", FAIL, &["(workload: register"]);
+
+    // A stale final read adds `lost-write`, and two of them can add `flip-flop`.
+    let report = fs::read_to_string(directory.path().join("runs/latest/report.txt")).unwrap();
+    let line = report.lines().find_map(|line| line.strip_prefix("  symptoms")).expect(&report);
+    let mut symptoms: Vec<&str> = line.trim().split(", ").collect();
+    symptoms.retain(|symptom| !["lost-write", "flip-flop"].contains(symptom));
+    assert_eq!(symptoms, ["stale-read"], "{report}");
 }
 
 #[test]
