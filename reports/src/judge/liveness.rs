@@ -6,6 +6,7 @@
 
 use splitbrain_workloads::history::Micros;
 use splitbrain_workloads::operation::NodeId;
+use splitbrain_workloads::verdict::Judgement;
 
 use super::facts::Facts;
 use super::gates::{self, Reading, implicit, not_measured, unless_starved};
@@ -26,8 +27,8 @@ const BOUND_MIN: Micros = Micros(5_000_000);
 const BOUND_OF_EACH: Micros = Micros(3_000_000);
 
 /// Evaluates the gates `progress`, if it applies, and `serving`.
-pub(super) fn gates(run: &Facts<'_>) -> Vec<GateRecord> {
-    let serving = serving::gate(run);
+pub(super) fn gates(run: &Facts<'_>, judgements: &[Judgement]) -> Vec<GateRecord> {
+    let serving = serving::gate(run, judgements);
 
     let mut gates = Vec::new();
     if run.setup.liveness.is_some() || run.setup.promises_progress {

@@ -106,7 +106,7 @@ pub fn evaluate(events: &[EventRecord], history: &History) -> Result<Evaluation,
         invariants::gates(&run),
         gates::built_in(&run, &measures),
         suite_gates.clone(),
-        liveness::gates(&run),
+        liveness::gates(&run, &judgements),
         checks.clone(),
     ]
     .concat();

@@ -1,6 +1,7 @@
 //! The gate `serving`: what worked before the faults works afterwards.
 
 use splitbrain_workloads::history::Micros;
+use splitbrain_workloads::verdict::{AnomalyKind, Judgement};
 
 use super::facts::Facts;
 use super::gates::{self, Reading, implicit, not_measured, unless_starved};
@@ -14,7 +15,7 @@ use crate::record::{
 use crate::units;
 
 /// Judges the probes of the final audit.
-pub(super) fn gate(run: &Facts<'_>) -> GateRecord {
+pub(super) fn gate(run: &Facts<'_>, judgements: &[Judgement]) -> GateRecord {
     let bound = run.setup.liveness.unwrap_or(run.setup.settle_bound);
     let rule = format!("the same service as before the faults within {}", units::duration(bound));
     let record = |reading| implicit(SERVING_GATE, &rule, Quantity::Micros(bound), reading);
@@ -23,6 +24,10 @@ pub(super) fn gate(run: &Facts<'_>) -> GateRecord {
     match run.serving {
         Some(Serving::Served(probed)) => record(Reading::new(Held, describe_probed(*probed), None)),
         Some(Serving::Skipped(why)) => record(not_measured(why)),
+        // A broken gate would make one bug look like two.
+        Some(Serving::Stale(_)) if has_stale_reads(judgements) => {
+            record(not_measured("reads were stale, as during the load"))
+        }
         Some(Serving::Stale(StaleProbe { operation, node, answer, expected })) => {
             let observed = format!(
                 "a read of the audit was stale: `{operation}` at {node} returned {answer} after {expected}"
@@ -45,6 +50,10 @@ pub(super) fn gate(run: &Facts<'_>) -> GateRecord {
             unless_starved(broken, starved.filter(had_too_little))
         }
     }
+}
+
+fn has_stale_reads(judgements: &[Judgement]) -> bool {
+    judgements.iter().any(|judgement| judgement.found.contains_key(&AnomalyKind::StaleRead))
 }
 
 /// Returns whether the healed cluster accepted writes at all, given the record of the gate.

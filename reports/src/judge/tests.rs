@@ -169,6 +169,14 @@ fn a_trial_passes_only_with_a_fault_that_took_effect_and_at_its_crash_point() {
 }
 
 #[test]
+fn a_stale_probe_breaks_a_gate_unless_the_checkers_found_stale_reads() {
+    let stale = r#"{"serving":{"stale":{"operation":"read r0","node":"n1","answer":"1","expected":"a delete was acknowledged"}}}"#;
+
+    assert_eq!(judge_case("pass", &[], &[stale]).result, RunResult::Fail);
+    assert_eq!(judge_case("known-bug", &[], &[stale]).result, RunResult::Pass);
+}
+
+#[test]
 fn a_crash_before_the_load_is_a_problem_of_the_environment() {
     let no_load = (r#"{"phase":"load"}"#, r#"{"aborted":"n3 did not start"}"#);
     assert_eq!(decision("crash", &[no_load], &[]), "environment: n3 did not start");

@@ -17,11 +17,11 @@ const ABOUT_FAULTS: [&str; 4] =
 /// What a trial has to do in order to pass.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Requirement {
-    /// Its faults were drawn, so one that takes effect is enough.
+    /// At least one fault must take effect. A search chooses faults at random, so others may have none.
     AnyFault,
-    /// It must crash a node at a planned file operation, if it has one.
+    /// A node must crash at the planned file operation. A run that only records operations has none.
     CrashPoint {
-        /// What happened instead of that crash.
+        /// What happened instead; `None` if the crash came as planned, or none was planned.
         missed: Option<String>,
     },
 }
@@ -29,7 +29,7 @@ pub enum Requirement {
 /// The reason why the failure of a trial is no new finding.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Explanation {
-    /// Only nodes whose files were damaged have stopped. It has the worst symptom, as a sentence.
+    /// Only nodes with damaged files have stopped. The text describes the worst symptom.
     RefusedDamage(String),
     /// The bugs with these issues explain all symptoms.
     KnownBugs(Vec<String>),

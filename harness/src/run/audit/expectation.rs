@@ -34,7 +34,7 @@ impl Expectation {
         self.effect = None;
     }
 
-    /// Ends a write. It has an `effect` only if it was acknowledged.
+    /// Ends a write. `effect` is `None` unless the store acknowledged the write.
     pub(super) fn end_write(&mut self, effect: Option<Effect>) {
         self.writes_open -= 1;
         if !self.have_overlapped {

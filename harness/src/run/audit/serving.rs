@@ -11,11 +11,12 @@ use parking_lot::Mutex;
 use rand::RngExt;
 use splitbrain_reports::measure::Window;
 use splitbrain_reports::record::{
-    Event, FaultStep, KeyReads, ProbeScope, Probed, Purpose, Serving, Settling,
+    Event, FaultStep, KeyReads, KnownBug, ProbeScope, Probed, Purpose, Serving, Settling,
 };
 use splitbrain_workloads::history::{History, Kind, Micros};
 use splitbrain_workloads::operation::{Key, NodeId, Op, OpKind};
 use splitbrain_workloads::seed::Seed;
+use splitbrain_workloads::verdict::AnomalyKind;
 
 use super::answers::FinalAnswers;
 use super::effect::FIRST_VALUE;
@@ -172,7 +173,9 @@ impl ActiveRun<'_> {
 
     /// Returns whether a stale read of a probe breaks the promise, and cannot be one of the known bugs.
     fn expects_current_reads(&self, history: &History) -> bool {
-        !self.is_weak(history) && self.plan.known.is_empty()
+        let explains_stale_read =
+            |bug: &KnownBug| matches!(bug.anomaly, AnomalyKind::StaleRead | AnomalyKind::LostWrite);
+        !self.is_weak(history) && !self.plan.known.iter().any(explains_stale_read)
     }
 
     /// Returns whether a read may rightly miss an acknowledged write.
