@@ -306,8 +306,8 @@ fn a_sidecar_and_a_service_can_be_hit_alone() {
     let description = "like: store\nsidecars: { agent: sleep 1000 }\n";
     fs::write(directory.path().join("with-agent.yaml"), description).unwrap();
     let suite = "suite: beside\ntarget: { with-agent.yaml: { set: { election: lease } } }\nruns:\n\
-                 - name: locks-and-agent\n  workload: { register: { keys: 4 } }\n  duration: 7s\n  \
-                 clients: 6\n  rate: 100\n  faults:\n  \
+                 - name: locks-and-agent\n  workload: { register: { keys: 4 } }\n  duration: 30s\n  \
+                 stop: after-faults\n  clients: 6\n  rate: 100\n  faults:\n  \
                  - kill: { node: n4, at: 1s, for: 1s }\n  \
                  - partition: { isolate: n4, at: 2500ms, for: 1s }\n  \
                  - kill: { node: n5, at: 4s, for: 1s }\n  \
@@ -316,6 +316,26 @@ fn a_sidecar_and_a_service_can_be_hit_alone() {
     run(directory.path(), suite, 0, &["of n4 ended", "of n5 ended", "nothing passed"]);
     let refused = suite.replace("kill: { node: n5", "partition: { isolate: n5");
     run(directory.path(), &refused, 2, &["no node `n5`"]);
+}
+
+/// `n4` is the sidecar of `n1`, `n5` that of `n2`, and `n6` that of `n3`.
+#[test]
+fn faults_on_a_node_and_on_its_sidecar_follow_each_other() {
+    let directory = tempfile::tempdir().unwrap();
+    let description = "like: store\nsidecars: { agent: sleep 1000 }\n";
+    fs::write(directory.path().join("with-agent.yaml"), description).unwrap();
+    let suite = "suite: beside\ntarget: with-agent.yaml\nruns:\n\
+                 - name: both\n  workload: { register: { keys: 4 } }\n  duration: 30s\n  \
+                 stop: after-faults\n  clients: 6\n  rate: 100\n  faults:\n  \
+                 - kill: { node: n4, at: 1s, for: 1s }\n  \
+                 - pause: { node: n1, at: 1200ms, for: 1s }\n  \
+                 - pause: { node: n2, at: 4s, for: 1s }\n  \
+                 - kill: { node: n5, at: 4200ms, for: 1s }\n";
+
+    run(directory.path(), suite, 0, &["4 of 4 faults took effect"]);
+
+    let too_long = suite.replace("at: 4s, for: 1s", "at: 4s, for: 10s");
+    run(directory.path(), &too_long, 2, &["this kill cannot hit a node while an earlier pause"]);
 }
 
 /// Runs the suite with network namespaces forbidden. The limit is set in a nested user namespace,

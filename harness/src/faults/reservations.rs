@@ -3,7 +3,8 @@
 //! Each fault holds a [`Resource`] of its nodes. A fault whose resource is taken has to wait, with
 //! one exception: a kill may hit a node that another fault has paused or is starting. The other
 //! fault then stops acting on that node, and takes its evidence from the node's state just before
-//! the kill.
+//! the kill. A fault on a node also acts on its sidecars, so it excludes faults on them too, and
+//! without that exception.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -135,6 +136,13 @@ impl Holder {
             && self.claim.resource.affected_by(other.claim.resource)
             && !self.nodes.is_disjoint(&other.nodes)
     }
+
+    /// Returns a process of this fault that is a sidecar of `process`, or the node of that sidecar.
+    fn find_sidecar_or_parent(&self, process: NodeId, testbed: &dyn Testbed) -> Option<NodeId> {
+        let is_related =
+            |held: NodeId| testbed.parent(held) == process || testbed.parent(process) == held;
+        self.nodes.iter().copied().find(|&held| held != process && is_related(held))
+    }
 }
 
 /// The state of a node just before another fault killed it.
@@ -189,11 +197,13 @@ impl Reservations {
     pub(super) fn reserve(
         self: &Arc<Self>,
         claim: Claim,
+        testbed: &dyn Testbed,
         choose: impl FnOnce(&Occupied) -> Result<ResolvedFault, Skip>,
     ) -> Result<ResolvedFault, Skip> {
         let mut chosen = None;
-        self.holders
-            .send_if_modified(|holders| chosen.insert(add_holder(holders, claim, choose)).is_ok());
+        self.holders.send_if_modified(|holders| {
+            chosen.insert(add_holder(holders, claim, testbed, choose)).is_ok()
+        });
         let fault = chosen.expect("the closure has run")?;
 
         let reservation = Some(Reservation { all: self.clone(), claim });
@@ -234,6 +244,7 @@ impl Reservations {
 fn add_holder(
     holders: &mut Holders,
     claim: Claim,
+    testbed: &dyn Testbed,
     choose: impl FnOnce(&Occupied) -> Result<ResolvedFault, Skip>,
 ) -> Result<ResolvedFault, Skip> {
     let occupied = Occupied::for_claim(claim, holders);
@@ -241,6 +252,7 @@ fn add_holder(
     if let Some(node) = fault.reserves.iter().find(|node| occupied.reserved.contains(node)) {
         return Err(Skip::wait(format!("{node} is under another fault")));
     }
+    check_sidecars(holders, claim, &fault.reserves, testbed)?;
 
     let mut added = Holder {
         claim,
@@ -258,6 +270,26 @@ fn add_holder(
     }
     holders.insert(claim.id, added);
     Ok(fault)
+}
+
+/// Makes a fault wait if another one holds a sidecar of a node in `wanted`, or the node of a sidecar.
+fn check_sidecars(
+    holders: &Holders,
+    claim: Claim,
+    wanted: &[NodeId],
+    testbed: &dyn Testbed,
+) -> Result<(), Skip> {
+    let excludes = |holder: &&Holder| claim.resource.is_excluded_by(holder.claim.resource);
+    for holder in holders.values().filter(excludes) {
+        for &process in wanted {
+            if let Some(held) = holder.find_sidecar_or_parent(process, testbed) {
+                let reason =
+                    format!("another fault is active on {held}, which runs with {process}");
+                return Err(Skip::wait(reason));
+            }
+        }
+    }
+    Ok(())
 }
 
 /// One fault's handle to the [`Reservations`].

@@ -200,7 +200,8 @@ impl FaultTask {
         let view = ClusterView { source: self.source, ..self.shared.view(self.group) };
         let planned = &self.fault;
         let rng = &mut self.rng;
-        self.shared.reservations.reserve(Claim::for_fault(planned), |occupied| {
+        let testbed = &*self.shared.injector.testbed;
+        self.shared.reservations.reserve(Claim::for_fault(planned), testbed, |occupied| {
             choose_victims(planned, view, occupied, rng)
         })
     }

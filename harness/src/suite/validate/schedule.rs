@@ -41,7 +41,8 @@ pub(super) fn check(
         check_conditions(problems, &path, spec, target.nodes);
     }
 
-    super::overlap::check(problems, run_path, run);
+    let sidecars = description.numbered_sidecars(target.nodes + target.spares());
+    super::overlap::check(problems, run_path, run, &sidecars);
     check_count(problems, run_path, run, duration);
 }
 
