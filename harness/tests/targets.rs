@@ -278,6 +278,17 @@ fn init_writes_a_valid_suite() {
 }
 
 #[test]
+fn init_refuses_a_missing_directory_before_it_starts_a_node() {
+    let directory = tempfile::tempdir().unwrap();
+    let args = ["init", "--run", "false", "--read", "GET /{key}", "--write", "PUT /{key} {value}"];
+
+    let (code, text) = splitbrain(directory.path(), &[&args[..], &["tests/first.yaml"]].concat());
+
+    assert_eq!(code, 2, "{text}");
+    assert!(text.contains("there is no directory tests"), "{text}");
+}
+
+#[test]
 fn a_known_anomaly_passes_and_one_that_is_gone_fails() {
     let directory = tempfile::tempdir().unwrap();
     for (bug, code) in [("stale-follower-read", 0), ("", 1)] {

@@ -60,6 +60,14 @@ pub(super) fn main(args: &Args) -> CommandResult {
         let file = args.file.display();
         return Err(Failure::usage(format!("{file} exists; --force replaces it")));
     }
+    // This is checked first, so that no cluster is probed in vain.
+    if let Some(parent) = args.file.parent()
+        && !parent.as_os_str().is_empty()
+        && !parent.is_dir()
+    {
+        let message = format!("there is no directory {}", parent.display());
+        return Err(Failure::usage(Diagnostic::new(message, "create it, or name another file")));
+    }
 
     with_pool(1, &|pool| {
         // The probe adds what it learns about the store to the target.
