@@ -44,19 +44,17 @@ impl Leader {
     fn assign_parents(&mut self, cx: &Context, order: &[NodeId], heartbeat: Duration) {
         let timeout = CHAIN_TIMEOUT_HEARTBEATS * heartbeat;
         let mut tail = None;
-        let mut has_gap = false;
+        let mut has_parent_left = false;
 
         for &node in order {
+            let is_parent = self.followers().any(|(_, other)| other.parent() == Some(node));
             let progress = self.progress(node);
             let stalled = progress.track_stall(cx.log.last_index(), cx.now);
-            if progress.parent().is_some() && stalled.is_some_and(|time| time >= timeout) {
-                // A stalled follower leaves the chain for a while, unless an earlier one is outside it: then
-                // its parent may have had nothing to relay.
-                if has_gap {
-                    progress.reset_stall();
-                } else {
-                    progress.bypass_until(cx.now + RETRY_HEARTBEATS * heartbeat);
-                }
+            if has_parent_left {
+                // The node that has just left the chain explains every stall behind it.
+                progress.reset_stall();
+            } else if progress.parent().is_some() && stalled.is_some_and(|time| time >= timeout) {
+                progress.bypass_until(cx.now + RETRY_HEARTBEATS * heartbeat);
             }
 
             if belongs_in_chain(cx, progress, timeout) {
@@ -64,7 +62,7 @@ impl Leader {
                 tail = Some(node);
             } else {
                 progress.set_parent(None);
-                has_gap = true;
+                has_parent_left |= is_parent;
             }
         }
     }

@@ -2,6 +2,8 @@
 
 use super::*;
 
+const N4: NodeId = NodeId(4);
+const N5: NodeId = NodeId(5);
 const ALL: [NodeId; 3] = [N1, N2, N3];
 
 impl TestCluster {
@@ -88,6 +90,28 @@ fn a_live_parent_that_relays_nothing_is_bypassed_and_retried_later() {
         cluster.pulse(N1, &ALL);
     }
     assert_eq!(cluster.upstream(N3), Some(N2));
+}
+
+/// n2 is dead, so n3 is the head of the chain. Its messages to n4 are lost, and a commit needs n4 or n5.
+#[test]
+fn a_parent_that_relays_nothing_is_bypassed_behind_a_dead_follower() {
+    let mut cluster = TestCluster::new(5, &["topology=chain"]);
+    let survivors = [N1, N3, N4, N5];
+    cluster.elect(N1, &survivors);
+    for _ in 0..5 {
+        cluster.pulse(N1, &survivors);
+    }
+    assert_eq!([N3, N4, N5].map(|node| cluster.upstream(node)), [Some(N1), Some(N3), Some(N4)]);
+
+    cluster.put(N1, 1);
+    for _ in 0..5 {
+        cluster.settle(&[N1, N3]);
+        cluster.lose(|from, to| (from, to) == (N3, N4));
+        cluster.pulse(N1, &survivors);
+    }
+
+    assert!(cluster.is_done(1));
+    assert_eq!([N4, N5].map(|node| cluster.upstream(node)), [Some(N1), Some(N3)]);
 }
 
 #[test]
