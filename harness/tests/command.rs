@@ -58,6 +58,15 @@ fn run_to_end(command: &mut Command) -> (i32, String, String) {
     (output.status.code().unwrap(), text(output.stdout), text(output.stderr))
 }
 
+/// The manual pages get this name too. By default it would be that of the library's package.
+#[test]
+fn the_version_begins_with_the_name_of_the_program() {
+    let output = splitbrain(root()).arg("--version").output().unwrap();
+
+    let text = String::from_utf8(output.stdout).unwrap();
+    assert!(text.starts_with(concat!("splitbrain ", env!("CARGO_PKG_VERSION"))), "{text}");
+}
+
 #[test]
 fn an_upgrade_to_a_non_executable_file_is_refused_before_anything_starts() {
     let directory = tempfile::tempdir().unwrap();

@@ -49,6 +49,7 @@ use crate::run::pool::{Aborted, Pool};
 /// Tests replicated stores: injects faults into a cluster and checks the recorded history.
 #[derive(Parser)]
 #[command(
+    name = "splitbrain",
     version = crate::VERSION,
     long_about = "Splitbrain tests replicated stores. It starts a cluster of real processes, sends \
                   requests, injects faults such as kills, pauses and partitions, records every \
