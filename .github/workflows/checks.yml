@@ -26,3 +26,6 @@ jobs:
       - run: rustup component add clippy rustfmt
       - run: apt-get update -qq && apt-get install -y -qq cmake fuse3
       - run: .ci/run
+      # With all random cases, `.ci/run` would keep a pull request waiting for more than 45 minutes.
+      - if: github.event_name == 'push'
+        run: SPLITBRAIN_LONG_TESTS=1 cargo test --workspace --lib --locked

@@ -1,5 +1,5 @@
-//! The number of cases in randomized tests: a tenth by default, all with `SPLITBRAIN_LONG_TESTS=1`
-//! (as in CI), and N times as many with `SPLITBRAIN_LONG_TESTS=N`.
+//! The number of cases in randomized tests: a tenth by default, all with `SPLITBRAIN_LONG_TESTS=1`,
+//! and N times as many with `SPLITBRAIN_LONG_TESTS=N`.
 
 fn multiplier() -> Option<usize> {
     let times = std::env::var("SPLITBRAIN_LONG_TESTS").ok()?;
