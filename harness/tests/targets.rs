@@ -8,6 +8,8 @@ use std::process::Command;
 use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
 
+use crate::broken_stores::{COMMAND, FAIL, PASS, Toy};
+
 const SPLITBRAIN: &str = env!("CARGO_BIN_EXE_splitbrain");
 
 fn root() -> &'static Path {
@@ -275,6 +277,24 @@ fn init_writes_a_valid_suite() {
     let (code, text) =
         splitbrain(directory.path(), &[&args[..], &["--force", "--nodes", "1"]].concat());
     assert_eq!(code, 0, "{text}");
+}
+
+#[test]
+fn the_suite_of_init_sees_wrong_answers_that_come_late() {
+    let read = r#"POST /read {"key":"{key}"}"#;
+    let write = r#"POST /write {"key":"{key}","value":"{value}"}"#;
+    let init = ["init", "--run", COMMAND, "--read", read, "--write", write];
+
+    for (toy, expected) in [(Toy::new(), PASS), (Toy::new().flaw("late-fallback"), FAIL)] {
+        let directory = tempfile::tempdir().unwrap();
+        toy.write_to(&directory);
+        let (code, text) = splitbrain(directory.path(), &init);
+        assert_eq!(code, 0, "{text}");
+
+        let run = ["run", "suite.yaml", "--only", "late-answers", "--seed", "1"];
+        let (code, text) = splitbrain(directory.path(), &run);
+        assert_eq!(code, expected, "{text}");
+    }
 }
 
 #[test]

@@ -291,7 +291,10 @@ class Handler(BaseHTTPRequestHandler):
             head = f"HTTP/1.1 307 -\r\nLocation: http://{LEADER}/\r\nContent-Length: 0\r\n\r\n"
             return self.wfile.write(head.encode())
         if not IS_LEADER and not request.get("local"):
-            return self.reply(*ask_leader(self.path, request))
+            code, body = ask_leader(self.path, request)
+            # late-fallback: a follower uses its own copy once it has waited in vain for the leader.
+            if code != 504 or "late-fallback" not in FLAWS:
+                return self.reply(code, body)
         with lock:
             answer = serve(kind, request)
         self.reply(*answer)

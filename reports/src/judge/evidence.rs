@@ -201,7 +201,8 @@ fn undeclared_refusal(history: &History, node: NodeId) -> Option<String> {
     writes.all(|write| write.outcome == *first).then(|| {
         format!(
             "every write at {node} ended with \"{reason}\"; if the store does nothing when it answers \
-             so, list that answer in `fails` of the description"
+             so, list that answer in `fails` of the description; for status 307 or 308, add \
+             `redirect: location` instead"
         )
     })
 }

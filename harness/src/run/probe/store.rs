@@ -243,7 +243,7 @@ fn pointer_to(key: &str) -> String {
     format!("/{}", key.replace('~', "~0").replace('/', "~1"))
 }
 
-/// Returns a suite for `target` with a run without faults, one with kills and one with a partition.
+/// Returns a suite for `target` with a run without faults, one with kills and two with a partition.
 pub fn first_suite(target: &Json) -> String {
     // A few random victims can all be followers, whose loss tests little.
     let has_leader = !target["leader"].is_null() && target["leaders"] != "many";
@@ -255,7 +255,12 @@ pub fn first_suite(target: &Json) -> String {
         format!(
             "  - name: node-cut-off\n    \
              workload: {{ register: {{ compare-and-sets: 0 }} }}\n    \
-             faults: [{{ partition: {{ isolate: {victim}, at: 3s, for: 4s }} }}]\n"
+             faults: [{{ partition: {{ isolate: {victim}, at: 3s, for: 4s }} }}]\n  \
+             # Clients wait longer here, to see what a node answers after its own timeouts.\n  \
+             - name: late-answers\n    \
+             timeout: 8s\n    \
+             workload: {{ register: {{ compare-and-sets: 0 }} }}\n    \
+             faults: [{{ partition: {{ isolate: {victim}, at: 2s, for: 6s }} }}]\n"
         )
     };
     let consistency = if target["leaders"] == "many" { "consistency: eventual\n" } else { "" };
