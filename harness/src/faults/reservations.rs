@@ -3,8 +3,8 @@
 //! Each fault holds a [`Resource`] of its nodes. A fault whose resource is taken has to wait, with
 //! one exception: a kill may hit a node that another fault has paused or is starting. The other
 //! fault then stops acting on that node, and takes its evidence from the node's state just before
-//! the kill. A fault on a node also acts on its sidecars, so it excludes faults on them too, and
-//! without that exception.
+//! the kill. A fault on a node also acts on its sidecars, so faults on a node and on its sidecar
+//! wait for each other, even if one of them is a kill.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;

@@ -230,7 +230,8 @@ impl ResponseSummary {
     }
 
     /// Checks the answer to one step, `[function key value]`. If the step is a write and the answer
-    /// has another value, returns the step with the value that was written.
+    /// has another value, returns the step with the value that was written. For a read, records in
+    /// the summary whether it returned `nil` or a value.
     fn reconcile_step<'a>(
         &mut self,
         raw: &RawOperation<'a>,

@@ -51,7 +51,7 @@ impl Leader {
             let progress = self.progress(node);
             let stalled = progress.track_stall(cx.log.last_index(), cx.now);
             if has_parent_left {
-                // The node that has just left the chain explains every stall behind it.
+                // An earlier parent has just left the chain, so this node may have had nothing relayed to it.
                 progress.reset_stall();
             } else if progress.parent().is_some() && stalled.is_some_and(|time| time >= timeout) {
                 progress.bypass_until(cx.now + RETRY_HEARTBEATS * heartbeat);

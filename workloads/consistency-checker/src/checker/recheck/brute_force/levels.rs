@@ -66,7 +66,9 @@ enum Visibility {
     None,
     /// All, if its transaction writes the key.
     IfUpdated,
+    /// Those that an earlier read of its transaction has shown.
     ReadEarlier,
+    /// Its direct predecessors, such as those that its transaction reads from.
     ReadFrom,
     /// Its causal past: those that precede it through reads and session order.
     Past,
