@@ -311,11 +311,17 @@ fn is_nearly_all(refused: usize, all: usize) -> bool {
 
 /// Requires that a client ran into each fault while it was active.
 fn traffic(history: &History, faults: &[FaultRecord]) -> EvidenceCheck {
-    let counts = faults.iter().flat_map(|fault| {
-        let by_victim = coverage::operations_during(history, fault);
-        by_victim.into_iter().map(|(node, count)| (count, node, fault.id.0))
-    });
-    let lowest = counts.min();
+    let mut counts = Vec::new();
+    for fault in faults {
+        for (node, count) in coverage::operations_during(history, fault) {
+            // A kill can end a fault before the next request is due. Clients see the two as one outage,
+            // so it is enough that a request ran into the kill.
+            if !is_ended_by_kill(fault, node, faults) {
+                counts.push((count, node, fault.id.0));
+            }
+        }
+    }
+    let lowest = counts.into_iter().min();
 
     let rule = format!("open operations at each victim >= {INTO_EACH_FAULT}");
     let observed = match lowest {
@@ -324,6 +330,12 @@ fn traffic(history: &History, faults: &[FaultRecord]) -> EvidenceCheck {
     };
     let is_met = lowest.is_some_and(|(count, ..)| count >= INTO_EACH_FAULT);
     EvidenceCheck::new("traffic-into-faults", rule, observed, is_met)
+}
+
+/// Returns whether one of `faults` has ended `fault` at `node` by a kill, and became active itself.
+fn is_ended_by_kill(fault: &FaultRecord, node: NodeId, faults: &[FaultRecord]) -> bool {
+    let Some(kill) = fault.killed_by.get(&node) else { return false };
+    faults.iter().any(|other| other.id == *kill && other.in_force.is_some())
 }
 
 /// Requires that the store served around every fault that the suite lists. A mix may inject a fault
@@ -453,7 +465,27 @@ fn join(items: impl Iterator<Item = String>) -> String {
 mod tests {
     use super::*;
     use crate::record::{ClusterState, VictimRole};
-    use crate::samples::HistoryBuilder;
+    use crate::samples::{HistoryBuilder, fault};
+
+    #[test]
+    fn a_fault_that_a_kill_ends_needs_traffic_only_into_the_kill() {
+        let mut builder = HistoryBuilder::new("register", 3);
+        builder.write_unknown(1, 1, "r0", 1, 3_000, 4_000, "timeout");
+        let history = builder.history();
+        let lowest = |faults: &[FaultRecord]| traffic(&history, faults).record.observed;
+
+        let pause = |victims| FaultRecord {
+            killed_by: [(NodeId(1), FaultId(2))].into(),
+            ..fault(1, "pause", victims, 1_000, 1_100)
+        };
+        let kill_until = |end| fault(2, "kill", &[1], 1_100, end);
+        let failed_kill = FaultRecord { in_force: None, ..kill_until(5_000) };
+
+        assert_eq!(lowest(&[pause(&[1]), kill_until(5_000)]), "lowest: 1 at n1 in fault 2");
+        assert_eq!(lowest(&[pause(&[1]), kill_until(2_000)]), "lowest: 0 at n1 in fault 2");
+        assert_eq!(lowest(&[pause(&[1, 2]), kill_until(5_000)]), "lowest: 0 at n2 in fault 1");
+        assert_eq!(lowest(&[pause(&[1]), failed_kill]), "lowest: 0 at n1 in fault 1");
+    }
 
     #[test]
     fn a_refusal_is_reported_only_if_it_hit_nearly_all_operations_of_a_kind() {

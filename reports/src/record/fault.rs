@@ -35,6 +35,9 @@ pub struct FaultRecord {
     pub sidecars: BTreeMap<NodeId, String>,
     /// The victims that were leaders when they were hit.
     pub leaders: Vec<NodeId>,
+    /// The victims for which another fault ended this one by killing them, each with that fault.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub killed_by: BTreeMap<NodeId, FaultId>,
     /// In a sharded store, the group in which its victims were chosen by their role.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub group: Option<GroupId>,
@@ -121,6 +124,7 @@ impl FaultRecord {
             victims: Vec::new(),
             sidecars: BTreeMap::new(),
             leaders: Vec::new(),
+            killed_by: BTreeMap::new(),
             group: None,
             led: BTreeMap::new(),
             links: Vec::new(),

@@ -24,7 +24,7 @@ use tokio::task::JoinSet;
 use tokio::time::Instant;
 
 use super::acknowledgements::{Acknowledgements, HeldClient};
-use super::reservations::Reservations;
+use super::reservations::{Reservation, Reservations};
 use super::wait::{Blocked, Scope, Wait, WriteCounts};
 use super::{
     Action, ActivePeriod, ClusterView, Evidence, FaultContext, Feature, GroupView, ResolvedFault,
@@ -383,7 +383,11 @@ impl FaultTask {
                 return ended.map(drop);
             }
 
-            effects.push(action.evidence(&ctx).await.map(|seen| with_kills(seen, &ctx)));
+            let evidence = action.evidence(&ctx).await;
+            let kills = ctx.reservation.map(Reservation::kills).unwrap_or_default();
+            effects.push(evidence.map(|seen| with_kills(seen, &kills)));
+            record.killed_by.extend(kills);
+
             if !has_leader_changed || healed.is_err() {
                 // This was the last injection. A failure of the store is returned only after the evidence
                 // is recorded.
@@ -661,9 +665,8 @@ fn first_line(error: &anyhow::Error) -> String {
 }
 
 /// Adds to the evidence of a fault which of its victims other faults have killed.
-fn with_kills(mut seen: String, ctx: &FaultContext<'_>) -> String {
-    let Some(reservation) = ctx.reservation else { return seen };
-    for (node, by) in reservation.kills() {
+fn with_kills(mut seen: String, kills: &[(NodeId, FaultId)]) -> String {
+    for (node, by) in kills {
         seen.push_str(&format!("; then fault {} killed {node}", by.0));
     }
     seen
