@@ -60,6 +60,13 @@ fn three_unrelated_bugs_are_three_findings_with_a_page_each() {
 }
 
 #[test]
+fn a_search_sees_wrong_answers_that_come_after_the_timeouts_of_the_store() {
+    let toy = Toy::new().nodes(3).with_positions().flaw("late-fallback");
+
+    explore(toy, "--shape long-cut --election 200ms --seed 1 -n 1", FAIL, &["long-cut"]);
+}
+
+#[test]
 fn a_known_bug_does_not_fail_a_search() {
     // The crash races with the check that the node has resumed, so `came-back` may break too.
     let known = "explore: { known: [{ symptoms: [no-crash, came-back, settled], log: lease, issue: number-7 }] }";
