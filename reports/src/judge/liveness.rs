@@ -13,7 +13,7 @@ use super::gates::{self, Reading, implicit, not_measured, unless_starved};
 use super::serving;
 use crate::measure::groups::Groups;
 use crate::measure::progress::{self, MajorityWindow, Progress, Stall};
-use crate::record::GateOutcome::{Broken, Held};
+use crate::record::GateOutcome::{Broken, Held, NotMeasured};
 use crate::record::{GateOutcome, GateRecord, Leaders, Quantity, RunSetup};
 use crate::units;
 
@@ -98,7 +98,35 @@ fn progress_gate(run: &Facts<'_>, accepts_writes: GateOutcome) -> GateRecord {
         is_implicit: setup.liveness.is_none(),
         ..implicit("progress", &rule, Quantity::Micros(bound), reading)
     };
-    unless_starved(record, starved_in_stalls(run, &progress.stalls, bound))
+    let record = unless_starved(record, starved_in_stalls(run, &progress.stalls, bound));
+
+    if setup.liveness.is_some() || accepts_writes == Broken {
+        return record;
+    }
+    unless_clients_were_blocked(record, &progress.stalls, setup.timeout)
+}
+
+/// Makes a broken gate undecided if a long `timeout` of the clients can explain all its stalls.
+///
+/// A request that is lost in a failover blocks its client until the timeout. If that happens to all clients,
+/// none notices when the store serves again. A second timeout is allowed for the failover itself.
+fn unless_clients_were_blocked(
+    record: GateRecord,
+    stalls: &[Stall],
+    timeout: Micros,
+) -> GateRecord {
+    let is_proven =
+        |stall: &Stall| stall.has_late_failure || stall.window.length() > timeout + timeout;
+    if record.outcome != Broken || stalls.iter().any(is_proven) {
+        return record;
+    }
+
+    let observed = format!(
+        "{}. The clients still waited for earlier requests, so the store may have recovered sooner; \
+         use a shorter `timeout` or more `clients`",
+        record.observed
+    );
+    GateRecord { observed, outcome: NotMeasured, is_implicit: false, ..record }
 }
 
 /// Returns the longest starved time in a stall, if every stall is within `bound` without its starved time.
@@ -180,5 +208,52 @@ fn describe_stall(stall: &Stall) -> String {
         format!("{nodes} in {when}")
     } else {
         format!("group {} ({nodes}) in {when}", stall.group)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::measure::Window;
+    use crate::samples::{Events, HistoryBuilder};
+
+    const SECOND: u64 = 1_000_000;
+
+    /// Judges a client that sends unanswered writes of `each` seconds until the eighth second, and then one
+    /// that succeeds. `timeout` is in seconds too.
+    fn outcome(each: u64, timeout: u64) -> GateOutcome {
+        let mut builder = HistoryBuilder::new("register", 1);
+        for index in 0..8 / each {
+            let sent = index * each * SECOND;
+            let ended = sent + each * SECOND - 1;
+            builder.write_unknown(index as u32, 1, "r", index as i64, sent, ended, "no-leader");
+        }
+        builder.write(9, 1, "r", 9, 8 * SECOND, 8 * SECOND + 1_000);
+
+        let mut events = Events::default();
+        events.started(0, 1);
+        let load = Window { from: Micros(0), to: Micros(10 * SECOND) };
+        let windows = progress::demanded(1, load, &events.records(), &[]);
+        let progress = progress::progress(&builder.history(), &Groups::NONE, &windows, BOUND_MIN);
+        assert_eq!(progress.stalls.len(), 1);
+
+        let reading = Reading::new(Broken, describe_stalls(&progress.stalls, false), None);
+        let record = implicit("progress", "", Quantity::Micros(BOUND_MIN), reading);
+        unless_clients_were_blocked(record, &progress.stalls, Micros(timeout * SECOND)).outcome
+    }
+
+    #[test]
+    fn a_stall_in_which_clients_only_waited_for_their_timeout_is_not_charged_to_the_store() {
+        assert_eq!(outcome(8, 8), NotMeasured);
+    }
+
+    #[test]
+    fn a_long_timeout_does_not_excuse_writes_that_keep_failing() {
+        assert_eq!(outcome(1, 8), Broken);
+    }
+
+    #[test]
+    fn a_stall_of_more_than_two_timeouts_is_not_excused() {
+        assert_eq!(outcome(4, 4), Broken);
     }
 }

@@ -56,6 +56,8 @@ pub struct Stall {
     pub nodes: Vec<NodeId>,
     /// From the first unserved write to the end of the wait.
     pub window: Window,
+    /// Whether a write that was sent in the wait, but after the bound had passed, did not succeed either.
+    pub has_late_failure: bool,
 }
 
 /// The waits and stalls of a run.
@@ -232,15 +234,23 @@ pub fn progress(
             progress.groups.insert(demand.group);
             progress.longest = progress.longest.max(Some(wait.length()));
             if wait.length() > bound {
+                let overdue = Window { from: wait.from + bound, to: wait.to };
                 progress.stalls.push(Stall {
                     group: demand.group,
                     nodes: demand.nodes.clone(),
                     window: wait,
+                    has_late_failure: has_failed_write(operations, demand, overdue),
                 });
             }
         }
     }
     progress
+}
+
+/// Returns whether the majority was sent a write within `sent` that it never acknowledged.
+fn has_failed_write(operations: &[&Operation], demand: &MajorityWindow, sent: Window) -> bool {
+    let mut writes = operations.iter().filter(|op| is_relevant_write(op, demand));
+    writes.any(|write| sent.contains(write.invoked.at) && succeeded_at(write).is_none())
 }
 
 /// Returns the waits in one window. A wait lasts from the first write that is invoked after an
