@@ -107,7 +107,7 @@ pub(super) fn check(run: &Facts<'_>, hits: &[Hit]) -> Vec<EvidenceCheck> {
     if kinds.contains(&OpKind::CompareAndSet) {
         checks.push(branches(&coverage).with_load_help(history));
     }
-    checks.push(nodes(&coverage, history));
+    checks.push(nodes(&coverage, history, setup.clients));
     checks.extend(groups(history, &Groups::from_events(run.events), faults));
 
     if !faults.is_empty() {
@@ -169,7 +169,7 @@ fn branches(coverage: &Coverage) -> EvidenceCheck {
 }
 
 /// Requires that clients reached every node.
-fn nodes(coverage: &Coverage, history: &History) -> EvidenceCheck {
+fn nodes(coverage: &Coverage, history: &History, clients: u16) -> EvidenceCheck {
     let mut observed = Vec::new();
     let mut is_met = true;
     for (node, served) in &coverage.ok_by_node {
@@ -184,6 +184,9 @@ fn nodes(coverage: &Coverage, history: &History) -> EvidenceCheck {
 
     let rule = format!("each served or refused >= {BY_EACH_NODE}");
     let check = EvidenceCheck::new("nodes", rule, observed.join(", "), is_met);
+    if usize::from(clients) < coverage.ok_by_node.len() {
+        return check.with_help("there are fewer clients than nodes, so raise `clients`");
+    }
     match coverage.ok_by_node.keys().find_map(|node| undeclared_refusal(history, *node)) {
         Some(help) => check.with_help(&help),
         None => check.with_load_help(history),
@@ -507,6 +510,16 @@ mod tests {
 
         builder.write_unknown(2, 1, "r0", 2, 3_000, 4_000, "timeout");
         assert_eq!(undeclared_refusal(&builder.history(), NodeId(1)), None);
+    }
+
+    #[test]
+    fn fewer_clients_than_nodes_get_advice_on_clients() {
+        let history = HistoryBuilder::new("register", 3).history();
+        let coverage = Coverage::from_history(&history);
+        let advice = |clients| nodes(&coverage, &history, clients).shortfall.unwrap();
+
+        assert!(advice(2).contains("raise `clients`"));
+        assert!(advice(3).contains("a longer `duration`"));
     }
 
     #[test]
