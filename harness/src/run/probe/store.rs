@@ -258,9 +258,10 @@ pub fn first_suite(target: &Json) -> String {
              faults: [{{ partition: {{ isolate: {victim}, at: 3s, for: 4s }} }}]\n  \
              # Clients wait longer here, to see what a node answers after its own timeouts.\n  \
              - name: late-answers\n    \
+             duration: 16s\n    \
              timeout: 8s\n    \
              workload: {{ register: {{ compare-and-sets: 0 }} }}\n    \
-             faults: [{{ partition: {{ isolate: {victim}, at: 2s, for: 6s }} }}]\n"
+             faults: [{{ partition: {{ isolate: {victim}, at: 2s, for: 12s }} }}]\n"
         )
     };
     let consistency = if target["leaders"] == "many" { "consistency: eventual\n" } else { "" };

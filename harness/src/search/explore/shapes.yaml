@@ -83,13 +83,14 @@ parts:
       faults: [{ disk-slow: { node: all, by: 80ms, at: 300ms, for: 6E + 5s } }]
 
     # A node that is cut off may give up on the others only after seconds, and then answer from its own copy.
-    # In most plans its clients have left by then, or the cut is over. The rate is so low that the requests
-    # which a failover loses do not block all clients of the majority.
+    # In most plans its clients have left by then, or the cut is over. This cut outlasts two waits of 5 s,
+    # because a read that was sent at its start may rightly return the old value.
+    # The rate is so low that the requests which a failover loses do not block all clients of the majority.
     - name: long-cut
       weight: 5
       only: { load: [contended], size: [3-nodes] }
       choose: { victim: [leader, $replica], clients: [60], rate: [20/E], timeout: [2E + 8s] }
-      faults: [{ partition: { isolate: $victim, action: stall, for: 2E + 6s } }]
+      faults: [{ partition: { isolate: $victim, action: stall, for: 2E + 12s } }]
 
     # One to five faults of any kind, at random times.
     - name: random
