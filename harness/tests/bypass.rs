@@ -53,11 +53,15 @@ fn udp_to_a_proxy_is_reported_instead_of_other_advice() {
 fn calls_within_a_node_and_an_idle_connection_are_no_bypass() {
     let own = format!("python3 \"{SCRIPT}\" short {{node}} {{n1.dial}}");
     let idle = format!("python3 \"{SCRIPT}\" idle {{node}} {{n1.client}}");
-    pair()
+    Toy::new()
+        .nodes(2)
+        .target("links: proxies")
         .target(&format!("sidecars: {{ own: '{own}', idle: '{idle}' }}"))
         // The cluster is ready only after that connection has been used.
         .target("after: [{ command: 'test -e {n2.folder}/../idle-2/joined' }]")
-        .run(CUT)
+        .run("duration: 7s")
+        // If n2 waits for answers when the cut begins, it sends nothing before its timeout of 2 s.
+        .run("faults: [{ partition: { isolate: n2, at: 1s, for: 4s } }]")
         .ends(PASS, &[]);
 }
 

@@ -38,7 +38,9 @@ fn a_correct_store_passes_while_keys_move_and_a_group_is_down() {
     let expected = ["n3 (leads g3)", "agreement pass", "3 of 3 groups served", "keys moved"];
     // A move shows only at a key that is used afterwards, and the fault retires some.
     let workload = "workload: { register: { keys: 40, compare-and-sets: 0 } }";
-    sharded("none", UNCHANGED, &[workload, faults], PASS, &expected);
+    // The timeline ends with the load, and a busy store takes seconds to name the owners of all keys.
+    let run = [workload, faults, "duration: 20s", "rate: 20"];
+    sharded("none", UNCHANGED, &run, PASS, &expected);
 }
 
 #[test]
