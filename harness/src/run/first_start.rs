@@ -33,16 +33,25 @@ struct FaultProgress {
     have_failed: watch::Sender<bool>,
 }
 
+/// How the launch of the cluster and the faults beside it have ended.
+struct Launch {
+    faults: Vec<FaultRecord>,
+    /// Whether the cluster became ready after the last of these faults, or why it did not start.
+    readiness: anyhow::Result<bool>,
+}
+
 impl ActiveRun<'_> {
-    /// Starts the nodes and waits until they serve. Returns `false` if there can be no load, because of an
-    /// interrupt or a failure of the store; both are recorded.
+    /// Starts the nodes while faults hit their first start or their file operations are traced, and waits
+    /// until they serve. Returns `false` if there can be no load, because of an interrupt or a failure of
+    /// the store; both are recorded.
     pub(super) async fn start_observed(&self) -> anyhow::Result<bool> {
         self.trace_files();
         self.cluster.start_polling().await;
-        let (mut faults, was_ready) = self.launch_under_faults().await?;
+        let Launch { mut faults, readiness } = self.launch_under_faults().await?;
 
         let serve = async {
-            if !was_ready? {
+            let is_ready = readiness?;
+            if !is_ready {
                 self.await_ready().await?;
             }
             self.preflight().await
@@ -50,7 +59,8 @@ impl ActiveRun<'_> {
         let mut is_serving =
             if has_failure(&faults) { Ok(false) } else { self.unless_interrupted(serve).await };
 
-        // After a fault, the error is a failure of the store, and is attributed to the last fault.
+        // A cluster that does not serve is normally an error of the environment. If a fault has hit it, the
+        // store has failed to recover, which is recorded with the last such fault.
         if let Err(error) = &is_serving
             && let Some(fault) = faults.iter_mut().rfind(|fault| fault.in_force.is_some())
         {
@@ -67,13 +77,11 @@ impl ActiveRun<'_> {
         is_serving
     }
 
-    /// Launches the cluster while the faults of the first start run. Returns the records of these faults,
-    /// and the result of the launch: an error, or whether the cluster became ready after the last fault.
-    /// The outer error is that of a fault that could not be injected or healed.
-    async fn launch_under_faults(
-        &self,
-    ) -> anyhow::Result<(Vec<FaultRecord>, anyhow::Result<bool>)> {
-        let injection = self.arm_faults().await;
+    /// Launches the cluster, and at the same time runs the faults that are planned for its first start.
+    /// Fails if a fault could not be injected or healed. An error of the launch is in
+    /// [`Launch::readiness`].
+    async fn launch_under_faults(&self) -> anyhow::Result<Launch> {
+        let mut injection = self.arm_faults().await;
         let progress = FaultProgress::default();
         let (launch_guard, launch_ended) = oneshot::channel::<()>();
 
@@ -82,20 +90,21 @@ impl ActiveRun<'_> {
             let _guard = launch_guard;
             self.launch_until_ready(&progress).await
         };
-        // The faults end by themselves, or else with the launch, which watches `progress` meanwhile.
+        // The faults are healed when they are over, or at the latest when the launch ends. `progress` tells
+        // a launch that is still running about that, so that it can give up after a failure.
         let end_faults = async {
             tokio::select! {
                 () = injection.ended() => {}
                 _ = launch_ended => {}
             }
-            let (faults, healed) = injection.finish().await;
+            let (faults, healed) = injection.heal_all().await;
             progress.have_ended.send_replace(true);
             progress.have_failed.send_replace(healed.is_err() || has_failure(&faults));
             healed.map(|()| faults)
         };
 
-        let (was_ready, faults) = tokio::join!(launch, end_faults);
-        Ok((faults?, was_ready))
+        let (readiness, faults) = tokio::join!(launch, end_faults);
+        Ok(Launch { faults: faults?, readiness })
     }
 
     /// Starts the injector of the first start, and waits until each fault has set its breakpoint, so that

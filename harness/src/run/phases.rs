@@ -96,7 +96,8 @@ impl ActiveRun<'_> {
         }
 
         self.events.emit(Event::Phase(Phase::Heal));
-        self.heal(unfinished.injection.take().expect("the load started it")).await?;
+        self.heal(unfinished.injection.as_mut().expect("the load started it")).await?;
+        unfinished.injection = None;
 
         self.unless_interrupted(self.examine_healed_cluster(&before_load)).await?;
         Ok(())
@@ -108,8 +109,8 @@ impl ActiveRun<'_> {
         if unfinished.is_under_load {
             self.events.emit(Event::LoadEnded { shed: 0, background_cpu: None });
         }
-        if let Some(injection) = unfinished.injection {
-            self.heal(injection).await.ok();
+        if let Some(mut injection) = unfinished.injection {
+            self.heal(&mut injection).await.ok();
         }
     }
 
@@ -367,8 +368,8 @@ impl ActiveRun<'_> {
     }
 
     /// Heals all faults and records each.
-    async fn heal(&self, injection: Injection) -> anyhow::Result<()> {
-        let (faults, healed) = injection.finish().await;
+    async fn heal(&self, injection: &mut Injection) -> anyhow::Result<()> {
+        let (faults, healed) = injection.heal_all().await;
         self.record_ended_faults(faults);
         healed
     }

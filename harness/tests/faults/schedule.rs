@@ -2,13 +2,16 @@
 
 use std::time::Duration;
 
+use futures_util::FutureExt as _;
 use splitbrain::suite::plan::PlannedRun;
 use splitbrain::testbed::Testbed;
 use splitbrain_reports::record::Effect;
 use splitbrain_workloads::operation::NodeId;
+use tokio::sync::watch;
 
 use super::sleep_cluster::{
-    SleepCluster, inject, inject_all, inject_while, planned, run_plan, status, status_led_by,
+    SleepCluster, inject, inject_all, inject_while, planned, run_plan, start_plan, status,
+    status_led_by,
 };
 
 /// How often the test of simultaneous faults is repeated.
@@ -21,6 +24,31 @@ async fn a_fault_is_healed_by_its_before_time() {
     let record = inject(&cluster, fault).await;
     let lasted = record.heal_requested.unwrap().0 - record.in_force.unwrap().0;
     assert!(lasted < 3_000_000, "healed after {lasted} us, by itself and not at the moment");
+    cluster.processes.shutdown().await.unwrap();
+}
+
+/// A full disk or a lost host cancels the phases of a run, also during the heal.
+#[tokio::test]
+async fn a_cancelled_heal_loses_no_record() {
+    let cluster = SleepCluster::start(true).await;
+    let faults = "pause: { node: n1, at: 1ms, for: 1ms }, pause: { node: n1, at: 1s, for: 5s }";
+    let plan = PlannedRun { in_order: true, ..planned(faults) };
+    let (_roles, status) = watch::channel(status_led_by(NodeId(1), 1));
+    let (mut injection, _events) = start_plan(&cluster, &plan, status);
+
+    // Both faults hit n1, so the first is over when the second is in force.
+    let events = cluster.directory.path().join("events.jsonl");
+    while std::fs::read_to_string(&events).unwrap().matches("\"in-force\"").count() < 2 {
+        tokio::time::sleep(Duration::from_millis(5)).await;
+    }
+
+    // On one thread, the second fault cannot heal during a single poll.
+    assert!(injection.heal_all().now_or_never().is_none());
+    let (records, healed) = injection.heal_all().await;
+
+    healed.unwrap();
+    assert_eq!(records.len(), 2, "{records:?}");
+    assert!(records.iter().all(|record| record.healed.is_some()), "{records:?}");
     cluster.processes.shutdown().await.unwrap();
 }
 

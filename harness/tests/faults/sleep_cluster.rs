@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use async_trait::async_trait;
 use nix::sys::signal::Signal;
-use splitbrain::faults::Injector;
+use splitbrain::faults::{Injection, Injector};
 use splitbrain::results::directory::SuiteDirectory;
 use splitbrain::store::disk::DiskReport;
 use splitbrain::store::{MemberChange, Members, Replica};
@@ -321,30 +321,37 @@ fn expected_note(record: &FaultRecord) -> String {
 /// load never cuts a fault short on a busy machine.
 const LOAD_MAX: Duration = Duration::from_secs(60);
 
+/// Starts the faults of `plan`. Their events go to `events.jsonl` in the cluster's directory.
+pub(crate) fn start_plan(
+    cluster: &Arc<SleepCluster>,
+    plan: &PlannedRun,
+    status: watch::Receiver<ClusterStatus>,
+) -> (Injection, Arc<EventLog>) {
+    let clock = Clock::start();
+    let path = cluster.directory.path().join("events.jsonl");
+    let events = Arc::new(EventLog::create(&path, clock).unwrap());
+
+    let injector = Injector {
+        testbed: cluster.clone(),
+        status,
+        acknowledged: Box::new(|_| 0),
+        acknowledgements: Arc::default(),
+        events: events.clone(),
+        clock,
+    };
+    (injector.start(&plan.fault_plan()), events)
+}
+
 pub(crate) async fn run_plan<F: Future<Output = ()> + Send + 'static>(
     cluster: &Arc<SleepCluster>,
     plan: PlannedRun,
     meanwhile: impl FnOnce(watch::Sender<ClusterStatus>) -> F,
 ) -> (Vec<FaultRecord>, String) {
-    let clock = Clock::start();
-    let directory = cluster.directory.path();
-
-    let path = directory.join("events.jsonl");
-    let events = EventLog::create(&path, clock).unwrap();
-    let events = Arc::new(events);
+    let path = cluster.directory.path().join("events.jsonl");
     let text = || std::fs::read_to_string(&path).unwrap();
     let (roles, status) = watch::channel(status_led_by(NodeId(1), 1));
-    let acknowledged = Box::new(|_| 0);
-    let injector = Injector {
-        testbed: cluster.clone(),
-        status,
-        acknowledged,
-        acknowledgements: Arc::default(),
-        events: events.clone(),
-        clock,
-    };
     let last = plan.faults.iter().map(|fault| fault.start.earliest().duration()).max().unwrap();
-    let injection = injector.start(&plan.fault_plan());
+    let (mut injection, events) = start_plan(cluster, &plan, status);
     let meanwhile = tokio::spawn(meanwhile(roles.clone()));
     let ends = [" took effect: ", " had no effect: ", "\"skipped\""];
     let ended = |events: String| ends.map(|end| events.matches(end).count()).iter().sum::<usize>();
@@ -352,7 +359,7 @@ pub(crate) async fn run_plan<F: Future<Output = ()> + Send + 'static>(
     while ended(text()) < plan.faults.len() && tokio::time::Instant::now() < deadline {
         tokio::time::sleep(Duration::from_millis(5)).await;
     }
-    let (records, healed) = injection.finish().await;
+    let (records, healed) = injection.heal_all().await;
     healed.unwrap();
     meanwhile.await.unwrap();
     drop(roles);

@@ -59,6 +59,10 @@ pub struct Injection {
     /// Set to true when the load has ended, so that all faults are healed or skipped.
     over: watch::Sender<bool>,
     shared: Arc<SharedState>,
+    /// The records that [`Injection::heal_all`] has collected and not yet returned.
+    records: Vec<FaultRecord>,
+    /// The first error of the tasks that it has collected.
+    error: Option<anyhow::Error>,
 }
 
 impl Injector {
@@ -74,8 +78,13 @@ impl Injector {
             injector: self,
         });
 
-        let mut injection =
-            Injection { tasks: JoinSet::new(), over: watch::Sender::new(false), shared };
+        let mut injection = Injection {
+            tasks: JoinSet::new(),
+            over: watch::Sender::new(false),
+            shared,
+            records: Vec::new(),
+            error: None,
+        };
         let mut previous = None;
         for fault in plan.faults.iter().cloned() {
             let mut turn = Turn::default();
@@ -124,33 +133,31 @@ impl Injection {
         async move { _ = failed.subscribe().wait_for(|failed| *failed).await }
     }
 
-    /// Heals all active faults and returns a record for every planned fault. Failures of the target
-    /// are part of the records.
+    /// Heals all active faults, and returns a record for every fault that no earlier call has returned.
+    /// Failures of the target are part of the records. Further faults can be added afterwards.
     ///
     /// The second value is an error if the environment prevented an injection or a heal.
-    pub async fn finish(mut self) -> (Vec<FaultRecord>, anyhow::Result<()>) {
-        self.heal_all().await
-    }
-
-    /// Like [`Injection::finish`], but further faults can be added afterwards.
+    ///
+    /// If the future is dropped, the heals go on, and the next call returns their records.
     pub async fn heal_all(&mut self) -> (Vec<FaultRecord>, anyhow::Result<()>) {
         self.over.send_replace(true);
-
-        let mut records = Vec::new();
-        let mut result = Ok(());
         while let Some(joined) = self.tasks.join_next().await {
-            match joined {
-                Ok((record, done)) => {
-                    records.push(record);
-                    result = result.and(done);
+            let result = match joined {
+                Ok((record, result)) => {
+                    self.records.push(record);
+                    result
                 }
-                Err(crashed) => result = result.and(Err(crashed.into())),
+                Err(panicked) => Err(panicked.into()),
+            };
+            if let Err(error) = result {
+                self.error.get_or_insert(error);
             }
         }
         self.over.send_replace(false);
 
+        let mut records = std::mem::take(&mut self.records);
         records.sort_by_key(|record| record.id);
-        (records, result)
+        (records, self.error.take().map_or(Ok(()), Err))
     }
 }
 
