@@ -57,6 +57,9 @@ impl<S: Clone + PartialEq> Excerpt<S> {
     /// Finds the first answer that no order explains, the *refused* call, and a few calls that show
     /// why. `stuck` is the call at which the check failed. Returns `None` if one of the searches gives
     /// up.
+    ///
+    /// For example, a read returns 2 after the writes of 1, 2, 3 and 4 have ended. That answer would last
+    /// have been right after the write of 2, so the excerpt begins with that write.
     fn search<M: NondeterministicModel<State = S>>(
         model: &StateSets<'_, M>,
         calls: &Calls<M>,
@@ -72,29 +75,30 @@ impl<S: Clone + PartialEq> Excerpt<S> {
         let mut order = search::witness(model, &without_answer, budget).ok()?.concat();
         order.retain(|index| *index != refused);
 
-        // Replay that order up to the last call that ended before the refused one began. `earlier` is
-        // the number of replayed calls, and `states[n]` the state after `n` of them.
-        let has_ended =
+        // Replay that order up to the last call that ended before the refused one began. `states[n]` is
+        // the state after `n` calls.
+        let precedes_refused =
             |index: &usize| calls[*index].ended.is_some_and(|ended| ended < calls[refused].began);
-        let earlier = order.iter().rposition(has_ended).map_or(0, |last| last + 1);
+        let replayed = order.iter().rposition(precedes_refused).map_or(0, |last| last + 1);
         let mut states = vec![model.initial()];
-        for index in &order[..earlier] {
+        for index in &order[..replayed] {
             states.push(step(model, &states[states.len() - 1], &calls[*index])?);
         }
 
-        let legal =
+        // Prefer an excerpt from the last state in which the refused answer would have been right.
+        let legal_order =
             LegalOrder { model, calls: &calls, refused, order: &order, states: &states, budget };
-        // Prefer an excerpt from the last state in which the refused answer would have been right. If
-        // there is none, or the excerpt is too long, begin at the state in which the refused call
-        // began.
-        let is_legal_in = |state: &Vec<S>| step(model, state, &calls[refused]).is_some();
-        if let Some(last_legal) = states.iter().rposition(is_legal_in) {
-            let excerpt = legal.excerpt_since(last_legal);
+        let allows_answer = |state: &Vec<S>| step(model, state, &calls[refused]).is_some();
+        if let Some(position) = states.iter().rposition(allows_answer) {
+            let excerpt = legal_order.excerpt_since(position);
             if excerpt.calls.len() <= CALLS_MAX {
                 return Some(excerpt);
             }
         }
-        Some(legal.excerpt_since(earlier))
+
+        // There is no such state, or its excerpt is too long. Use the state in which the refused call
+        // began.
+        Some(legal_order.excerpt_since(replayed))
     }
 }
 

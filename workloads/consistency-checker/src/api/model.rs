@@ -204,6 +204,8 @@ type Recorded<M> =
     RecordedCall<<M as NondeterministicModel>::Input, <M as NondeterministicModel>::Output>;
 
 impl<M: NondeterministicModel> Specification<M::Input, M::Output> for M {
+    /// Checks that the recorded calls are linearizable under this model. Each partition, such as the calls
+    /// on one key, is checked by itself. A violation in one outweighs others that are undecided.
     fn judge(&self, recorder: &Recorder<M::Input, M::Output>, budget: Budget<'_>) -> Report {
         let mut recorded = recorder.calls();
         // A failed call had no effect, so it needs no place in the order.
@@ -265,13 +267,16 @@ enum PartitionResult {
     Violation(Report),
 }
 
-/// Searches for an order of the calls of the partition `name`.
+/// Decides whether the calls of one partition are linearizable, and explains a violation. `name` is `None`
+/// if the model has no partitions.
 fn judge_partition<M: NondeterministicModel>(
     model: &M,
     name: Option<&str>,
     recorded: &[Recorded<M>],
     budget: Budget<'_>,
 ) -> PartitionResult {
+    // A call may have several next states, so the search works on sets of possible states. Once these
+    // exceed their limit, every call is rejected, and the decision means nothing.
     let calls: Vec<_> = recorded.iter().map(as_call).collect();
     let limit = SetLimit::new(budget);
     let state_sets = StateSets { model, initial: model.initial(), limit: &limit };
@@ -307,7 +312,9 @@ fn as_call<I: Clone, O: Clone>(call: &RecordedCall<I, O>) -> Call<I, O> {
     Call { client, input: call.input.clone(), output, began: call.began, ended: call.ended() }
 }
 
-/// Builds the counterexample for a dead end. `calls` are the `recorded` ones, in the same order.
+/// Builds the counterexample for a search that failed at `dead_end`: an excerpt of a few calls, among them
+/// the *refused* one, whose answer no order explains. `calls[n]` is `recorded[n]` in the form of the
+/// search.
 fn explain<'m, M: NondeterministicModel>(
     model: &StateSets<'m, M>,
     recorded: &[Recorded<M>],
@@ -318,9 +325,8 @@ fn explain<'m, M: NondeterministicModel>(
     use crate::model::Model as _;
 
     let excerpt = Excerpt::find(model, calls, dead_end.refused, budget);
-    let show = |index: usize| model.show_call(&calls[index].input, calls[index].output.as_ref());
-    let shown =
-        |index: &usize| ShownCall::new(&recorded[*index], show(*index), *index == excerpt.refused);
+    let describe =
+        |index: usize| model.show_call(&calls[index].input, calls[index].output.as_ref());
 
     let mut sentences = Vec::new();
     if let Some(start) = &excerpt.start {
@@ -330,7 +336,7 @@ fn explain<'m, M: NondeterministicModel>(
     sentences.push(format!(
         "c{}'s \"{}\" is the first answer that no order of all calls explains.",
         recorded[excerpt.refused].client,
-        show(excerpt.refused)
+        describe(excerpt.refused)
     ));
     if let Some(before) = &excerpt.before {
         let before = model.show_state(before);
@@ -339,6 +345,10 @@ fn explain<'m, M: NondeterministicModel>(
         ));
     }
 
-    let calls = excerpt.calls.iter().map(shown).collect();
-    Counterexample { kind: AnomalyKind::NonLinearizable, calls, sentences }
+    let mut shown = Vec::with_capacity(excerpt.calls.len());
+    for &index in &excerpt.calls {
+        let is_refused = index == excerpt.refused;
+        shown.push(ShownCall::new(&recorded[index], describe(index), is_refused));
+    }
+    Counterexample { kind: AnomalyKind::NonLinearizable, calls: shown, sentences }
 }

@@ -32,7 +32,9 @@ pub fn check(history: &History) -> Option<Judgement> {
     let mut findings = Findings::new();
     for operation in operations() {
         let kind = match operation.outcome.as_invalid() {
+            // The value is no integer, and clients write only integers.
             Some((InvalidAnswer::Value, _)) => AnomalyKind::Phantom,
+            // The answer could not be parsed, although others to this kind of operation could.
             Some((InvalidAnswer::Form, _)) if understood.contains(&operation.op.kind()) => {
                 AnomalyKind::MalformedAnswer
             }

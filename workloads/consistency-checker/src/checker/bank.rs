@@ -146,34 +146,46 @@ impl<'h> TotalChecker<'h> {
     fn check_read(&mut self, operation: &Operation) {
         let Some(read) = totals(operation) else { return };
         // Skip a read of only some accounts. In an imported history, every read is meant to list all.
-        if !self.is_imported && read.accounts != self.opening.accounts {
+        let is_partial = !self.is_imported && read.accounts != self.opening.accounts;
+        if is_partial {
             return;
         }
 
-        // A read that finds no account may just be stale, and show the state before the opening.
-        let is_empty = read.absent == read.accounts;
-        if !is_empty {
-            self.record_accounts_exist(operation);
-        } else if !self.must_find_accounts(operation) {
+        // A read that finds no balance may just be stale, and show the state before the accounts were
+        // opened.
+        let found_no_balance = read.absent == read.accounts;
+        if found_no_balance && !self.must_find_accounts(operation) {
             return;
+        }
+        if !found_no_balance {
+            self.record_accounts_exist(operation);
         }
         self.reads += 1;
 
+        // A solvent bank has stricter rules: exactly the opened accounts have a balance, and none is
+        // negative.
+        let proof = self.compare_with_opening(operation, read);
+        let accounts_differ = proof.absent + proof.unknown > 0;
+        if proof.sum != self.opening.total
+            || found_no_balance
+            || (self.is_solvent && accounts_differ)
+        {
+            self.report(AnomalyKind::WrongTotal, operation.id, proof);
+        } else if self.is_solvent && proof.lowest < 0 {
+            self.report(AnomalyKind::Overdraft, operation.id, proof);
+        }
+    }
+
+    /// Returns what a read found, and how its accounts differ from the opened ones. That is the proof
+    /// if the read turns out to be wrong.
+    fn compare_with_opening(&self, operation: &Operation, read: ReadTotals) -> BankViolation {
         let opening = self.history.operation(self.opening.id);
         let unknown = if self.is_imported { unknown_accounts(operation, opening) } else { 0 };
         // The absent accounts are those that were read without a balance, and the opened ones that the
         // read does not list. It lists `read.accounts - unknown` of the opened ones.
         let absent = (read.absent + self.opening.accounts + unknown).saturating_sub(read.accounts);
         let ReadTotals { sum, lowest, .. } = read;
-        let proof =
-            BankViolation { sum, lowest, absent, unknown, ..BankViolation::new(self.opening) };
-
-        let has_other_accounts = absent + unknown > 0;
-        if sum != self.opening.total || is_empty || (self.is_solvent && has_other_accounts) {
-            self.report(AnomalyKind::WrongTotal, operation.id, proof);
-        } else if self.is_solvent && lowest < 0 {
-            self.report(AnomalyKind::Overdraft, operation.id, proof);
-        }
+        BankViolation { sum, lowest, absent, unknown, ..BankViolation::new(self.opening) }
     }
 
     /// Returns whether a read may not show the state from before the opening.
@@ -240,7 +252,9 @@ struct BalanceRange {
     deposited: i128,
 }
 
-/// Returns the first read of a balance that no subset of the earlier transfers explains.
+/// Returns the first read of a balance outside its possible range: from the initial balance minus all
+/// withdrawals so far, to the initial balance plus all deposits so far. `opening` is the transaction
+/// that wrote the initial balances.
 fn find_impossible_balance(
     history: &History,
     opening: OperationId,
@@ -253,15 +267,15 @@ fn find_impossible_balance(
         balances.start_from_read(first_read)?;
     }
 
-    let mut ended = 0;
+    let mut latest_end = 0;
     for operation in &history.operations {
         let Some(Reply::Transacted { results, succeeded }) = operation.reply() else { continue };
         let Op::Transaction(transaction) = &operation.op else { continue };
 
-        // A read can have seen the transfers that began before it ended. Included transfers cannot be
-        // removed again, so use the latest end so far. That can only widen the allowed ranges.
-        ended = ended.max(operation.ended().unwrap_or(SEQ_MAX));
-        balances.include_transfers_before(ended);
+        // A read can have seen the transfers that began before it ended. `balances` cannot drop a
+        // transfer again, so a read that ends before an earlier one gets the wider ranges of that one.
+        latest_end = latest_end.max(operation.ended().unwrap_or(SEQ_MAX));
+        balances.include_transfers_before(latest_end);
 
         if let Some(balance) = balances.find_impossible(transaction.side(*succeeded), results) {
             return Some((operation.id, balance));

@@ -12,7 +12,7 @@ use super::registry::{self, Role};
 use super::search::Budget;
 use super::staleness::{bounded, k_atomicity};
 use super::support::elements;
-use super::transactions::{Analysis, Holds, STRICT, forbidden_by, forbids, misses_rows};
+use super::transactions::{Analysis, Holds, STRICT, forbidden_by, forbids, may_miss_rows};
 use super::truncated;
 use super::{bank, counter, guarded, queue, rw_register, sessions};
 use crate::history::level::{self, Bound, LEVELS, Level, LevelSpec, Rule, RwEdges, Scope};
@@ -43,46 +43,68 @@ fn worst_first(verdict: Verdict) -> u8 {
     }
 }
 
-/// Checks a complete, non-empty history at a level that is not convergent.
+/// Checks a complete, non-empty history at any level but `eventual` and `regular`.
 fn judge_complete(history: &History, level: Level, budget: Budget<'_>) -> Judgement {
-    let judgement = if let Some(judgement) = judge_bank(history, level) {
-        judgement
-    } else if history.header.kind == Kind::Set && !level.applies_to_sets() {
-        judge_set(history, level, budget)
-    } else {
-        judge_by_rule(history, level, budget)
-    };
-
-    // Repeatable read lets a read by a condition miss rows, and the checkers cannot tell such a read
-    // from others. The violation may therefore be spurious.
-    if judgement.verdict == Verdict::Fail && misses_rows(history, level.spec) {
-        let why =
-            "a transaction missed something, which this level allows if it read by a condition";
-        return Judgement::unknown(level.name(), why);
+    let judgement = judge_by_kind(history, level, budget);
+    match judgement.verdict {
+        // Repeatable read lets a read by a condition miss rows, and the checkers cannot tell such a read
+        // from others. The violation may therefore be spurious.
+        Verdict::Fail if may_miss_rows(history, level.spec) => {
+            let why =
+                "a transaction missed something, which this level allows if it read by a condition";
+            Judgement::unknown(level.name(), why)
+        }
+        Verdict::Pass | Verdict::Fail => judgement,
+        Verdict::Unknown => {
+            fall_back_on_linearizability(history, level, budget).unwrap_or(judgement)
+        }
     }
-    if judgement.verdict != Verdict::Unknown {
+}
+
+/// Runs the checker that suits the kind of history: a bank, a set, or any other.
+fn judge_by_kind(history: &History, level: Level, budget: Budget<'_>) -> Judgement {
+    if let Some(judgement) = judge_bank(history, level) {
         return judgement;
     }
 
-    // The level's own checker could not decide. In two cases that of linearizability can, because a
-    // linearizable history keeps every level. The first is a history that reads nothing.
-    if has_only_writes(history) {
-        return named_after(level, check_linearizability(history, budget));
+    // The checkers of most levels know no sets, so a set must be translated for them.
+    let needs_translation = history.header.kind == Kind::Set && !level.applies_to_sets();
+    if needs_translation {
+        judge_set_as_registers(history, level, budget)
+    } else {
+        judge_by_rule(history, level, budget)
     }
-    // The second has a compare-and-set that failed without saying what it saw, which the dependency
-    // graph cannot represent. Only a pass counts: a weaker level may allow the violation.
-    if has_silent_mismatch(history) && !has_transactions(history) {
-        let strongest = check_linearizability(history, budget);
-        if strongest.verdict == Verdict::Pass {
-            return named_after(level, strongest);
-        }
-    }
-    judgement
 }
 
-/// Runs the checker that the rule of a level calls for.
+/// Tries the checker of linearizability on a history that the checker of `level` left undecided. That
+/// can help, because a linearizable history keeps every level. Returns `None` if the judgement of the
+/// level's own checker stands.
+fn fall_back_on_linearizability(
+    history: &History,
+    level: Level,
+    budget: Budget<'_>,
+) -> Option<Judgement> {
+    // A history that reads nothing gives the level's own checker nothing to check.
+    if has_only_writes(history) {
+        return Some(named_after(level, check_linearizability(history, budget)));
+    }
+
+    // The dependency graph cannot represent a compare-and-set that failed without saying what it saw.
+    // Only a pass counts: `level` may allow a violation of linearizability.
+    if has_silent_mismatch(history) && !has_transactions(history) {
+        let linearizability = check_linearizability(history, budget);
+        if linearizability.verdict == Verdict::Pass {
+            return Some(named_after(level, linearizability));
+        }
+    }
+    None
+}
+
+/// Runs the checker for the rule that defines a level. Some rules have a specialized checker; the
+/// others are judged on the graph of dependencies between the operations.
 fn judge_by_rule(history: &History, level: Level, budget: Budget<'_>) -> Judgement {
-    // The specialized checkers would rely on the order between clients, which is arbitrary here.
+    // The specialized checkers of such levels rely on the order between clients, which is arbitrary in
+    // a history without real time.
     if history.header.lacks_real_time && level.spec.needs_real_time() {
         return judge_by_dependencies(history, level, budget);
     }
@@ -97,6 +119,7 @@ fn judge_by_rule(history: &History, level: Level, budget: Budget<'_>) -> Judgeme
             // The guarantee may still follow from a stronger level.
             judge_by_dependencies(history, level, budget)
         }
+        // A compare-and-set that failed with a mismatch says nothing about the order of writes.
         (Rule::WriteOrder, _) => judge_by_dependencies(&without_mismatches(history), level, budget),
         (Rule::Atomicity, Some(Bound::Versions(versions))) => {
             k_atomicity::check(history, versions, budget)
@@ -149,7 +172,7 @@ fn has_only_writes(history: &History) -> bool {
 }
 
 /// Checks a set by translating each element to a register.
-fn judge_set(history: &History, level: Level, budget: Budget<'_>) -> Judgement {
+fn judge_set_as_registers(history: &History, level: Level, budget: Budget<'_>) -> Judgement {
     let registers = match elements::as_registers(history, |_| true) {
         Ok(registers) => registers,
         Err(why) => return Judgement::unknown(level.name(), why),
@@ -331,37 +354,57 @@ pub(crate) fn summarize_with<'h>(
         return None;
     }
 
+    // If the strongest level holds, all do.
     let strongest = strongest_level(history);
-    let verdict = judgements
-        .iter()
-        .filter(|judgement| checks_strongest_level(&judgement.checker))
-        .map(|judgement| judgement.verdict)
-        .reduce(Verdict::and)?;
+    let verdict = verdict_on_strongest_level(judgements)?;
     if verdict == Verdict::Pass {
         return Some(LevelSummary { proven: vec![strongest.name], ..LevelSummary::default() });
     }
     let refuted = if verdict == Verdict::Fail { Some(strongest.name) } else { None };
 
-    // An anomaly that every level forbids settles all of them.
+    // If the checkers found an anomaly that every level forbids, none holds.
     let levels = summarized_levels(strongest.scope);
-    let mut found = judgements.iter().flat_map(|judgement| judgement.found.keys().copied());
-    if let Some(kind) = found.find(|kind| levels.iter().all(|spec| forbids(spec, *kind))) {
+    if let Some(kind) = find_universal_anomaly(judgements, &levels) {
         return Some(LevelSummary::for_universal_anomaly(kind, strongest.scope));
     }
 
     // Otherwise decide each level on the dependency graph. Expensive ones may stay undecided.
-    let mut analysis = match analysis.map_or_else(|| Analysis::parse(history, budget), Ok) {
+    let parsed = match analysis {
+        Some(analysis) => Ok(analysis),
+        None => Analysis::parse(history, budget),
+    };
+    let mut analysis = match parsed {
         Ok(analysis) => analysis,
         Err(why) => return Some(LevelSummary::without_analysis(&levels, refuted, why)),
     };
     analysis.lower_budget();
 
+    // Without transactions the strongest level is linearizability. The counterexample of its checker
+    // explains a violation faster than the graph of the whole history does.
     let proof = match strongest.scope {
         Scope::Operations => explain_non_linearizable(history, judgements),
         _ => None,
     };
     let statuses = decide_levels(&mut analysis, &levels, refuted, proof.is_some());
     Some(summarize_statuses(&statuses, &analysis, strongest, proof))
+}
+
+/// Returns the combined verdict of the checkers of the strongest level, or `None` if none of them ran.
+fn verdict_on_strongest_level(judgements: &[Judgement]) -> Option<Verdict> {
+    judgements
+        .iter()
+        .filter(|judgement| checks_strongest_level(&judgement.checker))
+        .map(|judgement| judgement.verdict)
+        .reduce(Verdict::and)
+}
+
+/// Returns the first kind of anomaly in `judgements` that all `levels` forbid.
+fn find_universal_anomaly(
+    judgements: &[Judgement],
+    levels: &[&'static LevelSpec],
+) -> Option<AnomalyKind> {
+    let mut found = judgements.iter().flat_map(|judgement| judgement.found.keys().copied());
+    found.find(|kind| levels.iter().all(|spec| forbids(spec, *kind)))
 }
 
 /// Returns whether the levels are defined for an operation.
@@ -428,10 +471,14 @@ fn summarize_statuses(
     let violated = levels_where(statuses, |holds| matches!(holds, Holds::No(_)));
     let undecided = levels_where(statuses, |holds| *holds == Holds::Unknown);
 
+    // Omit a level that holds if a stronger one holds too, and a violated one if a weaker one is
+    // violated too.
     let proven = without_redundant(&holding, |spec, other| other.implies(spec));
     let broken = without_redundant(&violated, |spec, other| spec.implies(other));
     let open: Vec<&str> = undecided.iter().map(|spec| spec.name).collect();
 
+    // Only the first broken level is explained: by `proof` if that is about it, and else by its cycle of
+    // dependencies.
     let first_broken = statuses.iter().find(|status| broken.first() == Some(&status.spec.name));
     let why = match first_broken {
         Some(LevelStatus { spec, holds: Holds::No(cycle) }) => match proof {

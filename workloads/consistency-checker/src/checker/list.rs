@@ -441,16 +441,18 @@ impl ListChecker<'_, '_> {
                     self.report(AnomalyKind::Phantom, reader, 0, violation);
                 }
                 Some(append) if is_repeated => {
-                    let read = self.first_read_with_duplicate(value).unwrap_or(reader);
+                    // Later reads repeat the duplicate, so blame the first that shows it.
+                    let first = self.first_read_with_duplicate(value).unwrap_or(reader);
                     let violation =
-                        ListViolation::Duplicate { read, value, by: Some(append.time.by) };
-                    self.report(AnomalyKind::Duplicate, read, 0, violation);
+                        ListViolation::Duplicate { read: first, value, by: Some(append.time.by) };
+                    self.report(AnomalyKind::Duplicate, first, 0, violation);
                 }
                 Some(append) if append.failed => {
                     let failed = Some(append.time.by);
                     let violation = ListViolation::Unwritten { read: reader, value, failed };
                     self.report(AnomalyKind::AbortedRead, reader, 0, violation);
                 }
+                // Only this element is valid; all other arms reach the line below.
                 Some(_) => continue,
             }
             is_valid = false;
@@ -464,7 +466,8 @@ impl ListChecker<'_, '_> {
         self.list.reads.iter().find(twice).map(|read| read.time.by)
     }
 
-    /// Reports acknowledged elements that no read contains, although a read began after them.
+    /// Reports acknowledged elements that no read contains, although the last read began after them.
+    /// They are lost if that read shows the final state; otherwise the read is merely stale.
     fn check_lost(&mut self, longest: &ListRead<'_>) {
         let list = self.list;
         let Some(last_read) = list.reads.iter().map(|read| read.time).max_by_key(|time| time.begin)
@@ -474,15 +477,16 @@ impl ListChecker<'_, '_> {
 
         let mut seen: FxHashSet<Value> = FxHashSet::default();
         for read in &list.reads {
-            // Prefixes of the longest read add no elements.
-            if read.time.by == longest.time.by || !longest.values.starts_with(read.values) {
+            // To save time, skip the prefixes of the longest read, which add no elements.
+            let is_longest = read.time.by == longest.time.by;
+            if is_longest || !longest.values.starts_with(read.values) {
                 seen.extend(read.values);
             }
         }
 
         for (value, append) in &list.appends {
-            let is_missing = append.is_acknowledged() && !seen.contains(value);
-            if !is_missing || append.time.end >= last_read.begin {
+            let must_be_seen = append.is_acknowledged() && append.time.end < last_read.begin;
+            if !must_be_seen || seen.contains(value) {
                 continue;
             }
 
@@ -544,46 +548,50 @@ impl ListChecker<'_, '_> {
         }
     }
 
-    /// Reports two operations whose order in the list contradicts real time: `ended` completed before
-    /// `began` was invoked, but has the later position.
+    /// Reports two operations that ran in an impossible order: `first` had completed before `second` was
+    /// invoked, but the list shows that `second` took effect before it. Each is a read or an append, and
+    /// its position has the length of the list after it. The read `longest` gives the order of elements.
     fn report_inversion(
         &mut self,
         longest: &ListRead<'_>,
-        (ended, later): (Interval, Position),
-        (began, earlier): (Interval, Position),
+        (first, first_position): (Interval, Position),
+        (second, second_position): (Interval, Position),
     ) {
         // The element whose append gave the list this length.
         let element = |length: usize| longest.values[length - 1];
-        let span = began.begin - ended.end;
+        let span = second.begin - first.end;
 
-        // `earlier` is the position of `began`, and `later` that of `ended`. Each is a read or an
-        // append.
-        match (earlier.is_read, later.is_read) {
-            (true, false) => {
+        match (first_position.is_read, second_position.is_read) {
+            // An append, and then a read without its element.
+            (false, true) => {
                 let violation = ListViolation::MissedAppend {
-                    read: began.by,
-                    by: ended.by,
-                    value: element(later.length),
+                    read: second.by,
+                    by: first.by,
+                    value: element(first_position.length),
                     seen: longest.time.by,
                 };
-                self.report(AnomalyKind::StaleRead, began.by, span, violation);
+                self.report(AnomalyKind::StaleRead, second.by, span, violation);
             }
+            // A read, and then a shorter one.
             (true, true) => {
-                let value = element(earlier.length + 1);
+                let value = element(second_position.length + 1);
                 let violation =
-                    ListViolation::MissedEarlierRead { read: began.by, earlier: ended.by, value };
-                self.report(AnomalyKind::StaleRead, began.by, span, violation);
+                    ListViolation::MissedEarlierRead { read: second.by, earlier: first.by, value };
+                self.report(AnomalyKind::StaleRead, second.by, span, violation);
             }
-            (false, true) => {
-                let value = element(earlier.length);
-                let violation = ListViolation::FutureRead { read: ended.by, by: began.by, value };
-                self.report(AnomalyKind::FutureRead, ended.by, span, violation);
+            // A read, and then the append of one of its elements.
+            (true, false) => {
+                let value = element(second_position.length);
+                let violation = ListViolation::FutureRead { read: first.by, by: second.by, value };
+                self.report(AnomalyKind::FutureRead, first.by, span, violation);
             }
+            // An append, and then another one whose element is ahead of it in the list.
             (false, false) => {
-                let first = Element { value: element(earlier.length), by: began.by };
-                let second = Element { value: element(later.length), by: ended.by };
-                let violation = ListViolation::OutOfOrder { first, second, read: longest.time.by };
-                self.report(AnomalyKind::OutOfOrder, began.by, span, violation);
+                let ahead = Element { value: element(second_position.length), by: second.by };
+                let behind = Element { value: element(first_position.length), by: first.by };
+                let read = longest.time.by;
+                let violation = ListViolation::OutOfOrder { first: ahead, second: behind, read };
+                self.report(AnomalyKind::OutOfOrder, second.by, span, violation);
             }
         }
     }

@@ -47,7 +47,7 @@ pub(super) fn check_one(history: &History, guarantee: Guarantee, budget: Budget<
     judge(history, Some(guarantee), budget).unwrap_or_else(|why| Judgement::unknown(name, why))
 }
 
-/// Judges the guarantee `only`, or else all three. Fails with the reason why it cannot.
+/// Judges the session guarantee `only`, or else all three. Fails with the reason why it cannot.
 fn judge(
     history: &History,
     only: Option<Guarantee>,
@@ -55,16 +55,20 @@ fn judge(
 ) -> Result<Judgement, String> {
     expect_sequential(history)?;
     let writes = writes_by_value(history)?;
-    let mut findings = Findings::new();
-    // A single guarantee does not depend on real time, and local reads must keep it too.
-    let judges_all = only.is_none();
-    find_unwritten(history, &writes, judges_all, &mut findings);
 
-    // Each read is reported only once.
+    // A guarantee that is judged by itself does not depend on real time, and local reads must keep it
+    // like any others.
+    let uses_real_time = only.is_none();
+    let are_local_apart = only.is_none();
+
+    let mut findings = Findings::new();
+    find_unwritten(history, &writes, uses_real_time, &mut findings);
+
+    // The checker of transactions finds the reads that missed a write. Each read is reported only once.
     let mut reported: FxHashSet<OperationId> = findings.iter().map(|found| found.culprit).collect();
-    let sessions = as_sessions(history, &reported, judges_all);
+    let sessions = as_sessions(history, &reported, are_local_apart);
     let analysis = Analysis::parse(&sessions, budget)?;
-    let guarantees = if judges_all { &GUARANTEES[..] } else { only.as_slice() };
+    let guarantees = if only.is_none() { &GUARANTEES[..] } else { only.as_slice() };
     let mut is_complete = true;
     for guarantee in guarantees {
         let (missed, are_all_judged) = analysis.missed_writes(*guarantee);
@@ -77,29 +81,45 @@ fn judge(
         }
     }
 
+    let (reads, writes) = count_reads_and_writes(history);
+    let (verdict, summary) = summarize(only, reads, writes, is_complete);
+    let name = only.map_or(NAME, |guarantee| AnomalyKind::from(guarantee).name());
+    let judgement = findings.judge(name, verdict, summary, |candidate| explain(history, candidate));
+    Ok(judgement.with_counts(&[("reads", reads), ("writes", writes)]))
+}
+
+/// Counts the answered reads and the acknowledged writes of all sessions.
+fn count_reads_and_writes(history: &History) -> (u64, u64) {
     let answered = history
         .operations
         .iter()
         .filter(|operation| is_in_session(operation) && operation.reply().is_some());
     let reads = answered.clone().filter(|operation| operation.op.is_read()).count() as u64;
     let writes = answered.count() as u64 - reads;
+    (reads, writes)
+}
 
-    let (verdict, summary) = if reads == 0 || writes == 0 {
+/// Returns the verdict and the summary for the case that there is no anomaly. `is_complete` says whether
+/// all reads were judged.
+fn summarize(
+    only: Option<Guarantee>,
+    reads: u64,
+    writes: u64,
+    is_complete: bool,
+) -> (Verdict, String) {
+    if reads == 0 || writes == 0 {
         let why = "nothing was read or nothing was written, so nothing can be checked";
-        (Verdict::Unknown, why.to_string())
-    } else if !is_complete {
-        (Verdict::Unknown, "the budget ended before all reads were judged".to_string())
-    } else {
-        let kept = match only {
-            Some(_) => "kept the promise",
-            None => "saw their session's own writes and never went back",
-        };
-        (Verdict::Pass, format!("{} {kept}", counted(reads, "read")))
-    };
+        return (Verdict::Unknown, why.to_string());
+    }
+    if !is_complete {
+        return (Verdict::Unknown, "the budget ended before all reads were judged".to_string());
+    }
 
-    let name = only.map_or(NAME, |guarantee| AnomalyKind::from(guarantee).name());
-    let judgement = findings.judge(name, verdict, summary, |candidate| explain(history, candidate));
-    Ok(judgement.with_counts(&[("reads", reads), ("writes", writes)]))
+    let kept = match only {
+        Some(_) => "kept the promise",
+        None => "saw their session's own writes and never went back",
+    };
+    (Verdict::Pass, format!("{} {kept}", counted(reads, "read")))
 }
 
 /// The final local reads visit every node in turn, so they belong to no session.
@@ -205,7 +225,8 @@ fn writes_by_value(history: &History) -> Result<FxHashMap<(&Key, Value), &Operat
 }
 
 /// Builds the anomaly of a wrong read. A read of a value that was never written has no proof. For a future
-/// read, the proof names the write that it saw; otherwise one that it missed.
+/// read, `proof.write` is the write that it saw. Otherwise it is one that the read missed, and
+/// `proof.older` is the write that it returned instead, unless it found the key absent.
 fn explain(history: &History, candidate: &Candidate<Option<MissedWrite>>) -> Anomaly {
     let read = history.operation(candidate.culprit);
     let key = read.op.key();
@@ -230,6 +251,8 @@ fn explain(history: &History, candidate: &Candidate<Option<MissedWrite>>) -> Ano
             };
             vec![format!("{older}{}; then {saw}.", explanation::changed(write))]
         }
+        // Monotonic reads or writes: the read contradicts `proof.by`, an earlier operation of its
+        // session, which had made or seen the write `proof.seen`.
         _ => {
             operations.extend([proof.by, proof.seen]);
             explain_non_monotonic(history, proof, &saw)

@@ -166,7 +166,8 @@ fn classify_writes(
     }
 }
 
-/// Finds acknowledged writes that are on no replica at the end, although no write superseded them.
+/// Finds acknowledged writes that are on no replica at the end, although no write superseded them. A
+/// write supersedes the values that its client had read.
 pub fn check_lost(history: &History) -> Judgement {
     const NAME: &str = lost_write::NAME;
     if let Some(unknown) = unjudged(NAME, history) {
@@ -178,6 +179,7 @@ pub fn check_lost(history: &History) -> Judgement {
     };
 
     let finals = FinalReads::for_durability(history);
+    // Concurrent writes are all kept as siblings, so the number that conflicts discarded stays zero.
     let mut tally = Tally { discarded: Some(0), ..Tally::default() };
     let mut findings = Findings::new();
     for (key, writes) in writes {
@@ -204,8 +206,8 @@ pub fn check_lost(history: &History) -> Judgement {
     })
 }
 
-/// Finds values that all replicas hold at the end, although a write superseded them. If only some
-/// hold one, that is a divergence.
+/// Finds values that all replicas hold at the end, although a write superseded them: its client had
+/// read them before. If only some replicas hold one, the checker `agreement` reports a divergence.
 pub fn check_superseded(history: &History) -> Judgement {
     if let Some(unknown) = unjudged(SUPERSEDED, history) {
         return unknown;

@@ -382,7 +382,8 @@ impl Reader {
         }
     }
 
-    /// Opens an operation. A probe is only counted.
+    /// Adds the operation that a client invokes, and leaves it open. A *probe*, an operation with which the
+    /// harness examines the store, is left out of the history, and its event is only counted.
     fn invoke(
         &mut self,
         invoked: Timestamp,
@@ -399,8 +400,8 @@ impl Reader {
             return Ok(());
         }
 
-        // The header counts only the probe events before the last recorded event, because only those
-        // leave gaps in the sequence numbers.
+        // The header says how many gaps in the sequence numbers are due to probes. A probe's event becomes
+        // a gap only when a kept event follows it, so the count is copied here.
         self.header.probe_events = self.probe_events;
 
         let Ok(number) = u32::try_from(self.operations.len()) else {
@@ -424,7 +425,9 @@ impl Reader {
         Ok(())
     }
 
-    /// Ends the open operation of a client. A probe is only counted.
+    /// Ends the open operation of a client. `node` answered it, after a redirect from `via` if there was
+    /// one. A *probe*, an operation with which the harness examines the store, is left out of the history,
+    /// and its event is only counted.
     fn complete(
         &mut self,
         stamp: Timestamp,
@@ -439,8 +442,8 @@ impl Reader {
             return Ok(());
         }
 
-        // The header counts only the probe events before the last recorded event, because only those
-        // leave gaps in the sequence numbers.
+        // The header says how many gaps in the sequence numbers are due to probes. A probe's event becomes
+        // a gap only when a kept event follows it, so the count is copied here.
         self.header.probe_events = self.probe_events;
 
         let Some(ClientState::Open(id, _)) = self.clients.get(&client) else {

@@ -560,8 +560,9 @@ impl TryFrom<String> for Level {
 impl FromStr for Level {
     type Err = String;
 
-    /// Parses `NAME` or `NAME=BOUND`. Depending on the level, the bound is an age, a number of writes or a
-    /// conflict rule.
+    /// Parses `NAME` or `NAME=BOUND`. Two levels need a bound: an age in `bounded-staleness=500ms`, and a
+    /// number of writes in `k-atomicity=2`. Convergent levels may have a conflict rule as their bound, as
+    /// in `eventual=last-writer-wins`.
     fn from_str(text: &str) -> Result<Self, String> {
         let (name, bound) = match text.split_once('=') {
             Some((name, bound)) => (name, Some(bound)),

@@ -84,10 +84,11 @@ impl Model for Queue {
         Vec::new()
     }
 
+    /// Returns the elements after a call on a queue with the elements `held`, or `None` if the call cannot
+    /// have this output. An `output` of `None` is unknown, and matches any response.
     fn step(&self, held: &Vec<Key>, input: &Input, output: Option<&Output>) -> Option<Vec<Key>> {
         let mut after = held.clone();
         match (input, output) {
-            // An output of `None` is unknown, and matches any response.
             (Input::Enqueue(element), None | Some(Output::Done)) => {
                 self.enqueue(&mut after, element)
             }
@@ -100,8 +101,8 @@ impl Model for Queue {
                 after.remove(self.dequeue_position(held, element)?);
             }
 
-            // An indeterminate dequeue removes the head of a FIFO queue, and otherwise the element
-            // that its input names.
+            // A dequeue of unknown outcome removes the head of a FIFO queue. From an unordered queue, it
+            // removes the element that its input names.
             (Input::Dequeue(_), None) if self.order == Order::FirstIn => {
                 if !held.is_empty() {
                     after.remove(0);

@@ -93,14 +93,14 @@ impl Model for Register {
         }
     }
 
-    /// Returns whether the value that `cause` wrote may be the reason for the output of the call
-    /// `seen`.
+    /// Returns whether the value that the call `cause` wrote may be the reason for the output of the call
+    /// `observer`, as a write of 7 is for a read that returns 7. A counterexample keeps such causes.
     fn explains(
         &self,
-        (cause, answer): CallView<'_, Self>,
-        (seen, output): CallView<'_, Self>,
+        (cause, cause_output): CallView<'_, Self>,
+        (observer, output): CallView<'_, Self>,
     ) -> bool {
-        if self.is_read_only(cause, answer) {
+        if self.is_read_only(cause, cause_output) {
             return false;
         }
         let written = match cause.action {
@@ -109,13 +109,14 @@ impl Model for Register {
             Action::CompareAndSet(_, value) => Some(value),
         };
 
-        match (seen.action, output) {
+        match (observer.action, output) {
             (Action::Read, Some(Output::Held(value))) => *value == written,
             (Action::CompareAndSet(expect, _), Some(Output::Swapped(value))) => {
                 written == expect || written == *value
             }
             (Action::CompareAndSet(..), Some(Output::Refused(value))) => *value == written,
             (Action::CompareAndSet(expect, _), Some(Output::RefusedSilently)) => written != expect,
+            // A compare-and-set of unknown outcome can take effect only if it finds the expected value.
             (Action::CompareAndSet(expect, _), None) => written == expect,
             (Action::Read | Action::Write(_), _) => false,
             // An output of the wrong form is illegal regardless of other calls.
@@ -204,6 +205,7 @@ pub fn calls(history: &History, ids: &[OperationId]) -> Vec<(OperationId, CallOf
 
 /// Converts an operation to a call on a register, or returns `None` if it says nothing about one.
 fn to_call(operation: &Operation) -> Option<CallOf<Register>> {
+    // A read of one node's own state may be stale, so it needs no place in the order.
     if operation.op.is_local() {
         return None;
     }
@@ -219,6 +221,7 @@ fn to_call(operation: &Operation) -> Option<CallOf<Register>> {
         Outcome::Ok(Reply::Compared { swapped: false, observed }) => {
             Some(Output::Refused(*observed))
         }
+        // Unlike other failures, a mismatch shows that the register did not hold the expected value.
         Outcome::Fail(reason) if is_swap && &*reason.0 == Reason::MISMATCH => {
             Some(Output::RefusedSilently)
         }

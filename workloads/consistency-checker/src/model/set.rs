@@ -52,6 +52,8 @@ impl Model for Set {
         BTreeSet::new()
     }
 
+    /// Returns the elements after a call on a set with the elements `held`, or `None` if the call cannot
+    /// have this output. An `output` of `None` is unknown, and matches any response.
     fn step(
         &self,
         held: &BTreeSet<Value>,

@@ -17,6 +17,10 @@
 use super::{Condition, Key, Op, Reply, Step, StepReply, Transaction, Value};
 
 /// Translates a queue operation to a transaction or list. Returns `None` for any other operation.
+///
+/// A queue has one key for the element at each position, and the keys `head` and `tail` with the positions
+/// of the next dequeue and enqueue. `at` is the position that the client expects. If that is outdated, the
+/// transaction changes nothing and reads the current one.
 pub fn encoded(op: &Op) -> Option<Op> {
     Some(match op {
         // The condition is that the tail is at the position `at`. An absent tail means 0.

@@ -148,38 +148,33 @@ impl CounterHistory {
         Ok(())
     }
 
-    /// Builds the order that the sums force, lowest sum first, and compares it with real time.
+    /// Reports where the sums contradict the increments or real time. Each increment adds one, so the
+    /// sums force an order: the increment to 1, the reads of 1, the increment to 2, and so on. A sum
+    /// that no increment returned is assigned to an increment whose result is unknown.
     fn check(&self, findings: &mut Findings<CounterViolation>) {
         let mut unassigned = UnassignedIncrements::new(&self.unnumbered);
         let mut order = ForcedOrder::new();
-        // The previous sum, which is also the number of increments assigned so far.
-        let mut below = 0;
+        let mut previous_sum = 0;
         // Once the sums contradict the increments, no more increments are assigned.
         let mut is_broken = false;
 
+        // The deadline of a sum is the first completion of an operation that saw at least that sum.
         for ((&sum, observations), deadline) in self.by_sum.iter().zip(self.deadlines()) {
             is_broken |= report_same_sum(observations, findings);
             is_broken |= report_too_low(sum, observations, findings);
 
-            // Each sum up to this one that no increment returned must come from an increment of unknown
-            // sum that began by the deadline. That includes this sum if it was only read.
-            let was_returned = observations.iter().any(|observation| !observation.is_read);
-            let missing = sum - below - i64::from(was_returned);
-            for filled in 0..missing {
+            // If 5 follows 2, then 3 and 4 need an increment, and so does 5 if it was only read.
+            let has_increment = observations.iter().any(|observation| !observation.is_read);
+            let missing = sum - previous_sum - i64::from(has_increment);
+            for assigned in 0..missing {
                 if is_broken {
                     break;
                 }
-                is_broken = match unassigned.take_first_ended(deadline.end) {
-                    // There is one. It must not have ended before an operation with a lower sum began.
-                    Some(end) => report_missed(&order, end, findings),
-                    None => {
-                        report_too_high(deadline.by, below + filled, findings);
-                        true
-                    }
-                };
+                let old_sum = previous_sum + assigned;
+                is_broken = !unassigned.assign_next(old_sum, deadline, &order, findings);
             }
 
-            below = sum;
+            previous_sum = sum;
             extend_order(&mut order, observations, findings);
         }
 
@@ -219,6 +214,25 @@ impl UnassignedIncrements {
         let mut upcoming = increments.to_vec();
         upcoming.sort_unstable_by_key(|increment| (increment.begin, increment.by));
         UnassignedIncrements { upcoming: upcoming.into_iter().peekable(), begun: BinaryHeap::new() }
+    }
+
+    /// Assigns an increment that raised the counter from `old_sum`, after all operations in `order`.
+    /// Returns whether that is possible, and reports why if not.
+    fn assign_next(
+        &mut self,
+        old_sum: i64,
+        deadline: Deadline,
+        order: &ForcedOrder<bool>,
+        findings: &mut Findings<CounterViolation>,
+    ) -> bool {
+        let Some(end) = self.take_first_ended(deadline.end) else {
+            report_too_high(deadline.by, old_sum, findings);
+            return false;
+        };
+
+        // The increment must not have ended before an operation with a lower sum began.
+        let was_missed = report_missed(order, end, findings);
+        !was_missed
     }
 
     /// Of the increments that had begun by `deadline`, removes the one that ended first, and returns

@@ -39,7 +39,8 @@ impl SubsetSums {
         self.bounds = (least + amount.min(0), greatest + amount.max(0));
 
         let Some(ranges) = &mut self.ranges else { return };
-        // A subset either leaves the amount out, or includes it, which shifts its sum.
+        // A subset either leaves the amount out, or includes it, which shifts its sum. The ranges count
+        // in multiples of `divisor`, which divides all amounts.
         let shift = amount / self.divisor;
         for index in 0..ranges.len() {
             let (first, last) = ranges[index];

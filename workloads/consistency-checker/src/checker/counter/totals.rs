@@ -79,7 +79,7 @@ pub fn check(history: &History) -> Judgement {
     };
 
     let mut findings = Findings::new();
-    let mut unordered = Vec::new();
+    let mut non_linearizable = Vec::new();
     let mut adds = 0;
     let mut reads = 0;
     for counter in counters.values() {
@@ -90,14 +90,15 @@ pub fn check(history: &History) -> Judgement {
         // order.
         let found_before = findings.count();
         counter.check_bounds(level, &mut findings);
-        if level == CounterLevel::Linearizable && findings.count() == found_before {
-            unordered.extend(counter.find_non_linearizable());
+        let are_within_bounds = findings.count() == found_before;
+        if level == CounterLevel::Linearizable && are_within_bounds {
+            non_linearizable.extend(counter.find_non_linearizable());
         }
     }
 
     let (verdict, summary) = summarize(level, adds, reads);
     let judgement = findings.judge(NAME, verdict, summary, |candidate| explain(history, candidate));
-    with_anomalies(judgement, unordered).with_counts(&[("adds", adds), ("reads", reads)])
+    with_anomalies(judgement, non_linearizable).with_counts(&[("adds", adds), ("reads", reads)])
 }
 
 /// What the reads of a counter must satisfy.
@@ -181,7 +182,8 @@ impl<'h> CounterOperations<'h> {
         operations.sort_unstable_by_key(|operation| operation.id);
         let calls: Vec<CallOf<Counter>> = operations.iter().copied().map(as_call).collect();
 
-        // Equal amounts need no search, so the budget is not used and there is always a decision.
+        // Every add is of 1, and `decide` needs no search for equal amounts. So the budget is not used,
+        // and there is always a decision.
         let model = Counter { initial: 0 };
         let Decision::Impossible(dead_end) = additions::decide(&model, &calls, Budget::default())
         else {
@@ -189,6 +191,7 @@ impl<'h> CounterOperations<'h> {
         };
         let proof = additions::explain(&model, &calls, &dead_end).expect("the amounts are equal");
 
+        // The anomaly shows all reads of the proof, but only its first few adds.
         let involved = proof.calls.iter().map(|index| operations[*index]);
         let shown_reads = involved.clone().filter(|operation| operation.op.is_read());
         let shown_adds = involved.filter(|operation| !operation.op.is_read()).take(ADDS_SHOWN);

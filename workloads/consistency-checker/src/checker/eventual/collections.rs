@@ -140,6 +140,7 @@ pub(super) fn check_writes(history: &History) -> Judgement {
     collections.sort_unstable_by_key(|(key, _)| *key);
 
     let is_set = history.header.kind == Kind::Set;
+    // Adds never conflict, so the number that conflicts discarded stays zero.
     let mut tally = Tally { discarded: Some(0), ..Tally::default() };
     let mut findings = Findings::new();
     for (key, Collection { acknowledged, .. }) in collections {

@@ -13,40 +13,52 @@ use crate::checker::support::time::{begin, end};
 use crate::history::{Operation, OperationId};
 
 /// Returns the acknowledged writes that conflict with the next one, in order of invocation. Two writes
-/// conflict if they went to different sites, and either overlapped in time, or the site of the second
-/// had last returned a value older than the first.
+/// conflict if they went to different sites (nodes), and either overlapped in time, or the site of the
+/// second had last returned a value older than the first.
 pub(super) fn in_conflict(register: &Register<'_>, operations: &[&Operation]) -> Vec<OperationId> {
     let mut conflicts = Vec::new();
-    // The last acknowledged write so far.
-    let mut previous: Option<&Operation> = None;
-    // The sites that have returned an older value since `previous` was acknowledged.
+    let mut last_write: Option<&Operation> = None;
+    // The sites whose latest answer since the acknowledgement of `last_write` was an older value.
     let mut behind: Vec<Site> = Vec::new();
 
     for operation in operations {
         let site = Site::handling(operation);
 
-        // An answer after `previous` was acknowledged shows whether its site is behind.
-        if let Some(previous) = previous
-            && end(previous) < begin(operation)
-            && let Some(value) = observed(operation)
-            && let Some((_, source)) = register.source(value, operation)
+        if let Some(write) = last_write
+            && let Some(is_older) = returned_older_value(register, operation, write)
         {
             behind.retain(|other| *other != site);
-            if source.begin < begin(previous) {
+            if is_older {
                 behind.push(site);
             }
         }
 
-        if is_acknowledged(operation) {
-            if let Some(previous) = previous
-                && Site::handling(previous) != site
-                && (begin(operation) < end(previous) || behind.contains(&site))
-            {
-                conflicts.push(previous.id);
-            }
-            previous = Some(*operation);
-            behind.clear();
+        if !is_acknowledged(operation) {
+            continue;
         }
+        if let Some(write) = last_write {
+            let is_concurrent = begin(operation) < end(write) || behind.contains(&site);
+            if Site::handling(write) != site && is_concurrent {
+                conflicts.push(write.id);
+            }
+        }
+        last_write = Some(*operation);
+        behind.clear();
     }
     conflicts
+}
+
+/// Returns whether `read` returned a value that was sent before `write`. Returns `None` if `read` says
+/// nothing about that: it began before `write` was acknowledged, or returned no value that a write
+/// explains.
+fn returned_older_value(
+    register: &Register<'_>,
+    read: &Operation,
+    write: &Operation,
+) -> Option<bool> {
+    if begin(read) <= end(write) {
+        return None;
+    }
+    let (_, version) = register.source(observed(read)?, read)?;
+    Some(version.begin < begin(write))
 }

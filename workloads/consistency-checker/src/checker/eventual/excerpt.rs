@@ -12,7 +12,9 @@ use crate::history::{History, Operation, OperationId, Operations};
 use crate::operation::{Key, Op, Outcome, Reply, Value};
 use crate::verdict::{Anomaly, AnomalyKind};
 
-/// Returns the excerpt of `history` that shows `anomaly`.
+/// Returns a small history in which the second checker can confirm `anomaly`: the operations of its
+/// proof, and a write for each value on which it rests. Without those writes, any read would look like
+/// a phantom.
 pub(crate) fn extract(history: &History, anomaly: &Anomaly) -> History {
     let proof: Vec<&Operation> =
         anomaly.operations.iter().map(|id| history.operation(*id)).collect();
@@ -23,19 +25,11 @@ pub(crate) fn extract(history: &History, anomaly: &Anomaly) -> History {
         .filter(|operation| is_on_same_object(operation, key, &proof))
         .collect();
 
-    // Add a write for each value that needs one.
     let mut values = values_to_explain(anomaly.kind, &proof, &related);
-    let writers = first_writers(&related);
-    let proof_writers = first_writers(&proof);
-    let mut operations: BTreeMap<OperationId, Operation> =
-        proof.iter().map(|operation| (operation.id, (*operation).clone())).collect();
-    for value in values.iter().filter(|value| !proof_writers.contains_key(*value)) {
-        if let Some(writer) = writers.get(value) {
-            operations.entry(writer.id).or_insert_with(|| unconditional(writer));
-        }
-    }
+    let operations = with_writes_of(&values, &proof, &related);
 
-    // Remove all other elements from the lists, where they would look like phantoms.
+    // The lists that were read keep only these values and those that the proof adds. Other elements
+    // have no write in the excerpt.
     values.extend(proof.iter().filter_map(|add| written(add)?));
     let mut excerpt = Vec::new();
     for (mut operation, id) in operations.into_values().zip(0..) {
@@ -47,6 +41,25 @@ pub(crate) fn extract(history: &History, anomaly: &Anomaly) -> History {
 
     let operations = Operations::in_order(excerpt);
     History { header: history.header.clone(), operations, complete: true }
+}
+
+/// Returns the operations of `proof` by ID. For each of `values` that they do not write, adds its first
+/// write among `related`, if there is one.
+fn with_writes_of(
+    values: &[Value],
+    proof: &[&Operation],
+    related: &[&Operation],
+) -> BTreeMap<OperationId, Operation> {
+    let writers = first_writers(related);
+    let proof_writers = first_writers(proof);
+    let mut operations: BTreeMap<OperationId, Operation> =
+        proof.iter().map(|operation| (operation.id, (*operation).clone())).collect();
+    for value in values.iter().filter(|value| !proof_writers.contains_key(*value)) {
+        if let Some(writer) = writers.get(value) {
+            operations.entry(writer.id).or_insert_with(|| unconditional(writer));
+        }
+    }
+    operations
 }
 
 /// Returns whether an operation is on `key`, or on an element of a set that `proof` reads.

@@ -131,6 +131,16 @@ struct Window<'h> {
     chain: Chain<'h>,
 }
 
+impl<'h> Window<'h> {
+    /// Returns a window of `version` in which `write` was sent, and no other write.
+    fn holding_only(write: &Operation, version: usize, chain: Chain<'h>) -> Self {
+        // The bounds are exclusive.
+        let from = begin(write) - 1;
+        let until = begin(write) + 1;
+        Window { version, site: Site::Anywhere, from, until, seen: None, chain }
+    }
+}
+
 /// A write that may have taken effect, or the initial absence.
 pub(super) struct Version<'h> {
     pub(super) value: Option<Value>,
@@ -270,7 +280,7 @@ impl<'h> Register<'h> {
     /// read; the writes that were sent in it overwrote that version. Windows that need no read come
     /// first, because their proofs are shorter.
     fn open_windows(&self, rule: &Rule, operations: &[&'h Operation]) -> Vec<Window<'h>> {
-        // Every write overwrote the initial absence.
+        // Every write overwrote version 0, the initial absence.
         let mut windows = vec![Window {
             version: 0,
             site: Site::Anywhere,
@@ -300,40 +310,26 @@ impl<'h> Register<'h> {
         windows
     }
 
-    /// Adds the windows, the periods in which writes overwrite a version, that a read or a
-    /// compare-and-set opens. They are for the version that it returned. If an unanswered
-    /// compare-and-set wrote that version, the read proves that it took effect, so the version that it
-    /// replaced gets windows too, and so on.
+    /// Adds the windows that a read or a compare-and-set opens. A window is a period in which the
+    /// writes that are sent overwrite a version, here the one that `read` returned.
+    ///
+    /// A read can reveal more. If `cas 1->2` got no answer, a read of 2 proves that it took effect, and
+    /// so has seen 1 as well. Then 1 gets windows too, and so on. `chain` collects such
+    /// compare-and-sets for the proof.
     fn open_read_windows(&self, rule: &Rule, read: &'h Operation, windows: &mut Vec<Window<'h>>) {
         let Some(mut value) = observed(read) else { return };
         let mut chain: Chain<'h> = Chain::default();
 
-        loop {
-            // If several writes have this value, the read does not tell which of them was seen.
-            let sources = self.sources(value, read);
-            let version = sources.start;
-            let [Version { writer: Some(writer), .. }] = self.versions[sources] else { return };
-            if writer.id == read.id {
-                return;
-            }
-
-            if is_acknowledged(read) {
-                // `read` is itself a write, a successful compare-and-set, and so overwrote the version.
-                // The bounds are exclusive, so this window holds no other write.
-                let from = begin(read) - 1;
-                let until = begin(read) + 1;
-                windows.push(Window {
-                    version,
-                    site: Site::Anywhere,
-                    from,
-                    until,
-                    seen: None,
-                    chain,
-                });
+        while let Some((version, writer)) = self.only_write_seen(value, read) {
+            // A successful compare-and-set is a write too, and has itself overwritten the version.
+            let has_swapped = is_acknowledged(read);
+            if has_swapped {
+                windows.push(Window::holding_only(read, version, chain));
             }
             windows.push(Window { chain, ..rule.window(version, read) });
 
-            // Continue with the value that an unanswered compare-and-set replaced.
+            // Continue with the value that an unanswered compare-and-set replaced, but not under
+            // `regular`, where a write counts only from its acknowledgement.
             let Op::CompareAndSet { expect, .. } = writer.op else { return };
             if writer.reply().is_some() || rule.after_acknowledgement {
                 return;
@@ -343,6 +339,19 @@ impl<'h> Register<'h> {
             *free = Some(writer);
             value = expect;
         }
+    }
+
+    /// Returns the index and the write of the version with this value that `read` saw. Returns `None`
+    /// unless exactly one version can be meant, and another operation than `read` wrote it.
+    fn only_write_seen(
+        &self,
+        value: Option<Value>,
+        read: &Operation,
+    ) -> Option<(usize, &'h Operation)> {
+        let sources = self.sources(value, read);
+        let version = sources.start;
+        let [Version { writer: Some(writer), .. }] = self.versions[sources] else { return None };
+        (writer.id != read.id).then_some((version, writer))
     }
 
     /// Returns the acknowledged writes that were sent in a window, in order of invocation.

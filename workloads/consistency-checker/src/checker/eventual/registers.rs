@@ -36,8 +36,11 @@ fn by_key(history: &History) -> Vec<Vec<&Operation>> {
     keys
 }
 
-/// Finds the wrong reads, and returns the number of reads. `regular` is the conflict rule if reads
-/// must be up to date.
+/// Reports the reads of values that no write explains, and the compare-and-sets that contradict
+/// themselves. Returns the number of reads.
+///
+/// If reads must be up to date, `regular` has the rule that says which write overwrites which, and stale
+/// reads are reported too. Local reads may always be stale.
 pub(super) fn check_reads<'h>(
     history: &'h History,
     regular: Option<Conflicts>,
@@ -47,7 +50,7 @@ pub(super) fn check_reads<'h>(
     let mut reads = 0;
 
     for operations in by_key(history) {
-        // Without a rule no version counts as overwritten, so no read is reported as stale.
+        // Without a rule no write counts as overwritten, so no read is reported as stale.
         let register = match &rule {
             Some(rule) => Register::with_overwrites(rule, &operations),
             None => Register::new(&operations),
@@ -63,10 +66,13 @@ pub(super) fn check_reads<'h>(
             }
 
             check_comparison(read, value, findings);
-            match register.source(value, read) {
-                None => unwritten.push((read, value)),
-                Some((_, source)) if !may_be_stale => check_freshness(read, source, findings),
-                Some(_) => {}
+            // `source` finds the write that best explains the value.
+            let Some((_, version)) = register.source(value, read) else {
+                unwritten.push((read, value));
+                continue;
+            };
+            if !may_be_stale {
+                check_freshness(read, version, findings);
             }
         }
         report_unwritten(&operations, &unwritten, findings);
@@ -173,6 +179,7 @@ impl<'r, 'h> RegisterAudit<'r, 'h> {
         let key = operations[0].op.key();
         let writes: Vec<&Operation> =
             operations.iter().copied().filter(|write| is_acknowledged(write)).collect();
+        // Without usable final reads, the tally counts these writes as unjudged.
         let Some(reads) = self.tally.admit(&writes, self.final_reads.reads_of(key.as_str())) else {
             return;
         };
@@ -183,12 +190,12 @@ impl<'r, 'h> RegisterAudit<'r, 'h> {
             return self.tally.skip(writes.len(), why);
         };
 
-        let mut lost = overwrote_all(&register, &finals);
+        let mut proofs_of_loss = overwrote_all(&register, &finals);
         let in_conflict = discarded::in_conflict(&register, operations);
         let last_write = writes.last().map(|write| write.id);
-        let mut is_resurrected = false;
+        let mut has_reported_delete = false;
         for write in writes {
-            let Some(overwrites) = lost.remove(&write.id) else {
+            let Some(overwrites) = proofs_of_loss.remove(&write.id) else {
                 self.count_not_lost(write, &finals, last_write, &in_conflict);
                 continue;
             };
@@ -197,9 +204,10 @@ impl<'r, 'h> RegisterAudit<'r, 'h> {
             if !is_delete(write) {
                 self.tally.lost += 1;
                 self.record_loss(AnomalyKind::LostWrite, write.id, loss);
-            } else if !is_resurrected {
-                // A key comes back once, however often it was deleted.
-                is_resurrected = true;
+            } else if !has_reported_delete {
+                // A lost delete means that the key came back. That is one anomaly, however often the
+                // key was deleted.
+                has_reported_delete = true;
                 self.record_loss(AnomalyKind::Resurrected, write.id, loss);
             }
         }
@@ -298,9 +306,10 @@ fn explain(
     let held =
         values.iter().map(|value| explanation::value(*value)).collect::<Vec<_>>().join(" or ");
 
+    let is_absent = values == [None];
     let why = match (found.kind, conflicts) {
         (AnomalyKind::Resurrected, _) => "a deleted value must not come back".to_string(),
-        _ if values == [None] => "no delete explains that".to_string(),
+        _ if is_absent => "no delete explains that".to_string(),
         (_, None) => "the later write must win".to_string(),
         (_, Some(rule @ Conflicts::LastWriterWins)) => {
             format!("under {rule} the later write must win")
@@ -311,6 +320,7 @@ fn explain(
     };
 
     let place = if conflicts.is_some() { " on every node" } else { "" };
+    // The write overwrote each final value. The first sentence tells that for one of them.
     let explanation = vec![
         format!("{}.", loss.overwrites[0]),
         format!("At the end {key} is {held}{place}, but {why}."),

@@ -42,6 +42,7 @@ pub fn check(history: &History) -> Judgement {
 
     let finals = FinalReads::for_replicas(history);
     if finals.keys.is_empty() {
+        // An imported history has no nodes. Its clients stand for them.
         let why = match history.header.nodes {
             0 => "no read is marked as final, so the final state is not known",
             _ => {

@@ -127,14 +127,16 @@ fn local_node(read: &Operation) -> Option<NodeId> {
 }
 
 /// Collects, for each key, the last final local read of each node and, if `with_ordinary`, the last
-/// ordinary final read of each client. Also notes which nodes have acted as replicas of the key.
+/// ordinary final read of each client. A local read asks one node for its own data; all others are
+/// ordinary. Also notes which nodes have acted as replicas of the key.
 fn last_reads(history: &History, with_ordinary: bool) -> BTreeMap<ObjectId<'_>, LastReads<'_>> {
+    // The load may have resumed after some final reads, which then no longer show the final state.
     let is_outdated = history.precedes_last_write();
     let mut last: BTreeMap<ObjectId<'_>, LastReads<'_>> = BTreeMap::new();
     for read in final_reads(history) {
         let object = ObjectId::for_operation(read);
         if let Some(node) = local_node(read) {
-            // The key gets an entry even without an answer, and is then incomplete.
+            // The key gets an entry even without an answer, so that the missing answer is noticed.
             let answers = last.entry(object).or_default();
             let is_answered = read.reply().is_some() || read.outcome.is_no_replica();
             if is_answered && !is_outdated(read) {

@@ -162,7 +162,11 @@ impl<'h> WriteAudit<'h> {
         self.classify_versions(index, versions, final_read.id, final_version);
     }
 
-    /// Counts each acknowledged write of the register `index` as observed, superseded or lost.
+    /// Counts each acknowledged write of the register `index`: as observed if the final read returned
+    /// it, as superseded if the final value can have overwritten it, and otherwise as lost.
+    ///
+    /// Each write makes a version. The ancestors of a version are those from which compare-and-sets led
+    /// to it: after `write 1, cas 1->2, cas 2->3`, the ancestors of 3 are 2 and 1.
     fn classify_versions(
         &mut self,
         index: usize,
@@ -171,7 +175,7 @@ impl<'h> WriteAudit<'h> {
         final_version: VersionId,
     ) {
         let lineage = FinalLineage::new(versions, final_version);
-        let mut ancestors = SharedAncestry::new(versions, &lineage.path);
+        let mut ancestry = SharedAncestry::new(versions, &lineage.path);
 
         // Skip the initial absence, and the writes that were never acknowledged.
         for (version, written) in versions.versions.iter().enumerate().skip(1) {
@@ -184,12 +188,15 @@ impl<'h> WriteAudit<'h> {
             if version == final_version {
                 self.tally.observed += 1;
             } else if lineage.path.contains(&version) {
+                // The write is an ancestor of the final version.
                 self.tally.superseded += 1;
-            } else if ancestors.shares_chain(version) {
-                // The write is on another branch of compare-and-sets than the final version.
+            } else if ancestry.shares_chain(version) {
+                // The write descends from the final version, or branches off from one of its ancestors.
+                // Either way it cannot have come before the final version.
                 self.record_loss(loss);
             } else if lineage.since < written.begin {
-                // The final version or an ancestor was in place before the write was sent.
+                // The final version or an ancestor was in place before the write was sent, so the write
+                // came later.
                 self.record_loss(Loss { in_place: lineage.in_place, ..loss });
             } else {
                 // The write can have taken effect first, and then have been overwritten.
@@ -325,6 +332,8 @@ fn explain_register(
     let versions = keys[loss.key].as_ref().expect("a loss is of a key whose versions are known");
     let lost = versions.written_by(loss.lost).expect("what is lost was written");
 
+    // The proof has the lost write, the final read and, if it is needed, the operation that shows that
+    // the final value is older than the write. `proof_closure` adds the writes that these depend on.
     let mut accesses = vec![
         VersionAccess { operation: loss.lost, version: lost },
         VersionAccess { operation: loss.final_read, version: loss.final_version },
@@ -332,12 +341,12 @@ fn explain_register(
     accesses.extend(loss.in_place);
     let (operations, swaps) = proof_closure(versions, &accesses);
 
-    let written = explanation::value(versions.versions[lost].value);
+    let lost_value = explanation::value(versions.versions[lost].value);
     let explanation = vec![format!(
-        "{}; at the end {}, {}: {written} is gone and nothing overwrote it.",
+        "{}; at the end {}, {}: {lost_value} is gone and nothing overwrote it.",
         explanation::changed(history.operation(loss.lost)),
         explanation::saw(history.operation(loss.final_read)),
-        explain_final_version(versions, loss, &written),
+        explain_final_version(versions, loss, &lost_value),
     )];
 
     let Candidate { kind, culprit, .. } = *candidate;

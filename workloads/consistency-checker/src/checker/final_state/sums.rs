@@ -22,7 +22,7 @@ pub const NAME: &str = "final-total";
 struct Counter<'h> {
     acknowledged: Vec<&'h Operation>,
     /// Whether an add without a sum has an unknown outcome. If it took effect, it hides a lost one.
-    is_inexact: bool,
+    has_unanswered_add: bool,
 }
 
 /// Checks that the final total of each counter includes all acknowledged updates, which must all add
@@ -36,8 +36,9 @@ pub(crate) fn check(history: &History) -> Judgement {
     let finals = FinalReads::for_durability(history);
     let mut tally = Tally::default();
     let mut findings = Findings::new();
-    for (key, Counter { acknowledged, is_inexact }) in counters {
+    for (key, Counter { acknowledged, has_unanswered_add }) in counters {
         let reads = finals.reads_of(key.as_str());
+        // Without usable final reads, the tally counts these updates as unjudged.
         let Some(reads) = tally.admit(&acknowledged, reads) else { continue };
 
         // The final total must be at least the greatest sum that an update returned, and at least the
@@ -45,15 +46,18 @@ pub(crate) fn check(history: &History) -> Judgement {
         let last = acknowledged.iter().max_by_key(|add| sum(add)).expect("an add was admitted");
         let least = sum(last).unwrap_or(0).max(acknowledged.len() as i64);
 
-        if reads.iter().any(|read| total(read) >= least) {
-            // An add of unknown outcome may have made up for a lost one, so the total then verifies
-            // none.
-            let count = if is_inexact { &mut tally.superseded } else { &mut tally.observed };
-            *count += acknowledged.len() as u64;
-        } else if reads.iter().all(|read| total(read) == total(reads[0])) {
-            // All replicas agree on too low a total. At least one update is lost, even if the total is
-            // below only a returned sum and not the number of updates.
-            tally.lost += (acknowledged.len() as i64 - total(reads[0]).max(0)).max(1) as u64;
+        let is_total_reached = reads.iter().any(|read| total(read) >= least);
+        let replicas_agree = reads.iter().all(|read| total(read) == total(reads[0]));
+        if is_total_reached && has_unanswered_add {
+            // The unanswered add may have made up for a lost one, so the total verifies no update.
+            tally.superseded += acknowledged.len() as u64;
+        } else if is_total_reached {
+            tally.observed += acknowledged.len() as u64;
+        } else if replicas_agree {
+            // At least one update is lost, even if the total is below only a returned sum and not the
+            // number of updates.
+            let shortfall = acknowledged.len() as i64 - total(reads[0]).max(0);
+            tally.lost += shortfall.max(1) as u64;
             tally.is_loss_inexact = true;
             let proof = LeastTotal { least, last: last.id };
             findings.add(AnomalyKind::LostWrite, reads[0].id, Rank::operations(2), proof);
@@ -97,7 +101,7 @@ fn counters(history: &History) -> Result<BTreeMap<&Key, Counter<'_>>, String> {
         let counter = counters.entry(key).or_default();
         match update.outcome {
             Outcome::Ok(_) => counter.acknowledged.push(update),
-            Outcome::Info(_) => counter.is_inexact |= matches!(update.op, Op::Add { .. }),
+            Outcome::Info(_) => counter.has_unanswered_add |= matches!(update.op, Op::Add { .. }),
             Outcome::Fail(_) => {}
         }
     }

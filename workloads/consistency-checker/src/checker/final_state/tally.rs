@@ -29,8 +29,9 @@ pub(crate) struct Tally {
     pub(crate) unjudged: Option<(u64, String)>,
 }
 
-/// Adds the counts of a queue or a log to the judgement of its own checker. A message is verified if it was
-/// dequeued, or if a final read returned it.
+/// Adds to the judgement of a queue or a log how many messages were acknowledged, observed and lost. A
+/// message is observed if it was dequeued, or if a final read returned it. The lost ones are those that
+/// the judgement already reports.
 pub(crate) fn count_messages(history: &History, judgement: Judgement) -> Judgement {
     let mut delivered: FxHashSet<(&Key, Value)> = FxHashSet::default();
     let mut acknowledged = Vec::new();

@@ -142,27 +142,29 @@ impl Audit {
         selections
     }
 
-    /// Returns the history in which only the selected reads are final. The updates of their keys are
-    /// rewritten so that the checkers of durability can judge them against these reads.
+    /// Returns the history in which only the reads of `selection`, at most one for each key, are final. The
+    /// updates of their keys are rewritten so that the checkers of durability can judge them against
+    /// these reads.
     fn with_final_reads(&self, selection: &Selection<'_>) -> History {
         let prefixes = Prefixes::from_history(&self.history);
         let mut operations = self.history.operations.to_vec();
 
         for (operation, original) in operations.iter_mut().zip(&self.history.operations) {
-            let read = selection.get(prefixes.read_key(original.op.key()));
-            operation.is_final = read.is_some_and(|read| read.id == original.id);
-            let Some(read) = read else { continue };
+            // An element of a set has its own key, but is shown by a read of the set's prefix.
+            let final_read = selection.get(prefixes.read_key(original.op.key()));
+            operation.is_final = final_read.is_some_and(|read| read.id == original.id);
+            let Some(final_read) = final_read else { continue };
             if !may_have_effect(original) {
                 continue;
             }
 
-            if !is_before(original, read) {
+            if !is_before(original, final_read) {
                 // The update had not ended when the read began, so the read need not show it. With an
                 // unknown outcome it cannot count as lost, while the earlier updates still can.
                 operation.outcome = Outcome::Info(Reason::new("late"));
             } else if let Op::Write { key, value } = &original.op
-                && let Some(Reply::Read(held)) = read.reply()
-                && self.has_read(original, read)
+                && let Some(Reply::Read(held)) = final_read.reply()
+                && self.transaction_saw_same_answer(original, final_read)
             {
                 // The write's transaction had read the final value before it wrote, so the write
                 // replaced that value. A compare-and-set tells the checkers so.
@@ -174,7 +176,7 @@ impl Audit {
     }
 
     /// Returns whether an earlier step of a write's transaction got the same answer as `read`.
-    fn has_read(&self, write: &Operation, read: &Operation) -> bool {
+    fn transaction_saw_same_answer(&self, write: &Operation, read: &Operation) -> bool {
         let whole = |part: &Operation| self.ids[part.id.0 as usize];
         let earlier = self.history.operations[..write.id.0 as usize].iter().rev();
         let mut steps = earlier.take_while(|step| whole(step) == whole(write));
@@ -222,10 +224,12 @@ fn single_operations(history: &History) -> Option<(Vec<Operation>, Vec<Operation
     Some((operations, ids))
 }
 
-/// Splits a transaction into single operations for what others can see of it, or it saw of them: its
-/// appends, its last write of each register, and the reads that [`split_read`] keeps. Any other
-/// operation stays as it is. Returns `None` for an increment step, which no checker of durability
-/// knows.
+/// Splits a transaction into single operations, which the checkers of durability can judge: its appends
+/// and the reads that [`split_read`] keeps, followed by its last write or delete of each register. Its
+/// earlier writes are omitted, because other transactions must not see them.
+///
+/// An operation that is no transaction stays as it is. Returns `None` if a step is an increment, which no
+/// checker of durability knows.
 fn split(operation: &Operation) -> Option<Vec<(Op, Outcome)>> {
     let Op::Transaction(transaction) = &operation.op else {
         return Some(vec![(operation.op.clone(), operation.outcome.clone())]);
@@ -268,7 +272,8 @@ fn split(operation: &Operation) -> Option<Vec<(Op, Outcome)>> {
 }
 
 /// Returns a reading step of a transaction as a single read, or `None` if the audit has no use for
-/// it. `was_written` says whether an earlier step wrote or deleted its key.
+/// it. The audit needs the final reads, and the reads that show which value of a register a transaction
+/// found. `was_written` says whether an earlier step wrote or deleted the key.
 fn split_read(
     transaction: &Operation,
     step: &Step,
@@ -279,7 +284,7 @@ fn split_read(
     let consistency = Consistency::Linearizable;
 
     match (step, result) {
-        // After its own write, a transaction sees only that, and nothing of the others.
+        // After the transaction's own write, a read shows only that write, and so is of no use.
         (_, Some(StepReply::Read(value))) if !was_written => {
             Some((Op::Read { key, consistency }, step_outcome(transaction, Reply::Read(*value))))
         }

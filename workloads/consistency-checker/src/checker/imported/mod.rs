@@ -39,8 +39,9 @@ fn find_objection(audit: &Audit, budget: Budget<'_>) -> Option<Judgement> {
     Some(Judgement::unknown(lost_write::NAME, format!("no final read of {key} was answered")))
 }
 
-/// Judges a history as one of `kind`, at the strongest level. With `summarize`, also finds the levels that
-/// it keeps, if it has a data type with levels.
+/// Judges a history as one of `kind` at the strongest level, and audits its final reads for lost writes.
+/// Returns the judgements of the checkers. With `summarize`, also returns the levels that the history
+/// keeps, if it is complete and has a data type with levels.
 pub fn judge(
     history: &History,
     kind: &Kind,
@@ -56,18 +57,21 @@ pub fn judge(
     let (mut judgements, analysis) = judge_strongest(history, kind, budget);
     let audit = Audit::new(history);
     let loss = audit.as_ref().and_then(|audit| audit.find_loss(budget));
-    let is_lost = loss.is_some();
+    let has_lost_write = loss.is_some();
 
     // The checkers of sets and lists report lost writes themselves. Do not report those a second time.
-    let is_named =
-        judgements.iter().any(|judgement| judgement.found.contains_key(&AnomalyKind::LostWrite));
-    if *kind == Kind::Register || !is_named {
+    let is_loss_reported = *kind != Kind::Register
+        && judgements.iter().any(|judgement| judgement.found.contains_key(&AnomalyKind::LostWrite));
+    if !is_loss_reported {
         judgements.extend(loss);
     }
 
-    let levels = if !summarize {
-        None
-    } else if is_lost {
+    if !summarize {
+        return (judgements, None);
+    }
+
+    // The final reads count at every level, so no level holds if they show a lost write or a wrong state.
+    let levels = if has_lost_write {
         Some(LevelSummary::for_lost_write())
     } else if let Some(wrong) = audit.and_then(|audit| audit.find_wrong_state()) {
         Some(LevelSummary::without_any(wrong.anomalies[0].kind.meaning()))
@@ -112,8 +116,8 @@ fn summarize_levels<'h>(
     };
 
     let holds = |spec: &'static LevelSpec| {
-        let judgements = judge_level(history, spec.level(), budget.brief());
-        judgements.iter().all(|judgement| judgement.verdict == Verdict::Pass)
+        let at_level = judge_level(history, spec.level(), budget.brief());
+        at_level.iter().all(|judgement| judgement.verdict == Verdict::Pass)
     };
     let mut summary = match summary {
         Some(summary) => summary,
@@ -125,7 +129,8 @@ fn summarize_levels<'h>(
         None => return None,
     };
 
-    if history.operations.iter().any(|read| read.is_final) && holds(&level::EVENTUAL) {
+    let has_final_reads = history.operations.iter().any(|operation| operation.is_final);
+    if has_final_reads && holds(&level::EVENTUAL) {
         summary.proven.push(level::EVENTUAL.name);
     }
 

@@ -128,14 +128,17 @@ fn explain_fork(
     )]
 }
 
-/// Explains compare-and-sets that each expect the value of another, in a cycle.
+/// Explains compare-and-sets that each expect the value of another, in a cycle such as `cas 1->2` and
+/// `cas 2->1`. `access` is one of them. If none was answered, `witness` is an operation that saw one of
+/// their values.
 fn explain_cycle(
     versions: &Versions<'_>,
     access: VersionAccess,
     witness: Option<VersionAccess>,
 ) -> Vec<String> {
+    // `ancestry` goes backwards once around the cycle. List the members in the order in which they would
+    // have taken effect.
     let mut members = versions.ancestry(access.version);
-    // List them in the order in which they would have taken effect.
     members.reverse();
     let length = members.len();
     let swaps = list_writes(versions, &members);
@@ -175,37 +178,47 @@ fn list_writes(versions: &Versions<'_>, members: &[VersionId]) -> String {
     shown.join("; ")
 }
 
-/// Explains two accesses that contradict real time: a chain of compare-and-sets puts `ended` after
-/// `began`, but the operation of `ended` had completed before that of `began` was invoked.
+/// Explains two operations that ran in an impossible order: `first` had completed before `second` was
+/// invoked, but their values require the opposite. If a compare-and-set turned 1 into 2, `kind` is:
+///
+/// - `StaleRead` if `first` wrote or read 2, and then `second` read 1;
+/// - `FutureRead` if `first` read 2, and then `second` wrote 2;
+/// - `ChainOrder` if `first` wrote or read 2, and then `second` wrote 1.
 fn explain_chain_order(
     versions: &Versions<'_>,
     kind: AnomalyKind,
-    ended: VersionAccess,
-    began: VersionAccess,
+    first: VersionAccess,
+    second: VersionAccess,
 ) -> Vec<String> {
-    let ended_clause = describe(versions, ended);
-    let began_clause = describe(versions, began);
-    let later = value_of(versions, ended.version);
-    let earlier = value_of(versions, began.version);
+    let first_clause = describe(versions, first);
+    let second_clause = describe(versions, second);
+    let second_operation = versions.operation(second.operation);
 
-    vec![match kind {
-        AnomalyKind::StaleRead => format!(
-            "{ended_clause}; {began_clause}, although {} and so {earlier} was overwritten.",
-            came_from(versions, ended.version, began.version)
-        ),
-        AnomalyKind::FutureRead => format!(
-            "{ended_clause}, although {later} was only sent at {}: {began_clause}.",
-            explanation::at(versions.operation(began.operation).invoked.at)
-        ),
-        _ => format!(
-            "{ended_clause}; only then {}, although {}.",
-            explanation::later(versions.operation(began.operation)),
-            came_from(versions, ended.version, began.version)
-        ),
-    }]
+    if kind == AnomalyKind::FutureRead {
+        let value = value_of(versions, first.version);
+        let sent = explanation::at(second_operation.invoked.at);
+        return vec![format!(
+            "{first_clause}, although {value} was only sent at {sent}: {second_clause}."
+        )];
+    }
+
+    // In the example: "2 came from 1 by compare-and-set".
+    let origin = came_from(versions, first.version, second.version);
+    if kind == AnomalyKind::StaleRead {
+        let stale = value_of(versions, second.version);
+        return vec![format!(
+            "{first_clause}; {second_clause}, although {origin} and so {stale} was overwritten."
+        )];
+    }
+
+    // That leaves `ChainOrder`. Here `origin` ends the sentence, so it must not end in a comma.
+    let origin = origin.trim_end_matches(',');
+    let late_write = explanation::later(second_operation);
+    vec![format!("{first_clause}; only then {late_write}, although {origin}.")]
 }
 
-/// Formats "3 came from 1 by compare-and-set", with the values in between.
+/// Formats "3 came from 1 by compare-and-set", with the values in between. If it lists such values, the
+/// clause ends in a comma.
 fn came_from(versions: &Versions<'_>, descendant: VersionId, ancestor: VersionId) -> String {
     const SHOWN_MAX: usize = 3;
     let chain = versions.ancestry(descendant).into_iter().skip(1);
@@ -256,50 +269,57 @@ fn explain_stale_read(versions: &Versions<'_>, reappearance: Reappearance) -> Ve
     sentences
 }
 
-/// Explains why the value `new` had certainly overwritten the old value before the access `again` found
-/// the old one. `old_seen` is the access that shows that the old value was there first.
+/// Explains why the write of `new` had overwritten the old value that the operation `again` found
+/// afterwards. `old_seen` shows that the old value came first: it ended before `new` was sent, and wrote
+/// or read that value, or one that compare-and-sets link to it. It is `None` if the old value is the
+/// initial absence, or compare-and-sets lead from there to it.
 fn why_overwritten(
     versions: &Versions<'_>,
     old_seen: Option<VersionAccess>,
     again: VersionAccess,
     new: &str,
 ) -> String {
-    // For a compare-and-set, the old value is the one that it expected.
-    let old = match versions.versions[again.version].parent {
+    // If `again` is a successful compare-and-set, it found the value that it expected.
+    let old_version = match versions.versions[again.version].parent {
         Parent::From(expected) if again.is_write(versions) => expected,
         _ => again.version,
     };
-    let shown = value_of(versions, old);
+    let old = value_of(versions, old_version);
 
-    // Without `old_seen`, the chain of the old value starts with the initial absence.
     let Some(seen) = old_seen else {
-        if old == ABSENT {
+        if old_version == ABSENT {
             return format!("{} has had a value since {new} was written", versions.key);
         }
         return format!(
-            "only compare-and-sets lead from no value to {shown}, so {new} came later and \
+            "only compare-and-sets lead from no value to {old}, so {new} came later and \
              overwrote it"
         );
     };
 
-    // The version that was seen is the old one, one of its ancestors, or one of its descendants.
+    // The value that was seen is the old one, or precedes or follows it by compare-and-sets.
     let seen_value = value_of(versions, seen.version);
-    if seen.version == old {
-        format!("{shown} was there before {new} was sent, so {new} overwrote it")
-    } else if versions.ancestry(old).contains(&seen.version) {
+    if seen.version == old_version {
+        format!("{old} was there before {new} was sent, so {new} overwrote it")
+    } else if versions.ancestry(old_version).contains(&seen.version) {
         format!(
             "{seen_value} was there before {new} was sent, and only compare-and-sets lead from \
-             {seen_value} to {shown}, so {new} overwrote it"
+             {seen_value} to {old}, so {new} overwrote it"
         )
     } else {
         format!(
             "{seen_value} was there before {new} was sent, and only compare-and-sets lead from \
-             {shown} to {seen_value}, so {shown} was overwritten"
+             {old} to {seen_value}, so {old} was overwritten"
         )
     }
 }
 
-/// Explains accesses that show the old value, then the new one, and then the old one again.
+/// Explains operations that show an old value, then a new one, and then the old one again:
+///
+/// - `old_seen` ended before `new_began` began, so the old value came first;
+/// - `new_seen` ended before `again` began, so the old value came back.
+///
+/// `new_began` and `new_seen` may be the same operation. `kind` is `FlipFlop` if the values alternate
+/// more often than that, and else `StaleRead`.
 fn explain_flip_flop(
     versions: &Versions<'_>,
     kind: AnomalyKind,

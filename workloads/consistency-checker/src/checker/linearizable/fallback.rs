@@ -109,10 +109,7 @@ fn classify(history: &History, key: &Key, kept: &[OperationId], until: u64) -> O
 /// Returns a history of only the operations `kept`, with new IDs. Those that end after `until` get an
 /// unknown outcome. Deletes become writes where possible, because [`Versions`] cannot represent them.
 fn excerpt(history: &History, key: &Key, kept: &[OperationId], until: u64) -> History {
-    let may_need_absence = kept.iter().map(|id| history.operation(*id)).any(|operation| {
-        matches!(operation.reply(), Some(Reply::Read(None)))
-            || matches!(operation.op, Op::CompareAndSet { .. })
-    });
+    let may_need_absence = kept.iter().any(|id| may_depend_on_absence(history.operation(*id)));
 
     let mut operations = Vec::with_capacity(kept.len());
     for (id, index) in kept.iter().zip(0..) {
@@ -141,7 +138,14 @@ fn excerpt(history: &History, key: &Key, kept: &[OperationId], until: u64) -> Hi
     }
 }
 
-/// Explains a counterexample by the states that the search reached.
+/// Returns whether the result of an operation may depend on its key being absent.
+fn may_depend_on_absence(operation: &Operation) -> bool {
+    matches!(operation.reply(), Some(Reply::Read(None)))
+        || matches!(operation.op, Op::CompareAndSet { .. })
+}
+
+/// Gives an anomaly of the general search its explanation and its kind. The search came to a dead end
+/// at the culprit: its answer fits none of the states, that is values, that the register can have had.
 fn explain_by_states(
     history: &History,
     anomaly: Anomaly,
@@ -149,6 +153,7 @@ fn explain_by_states(
     counterexample: &Counterexample,
 ) -> Anomaly {
     let dead_end = &counterexample.dead_end;
+    // `dead_end.states` counts these states, and `dead_end.last` has the first few.
     let listed: Vec<&str> = dead_end.last.iter().map(|last| last.state.as_str()).collect();
     let states = if dead_end.states > listed.len() {
         format!("one of {} values", dead_end.states)
@@ -162,6 +167,7 @@ fn explain_by_states(
          {states}.",
         explanation::operation(history.operation(anomaly.culprit)),
     )];
+    // A state that rules out several answers gets a sentence of its own.
     for last in dead_end.last.iter().take(STATES_SHOWN).filter(|last| last.refuses.len() > 1) {
         explanation.push(explain_refused_calls(last, calls));
     }
@@ -172,10 +178,11 @@ fn explain_by_states(
         );
     }
 
-    // A silent refusal is impossible only in the state that it expected. If no other state was
-    // possible, the refusal itself is wrong.
-    let is_refusal = calls[dead_end.refused].output == Some(register::Output::RefusedSilently);
-    let is_spurious = is_refusal && dead_end.states == 1;
+    // A compare-and-set that failed without saying what it saw is impossible only if the register had
+    // the value that it expected. If that was the only possible state, the mismatch itself is wrong.
+    let culprit = &calls[dead_end.refused];
+    let is_mismatch = culprit.output == Some(register::Output::RefusedSilently);
+    let is_spurious = is_mismatch && dead_end.states == 1;
     let kind =
         if is_spurious { AnomalyKind::SpuriousMismatch } else { AnomalyKind::NonLinearizable };
     Anomaly { kind, explanation, ..anomaly }

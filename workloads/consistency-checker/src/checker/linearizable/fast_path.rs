@@ -355,6 +355,7 @@ impl KeyState {
         let mut values_in_chains = 0;
 
         for (id, slot) in self.slots.iter().enumerate() {
+            // An unanswered write whose value was never seen need not have taken effect.
             if !slot.is_effective() {
                 continue;
             }
@@ -364,13 +365,13 @@ impl KeyState {
             }
 
             effective_values += 1;
-            let is_head = slot.parent == NONE;
-            if is_head {
+            let starts_chain = slot.parent == NONE;
+            if starts_chain {
                 zones.push(self.walk_chain(id, &mut values_in_chains)?);
             }
         }
 
-        // A value that no chain reaches is in a cycle.
+        // A value that no chain reaches is in a cycle. `is_seeded` is false outside tests.
         if effective_values != values_in_chains && !is_seeded(Bug::AllowsTwoSwaps) {
             return None;
         }

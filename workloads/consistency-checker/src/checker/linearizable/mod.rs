@@ -45,7 +45,8 @@ pub(super) const NAME: &str = "linearizable";
 /// Judges a history of registers key by key, since linearizability is a local property (M. Herlihy
 /// and J. Wing, "Linearizability", 1990). Takes O(n log n) time and O(n) memory.
 ///
-/// Keys that need the general search may take as long as its budget.
+/// Each key goes through up to three checks, until one decides it: a fast path that can only prove a
+/// pass, `check_key` for unique values, and the general search, which may take as long as its budget.
 ///
 /// Final reads are included, and local reads are ignored.
 pub fn check_registers(history: &History, budget: Budget<'_>) -> Judgement {
@@ -64,9 +65,9 @@ pub fn check_registers(history: &History, budget: Budget<'_>) -> Judgement {
     let mut checked_keys: Vec<Versions<'_>> = Vec::new();
     let mut search_anomalies = Vec::new();
     for (key, operations) in unproven {
-        // First try `check_key`, which needs unique values but no search. It ignores compare-and-sets
-        // that failed without saying what they saw, so with those it can prove a violation, but not a
-        // pass.
+        // `Versions::build` fails unless the values are unique. `check_key` ignores silent mismatches,
+        // compare-and-sets that failed without saying what they saw. With those it can prove a
+        // violation, but not a pass.
         if let Ok(versions) = Versions::build(history, key.clone(), &operations) {
             let mut sink = KeySink::new(&mut findings, checked_keys.len());
             check_key(&versions, &mut sink);

@@ -43,6 +43,8 @@ pub fn check_set(history: &History) -> Judgement {
     for set in &sets {
         set.check_elements(&mut findings);
     }
+    // The order between elements is checked only if each is right by itself. `is_seeded` is false
+    // outside tests.
     if findings.is_empty() && !is_seeded(Bug::SetsUnordered) {
         for set in &sets {
             set.check_order(&mut findings);
@@ -192,10 +194,13 @@ impl<'h> SetHistory<'h> {
         Ok(sets)
     }
 
-    /// Returns a linearization. The set must have no violation.
+    /// Returns a linearization of a set that has no violation. The set only grows, so its lists (reads)
+    /// are ordered by size, and each add comes right before the smallest list with its element.
     fn witness(&self) -> Vec<OperationId> {
-        // Lists of the same size are equal. An add precedes the smallest list with its element.
-        let mut smallest = vec![usize::MAX; self.elements.len()];
+        const NEVER_LISTED: usize = usize::MAX;
+
+        // For each element, the size of the smallest list that has it.
+        let mut smallest = vec![NEVER_LISTED; self.elements.len()];
         let mut placements = Vec::new();
         for list in &self.lists {
             let size = list.values.len();
@@ -208,7 +213,8 @@ impl<'h> SetHistory<'h> {
         for (element, size) in self.elements.iter().zip(smallest) {
             // Of the adds that were never listed, the acknowledged ones come last and the others
             // are omitted.
-            if size != usize::MAX || element.end != NEVER {
+            let is_acknowledged = element.end != NEVER;
+            if size != NEVER_LISTED || is_acknowledged {
                 placements.push(Placement {
                     size,
                     is_list: false,
@@ -218,6 +224,7 @@ impl<'h> SetHistory<'h> {
             }
         }
 
+        // By size, then adds before lists, then by invocation.
         placements.sort_unstable();
         placements.into_iter().map(|placement| placement.id).collect()
     }
@@ -376,6 +383,8 @@ impl<'h> SetHistory<'h> {
             firsts.push(first);
         }
 
+        // Only adds are left to compare. The order of an add and a list involves a single element, so
+        // `check_elements` has checked it.
         self.check_overtaking(&chain, &firsts, findings);
     }
 
@@ -402,43 +411,44 @@ impl<'h> SetHistory<'h> {
         self.push(findings, AnomalyKind::FlipFlop, with_x.id.max(with_y.id), proof);
     }
 
-    /// Reports each add that ended before another one began, although a list has only the element of
-    /// the other. `chain` has the indices of the lists, smallest first. `firsts` has, for each element,
-    /// the position in `chain` of the first list that contains it.
+    /// Reports each add that another one overtook: the add of x ended before that of y began, but a list
+    /// (a read of the set) has y without x. `chain` has the indices of the lists, smallest first.
+    /// `firsts` has, for each element, the position in `chain` of the first list that contains it.
     fn check_overtaking(
         &self,
         chain: &[usize],
         firsts: &[Option<usize>],
         findings: &mut Findings<SetViolation>,
     ) {
-        // Group the adds by that position. Acknowledged adds that were never listed form a last group.
-        let mut adds: Vec<Vec<usize>> = vec![Vec::new(); chain.len() + 1];
+        let list_at = |position: usize| self.lists[chain[position]].id;
+
+        // The adds must have taken effect in the order of their first lists.
+        let groups = self.group_by_first_list(firsts, chain.len());
+        let mut order = ForcedOrder::new();
+        for (position, group) in groups.iter().enumerate() {
+            let adds = group.iter().map(|index| (self.elements[*index].interval(), position));
+            // The closure gets each add x of this group that ended before an add y of an earlier group
+            // began.
+            order.push_group(adds, |(x, _), (y, position_of_y)| {
+                let without_x = list_at(position_of_y);
+                let with_x = if position < chain.len() { Some(list_at(position)) } else { None };
+                self.report_skipped(x.by, y.by, without_x, with_x, findings);
+            });
+        }
+    }
+
+    /// Returns one group of elements for each of the `lists` positions: those that `firsts` maps to it.
+    /// One more group, the last, has the acknowledged elements that were never listed.
+    fn group_by_first_list(&self, firsts: &[Option<usize>], lists: usize) -> Vec<Vec<usize>> {
+        let mut groups: Vec<Vec<usize>> = vec![Vec::new(); lists + 1];
         for (element, first) in firsts.iter().enumerate() {
             match first {
-                Some(position) => adds[*position].push(element),
-                None if self.elements[element].end != NEVER => adds[chain.len()].push(element),
+                Some(position) => groups[*position].push(element),
+                None if self.elements[element].end != NEVER => groups[lists].push(element),
                 None => {}
             }
         }
-
-        // Only adds are compared here. The order of an add and a list involves a single element, so
-        // `check_elements` has checked it.
-        let list_at = |position: usize| self.lists[chain[position]].id;
-        let mut order = ForcedOrder::new();
-        for (position, group) in adds.iter().enumerate() {
-            let members = group.iter().map(|index| (self.elements[*index].interval(), position));
-            // The closure gets each add that ended before an add of an earlier group began.
-            order.push_group(members, |(skipped, _), (overtaking, earlier_position)| {
-                let again = if position < chain.len() { Some(list_at(position)) } else { None };
-                self.report_skipped(
-                    skipped.by,
-                    overtaking.by,
-                    list_at(earlier_position),
-                    again,
-                    findings,
-                );
-            });
-        }
+        groups
     }
 
     /// Reports a [`SetViolation::Skipped`]. The add `first` is lost if no list contains it and

@@ -22,17 +22,22 @@ use crate::checker::support::time::{LogicalTime, NEVER, begin, end};
 use crate::checker::support::versions::Versions;
 use crate::verdict::AnomalyKind;
 
-/// Reports every block that must both precede and follow another one. A block must precede another if
-/// its first completion is before the other's last invocation. The time between its own two is its
-/// zone, which is *forward* if the completion comes first. Takes O(n log n) time for n operations.
+/// Reports every block that must both precede and follow another one. A *block* is a write with the
+/// reads and compare-and-sets that build on its value; no other operation can come between them.
+///
+/// Block A must precede block B if `A.first_end < B.last_begin`. The time between a block's own
+/// `first_end` and `last_begin` is its *zone*, which is *forward* if `first_end` comes first. Of two
+/// blocks in conflict, at least one has a forward zone. Takes O(n log n) time for n operations.
 pub(super) fn find_conflicts(versions: &Versions<'_>, blocks: &Blocks, sink: &mut KeySink<'_>) {
     let mut forward: Vec<&Block> = blocks.list.iter().filter(|block| block.is_forward()).collect();
     forward.sort_unstable_by_key(|block| block.first_end);
+    // `furthest[i]` is the index of the zone that ends last among `forward[..=i]`.
     let furthest = furthest_by_prefix(&forward);
 
     // Computed only if there is a conflict.
     let mut members: Option<BlockMembers> = None;
     for block in &blocks.list {
+        // A deliberate bug, which only tests turn on.
         if is_seeded(Bug::OneSidedZones) && !block.is_forward() {
             continue;
         }
@@ -40,12 +45,16 @@ pub(super) fn find_conflicts(versions: &Versions<'_>, blocks: &Blocks, sink: &mu
         // The forward zones that start before this zone must precede it. There is a conflict if
         // this block must also precede one of them.
         let zone_start = block.first_end.min(block.last_begin);
-        let earlier = forward.partition_point(|other| other.first_end < zone_start);
-        let Some(last) = earlier.checked_sub(1) else { continue };
+        let preceding = forward.partition_point(|other| other.first_end < zone_start);
+        if preceding == 0 {
+            continue;
+        }
 
         // Of those zones, the one that ends last conflicts if any does. Also try the one that starts
         // last, which may give a smaller proof.
-        for other in [forward[furthest[last]], forward[last]] {
+        let ends_last = forward[furthest[preceding - 1]];
+        let starts_last = forward[preceding - 1];
+        for other in [ends_last, starts_last] {
             if block.first_end < other.last_begin {
                 let members = members.get_or_insert_with(|| BlockMembers::new(versions, blocks));
                 report(versions, members, other, block, sink);
@@ -67,8 +76,15 @@ fn furthest_by_prefix(forward: &[&Block]) -> Vec<usize> {
     furthest
 }
 
-/// Reports the conflict of two blocks at the first moment at which it shows, so that the culprit is
-/// the first wrong read.
+/// Reports two blocks that must each precede the other. A block is a write with the reads and
+/// compare-and-sets that build on its value. The conflict shows as an old value that comes back:
+///
+/// ```text
+/// old block   |--old_seen--|                                  |--again--|
+/// new block                   |--new_began--|  |--new_seen--|
+/// ```
+///
+/// `new_began` and `new_seen` may be the same operation. The culprit is the earliest possible `again`.
 fn report(
     versions: &Versions<'_>,
     members: &BlockMembers,
@@ -82,8 +98,8 @@ fn report(
     let earliest = both_ways.into_iter().flatten().min_by_key(|conflict| conflict.again.begin);
     let Some(Conflict { old, new, new_began, new_seen, again }) = earliest else { return };
 
-    // If reads alternate between the two values more often than one stale read explains, it is a
-    // flip-flop.
+    // If the new value was written after the old one was seen, `again` is simply stale. Otherwise it is
+    // a flip-flop if reads alternate between the two more often than one stale read explains.
     let is_flip_flop = !new_began.access.is_write(versions)
         && alternate(members.of_block(old), members.of_block(new));
     let kind = if is_flip_flop { AnomalyKind::FlipFlop } else { AnomalyKind::StaleRead };

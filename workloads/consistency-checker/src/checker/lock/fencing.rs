@@ -69,12 +69,15 @@ pub(super) struct FencingResult {
     /// The numbers of accepted and of refused writes.
     pub(super) counts: [(&'static str, u64); 2],
     /// The anomalies that the general search found.
-    pub(super) searched: Vec<Anomaly>,
+    pub(super) search_anomalies: Vec<Anomaly>,
     /// A reason for each resource on which the search gave up.
     pub(super) undecided: Vec<String>,
 }
 
-/// Checks the fencing of every resource.
+/// Checks that each resource refuses a write exactly if it has already accepted a greater fencing token.
+///
+/// Fast checks come first, and report to `findings`. The general search decides a resource that they leave
+/// open. Its anomalies are returned, with the numbers of accepted and of refused writes.
 pub(super) fn check(
     history: &History,
     findings: &mut Findings<LockViolation>,
@@ -82,7 +85,7 @@ pub(super) fn check(
 ) -> FencingResult {
     let mut accepted = 0;
     let mut refused = 0;
-    let mut searched = Vec::new();
+    let mut search_anomalies = Vec::new();
     let mut undecided = Vec::new();
 
     for (key, mut resource) in group_by_resource(history) {
@@ -91,21 +94,24 @@ pub(super) fn check(
 
         let found_before = findings.count();
         resource.check(findings);
-        // The general search is needed only if these checks found nothing and left a refusal unexplained.
-        if findings.count() > found_before || resource.are_refusals_explained() {
+        let has_anomaly = findings.count() > found_before;
+        if has_anomaly || resource.are_refusals_explained() {
             continue;
         }
 
+        // A write was refused before any operation with a greater token had ended. Whether a write that
+        // was still open explains that depends on the order of all operations.
         match adapter::search_key(&FencedRegister, history, budget, key, translate) {
             SearchResult::Linearizable => {}
-            SearchResult::Violation(anomaly) => searched.push(anomaly),
+            SearchResult::Violation(anomaly) => search_anomalies.push(anomaly),
             SearchResult::Undecided(overrun) => {
                 undecided.push(format!("{key} is undecided: {}", adapter::gave_up(&overrun)))
             }
         }
     }
 
-    FencingResult { counts: [("accepted", accepted), ("refused", refused)], searched, undecided }
+    let counts = [("accepted", accepted), ("refused", refused)];
+    FencingResult { counts, search_anomalies, undecided }
 }
 
 fn group_by_resource(history: &History) -> BTreeMap<&Key, Resource> {
@@ -197,20 +203,25 @@ impl Resource {
     }
 
     /// Reports the accepted writes and the reads that show a smaller token than the resource had already
-    /// seen. Compares each observation with the greatest token of those that ended before it began.
+    /// seen.
+    ///
+    /// An *observation* is an operation that shows a token of the resource. An accepted write shows its own
+    /// token, a read that of the write whose value it returned, and a refusal that the resource had a
+    /// greater token than the refused one. Each is compared with those that ended before it began.
     fn report_stale_tokens(&mut self, findings: &mut Findings<LockViolation>) {
         let mut by_end = self.observations.clone();
         by_end.sort_unstable_by_key(|observation| observation.time.end);
         self.observations.sort_unstable_by_key(|observation| observation.time.begin);
 
-        let mut ended = by_end.iter().peekable();
-        let mut newest: Option<&TokenObservation> = None;
-        // The writes that are reported already. Reads of their values need no second report.
-        let mut accepted_late = FxHashSet::default();
+        let mut by_end = by_end.iter().peekable();
+        // Of the observations that ended before the current one began, the one with the greatest token.
+        let mut greatest: Option<&TokenObservation> = None;
+        // Reads of the values of these writes need no second report.
+        let mut reported_writes = FxHashSet::default();
         for &TokenObservation { token, time, write, source } in &self.observations {
-            while let Some(before) = ended.next_if(|before| before.time.end < time.begin) {
-                if newest.is_none_or(|newest| newest.token < before.token) {
-                    newest = Some(before);
+            while let Some(ended) = by_end.next_if(|other| other.time.end < time.begin) {
+                if greatest.is_none_or(|greatest| greatest.token < ended.token) {
+                    greatest = Some(ended);
                 }
             }
 
@@ -218,17 +229,21 @@ impl Resource {
             if source == Source::RefusedWrite {
                 continue;
             }
-            let Some(newer) = newest.filter(|newest| newest.token > token) else { continue };
+            let Some(newer) = greatest.filter(|greatest| greatest.token > token) else { continue };
 
             let span = time.begin - newer.time.begin;
             let written = self.written(newer);
             if source == Source::AcceptedWrite {
-                accepted_late.insert(time.by);
+                reported_writes.insert(time.by);
                 let proof = LockViolation::Accepted { newer: newer.time.by, written };
                 findings.add(AnomalyKind::StaleToken, time.by, Rank { operations: 2, span }, proof);
-            } else if newer.write.begin < write.end && !accepted_late.contains(&write.by) {
-                // A read saw the value with the smaller token, whose write can have come after the newer
-                // one.
+                continue;
+            }
+
+            // A read returned the value of `write`. If that had ended before the write of `newer` began,
+            // this is an ordinary stale read, which is left to the checker of registers.
+            let can_follow_newer = newer.write.begin < write.end;
+            if can_follow_newer && !reported_writes.contains(&write.by) {
                 let proof =
                     LockViolation::Overwrote { newer: newer.time.by, written, older: write.by };
                 findings.add(AnomalyKind::StaleToken, time.by, Rank { operations: 3, span }, proof);

@@ -37,8 +37,8 @@ use crate::verdict::{Anomaly, AnomalyKind, Judgement, Verdict};
 
 pub(super) const NAME: &str = "lock";
 
-/// Judges all locks of a history, and the fencing of their resources. The verdict is `unknown` if
-/// no lock was granted.
+/// Judges all locks of a history, and the fencing of the resources that they protect. Without an anomaly,
+/// the verdict is `unknown` if no lock was granted, or if a lock or a resource could not be decided.
 pub fn check(history: &History, budget: Budget<'_>) -> Judgement {
     if let Some(unknown) = unjudged(NAME, history) {
         return unknown;
@@ -74,7 +74,7 @@ pub fn check(history: &History, budget: Budget<'_>) -> Judgement {
     let granted = counts.get("granted").copied().unwrap_or(0);
     let (verdict, summary) = summarize(granted, locks.len(), &undecided);
     let judgement = findings.judge(NAME, verdict, summary, |found| explain(history, found));
-    Judgement { counts, ..with_anomalies(judgement, fenced.searched) }
+    Judgement { counts, ..with_anomalies(judgement, fenced.search_anomalies) }
 }
 
 /// Returns the verdict and the summary for the case that there is no anomaly.
@@ -231,7 +231,8 @@ fn explain(history: &History, found: &Candidate<LockViolation>) -> Anomaly {
     found.anomaly(key, proof_operations(history, found), proof_sentences(history, found))
 }
 
-/// Returns the operations that prove an anomaly together with its culprit.
+/// Returns the operations that prove an anomaly together with its *culprit*, the operation whose answer is
+/// reported as wrong.
 fn proof_operations(history: &History, found: &Candidate<LockViolation>) -> Vec<OperationId> {
     match found.proof {
         LockViolation::Overlap(earlier, later)
@@ -259,10 +260,12 @@ fn proof_operations(history: &History, found: &Candidate<LockViolation>) -> Vec<
     }
 }
 
-/// Returns the explanation of an anomaly.
+/// Returns the sentences that explain an anomaly. Its *culprit* is the operation whose answer is reported
+/// as wrong.
 fn proof_sentences(history: &History, found: &Candidate<LockViolation>) -> Vec<String> {
     let describe = |id: OperationId| explanation::operation(history.operation(id));
-    let after = |id: OperationId| explanation::later(history.operation(id));
+    // Also says when the operation began, to show that it followed another one.
+    let describe_later = |id: OperationId| explanation::later(history.operation(id));
     let culprit = describe(found.culprit);
 
     match found.proof {
@@ -292,14 +295,14 @@ fn proof_sentences(history: &History, found: &Candidate<LockViolation>) -> Vec<S
         LockViolation::SmallerToken { earlier, later } => vec![format!(
             "{}; only then {}, and token {} is smaller than {}.",
             describe(earlier.first),
-            after(later.first),
+            describe_later(later.first),
             later.token,
             earlier.token
         )],
 
         // Answers without a cause.
         LockViolation::NoRequest { asked: Some(asked), .. } => {
-            vec![format!("{culprit}; only then {}.", after(asked))]
+            vec![format!("{culprit}; only then {}.", describe_later(asked))]
         }
         LockViolation::NoRequest { holder, token, asked: None } => {
             vec![format!("{culprit}; but no request of {holder} can have given it token {token}.")]
@@ -312,7 +315,7 @@ fn proof_sentences(history: &History, found: &Candidate<LockViolation>) -> Vec<S
             "{}; only then {}: {holder} had released the lock, and token {token} is never \
              given out again.",
             describe(released),
-            after(found.culprit)
+            describe_later(found.culprit)
         )],
         LockViolation::DeniedOwnLock => vec![format!("{culprit}: it was denied its own lock.")],
         LockViolation::ReleasedTwice { first } => {
@@ -321,10 +324,10 @@ fn proof_sentences(history: &History, found: &Candidate<LockViolation>) -> Vec<S
 
         // Fencing.
         LockViolation::Accepted { newer, written } if newer == written => {
-            vec![format!("{}; only then {}.", describe(newer), after(found.culprit))]
+            vec![format!("{}; only then {}.", describe(newer), describe_later(found.culprit))]
         }
         LockViolation::Accepted { newer, written } => {
-            let accepted = after(found.culprit);
+            let accepted = describe_later(found.culprit);
             vec![format!("{}, and {}; only then {accepted}.", describe(written), describe(newer))]
         }
         LockViolation::Overwrote { newer, written, older } => {
@@ -348,7 +351,8 @@ fn explain_overlap(history: &History, earlier: CertainHold, later: CertainHold) 
     ]
 }
 
-/// Explains that `holder` had the lock under `token` before the tenure of `blocker` can have ended.
+/// Explains that `holder` had the lock under `token` too early: `blocker`, the holding of the lock under a
+/// smaller token, cannot have ended by then. The culprit is the operation that first showed `token`.
 fn explain_succession(
     history: &History,
     found: &Candidate<LockViolation>,
@@ -357,23 +361,23 @@ fn explain_succession(
     token: Token,
 ) -> Vec<String> {
     let Blocker { holder: other, token: smaller, .. } = blocker;
-    let blocked = blocker.explain(history);
+    let not_ended = blocker.explain(history);
     let culprit = explanation::operation(history.operation(found.culprit));
 
     match found.kind {
         AnomalyKind::TokenOrder => vec![
             format!("{culprit}."),
             format!(
-                "{blocked}; but {smaller} is smaller than {token}, so {other} must have lost \
+                "{not_ended}; but {smaller} is smaller than {token}, so {other} must have lost \
                  the lock under {smaller} before {holder} got {token}."
             ),
         ],
         AnomalyKind::LockLost => vec![
-            format!("{blocked}."),
+            format!("{not_ended}."),
             format!("{culprit}: {holder} held it under both tokens at the same time."),
         ],
         _ => vec![
-            format!("{blocked}."),
+            format!("{not_ended}."),
             format!("{culprit}: {other} and {holder} held it at the same time."),
         ],
     }
@@ -468,8 +472,12 @@ impl Blocker {
             .flatten()
     }
 
-    /// Explains why the lock cannot have passed to the next holder earlier: the operation `by` shows that
-    /// this tenure had not ended yet, and `first` shows that it existed.
+    /// Explains why this *tenure*, the time for which `holder` had the lock under `token`, cannot have
+    /// ended earlier. The operation `by` shows that it had not ended yet, and `first` shows that it
+    /// existed.
+    ///
+    /// The text is one part of an explanation. An "Only then" at its beginning refers to the answer that
+    /// contradicts the tenure, which the caller describes.
     fn explain(&self, history: &History) -> String {
         let Blocker { holder, token, by, first, begun, .. } = *self;
         let not_ended = explanation::operation(history.operation(by));
@@ -510,7 +518,9 @@ impl CertainHold {
             .collect()
     }
 
-    /// Describes when the hold began, and why it lasted at least until a certain time.
+    /// Describes the evidence that `holder` had the lock for a certain time: from the operation `first` to
+    /// the invocation of `last`, or, if there is a `ttl_ms`, to the end of the time to live that `last`
+    /// began.
     fn explain(&self, history: &History) -> String {
         let first = explanation::operation(history.operation(self.first));
         let last = history.operation(self.last);
@@ -531,16 +541,16 @@ impl CertainHold {
             }
             None if self.first == self.last => first,
             None => {
-                // Mention the renewal only if it is an operation of its own.
-                let again = match self.renewed {
-                    Some(renewal) if renewal != self.first && Some(renewal) != self.acquire => {
-                        format!("{}; ", explanation::operation(history.operation(renewal)))
+                // `renewed` may also be the grant itself, which needs no second mention.
+                let renewal = match self.renewed {
+                    Some(id) if id != self.first && Some(id) != self.acquire => {
+                        format!("{}; ", explanation::operation(history.operation(id)))
                     }
                     _ => String::new(),
                 };
                 let last = explanation::operation(last);
                 format!(
-                    "{first}; {again}{holder} held it at least until {last_sent}, because {last}"
+                    "{first}; {renewal}{holder} held it at least until {last_sent}, because {last}"
                 )
             }
         }

@@ -166,11 +166,19 @@ impl Assignment {
     fn dominates(&self, other: &Assignment) -> bool {
         self.at_least() <= other.at_least() && self.used.iter().all(|id| other.used.contains(id))
     }
+
+    /// Removes these requests from those that are used up.
+    fn forget(&mut self, requests: &[AcquireRequest]) {
+        self.used.retain(|id| requests.iter().all(|request| request.time.by != *id));
+    }
 }
 
-/// Decides whether the tenures of one lock can follow each other, by assigning to each a request that
-/// started it. `tenures` are sorted by token and have distinct tokens. `unanswered` has each holder's
-/// requests of unknown outcome, in order of invocation.
+/// Decides whether the tenures of one lock can follow each other. A *tenure* is the time for which one
+/// holder has the lock under one token. `tenures` are sorted by token and have distinct tokens.
+///
+/// Each tenure needs a request that started it: one that was granted its token, or one of its holder's
+/// `unanswered` requests, which are in order of invocation and can start only one tenure each. An
+/// *assignment* is one choice of requests for the tenures so far. Several are followed at once.
 pub(super) fn schedule(
     tenures: &[TenureSummary],
     unanswered: &FxHashMap<ClientId, Vec<AcquireRequest>>,
@@ -180,7 +188,8 @@ pub(super) fn schedule(
     let last_tenure_of: FxHashMap<ClientId, usize> =
         tenures.iter().enumerate().map(|(index, tenure)| (tenure.holder, index)).collect();
     let mut assignments = vec![Assignment { earliest_end: None, used: Vec::new() }];
-    // Whether there was never a choice of assignment. Only then does one conflict explain a failure.
+    // Whether there has been only one assignment so far. Only then does its conflict explain a failure:
+    // several assignments may each fail for another reason.
     let mut is_forced = true;
 
     for (index, tenure) in tenures.iter().enumerate() {
@@ -202,19 +211,20 @@ pub(super) fn schedule(
 
         // After a holder's last tenure, it no longer matters which of its requests are used up.
         if last_tenure_of[&tenure.holder] == index {
-            let is_of_holder =
-                |id: &OperationId| unanswered.iter().any(|request| request.time.by == *id);
             for assignment in &mut assignments {
-                assignment.used.retain(|id| !is_of_holder(id));
+                assignment.forget(unanswered);
             }
         }
     }
     Succession::Possible
 }
 
-/// Extends each assignment by each request that can have started `tenure`, which is at `index`.
-/// `unanswered` has the requests of unknown outcome of its holder. If nothing fits, fails with the
-/// last conflict.
+/// Extends each assignment, a choice of the requests that started the earlier tenures of a lock, by each
+/// request that can have started `tenure`, the tenure at `index`. That is a request that was granted its
+/// token, or one of the `unanswered` requests of its holder that the assignment has not used up.
+///
+/// Returns the new assignments, except those that are no better than another. If there are none, fails with
+/// the last reason why a request did not fit.
 fn extend_assignments(
     assignments: &[Assignment],
     index: usize,
@@ -272,32 +282,37 @@ fn insert_undominated(assignments: &mut Vec<Assignment>, assignment: Assignment)
 }
 
 impl TenureSummary {
-    /// Returns the earliest end of this tenure, if `request` started it. `tenure` is its index, and
-    /// `before` is the earliest end of its predecessors. Fails if it cannot begin in time.
+    /// Returns the earliest end of this tenure, the time for which one holder has the lock under one token,
+    /// if `request` started it. `index` is its position among the tenures of the lock, and those before it
+    /// cannot end before `previous_end`. Fails if it cannot have begun by the time it was first observed.
     fn schedule_after(
         &self,
-        tenure: usize,
-        before: Option<EarliestEnd>,
+        index: usize,
+        previous_end: Option<EarliestEnd>,
         request: &AcquireRequest,
         clock: &Clock,
     ) -> Result<EarliestEnd, Conflict> {
         // The tenure had begun when the first operation that observed it ended.
         let latest_begin = self.first.end;
-        if let Some(before) = before.filter(|before| before.at_least > latest_begin)
+        if let Some(previous_end) = previous_end
+            && previous_end.at_least > latest_begin
             && !is_seeded(Bug::IgnoresSuccession)
         {
-            return Err(Conflict::Before(before));
+            return Err(Conflict::Before(previous_end));
         }
 
-        let bound =
-            |at_least, why, by| EarliestEnd { at_least, tenure, begun: request.time.by, why, by };
+        // The tenure begins after its request and after the previous tenures. A bound on its beginning is
+        // also one on its end, so both have the same type.
+        let begun = request.time.by;
+        let bound = |at_least, why, by| EarliestEnd { at_least, tenure: index, begun, why, by };
         let requested = bound(request.time.begin, EndReason::Requested, request.time.by);
-        let mut begin = before.map_or(requested, |before| later(requested, before));
-        let own_end = self.own_end(tenure, request, clock);
+        let mut begin = previous_end.map_or(requested, |previous| later_of(requested, previous));
+        let own_end = self.own_end(index, request, clock);
 
-        // Delay the beginning until no answer that the lock was not held falls inside the tenure.
+        // A renewal or release that was answered "not held" must lie before or after the tenure. If it
+        // ended before the tenure can end, it lies before, so delay the beginning to its invocation.
         loop {
-            let end = later(own_end, begin);
+            let end = later_of(own_end, begin);
             let Some(not_held) = self.last_not_held_between(begin.at_least, end.at_least) else {
                 return Ok(end);
             };
@@ -335,36 +350,42 @@ impl TenureSummary {
         };
 
         // In a tie prefer the observation, which does not depend on the request.
-        later(seen, given_up)
+        later_of(seen, given_up)
     }
 }
 
 /// Returns the later of two ends, or `preferred` in a tie.
-fn later(preferred: EarliestEnd, other: EarliestEnd) -> EarliestEnd {
+fn later_of(preferred: EarliestEnd, other: EarliestEnd) -> EarliestEnd {
     if other.at_least > preferred.at_least { other } else { preferred }
 }
 
-/// Names the anomaly of the tenure at `index`, which does not fit.
+/// Turns the reason why the tenure at `index` does not fit into an anomaly, its culprit and its proof. A
+/// *tenure* is the time for which one holder has the lock under one token, and `tenures` are sorted by
+/// token.
 fn classify(tenures: &[TenureSummary], index: usize, conflict: Conflict) -> Succession {
     let tenure = &tenures[index];
     let TenureSummary { holder, token, acquire, .. } = *tenure;
 
     match conflict {
+        // The holder has no request left that can have started the tenure.
         Conflict::NoRequest => {
             let proof = LockViolation::TooFewRequests { holder, token };
             Succession::Impossible(AnomalyKind::Phantom, tenure.first.by, proof)
         }
+        // The holder was told that it did not have the lock, while the tenure must have lasted.
         Conflict::Held { not_held, earliest_end } => {
             let blocker = Blocker::new(tenures, earliest_end);
             let proof = LockViolation::HeldThroughout { blocker };
             Succession::Impossible(AnomalyKind::LockLost, not_held.by, proof)
         }
+        // The tenure was observed before one with a smaller token can have ended.
         Conflict::Before(earliest_end) => {
-            let before = &tenures[earliest_end.tenure];
-            // If the tenures fit in the opposite order, only their tokens are wrong.
-            let kind = if tenure.until <= before.first.end {
+            let other = &tenures[earliest_end.tenure];
+            // If this tenure can have ended before the other one began, only their tokens are wrong.
+            let fits_before_other = tenure.until <= other.first.end;
+            let kind = if fits_before_other {
                 AnomalyKind::TokenOrder
-            } else if before.holder == holder {
+            } else if other.holder == holder {
                 AnomalyKind::LockLost
             } else {
                 AnomalyKind::TwoHolders

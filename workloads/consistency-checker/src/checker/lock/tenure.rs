@@ -169,8 +169,11 @@ impl LockHistory {
         self.released.entry((holder, token)).or_insert(time);
     }
 
-    /// Records that the lock was held with `token` at some moment of an operation, and returns that tenure.
-    /// `is_denial` says that the operation was a denied request, whose answer named the holder.
+    /// Records an answer that `holder` had the lock under `token` at some moment of `time`. `is_denial`
+    /// says that it is the answer to a denied request, which named the holder.
+    ///
+    /// Returns the *tenure*, which sums up all such answers for this holder and token: its `first` is the
+    /// one that ended first, and its `last` the one that began last.
     fn record_held(
         &mut self,
         holder: ClientId,
@@ -191,7 +194,8 @@ impl LockHistory {
         if let Some(release) = tenure.acknowledged_release
             && release.end < time.begin
         {
-            // This answer is an anomaly of its own, and does not extend the tenure.
+            // The holder had already released the lock. That is an anomaly, which is reported later, and
+            // no evidence that the tenure lasted longer.
             let answer =
                 AnswerAfterRelease { holder, token, time, released: release.by, is_denial };
             self.after_release.push(answer);
@@ -293,7 +297,8 @@ impl LockHistory {
         }
     }
 
-    /// Gathers all evidence about each tenure, in order of tokens.
+    /// Gathers all evidence about each tenure, the time for which one holder has the lock under one token.
+    /// `all` has the bounds of each tenure. Returns the summaries in order of tokens.
     fn summarize_tenures(&self, all: &[TenureBounds]) -> Vec<TenureSummary> {
         let mut not_held: FxHashMap<(ClientId, Token), Vec<Interval>> = FxHashMap::default();
         for (holder, token, time) in &self.not_held {
@@ -314,6 +319,7 @@ impl LockHistory {
             let id = (holder, token);
             let tenure = &self.tenures[&id];
             let granted = grants.remove(&id).unwrap_or_default();
+            // A grant starts the time to live just as a renewal does, so the later of the two counts.
             let last_grant = granted.iter().map(|request| request.sent()).max();
             summaries.push(TenureSummary {
                 holder,
@@ -334,8 +340,9 @@ impl LockHistory {
         summaries
     }
 
-    /// Computes the interval that a tenure certainly covers. Reports the tenure if its holder had not
-    /// requested the lock by the time it was first observed.
+    /// Returns the interval in which `holder` certainly had the lock under `token`. Of the answers that say
+    /// so, `tenure.first` ended first and `tenure.last` began last. Reports an anomaly if the holder had
+    /// not requested the lock by the end of the first.
     fn bounds(
         &self,
         holder: ClientId,
@@ -351,16 +358,7 @@ impl LockHistory {
             .map(|acquire| acquire.request);
         let first_grant = granted.clone().min_by_key(|request| request.time.begin);
         let last_grant = granted.max_by_key(|request| request.at);
-
-        // The tenure cannot begin before its first possible request.
-        let earliest = first_possible_request(acquires, token);
-        let in_time = earliest.filter(|request| request.time.begin < tenure.first.end);
-        if in_time.is_none() {
-            let asked = earliest.map(|request| request.time.by);
-            let kind = if asked.is_some() { AnomalyKind::FutureRead } else { AnomalyKind::Phantom };
-            let proof = LockViolation::NoRequest { holder, token, asked };
-            findings.add(kind, tenure.first.by, Rank::operations(2), proof);
-        }
+        let first_request = check_requested(acquires, holder, token, tenure, findings);
 
         // The answers alone show that the tenure lasted from `first` to `last`.
         let hold = CertainHold {
@@ -370,16 +368,17 @@ impl LockHistory {
             last: tenure.last.by,
             ttl_ms: None,
             renewed: None,
-            acquire: first_grant.or(in_time).map(|request| request.time.by),
+            acquire: first_grant.or(first_request).map(|request| request.time.by),
         };
-        let requested = in_time.map_or(0, |request| request.time.begin);
+        let requested = first_request.map_or(0, |request| request.time.begin);
         let mut bounds =
             TenureBounds { from: tenure.first.end, until: tenure.last.begin, requested, hold };
 
-        // The time to live may show more. A second grant with the same token acts as a renewal.
+        // The tenure also lasted for a time to live, unless it was released. That time counts from the last
+        // grant or renewal, or from the first request if neither was acknowledged.
         let renewed = last_grant.map(AcquireRequest::sent).max(tenure.renewed);
-        if let Some(start) = renewed.or(in_time.map(AcquireRequest::sent)) {
-            // Which request started the tenure is not known here, so only the shortest time is certain.
+        if let Some(start) = renewed.or(first_request.map(AcquireRequest::sent)) {
+            // Which request started the tenure is not known here, so assume the shortest time to live.
             let ttl_ms = acquires.iter().map(|acquire| acquire.request.ttl_ms).min().unwrap_or(0);
             self.extend_by_ttl(&mut bounds, start, ttl_ms, clock);
         }
@@ -412,6 +411,27 @@ impl LockHistory {
             bounds.hold.ttl_ms = Some(ttl_ms);
         }
     }
+}
+
+/// Returns the first of the holder's `acquires` that may have started a tenure. If none was sent before the
+/// tenure was first observed, reports that and returns `None`.
+fn check_requested(
+    acquires: &[Acquire],
+    holder: ClientId,
+    token: Token,
+    tenure: &Tenure,
+    findings: &mut Findings<LockViolation>,
+) -> Option<AcquireRequest> {
+    let earliest = first_possible_request(acquires, token);
+    if earliest.is_some_and(|request| request.time.begin < tenure.first.end) {
+        return earliest;
+    }
+
+    let asked = earliest.map(|request| request.time.by);
+    let kind = if asked.is_some() { AnomalyKind::FutureRead } else { AnomalyKind::Phantom };
+    let proof = LockViolation::NoRequest { holder, token, asked };
+    findings.add(kind, tenure.first.by, Rank::operations(2), proof);
+    None
 }
 
 /// Returns the first of a holder's requests that may have been granted `token`.

@@ -8,73 +8,75 @@ use crate::history::{History, Operation, OperationId};
 use crate::operation::{Op, Reply, Value};
 use crate::verdict::Anomaly;
 
-/// Builds the anomaly, with the operations that prove it and one sentence.
+/// Builds the anomaly, with the operations that prove it and one sentence. Its *culprit* is the enqueue of
+/// a lost element, and otherwise the dequeue or final read whose answer is wrong.
 pub(super) fn explain(
     history: &History,
     queue: &QueueHistory,
     candidate: &Candidate<QueueViolation>,
 ) -> Anomaly {
     let describe = |id: OperationId| explanation::operation(history.operation(id));
-    let later = |id: OperationId| explanation::later(history.operation(id));
+    // Also says when the operation began, to show that it followed another one.
+    let describe_later = |id: OperationId| explanation::later(history.operation(id));
     let enqueue_of = |value| queue.element(value).map(|element| element.enqueue.by);
-    let culprit = history.operation(candidate.culprit);
-    let what = describe(culprit.id);
+    let culprit_operation = history.operation(candidate.culprit);
+    let culprit = describe(candidate.culprit);
 
     let (operations, sentence) = match candidate.proof {
         QueueViolation::Unwritten { value, failed: None } => {
-            (Vec::new(), format!("{what}: no client ever added {value}."))
+            (Vec::new(), format!("{culprit}: no client ever added {value}."))
         }
         QueueViolation::Unwritten { failed: Some(failed), .. } => {
-            (vec![failed], format!("{}; {what}.", describe(failed)))
+            (vec![failed], format!("{}; {culprit}.", describe(failed)))
         }
         QueueViolation::FutureRead { by } => {
-            (vec![by], format!("{what}; only then {}.", later(by)))
+            (vec![by], format!("{culprit}; only then {}.", describe_later(by)))
         }
         QueueViolation::Duplicate { value, first } => {
-            let sentence = format!("{}; {what}: {value} was taken out twice.", describe(first));
+            let sentence = format!("{}; {culprit}: {value} was taken out twice.", describe(first));
             ([first].into_iter().chain(enqueue_of(value)).collect(), sentence)
         }
         QueueViolation::Overtaken { first, second, taken } => {
-            let enqueues = format!("{}; then {}", describe(first), later(second));
-            let sentence = if taken == culprit.id {
-                format!("{enqueues}; but {what}.")
+            let enqueues = format!("{}; then {}", describe(first), describe_later(second));
+            let sentence = if taken == candidate.culprit {
+                format!("{enqueues}; but {culprit}.")
             } else {
-                format!("{enqueues}; but {what}, and only then {}.", describe(taken))
+                format!("{enqueues}; but {culprit}, and only then {}.", describe(taken))
             };
             (vec![first, second, taken], sentence)
         }
         QueueViolation::Skipped { by } => {
             let sentence = format!(
-                "{}; {what}, which was added only after it, and no client got the first one.",
+                "{}; {culprit}, which was added only after it, and no client got the first one.",
                 describe(by)
             );
-            let overtaking = dequeued_value(culprit).and_then(enqueue_of);
+            let overtaking = dequeued_value(culprit_operation).and_then(enqueue_of);
             ([by].into_iter().chain(overtaking).collect(), sentence)
         }
         QueueViolation::NotEmpty { earliest } => {
-            explain_occupied(history, queue, culprit.id, earliest)
+            explain_occupied(history, queue, candidate.culprit, earliest)
         }
         QueueViolation::Lost { seen } => {
-            (vec![seen], format!("{what}; no client got it, and {} without it.", describe(seen)))
+            (vec![seen], format!("{culprit}; no client got it, and {} without it.", describe(seen)))
         }
         QueueViolation::TooManyLost { missing, unknown, seen } => {
             let sentence = format!(
-                "{what}; it is one of {missing} elements that no client got and that are not there at the \
-                 end ({}), but dequeues without an answer can have taken only {unknown}.",
+                "{culprit}; it is one of {missing} elements that no client got and that are not there at \
+                 the end ({}), but dequeues without an answer can have taken only {unknown}.",
                 describe(seen)
             );
             (vec![seen], sentence)
         }
         QueueViolation::TooManySkipped { missing, unknown, by } => {
             let sentence = format!(
-                "{}; {what}, which was added only after it. No client got {missing} such earlier \
+                "{}; {culprit}, which was added only after it. No client got {missing} such earlier \
                  elements, and dequeues without an answer can have taken only {unknown}.",
                 describe(by)
             );
             (vec![by, queue.unknown_dequeues[0].by], sentence)
         }
     };
-    candidate.anomaly(culprit.op.key(), operations, vec![sentence])
+    candidate.anomaly(culprit_operation.op.key(), operations, vec![sentence])
 }
 
 fn dequeued_value(operation: &Operation) -> Option<Value> {
@@ -85,7 +87,10 @@ fn dequeued_value(operation: &Operation) -> Option<Value> {
 }
 
 /// Returns the operations and the sentence that explain why the dequeue `culprit` cannot have found the
-/// queue empty. No dequeue of unknown outcome began before `earliest`.
+/// queue empty: a chain of elements, of which at least one was in the queue at every moment of the dequeue.
+///
+/// An element that no client got is assumed to stay until `earliest`, the invocation of the first dequeue
+/// of unknown outcome, which may have taken it.
 fn explain_occupied(
     history: &History,
     queue: &QueueHistory,
@@ -93,9 +98,9 @@ fn explain_occupied(
     earliest: LogicalTime,
 ) -> (Vec<OperationId>, String) {
     const SHOWN_MAX: usize = 4;
-    // The finding does not store the chain of elements that kept the queue occupied, so compute it again.
-    let found =
-        queue.false_empties(|_| earliest).into_iter().find(|(empty, _)| empty.by == culprit);
+    // The finding does not store the chain, so compute it again.
+    let removed_at = |_element: usize| earliest;
+    let found = queue.false_empties(removed_at).into_iter().find(|(empty, _)| empty.by == culprit);
     let (_, chain) = found.expect("what was found is found again");
 
     let mut operations = vec![culprit];

@@ -40,9 +40,11 @@ use crate::verdict::{Anomaly, AnomalyKind, Judgement, Verdict};
 
 pub(super) const NAME: &str = "queue";
 
-/// Judges all queues of a history. The general search, within its budget, decides queues with
-/// repeated elements or with reads before the end, and those that the comparison of intervals
-/// leaves open.
+/// Judges whether all queues of a history are linearizable FIFO queues.
+///
+/// Comparing the intervals of enqueues and dequeues decides most queues quickly. The general search, within
+/// its budget, decides the rest: those with repeated elements or with reads before the end, and those that
+/// the comparison leaves open.
 pub fn check(history: &History, budget: Budget<'_>) -> Judgement {
     if let Some(unknown) = unjudged(NAME, history) {
         return unknown;
@@ -54,19 +56,20 @@ pub fn check(history: &History, budget: Budget<'_>) -> Judgement {
 
     let mut findings = Findings::new();
     let mut counts = BTreeMap::new();
-    let mut searched = Vec::new();
+    let mut search_anomalies = Vec::new();
     let mut undecided = None;
     for (key, queue) in &mut queues {
         for (name, count) in queue.counts() {
             *counts.entry(name.to_string()).or_insert(0) += count;
         }
-        if queue.decide_by_intervals(&mut findings) {
+        let is_decided = queue.decide_by_intervals(&mut findings);
+        if is_decided {
             continue;
         }
 
         *counts.entry("searched".to_string()).or_insert(0) += 1;
         match search_queue(history, key, queue, budget) {
-            Ok(anomaly) => searched.extend(anomaly),
+            Ok(anomaly) => search_anomalies.extend(anomaly),
             Err(why) => undecided = Some(why),
         }
     }
@@ -75,7 +78,7 @@ pub fn check(history: &History, budget: Budget<'_>) -> Judgement {
     let judgement = findings.judge(NAME, verdict, summary, |found| {
         explain(history, &queues[history.operation(found.culprit).op.key()], found)
     });
-    let mut judgement = with_anomalies(judgement, searched);
+    let mut judgement = with_anomalies(judgement, search_anomalies);
     judgement.counts = counts;
     tally::count_messages(history, judgement)
 }
@@ -146,6 +149,17 @@ impl Element {
     fn was_returned_by(&self, operation: OperationId) -> bool {
         self.dequeue.is_some_and(|dequeue| dequeue.by == operation)
     }
+
+    fn as_dequeued(&self) -> Option<DequeuedElement> {
+        Some(DequeuedElement { enqueue: self.enqueue, dequeue: self.dequeue? })
+    }
+}
+
+/// The enqueue and the dequeue of an element that has both.
+#[derive(Clone, Copy)]
+struct DequeuedElement {
+    enqueue: Interval,
+    dequeue: Interval,
 }
 
 /// The operations on one queue.
@@ -435,38 +449,34 @@ impl QueueHistory {
         }
     }
 
-    /// Reports the elements that overtook an earlier one. Compares each element with the one that was
-    /// dequeued last among those enqueued before it.
+    /// Reports the elements that overtook another one: they were enqueued after it, but dequeued before it.
+    /// Of all elements that were enqueued earlier, it suffices to compare the one that was dequeued last.
     fn check_fifo(&self, findings: &mut Findings<QueueViolation>) {
-        // The enqueue and the dequeue of each element that has both.
-        let mut by_begin: Vec<(Interval, Interval)> = self
-            .elements
-            .iter()
-            .filter_map(|element| Some((element.enqueue, element.dequeue?)))
-            .collect();
+        let mut by_begin: Vec<DequeuedElement> =
+            self.elements.iter().filter_map(Element::as_dequeued).collect();
         let mut by_end = by_begin.clone();
-        by_begin.sort_by_key(|(enqueue, _)| enqueue.begin);
-        by_end.sort_by_key(|(enqueue, _)| enqueue.end);
+        by_begin.sort_by_key(|element| element.enqueue.begin);
+        by_end.sort_by_key(|element| element.enqueue.end);
 
-        let mut earlier = by_end.into_iter().peekable();
-        let mut dequeued_last: Option<(Interval, Interval)> = None;
-        for (enqueue, dequeue) in by_begin {
-            while let Some((other_enqueue, other_dequeue)) =
-                earlier.next_if(|(other, _)| other.end < enqueue.begin)
-            {
-                if dequeued_last.is_none_or(|(_, last)| other_dequeue.begin > last.begin) {
-                    dequeued_last = Some((other_enqueue, other_dequeue));
+        let mut by_end = by_end.into_iter().peekable();
+        // Of the elements whose enqueue ended before the current one began, the one whose dequeue began
+        // last.
+        let mut dequeued_last: Option<DequeuedElement> = None;
+        for DequeuedElement { enqueue, dequeue } in by_begin {
+            while let Some(earlier) = by_end.next_if(|other| other.enqueue.end < enqueue.begin) {
+                if dequeued_last.is_none_or(|last| earlier.dequeue.begin > last.dequeue.begin) {
+                    dequeued_last = Some(earlier);
                 }
             }
 
-            if let Some((earlier_enqueue, late_dequeue)) = dequeued_last
-                && dequeue.end < late_dequeue.begin
+            if let Some(overtaken) = dequeued_last
+                && dequeue.end < overtaken.dequeue.begin
             {
-                let rank = Rank { operations: 4, span: late_dequeue.begin - dequeue.end };
+                let rank = Rank { operations: 4, span: overtaken.dequeue.begin - dequeue.end };
                 let proof = QueueViolation::Overtaken {
-                    first: earlier_enqueue.by,
+                    first: overtaken.enqueue.by,
                     second: enqueue.by,
-                    taken: late_dequeue.by,
+                    taken: overtaken.dequeue.by,
                 };
                 findings.add(AnomalyKind::OutOfOrder, dequeue.by, rank, proof);
             }
@@ -499,8 +509,9 @@ impl QueueHistory {
         self.by_value.get(&value).map(|index| &self.elements[*index])
     }
 
-    /// Finds the acknowledged elements that no dequeue returned, but that are absent at the end or
-    /// precede an element that was dequeued.
+    /// Finds the acknowledged elements that no client got, although they must have left the queue: the
+    /// final read lacks them, or an element that was enqueued after them was dequeued. Returns each with
+    /// the first operation by whose end it must have been gone, sorted by that end.
     fn find_missing(&self) -> Vec<MissingElement> {
         let enqueue = |index: usize| self.elements[index].enqueue;
         let mut by_begin: Vec<usize> = (0..self.elements.len()).collect();
@@ -508,17 +519,15 @@ impl QueueHistory {
         let mut by_end: Vec<usize> = by_begin.clone();
         by_end.sort_by_key(|index| enqueue(*index).end);
 
-        // Walk from the last enqueue to the first. `gone` is the first operation by whose end the current
-        // element must have left the queue: the final read, or the dequeue of an element that was enqueued
-        // later.
+        // Walk from the last enqueue to the first, so that the set of elements behind the current one only
+        // grows. `gone` is the operation that ended first among their dequeues and the final read.
         let mut gone = self.final_read_time();
-        let mut later = by_begin.into_iter().rev().peekable();
+        let mut last_first = by_begin.into_iter().rev().peekable();
         let mut missing = Vec::new();
         for index in by_end.into_iter().rev() {
             let element = self.elements[index];
-            while let Some(other) =
-                later.next_if(|other| enqueue(*other).begin > element.enqueue.end)
-            {
+            let is_behind = |other: &usize| enqueue(*other).begin > element.enqueue.end;
+            while let Some(other) = last_first.next_if(is_behind) {
                 if let Some(dequeue) = self.elements[other].dequeue
                     && gone.is_none_or(|gone| dequeue.end < gone.end)
                 {
@@ -557,27 +566,31 @@ impl QueueHistory {
         self.missing.retain(|missing| first_end >= self.elements[missing.index].enqueue.begin);
     }
 
-    /// Assigns the missing elements to dequeues of unknown outcome, and reports those left over.
+    /// Reports the missing elements that the dequeues of unknown outcome cannot explain.
+    ///
+    /// An element is *missing* if no client got it, although an operation shows that it was gone: the final
+    /// read, or the dequeue of a later element. Each dequeue of unknown outcome can have taken one of them.
     fn report_unassigned(&self, findings: &mut Findings<QueueViolation>) {
         let unknown_before = |end| self.unknown_dequeues.partition_point(|time| time.begin < end);
 
-        // `missing` is sorted by the time at which the elements were gone, so the n-th one is explained if
-        // at least n dequeues of unknown outcome had begun by then.
+        // The elements are sorted by the time at which they were gone, so the n-th one is explained if at
+        // least n dequeues of unknown outcome had begun by then.
         for (position, MissingElement { index, gone }) in self.missing.iter().enumerate() {
-            let is_explained_at = |time: &Interval| position < unknown_before(time.end);
-            if is_explained_at(gone) {
+            let can_be_gone_by = |time: &Interval| position < unknown_before(time.end);
+            if can_be_gone_by(gone) {
                 continue;
             }
 
-            // The final read proves a loss. The dequeue of a later element proves only a wrong order.
-            let final_read = self.final_read_time().filter(|read| !is_explained_at(read));
-            let witness = final_read.unwrap_or(*gone);
+            // If the element cannot be gone even by the final read, it is lost. Otherwise `gone` is the
+            // dequeue of a later element, and proves only a wrong order.
+            let read_proving_loss = self.final_read_time().filter(|read| !can_be_gone_by(read));
+            let witness = read_proving_loss.unwrap_or(*gone);
             let enqueue = self.elements[*index].enqueue;
             let rank = Rank { operations: 2, span: witness.begin.abs_diff(enqueue.begin) };
 
             let missing = position as u64 + 1;
             let unknown = unknown_before(witness.end) as u64;
-            if final_read.is_some() {
+            if read_proving_loss.is_some() {
                 let proof = match unknown {
                     0 => QueueViolation::Lost { seen: witness.by },
                     _ => QueueViolation::TooManyLost { missing, unknown, seen: witness.by },

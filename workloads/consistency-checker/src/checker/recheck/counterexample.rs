@@ -8,7 +8,7 @@ use crate::history::{History, Kind};
 use crate::verdict::{Anomaly, AnomalyKind, Judgement, Verdict};
 
 /// Returns the checker of the history's kind that made a judgement; `None` if a level's checker made it.
-fn author(history: &History, judgement: &Judgement) -> Option<&'static Checker> {
+fn registered_checker(history: &History, judgement: &Judgement) -> Option<&'static Checker> {
     let mut checkers = checker::registry::for_kind(&history.header.kind).iter();
     checkers.find(|checker| checker.name == judgement.checker)
 }
@@ -25,7 +25,7 @@ pub fn level_judged(history: &History, judgement: &Judgement) -> Option<Level> {
     }
 
     // The checker of a level has the level's name.
-    let level = match author(history, judgement) {
+    let level = match registered_checker(history, judgement) {
         Some(_) => None,
         None => judgement.checker.parse::<Level>().ok(),
     };
@@ -50,16 +50,18 @@ pub fn minimal(
     if let Some(reason) = why_not_minimal(history, judgement, anomaly) {
         return Err(reason);
     }
+    // Siblings, and counters without sums, have their own form of proof.
     if let Some(excerpt) = recheck::unordered::excerpt(history, anomaly) {
         return Ok(excerpt);
     }
 
     // No level means linearizability, or strict serializability for transactions.
     let Some(level) = level_judged(history, judgement) else {
-        let checker = author(history, judgement)
+        let checker = registered_checker(history, judgement)
             .ok_or("the level of consistency needs no single order of all operations")?;
         return Ok(recheck::minimal::minimal(history, anomaly, checker));
     };
+    // The convergent levels are `eventual` and `regular`.
     if level.is_convergent() {
         return Ok(eventual::excerpt::extract(history, anomaly));
     }

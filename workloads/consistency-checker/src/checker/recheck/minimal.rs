@@ -19,27 +19,32 @@ use crate::verdict::{Anomaly, AnomalyKind, Verdict};
 
 /// Returns the minimal history of an anomaly that `checker` found in `history`.
 ///
-/// Removes, one at a time, each operation other than a swap without which the checker still finds
-/// an anomaly of the same kind. Sequence numbers, times, clients and nodes stay the same, so that
-/// the result can be compared with the history. Operation IDs change.
+/// Begins with the operations that the anomaly names. Removes, one at a time, each without which the
+/// checker still finds an anomaly of the same kind. The culprit always stays, and the anomaly's `swaps`,
+/// the compare-and-sets that link two of its values, are not tried.
+///
+/// Sequence numbers, times, clients and nodes stay the same, so that the result can be compared with the
+/// history. Operation IDs change.
 ///
 /// # Panics
 ///
 /// If the anomaly names operations that the history does not have.
 pub fn minimal(history: &History, anomaly: &Anomaly, checker: &Checker) -> History {
     let mut ids = named_operations(anomaly);
-    let disputed = disputed(history, anomaly);
+    let disputed = disputed_elements(history, anomaly);
 
-    // The general search has minimized its counterexample already. It keeps every enqueue that a read of a
-    // queue may contain, so those reads stay whole.
+    // This kind comes from the general search for an order, which has minimized its counterexample already.
+    // That has every enqueue that a read of a queue may contain, so those reads keep all their elements.
     if anomaly.kind == AnomalyKind::NonLinearizable {
         let are_queues_whole = true;
         return restrict(history, &ids, &disputed, are_queues_whole);
     }
 
+    let are_queues_whole = false;
+    let part = |ids: &BTreeSet<OperationId>| restrict(history, ids, &disputed, are_queues_whole);
+
     // If the checker does not find its own anomaly again, let the brute force judge the
     // operations that it named.
-    let part = |ids: &BTreeSet<OperationId>| restrict(history, ids, &disputed, false);
     if !shows(&part(&ids), anomaly.kind, checker) {
         return part(&ids);
     }
@@ -48,7 +53,8 @@ pub fn minimal(history: &History, anomaly: &Anomaly, checker: &Checker) -> Histo
         ids.remove(id);
         // Put the operation back if it is needed. The kind of anomaly must stay the same: without its
         // write, a value would be a phantom, which proves something else.
-        if *id == anomaly.culprit || ids.is_empty() || !shows(&part(&ids), anomaly.kind, checker) {
+        let must_stay = *id == anomaly.culprit || ids.is_empty();
+        if must_stay || !shows(&part(&ids), anomaly.kind, checker) {
             ids.insert(*id);
         }
     }
@@ -69,24 +75,28 @@ fn shows(history: &History, kind: AnomalyKind, checker: &Checker) -> bool {
 
 /// Returns the history of only the operations that an anomaly names.
 pub(crate) fn part(history: &History, anomaly: &Anomaly) -> History {
-    restrict(history, &named_operations(anomaly), &disputed(history, anomaly), false)
+    restrict(history, &named_operations(anomaly), &disputed_elements(history, anomaly), false)
 }
 
-/// Returns the history that shows a violation of a consistency level: the anomaly's operations, and
-/// the writers of the values that they read. Omits steps on keys that only one of them uses, and
-/// the reads of the added writers. Neither omission can create a violation.
+/// Returns a small history that shows a violation of a consistency level. It has the operations that the
+/// anomaly names (the proof), and the writers of the values that they read.
+///
+/// Transactions of the proof keep only their steps on the anomaly's key and on keys that several of its
+/// operations use. The added writers keep only the writes that the proof reads. Neither omission can
+/// create a violation.
 pub(crate) fn for_level(history: &History, anomaly: &Anomaly) -> History {
     let proof = named_operations(anomaly);
     let mut shared_keys = keys_used_by_several(history, &proof);
     shared_keys.insert(&anomaly.key);
 
-    // Collect the accesses that remain in the proof. Only transactions lose steps.
+    // Collect the accesses that remain in the proof, to know which values it reads.
     let mut remaining: FxHashSet<(&Key, Access)> = FxHashSet::default();
     for operation in proof.iter().map(|id| history.operation(*id)) {
         let is_single = !matches!(operation.op, Op::Transaction(_));
         let all = accesses(operation).into_iter();
         remaining.extend(all.filter(|(key, _)| is_single || shared_keys.contains(*key)));
     }
+    // `ReadAny` is a compare-and-set that failed without saying what it saw.
     let is_read_by_proof = |key: &Key, value: Option<Value>| {
         remaining.contains(&(key, Access::Read(value)))
             || remaining.contains(&(key, Access::ReadAny))
@@ -95,16 +105,13 @@ pub(crate) fn for_level(history: &History, anomaly: &Anomaly) -> History {
     // Add the writers of the values that the proof reads.
     let mut ids = proof.clone();
     for operation in &history.operations {
-        let is_source = accesses(operation).into_iter().any(
-            |(key, access)| matches!(access, Access::Write(value) if is_read_by_proof(key, value)),
-        );
-        if is_source {
+        if has_write(operation, is_read_by_proof) {
             ids.insert(operation.id);
         }
     }
 
     // Omit the steps that the proof does not need. `part` has new IDs, but is in the order of `ids`.
-    let part = restrict(history, &ids, &disputed(history, anomaly), false);
+    let part = restrict(history, &ids, &disputed_elements(history, anomaly), false);
     let mut operations = part.operations.into_vec();
     for (operation, id) in operations.iter_mut().zip(&ids) {
         if proof.contains(id) {
@@ -114,6 +121,12 @@ pub(crate) fn for_level(history: &History, anomaly: &Anomaly) -> History {
         }
     }
     History { operations: Operations::in_order(operations), ..part }
+}
+
+/// Returns whether an operation has a write whose key and value `is_wanted` accepts.
+fn has_write(operation: &Operation, is_wanted: impl Fn(&Key, Option<Value>) -> bool) -> bool {
+    let mut all = accesses(operation).into_iter();
+    all.any(|(key, access)| matches!(access, Access::Write(value) if is_wanted(key, value)))
 }
 
 /// Returns the keys that more than one of these operations access.
@@ -306,7 +319,7 @@ fn listed_mut(outcome: &mut Outcome) -> Vec<&mut Vec<Value>> {
 
 /// Returns the elements that reads must keep although the proof has no add for them: a phantom, an
 /// element that one of two nodes lacks, or the first two that the nodes order differently.
-fn disputed(history: &History, anomaly: &Anomaly) -> Vec<Value> {
+fn disputed_elements(history: &History, anomaly: &Anomaly) -> Vec<Value> {
     let mut lists = anomaly.operations.iter().flat_map(|id| listed(history.operation(*id)));
     match anomaly.kind {
         AnomalyKind::Divergence => match (lists.next(), lists.next()) {

@@ -17,15 +17,16 @@ use crate::history::{History, Operation, OperationId};
 use crate::model::{CallOf, Model};
 use crate::operation::{Key, Op, Outcome, Reply, Value};
 
-/// Replays each order from an empty map. All operations on a key must be in the same order, and a
-/// read of a prefix must be in the order of its keys. The error names the first wrong operation.
+/// Verifies that `orders` linearize the history, by replaying each from an empty map. All operations on a
+/// key must be in the same one of the orders, and a read of a prefix must be in the one that has its keys.
+/// The error names the first wrong operation.
 pub fn replay(history: &History, orders: &[Vec<OperationId>]) -> Result<(), String> {
     let mut is_done = vec![false; history.operations.len()];
     let mut order_of_key: HashMap<&Key, usize> = HashMap::new();
 
     for (number, order) in orders.iter().enumerate() {
         let mut state: BTreeMap<&Key, Value> = BTreeMap::new();
-        let mut last_begin = None;
+        let mut latest_begin = None;
 
         for id in order {
             let index = id.0 as usize;
@@ -45,10 +46,10 @@ pub fn replay(history: &History, orders: &[Vec<OperationId>]) -> Result<(), Stri
                 return wrong("is in another order than the other operations on its key");
             }
 
-            if is_before(end(operation), last_begin) {
+            if is_before(end(operation), latest_begin) {
                 return wrong("comes after one that began after it had ended");
             }
-            last_begin = last_begin.max(Some(operation.invoked.seq));
+            latest_begin = latest_begin.max(Some(operation.invoked.seq));
 
             if !apply(&mut state, &operation.op, &operation.outcome) {
                 return wrong("has another answer at this position");
@@ -131,7 +132,7 @@ pub fn replay_calls<M: Model + ?Sized>(
 ) -> Result<(), String> {
     let mut state = model.initial();
     let mut is_done = vec![false; calls.len()];
-    let mut last_begin = None;
+    let mut latest_begin = None;
 
     for index in order {
         let Some(call) = calls.get(*index) else { return Err(format!("there is no call {index}")) };
@@ -145,10 +146,10 @@ pub fn replay_calls<M: Model + ?Sized>(
         }
         is_done[*index] = true;
 
-        if is_before(call.ended, last_begin) {
+        if is_before(call.ended, latest_begin) {
             return wrong("comes after one that began after it had ended");
         }
-        last_begin = last_begin.max(Some(call.began));
+        latest_begin = latest_begin.max(Some(call.began));
 
         match model.step(&state, &call.input, output) {
             Some(next) => state = next,

@@ -41,26 +41,29 @@ pub(crate) fn excerpt(history: &History, anomaly: &Anomaly) -> Option<History> {
     Some(History { header: history.header.clone(), operations, complete: true })
 }
 
-/// Returns the operations of the proof, and for a lost write all writes that had seen it, directly or not.
-/// The values that each of them saw are reduced to those of the returned writes, and, in the proof of a
-/// phantom, those that no client wrote.
+/// Selects from the operations on one key with siblings those that are in the proof of `anomaly`. For a
+/// lost write, also selects the writes that had seen it, directly or not, because any of them may have
+/// replaced it legally.
+///
+/// The values of the omitted writes are removed from what the selected operations saw. So are values that
+/// no client wrote, unless the anomaly is a phantom, which such a value proves.
 fn select_siblings(
     of_key: &[&Operation],
     anomaly: &Anomaly,
     is_in_proof: impl Fn(&Operation) -> bool,
 ) -> Vec<Operation> {
     let mut operations: Vec<Operation> = Vec::new();
-    // The values of the selected writes, and of all writes.
-    let mut kept = BTreeSet::new();
-    let mut written = BTreeSet::new();
+    let mut selected_values = BTreeSet::new();
+    let mut written_values = BTreeSet::new();
 
     for operation in of_key.iter().copied() {
         let mut is_needed = is_in_proof(operation);
         if let Op::WriteSiblings { value, seen, .. } = &operation.op {
-            is_needed |= anomaly.kind == AnomalyKind::LostWrite && !seen.values.is_disjoint(&kept);
-            written.insert(*value);
+            let has_seen_selected = !seen.values.is_disjoint(&selected_values);
+            is_needed |= anomaly.kind == AnomalyKind::LostWrite && has_seen_selected;
+            written_values.insert(*value);
             if is_needed {
-                kept.insert(*value);
+                selected_values.insert(*value);
             }
         }
         if is_needed {
@@ -68,8 +71,9 @@ fn select_siblings(
         }
     }
 
+    let keeps_phantoms = anomaly.kind == AnomalyKind::Phantom;
     let is_kept = |value: &Value| {
-        kept.contains(value) || (anomaly.kind == AnomalyKind::Phantom && !written.contains(value))
+        selected_values.contains(value) || (keeps_phantoms && !written_values.contains(value))
     };
     for operation in &mut operations {
         if let Op::WriteSiblings { seen, .. } = &mut operation.op {

@@ -32,6 +32,20 @@ pub(super) struct Configuration {
     pub(super) trail: PathIndex,
 }
 
+impl Configuration {
+    /// Returns whether the open call in `slot` has taken effect.
+    #[inline]
+    pub(super) fn is_done(&self, slot: usize) -> bool {
+        self.done & (1 << slot) != 0
+    }
+
+    /// Returns those of `slots` whose calls have not taken effect.
+    #[inline]
+    pub(super) fn pending_among(&self, slots: Slots) -> Slots {
+        slots & !self.done
+    }
+}
+
 /// The index in [`PathLog`] of the last step of a path; zero is the empty path.
 pub(super) type PathIndex = u32;
 

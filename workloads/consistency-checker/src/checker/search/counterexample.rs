@@ -69,7 +69,8 @@ const MINIMIZE_IN_ALL: u64 = 100_000;
 const NEARBY_AT_ONCE: usize = 2000;
 const NEARBY_IN_ALL: u64 = 10_000;
 
-/// Returns a counterexample for calls that [`super::decide`] found impossible.
+/// Reduces calls that [`super::decide`] found impossible to a few that still have no legal order.
+/// `dead_end` is where that search stopped, at the call `dead_end.refused`.
 ///
 /// # Panics
 ///
@@ -80,6 +81,7 @@ pub fn minimize<M: Model + ?Sized>(
     dead_end: &DeadEnd,
     budget: Budget<'_>,
 ) -> Counterexample {
+    // Partitions, such as the keys of a map, are independent. Only that of the refused call matters.
     let partition = model.partition(&calls[dead_end.refused].input);
     let is_in_partition = |index: &usize| model.partition(&calls[*index].input) == partition;
     let mut part: Vec<usize> = (0..calls.len()).filter(is_in_partition).collect();
@@ -89,10 +91,11 @@ pub fn minimize<M: Model + ?Sized>(
     let effort = Cell::new(0);
     let budget = budget.limited(MINIMIZE_AT_ONCE, MINIMIZE_IN_ALL);
     let context = Context { model, calls, part: &part, effort: &effort, budget };
-    // If that finds no proof, search from the initial state, however long the history is.
+
+    // Three attempts, with more calls each time: the calls shortly before the end of the refused one,
+    // all calls up to that end, and all calls.
     let best = smallest_refutation(context, until)
         .or_else(|| Refutation::since(context, None, until))
-        // Then also use the answers of the calls that end after `until`, which may rule out more.
         .or_else(|| Refutation::since(context, None, u64::MAX));
 
     match best {
@@ -263,8 +266,8 @@ impl AnchorTimes {
 }
 
 /// Returns the calls between `anchor`, or the start, and the time `until`, with their original indices. An
-/// anchor is a call whose answer reveals the state. Calls that need not take effect in that range become
-/// unanswered.
+/// anchor is a call whose answer reveals the state, such as a read. An update that may also have taken
+/// effect outside that range loses its end, so that a search may apply it or leave it out.
 fn between<M: Model + ?Sized>(
     context: Context<'_, M>,
     anchor: Option<usize>,
@@ -283,11 +286,16 @@ fn between<M: Model + ?Sized>(
         let is_read_only = context.is_read_only(index);
         let placement =
             anchor_times.map_or(Placement::After, |times| times.place(call, is_read_only));
-        // The answer of a call that ends later may depend on omitted calls.
-        let is_open = call.ended.is_none_or(|ended| ended > until);
-        let is_optional = is_open || placement == Placement::BeforeOrAfter;
+        if placement == Placement::Before {
+            continue;
+        }
+
+        // The answer of a call that ends after `until` may depend on calls that are omitted here.
+        let may_be_later = call.ended.is_none_or(|ended| ended > until);
+        let may_be_earlier = placement == Placement::BeforeOrAfter;
+        let is_optional = may_be_later || may_be_earlier;
         // A read that need not take effect constrains nothing.
-        if placement == Placement::Before || (is_optional && is_read_only) {
+        if is_optional && is_read_only {
             continue;
         }
 

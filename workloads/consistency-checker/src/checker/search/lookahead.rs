@@ -29,7 +29,8 @@ const AHEAD_MAX: usize = 64;
 
 impl Lookahead {
     /// Indexes the answered reads and the overwrites among the calls `part`, which are in order of
-    /// invocation. The index is empty if the model does not use lookahead.
+    /// invocation. An overwrite is a call whose result does not depend on the previous state. The index
+    /// is empty if the model does not use lookahead.
     pub(super) fn new<M: Model + ?Sized>(
         model: &M,
         calls: &[CallOf<M>],
@@ -77,8 +78,10 @@ impl Lookahead {
         upcoming
     }
 
-    /// Returns the overwrites that can take effect between `now` and the end of `read`, and whose result
-    /// can become what the read returns. Returns `None` if there are too many to examine.
+    /// Returns the calls that can still explain `read`, whatever the state is at `now`. They are the
+    /// overwrites that can take effect between `now` and the end of the read, and whose result can
+    /// become what it returns. An overwrite is a call whose result does not depend on the previous
+    /// state. Returns `None` if there are too many to examine.
     fn resets<M: Model + ?Sized>(
         &self,
         model: &M,
@@ -86,8 +89,8 @@ impl Lookahead {
         now: u64,
         read: Completion,
     ) -> Option<Vec<usize>> {
-        // Go back from the last overwrite that begins before the read ends, until all earlier ones
-        // have ended.
+        // Go back from the last overwrite that begins before the read ends. `latest_end` covers an
+        // overwrite and all earlier ones, so none is left once it is before `now`.
         let begun = self.overwrites.partition_point(|overwrite| overwrite.began <= read.time);
         let newest_first = self.overwrites[..begun].iter().rev();
         let candidates = newest_first.take_while(|overwrite| overwrite.latest_end >= now);
@@ -99,11 +102,7 @@ impl Lookahead {
                 continue;
             }
 
-            // The result of an overwrite does not depend on the previous state, so any state will do. If
-            // the model refuses the step, the result is unknown, and the overwrite is kept.
-            let (input, output) = view::<M>(call);
-            let after = model.step(&model.initial(), input, output);
-            if after.is_none_or(|after| model.may_become(&after, view::<M>(&calls[read.call]))) {
+            if may_lead_to(model, call, &calls[read.call]) {
                 resets.push(overwrite.call);
             }
             if count >= OVERWRITES_MAX {
@@ -112,6 +111,15 @@ impl Lookahead {
         }
         Some(resets)
     }
+}
+
+/// Returns whether the state after `overwrite` can become what `read` returns.
+fn may_lead_to<M: Model + ?Sized>(model: &M, overwrite: &CallOf<M>, read: &CallOf<M>) -> bool {
+    // The result of an overwrite does not depend on the previous state, so any state will do. If the
+    // model refuses the step, the result is unknown, and cannot be ruled out.
+    let (input, output) = view::<M>(overwrite);
+    let after = model.step(&model.initial(), input, output);
+    after.is_none_or(|after| model.may_become(&after, view::<M>(read)))
 }
 
 /// An upcoming read.

@@ -127,9 +127,10 @@ impl<M: Model + ?Sized> StateFacts<M> {
         }
     }
 
-    /// Records the hazards: calls whose answer is impossible in one state, as that of a refused
-    /// compare-and-set is, and for which no other call obviously provides a different state. Only an
-    /// unanswered or unread write may explain such an answer.
+    /// Records the hazards. Some answers exclude one state: if `cas 1->2` was refused, the register was
+    /// not 1. Such a call is a *hazard* unless another call obviously provides a different state while
+    /// it is open. A write whose value no call reads may be needed to explain a hazard, so the search
+    /// must not skip such writes near one.
     fn find_hazards(&mut self, model: &M, calls: &[CallOf<M>], part: &[usize]) {
         let mut writes: Vec<AnsweredCall> = Vec::new();
         let mut exclusions: Vec<(AnsweredCall, M::State)> = Vec::new();
@@ -147,6 +148,7 @@ impl<M: Model + ?Sized> StateFacts<M> {
             return;
         }
 
+        // The periods in which the state is known for certain.
         let zones = certain_zones(&self.states);
         for (call, excluded) in exclusions {
             let excluded_from = match self.states.get(&excluded) {

@@ -44,6 +44,7 @@ pub(crate) fn check(history: &History, versions_allowed: u32, budget: Budget<'_>
         return Judgement::unknown(NAME, why);
     }
 
+    // The writes and reads of each key. They can be matched only if its values are unique.
     let mut keys = Vec::new();
     let mut undecided = None;
     for (key, operations) in by_key(history) {
@@ -59,20 +60,17 @@ pub(crate) fn check(history: &History, versions_allowed: u32, budget: Budget<'_>
     let mut statistics = LagStatistics::default();
     for (key, versions) in keys.iter().enumerate() {
         report_invalid_reads(versions, key, &mut findings);
-        for read in read_lags(versions) {
-            statistics.record(read);
-            if read.missed >= u64::from(versions_allowed) {
-                let rank = Rank { operations: 3, span: read.missed };
-                findings.add(
-                    AnomalyKind::StaleRead,
-                    read.id,
-                    rank,
-                    KeyedLag { key, lag: Some(read) },
-                );
+        for lag in read_lags(versions) {
+            statistics.record(lag);
+            if lag.missed >= u64::from(versions_allowed) {
+                let rank = Rank { operations: 3, span: lag.missed };
+                let proof = KeyedLag { key, lag: Some(lag) };
+                findings.add(AnomalyKind::StaleRead, lag.id, rank, proof);
             }
         }
     }
 
+    // A pass takes more than the absence of stale reads: `decide_pass` looks for an order that proves it.
     let (verdict, summary) = match undecided {
         Some(why) => (Verdict::Unknown, why),
         None => decide_pass(history, &keys, &statistics, versions_allowed, budget),
@@ -212,43 +210,63 @@ fn observed_version(versions: &Versions<'_>, operation: &Operation) -> Option<Ve
 
 /// Returns, for every read of a known version, how many newer writes it missed, and for how long the first
 /// of them had been visible.
+///
+/// A version, the value of one write, is *visible* once the write is acknowledged or a read of it has
+/// ended. A read of `v` missed each write that was sent after `v` was visible, and was itself visible
+/// before the read began.
 fn read_lags(versions: &Versions<'_>) -> Vec<ReadLag> {
-    // The versions that ever become visible, by the invocation of their writes. Version 0 is the initial
-    // absence, which has no write.
+    // The indices below are positions in `by_sending`.
+    let by_sending = visible_versions_by_sending(versions);
+    let first_visible_from = first_visible_by_suffix(versions, &by_sending);
+    let by_visibility = order_by_visibility(versions, &by_sending);
+
+    // Go through the reads in order, and keep the indices that are visible before each in a set that
+    // can count its members from any index on.
+    let mut reads = reads_by_invocation(versions);
+    let mut visible = FenwickTree(vec![0; by_sending.len() + 1]);
+    let mut not_yet_visible = by_visibility.iter().peekable();
+    for read in &mut reads {
+        let operation = versions.operation(read.id);
+        while let Some((_, index)) = not_yet_visible.next_if(|(time, _)| *time < begin(operation)) {
+            visible.add(*index);
+        }
+
+        // The writes from `first_newer` on were sent after the version of the read was visible.
+        let visible_at = visible_by(versions, read.version);
+        let first_newer =
+            by_sending.partition_point(|version| versions.versions[*version].begin <= visible_at);
+        read.missed = visible.count_from(first_newer);
+        if read.missed > 0 {
+            let stale_from = visible_by_clock(versions, first_visible_from[first_newer]);
+            read.since = operation.invoked.at.saturating_sub(stale_from);
+        }
+    }
+    reads
+}
+
+/// Returns the written versions that ever become visible, by the invocation of their writes.
+fn visible_versions_by_sending(versions: &Versions<'_>) -> Vec<VersionId> {
+    // Version 0 is the initial absence, which has no write.
     let mut written: Vec<VersionId> = (1..versions.versions.len())
         .filter(|version| visible_by(versions, *version) != NEVER)
         .collect();
     written.sort_unstable_by_key(|version| versions.versions[*version].begin);
-    let first_visible = first_visible_by_suffix(versions, &written);
+    written
+}
 
-    // The indices into `written`, in the order in which their versions become visible.
+/// Returns the indices into `written`, each with the time at which its version becomes visible, in order
+/// of that time.
+fn order_by_visibility(
+    versions: &Versions<'_>,
+    written: &[VersionId],
+) -> Vec<(LogicalTime, usize)> {
     let mut by_time: Vec<(LogicalTime, usize)> = written
         .iter()
         .enumerate()
         .map(|(index, version)| (visible_by(versions, *version), index))
         .collect();
     by_time.sort_unstable();
-
-    let mut reads = reads_by_invocation(versions);
-    // Counts the indices into `written` whose versions were visible before the current read began.
-    let mut visible = FenwickTree(vec![0; written.len() + 1]);
-    let mut upcoming = by_time.iter().peekable();
-    for read in &mut reads {
-        let operation = versions.operation(read.id);
-        while let Some((_, index)) = upcoming.next_if(|(time, _)| *time < begin(operation)) {
-            visible.add(*index);
-        }
-
-        // The read missed each visible write that was sent after its own version was visible.
-        let since = visible_by(versions, read.version);
-        let later = written.partition_point(|version| versions.versions[*version].begin <= since);
-        read.missed = visible.count_from(later);
-        if read.missed > 0 {
-            let first = visible_by_clock(versions, first_visible[later]);
-            read.since = operation.invoked.at.saturating_sub(first);
-        }
-    }
-    reads
+    by_time
 }
 
 /// Returns, for each suffix of `written`, the version that became visible first.
@@ -357,14 +375,15 @@ fn explain_invalid(versions: &Versions<'_>, read: &Operation) -> (Vec<OperationI
     }
 }
 
-/// Returns the operations and the sentence that explain a stale read.
+/// Returns the operations and the sentence that explain a stale read. They name the first few writes that
+/// it missed. A write is *visible* once it is acknowledged or a read of its value has ended.
 fn explain_stale(versions: &Versions<'_>, read: ReadLag) -> (Vec<OperationId>, String) {
     let operation = versions.operation(read.id);
-    let since = visible_by(versions, read.version);
+    let visible_at = visible_by(versions, read.version);
     let began = begin(operation);
     // A missed write was sent after the read's version was visible, and was visible before the read began.
     let is_missed = |version: &VersionId| {
-        versions.versions[*version].begin > since && visible_by(versions, *version) < began
+        versions.versions[*version].begin > visible_at && visible_by(versions, *version) < began
     };
     let mut missed: Vec<VersionId> = (1..versions.versions.len()).filter(is_missed).collect();
     missed.sort_unstable_by_key(|version| visible_by(versions, *version));

@@ -145,7 +145,8 @@ pub(crate) fn by_key(history: &History) -> Vec<(Key, Vec<OperationId>)> {
 }
 
 impl<'h> Versions<'h> {
-    /// Builds the versions from the operations of one key.
+    /// Builds the versions of one key from its operations: one for the initial absence, and one for each
+    /// write that may have taken effect. Fails if a value does not identify its write.
     pub(crate) fn build(
         history: &'h History,
         key: Key,
@@ -174,6 +175,8 @@ impl<'h> Versions<'h> {
             failed: FxHashMap::default(),
         };
 
+        // All writes come first, because an operation may have seen one that was invoked after it. `link`
+        // connects each compare-and-set to the version that it expected.
         for id in operations {
             versions.record_write(history.operation(*id))?;
         }

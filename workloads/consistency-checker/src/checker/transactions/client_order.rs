@@ -72,7 +72,9 @@ impl<'t, 'h> SharedOrder<'t, 'h> {
             // Under PRAM, a read constrains only the order of its own client. But a compare-and-set
             // comes after what it replaced for every client.
             for node in sessions.nodes.iter().copied() {
-                if transactions.is_cas(node) && !transactions.writes.get(node).is_empty() {
+                let has_swapped =
+                    transactions.is_cas(node) && !transactions.writes.get(node).is_empty();
+                if has_swapped {
                     let reads = transactions.reads.get(node).iter();
                     steps.extend(reads.filter_map(|read| transactions.read_step(*read, node)));
                 }
@@ -397,19 +399,23 @@ impl<'o, 'a, 'h> ConflictProver<'o, 'a, 'h> {
         }
     }
 
-    /// Returns the cycle of a conflict, with the paths that justify its steps. If such a path does not
-    /// exist, the order had a conflict earlier, which is returned as the error.
+    /// Turns the conflict that ended the building of a client's order into a cycle of dependencies, with
+    /// the paths that justify its steps. If such a path does not exist, the order had a conflict earlier,
+    /// which is returned as the error so that the caller can prove that one instead.
     fn prove(&self, conflict: OrderConflict) -> Result<Cycle, OrderConflict> {
         let steps = match conflict {
             OrderConflict::Stuck { node, time } => self.cycle_after(node, time),
+            // `missed` leads from a reader to the writer that it missed, and the path leads back.
             OrderConflict::MissedWrite(missed) => {
                 [vec![missed], self.path_to_reader(missed.to, missed.from)?].concat()
             }
+            // Two reads of one register each order the other's write before the one that they saw.
             OrderConflict::TwoPins(steps) => steps.to_vec(),
         };
 
-        // A `Superseded` step holds only if its source precedes the reader, so it needs a path as its
-        // reason. That path may have such steps too.
+        // A `Superseded` step says: `step.from` wrote a register before `reader` read the value of
+        // `step.to` there, so `step.from` precedes `step.to`. Its reason is the path from `step.from` to
+        // `reader`, which may have such steps too.
         let mut unproven = steps.clone();
         let mut proven = FxHashSet::default();
         let mut reasons = Vec::new();

@@ -44,8 +44,12 @@ pub(super) fn check_writes(transactions: &Transactions<'_>) -> Holds {
     if order.has_cycle(&[]) { Holds::Unknown } else { Holds::Yes }
 }
 
-/// Checks that a commit order exists in which no read misses a write that is visible to it. With
+/// Checks that a commit order exists in which no read misses a write that is `visible` to it. With
 /// `sessions`, it must respect session order. The result is unknown only if time runs out.
+///
+/// Such an order exists if two kinds of dependencies together have no cycle. The *direct* ones are the
+/// order of list elements, a writer before its readers, and session order. The *inferred* ones follow from
+/// visibility: if T3 read x from T1, and T2 also wrote x and is visible to T3, then T2 precedes T1.
 pub(super) fn check(
     transactions: &Transactions<'_>,
     visible: VisibleWriters,
@@ -54,24 +58,25 @@ pub(super) fn check(
     let mut order = CommitOrder::new(transactions);
     let stages = order.add_direct_dependencies(sessions);
 
-    // The causal past can be computed only if the direct dependencies have no cycle, and without
-    // visible writers such a cycle is all there is to check. The other levels save this pass, because
-    // the check after the inference finds these cycles too.
-    let is_causal = visible == VisibleWriters::CausalPast;
-    if (is_causal || visible == VisibleWriters::None) && order.has_cycle(&[]) {
-        return order.refute_directly(&stages).expect("the last stage has all dependencies");
-    }
+    // If no writer has to be visible, there is nothing to infer.
     if visible == VisibleWriters::None {
-        return Holds::Yes;
+        return order.refute_if_cyclic(&stages).unwrap_or(Holds::Yes);
     }
 
-    // A writer that is visible to a reader must commit before the writer of the version that was read.
+    // The causal past can be computed only if the direct dependencies have no cycle.
+    let is_causal = visible == VisibleWriters::CausalPast;
+    if is_causal && let Some(refuted) = order.refute_if_cyclic(&stages) {
+        return refuted;
+    }
+
     let past = is_causal.then(|| order.causal_steps());
     let inferred = match &past {
         Some(past) => order.infer_from_past(past),
         None => order.infer_from_reads(visible, sessions),
     };
-    if inferred.as_ref().is_ok_and(|inferred| !order.has_cycle(inferred)) {
+    if let Ok(inferred) = &inferred
+        && !order.has_cycle(inferred)
+    {
         return Holds::Yes;
     }
 
@@ -81,6 +86,8 @@ pub(super) fn check(
     }
     match inferred {
         Ok(inferred) => order.refute_with_inferred(inferred, past.as_ref(), sessions),
+        // `missed` leads from a reader to a visible writer whose newer version it missed. The path leads
+        // back.
         Err(Stop::Missed(missed)) => {
             let path = order.visibility_path(past.as_ref(), missed.to, missed.from);
             order.refuted([vec![missed], path].concat(), Vec::new())
@@ -221,6 +228,14 @@ impl<'t, 'h> CommitOrder<'t, 'h> {
         !strongly_connected(&Rows::collect(self.transactions.is_included.len(), edges)).is_empty()
     }
 
+    /// Like [`CommitOrder::refute_directly`], but takes only one pass if there is no cycle.
+    fn refute_if_cyclic(&self, stages: &[Stage]) -> Option<Holds> {
+        if !self.has_cycle(&[]) {
+            return None;
+        }
+        Some(self.refute_directly(stages).expect("the last stage has all dependencies"))
+    }
+
     /// Looks for a cycle of direct dependencies. One kind of dependency is added at a time, so that a
     /// cycle is named after the fewest kinds it needs.
     fn refute_directly(&self, stages: &[Stage]) -> Option<Holds> {
@@ -294,12 +309,17 @@ impl<'t, 'h> CommitOrder<'t, 'h> {
 
     /// Infers dependencies for the levels without a causal past: a reader must not miss the writes of a
     /// transaction that it read from, nor, if the level says so, the earlier writes of its own session.
+    /// Each dependency orders such a write before the version that the reader got instead.
+    ///
+    /// Under `VisibleWriters::ReadFrom` (read atomic), a transaction that one read saw is visible to all
+    /// reads of the reader. Otherwise it is visible only to the later ones.
     fn infer_from_reads(&self, visible: VisibleWriters, sessions: bool) -> Result<Vec<Step>, Stop> {
         let sees_session =
             sessions && visible == VisibleWriters::ReadFrom && !is_seeded(Bug::ForgetsOwnSession);
         let mut inference = ReadInference {
             order: self,
-            is_atomic: visible == VisibleWriters::ReadFrom || is_seeded(Bug::SeesLaterReads),
+            is_visible_to_all_reads: visible == VisibleWriters::ReadFrom
+                || is_seeded(Bug::SeesLaterReads),
             last_compared: vec![NO_TRANSACTION; self.transactions.is_included.len()],
             last_of_session: FxHashMap::default(),
             reads: Vec::new(),
@@ -354,15 +374,15 @@ impl<'t, 'h> CommitOrder<'t, 'h> {
         by_source(self.transactions, &steps)
     }
 
-    /// Infers dependencies from the causal past of each reader. In each session only the last
-    /// visible write of the object matters, and only if it does not already precede the write that
-    /// was read.
+    /// Infers the dependencies of causal convergence: a write in the causal past of a reader precedes the
+    /// version of the same object that the reader got. `past` has the edges of the causal order, which are
+    /// the wr and session dependencies.
     fn infer_from_past(&self, past: &Rows<Step>) -> Result<Vec<Step>, Stop> {
         let order = topological_order(past);
         let writes = self.writes_by_object();
 
-        // A vector clock has one entry per session. Each pass covers `width` sessions: as many as fit
-        // into memory, but at least 8 if there are that many.
+        // The causal past of a transaction is a vector clock with one entry per session. Each pass covers
+        // `width` sessions: as many as fit into memory, but at least 8 if there are that many.
         let session_count = self.sessions.count();
         let width = (CLOCKS_MAX / past.len().max(1)).max(8).min(session_count.max(1) as usize);
         let mut clocks = VectorClocks { first_session: 0, width, entries: Vec::new() };
@@ -374,12 +394,12 @@ impl<'t, 'h> CommitOrder<'t, 'h> {
 
             for (index, object) in (0..).zip(&self.transactions.objects) {
                 let by_session = clocks.group_by_session(writes.get(index));
-                for read in &object.order {
+                for version in &object.order {
                     // The time limit is checked only now and then.
-                    if read % 1024 == 0 && self.transactions.budget.is_time_over() {
+                    if version % 1024 == 0 && self.transactions.budget.is_time_over() {
                         return Err(Stop::TimeOver);
                     }
-                    self.infer_for_version(*read, &by_session, &clocks, &mut steps)?;
+                    self.infer_for_version(*version, &by_session, &clocks, &mut steps)?;
                 }
             }
         }
@@ -399,18 +419,19 @@ impl<'t, 'h> CommitOrder<'t, 'h> {
         Rows::collect(self.transactions.objects.len(), writes)
     }
 
-    /// Adds to `steps` the dependencies that order other writes before the version `read`: of each
-    /// session, the last write that a reader of it had in its causal past. `by_session` has the writes
-    /// of its object.
+    /// Adds to `steps` the dependencies that order other writes of its object before `version`, because a
+    /// reader of `version` had them in its causal past. `by_session` has each session's writes of the
+    /// object, in order. Only the last such write of a session needs a dependency, as its others precede
+    /// it.
     fn infer_for_version(
         &self,
-        read: Version,
+        version: Version,
         by_session: &[&[SessionWrite]],
         clocks: &VectorClocks,
         steps: &mut Vec<Step>,
     ) -> Result<(), Stop> {
-        let writer = self.transactions.writer(read);
-        let readers = self.transactions.readers.get(read);
+        let writer = self.transactions.writer(version);
+        let readers = self.transactions.readers.get(version);
         if readers.is_empty() {
             return Ok(());
         }
@@ -426,13 +447,13 @@ impl<'t, 'h> CommitOrder<'t, 'h> {
                 continue;
             }
 
-            // A write that the writer of `read` had seen too already precedes it, and needs no
-            // dependency.
-            let visible = writes.partition_point(|write| write.position.index < seen_by_reader);
-            if let Some(last) = writes[..visible].last()
-                && last.position.index >= seen_by_writer
-            {
-                steps.extend(self.infer(last.version, reader, read)?);
+            let seen_count = writes.partition_point(|write| write.position.index < seen_by_reader);
+            let Some(last_seen) = writes[..seen_count].last() else { continue };
+
+            // A write in the causal past of `writer` precedes `version` already.
+            let is_in_past_of_writer = last_seen.position.index < seen_by_writer;
+            if !is_in_past_of_writer {
+                steps.extend(self.infer(last_seen.version, reader, version)?);
             }
         }
         Ok(())
@@ -452,7 +473,7 @@ struct ObjectRead {
 struct ReadInference<'o, 't, 'h> {
     order: &'o CommitOrder<'t, 'h>,
     /// Whether a writer is also visible to the reads before the first one that saw it.
-    is_atomic: bool,
+    is_visible_to_all_reads: bool,
     /// For each transaction, the last reader that was compared with it.
     last_compared: Vec<Node>,
     /// For each session and object, the last version that the session wrote.
@@ -512,7 +533,7 @@ impl ReadInference<'_, '_, '_> {
                 continue;
             }
 
-            let since = if self.is_atomic { 0 } else { index + 1 };
+            let since = if self.is_visible_to_all_reads { 0 } else { index + 1 };
             for shown in transactions.shown_by(read, &order.positions) {
                 let writer = transactions.writer(*shown);
                 if writer != NO_TRANSACTION && self.last_compared[writer as usize] != reader {
@@ -524,8 +545,9 @@ impl ReadInference<'_, '_, '_> {
         Ok(())
     }
 
-    /// Infers a dependency for each object that `writer` wrote and `reader` read, since `writer` is
-    /// visible to the reads from the index `since` on.
+    /// For each object that `writer` wrote and `reader` read, infers that this write precedes the version
+    /// that was read. `self.reads` has the reads of `reader`, and `writer` is visible only to those whose
+    /// index in their transaction is at least `since`.
     fn compare_with_writer(
         &mut self,
         writer: Node,

@@ -191,7 +191,8 @@ impl Transactions<'_> {
         }
     }
 
-    /// Returns the operations that prove an anomaly, possibly with duplicates.
+    /// Returns the operations that prove an anomaly, possibly with duplicates. Unless the proof is one of
+    /// `cycles`, it is about a single read: `reader` is its culprit, and `by` the writer of the value.
     fn operations_of_evidence(
         &self,
         cycles: &[Cycle],
@@ -208,6 +209,7 @@ impl Transactions<'_> {
             TxnEvidence::Internal { between, .. } => {
                 between.into_iter().flatten().chain([reader]).collect()
             }
+            // Two reads of a list continue with different `values`, whose writers belong to the proof.
             TxnEvidence::Forked { object, other, values } => {
                 let writers = self
                     .versions

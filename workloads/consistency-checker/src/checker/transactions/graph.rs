@@ -73,6 +73,11 @@ const WR: u32 = 1;
 const RW: u32 = 2;
 
 impl Edge {
+    #[inline]
+    fn new(to: Node, kind: u32, version: Version) -> Edge {
+        Edge { to, label: version << 2 | kind }
+    }
+
     /// Returns [`WW`], [`WR`] or [`RW`].
     #[inline]
     fn kind(self) -> u32 {
@@ -100,7 +105,7 @@ const EDGES_MAX: u64 = 10_000_000;
 pub(super) const STARTS_MAX: usize = 64;
 
 /// The limit of edges that these further starts may visit.
-const SHORTER_MAX: u64 = 1_000_000;
+const EDGES_FOR_SHORTER_MAX: u64 = 1_000_000;
 
 /// A view of the dependencies that can be part of a cycle, under the version orders of the schedule. All
 /// levels share the underlying [`Dependencies`].
@@ -265,11 +270,13 @@ impl<'t, 'h> Graph<'t, 'h> {
         component: &[Node],
         search: &mut SearchMemory,
     ) -> CycleSearch {
-        if let Some(pair) = component.iter().find_map(|node| self.back_in_time(cycles, *node)) {
+        // A dependency that contradicts real time is a cycle of two steps, and needs no search.
+        if let Some(pair) = component.iter().find_map(|node| self.cycle_back_in_time(cycles, *node))
+        {
             return CycleSearch::Cycle(pair);
         }
 
-        // Mark the nodes of the component, so that the searches stay within it.
+        // Mark the nodes of the component with a new number, so that the searches stay within it.
         search.component += 1;
         for node in component {
             search.component_of[self.position(*node) as usize] = search.component;
@@ -279,11 +286,12 @@ impl<'t, 'h> Graph<'t, 'h> {
         let edges_at_first = search.edges_left;
         let mut best: Option<Vec<Step>> = None;
         for (tried, start) in component.iter().enumerate() {
-            if search.edges_left == 0 || tried > 0 && self.transactions.budget.is_time_over() {
+            // The first start is tried even if the time is over.
+            if search.edges_left == 0 || (tried > 0 && self.transactions.budget.is_time_over()) {
                 return best.map_or(CycleSearch::OverBudget, CycleSearch::Cycle);
             }
             let edges_visited = edges_at_first - search.edges_left;
-            let has_tried_enough = tried >= STARTS_MAX || edges_visited > SHORTER_MAX;
+            let has_tried_enough = tried >= STARTS_MAX || edges_visited > EDGES_FOR_SHORTER_MAX;
             if has_tried_enough && best.is_some() {
                 break;
             }
@@ -292,7 +300,8 @@ impl<'t, 'h> Graph<'t, 'h> {
             if best.as_ref().is_none_or(|best| steps.len() < best.len()) {
                 best = Some(steps);
             }
-            // No cycle is shorter than two steps. Of the G-single cycles, the first one found is taken.
+            // No cycle is shorter than two steps. Of the cycles with one anti-dependency (G-single), the
+            // first one found is taken.
             if best.as_ref().is_some_and(|best| best.len() == 2 || is_single_rw) {
                 break;
             }
@@ -310,7 +319,7 @@ impl<'t, 'h> Graph<'t, 'h> {
 
     /// Finds a dependency of `node` on a transaction that completed before `node` was invoked. Such
     /// a pair can join a long history into one component, which would be slow to search.
-    fn back_in_time(&self, cycles: Cycles, node: Node) -> Option<Vec<Step>> {
+    fn cycle_back_in_time(&self, cycles: Cycles, node: Node) -> Option<Vec<Step>> {
         if cycles.order != Order::RealTime {
             return None;
         }
@@ -328,18 +337,20 @@ impl<'t, 'h> Graph<'t, 'h> {
         ]))
     }
 
-    /// Finds a shortest cycle through `start` by breadth-first search.
+    /// Finds a shortest cycle of the class `cycles` through `start`, by breadth-first search within the
+    /// component that `search` has marked. The edges that it visits are charged to `search`.
     fn cycle_through(
         &self,
         cycles: Cycles,
         start: Node,
         search: &mut SearchMemory,
     ) -> Option<Vec<Step>> {
-        // If anti-dependencies must be apart, the cycle cannot both begin and end with one, so none may
-        // come first.
+        // If no two anti-dependencies may be adjacent, the cycle cannot both begin and end with one, so
+        // none may come first.
         let first = Visit { node: start, is_rw_barred: cycles.rw_edges == RwEdges::Apart };
         let mut queue = VecDeque::from([first]);
         let mut later = LaterTransactions::new(self, cycles.order);
+        // A new number for this search makes all that earlier searches have reached count as unreached.
         search.round += 1;
 
         while let Some(from) = queue.pop_front() {
@@ -366,16 +377,18 @@ impl<'t, 'h> Graph<'t, 'h> {
     }
 
     /// Returns the steps by which a cycle of the class `cycles` can continue: the stored edges that it
-    /// allows, and those of session or real-time order. Each target says whether an anti-dependency may
-    /// follow.
+    /// allows, and those of session or real-time order.
+    ///
+    /// A class allows no anti-dependencies (rw edges), `One`, any that are `Apart` (never two in a row), or
+    /// `Any`. To keep to that, `is_rw_barred` says of each target that the next step must not be one.
     fn successors(
         &self,
         cycles: Cycles,
         from: Visit,
         later: &mut LaterTransactions<'_, '_, '_>,
     ) -> Vec<(Visit, Dependency)> {
-        // After an edge of another kind, an anti-dependency is allowed again, unless the cycle may have
-        // only one and has used it.
+        // After an edge that is not rw, an rw edge is allowed again, unless the cycle may have only one and
+        // has used it.
         let stays_barred = from.is_rw_barred && cycles.rw_edges == RwEdges::One;
 
         let mut successors = Vec::new();
@@ -385,6 +398,7 @@ impl<'t, 'h> Graph<'t, 'h> {
                 (WR, _) if cycles.reads => stays_barred,
                 (RW, RwEdges::Any) => false,
                 (RW, RwEdges::One | RwEdges::Apart) if !from.is_rw_barred => true,
+                // The class does not allow this edge here.
                 _ => continue,
             };
             successors.push((Visit { node: edge.to, is_rw_barred }, edge.dependency()));
@@ -476,8 +490,11 @@ impl<'g, 't, 'h> ExpandedGraph<'g, 't, 'h> {
         }
     }
 
-    /// Encodes real time in linear space: each completion is a vertex that follows its transaction
-    /// and precedes the next completion and all transactions invoked before that one.
+    /// Adds real-time order: a path from each transaction to all that were invoked after it completed.
+    ///
+    /// Direct edges would need quadratic space, so each completion gets a vertex of its own. It has an edge
+    /// from its transaction, one to the next completion, and one to each transaction that was invoked
+    /// between these two completions.
     fn add_real_time(&mut self) {
         let graph = self.graph;
         let Transactions { begins, ends, .. } = graph.transactions;
@@ -487,7 +504,7 @@ impl<'g, 't, 'h> ExpandedGraph<'g, 't, 'h> {
         completed.sort_unstable_by_key(|node| ends[*node as usize]);
         let Some(first_end) = completed.first().map(|node| ends[*node as usize]) else { return };
 
-        // A transaction that was invoked before the first completion follows no other.
+        // The nodes are ordered by invocation. Those invoked before the first completion follow no other.
         let invoked = graph.nodes.iter().copied();
         let mut invoked = invoked.skip_while(|node| begins[*node as usize] < first_end).peekable();
 
@@ -503,6 +520,7 @@ impl<'g, 't, 'h> ExpandedGraph<'g, 't, 'h> {
             let is_before_next =
                 |node: &Node| next_end.is_none_or(|end| begins[*node as usize] < end);
             while let Some(later) = invoked.next_if(is_before_next) {
+                // Every edge but an anti-dependency enters a transaction at its state 0.
                 self.edges.push((completion, self.vertex(later, 0)));
             }
         }
@@ -534,7 +552,8 @@ impl Transactions<'_> {
         objects
     }
 
-    /// Calls `each` with the source and edge of every dependency of an object.
+    /// Calls `each` with the source and the edge of every ww, wr and rw dependency that the version order
+    /// of an object gives. A list whose reads contradict each other has no such order, and gives none.
     fn each_dependency(&self, object: u32, mut each: impl FnMut(Node, Edge)) {
         assert!(self.versions.len() < 1 << 30, "a version fits beside the kind of an edge");
         let object = &self.objects[object as usize];
@@ -544,7 +563,7 @@ impl Transactions<'_> {
 
         let mut emit = |from: Node, to: Node, kind: u32, version: Version| {
             if from != to && from != NO_TRANSACTION && to != NO_TRANSACTION {
-                each(from, Edge { to, label: version << 2 | kind });
+                each(from, Edge::new(to, kind, version));
             }
         };
 
@@ -555,8 +574,10 @@ impl Transactions<'_> {
                 emit(writer, *reader, WR, version);
             }
 
-            // The last known version precedes all versions of unknown order.
-            let successor_count = if position + 1 == object.known { JOINED_MAX } else { 1 };
+            // Only the first `object.known` versions have a certain order, and that of the rest is assumed.
+            // The last certain one precedes all of the rest, so it gets edges to many of them.
+            let is_last_known = position + 1 == object.known;
+            let successor_count = if is_last_known { JOINED_MAX } else { 1 };
             for next in object.order[position + 1..].iter().copied().take(successor_count) {
                 let next_writer = self.writer(next);
                 emit(writer, next_writer, WW, next);
@@ -661,7 +682,8 @@ impl<'g, 't, 'h> LaterTransactions<'g, 't, 'h> {
     }
 
     /// Calls `each` with the transactions that follow `node` in its session or in real time, except
-    /// those that an earlier call with the same `is_rw_barred` has returned.
+    /// those that an earlier call with the same `is_rw_barred` has returned. A search can reach each
+    /// transaction once for each value of that flag, so leaving out the repeats keeps it linear.
     fn each_after(
         &mut self,
         node: Node,
@@ -669,6 +691,8 @@ impl<'g, 't, 'h> LaterTransactions<'g, 't, 'h> {
         mut each: impl FnMut(Node, Dependency),
     ) {
         let txns = self.graph.transactions;
+        // The successors of `node` are the transactions of `session`, or of all sessions if that is `None`,
+        // that were invoked after the time `after`.
         let (session, after, how) = match self.order {
             Order::Dependencies => return,
             Order::Sessions => {

@@ -90,6 +90,11 @@ impl RegisterCall {
         })
     }
 
+    /// Whether one of its writes can explain a read of one of these calls.
+    fn can_be_seen_by(&self, readers: &[NextCall<'_>]) -> bool {
+        self.writes().any(|write| readers.iter().any(|reader| reader.call.can_see(write)))
+    }
+
     /// Applies the call to `values`. Returns `false` if its result contradicts them.
     fn apply(&self, values: &mut [u32]) -> bool {
         self.accesses.iter().all(|access| match *access {
@@ -358,7 +363,11 @@ impl<'c> ClientCalls<'c> {
         }
     }
 
-    /// Adds to `reached` up to `width` states that follow `state` by one write, trying `next_calls` in order.
+    /// Adds to `reached` up to `width` successors of `state`. `next_calls` has the first call of each
+    /// session that `state` has not applied, in the order in which to try them. A successor applies one of
+    /// them that writes, and then all read-only calls that fit the new values.
+    ///
+    /// Returns the number of successors, and whether `width` left no call untried.
     fn expand(
         &self,
         state: &[u32],
@@ -366,14 +375,14 @@ impl<'c> ClientCalls<'c> {
         width: usize,
         reached: &mut FxHashSet<SearchState>,
     ) -> Expansion {
-        let is_awaited = |write: Assignment| next_calls.iter().any(|next| next.call.can_see(write));
-
         let mut successors = 0;
-        for next in next_calls {
-            // A write of unknown outcome (an optional one) can always wait until right before a call
-            // that sees it.
-            let is_due = |write: Assignment| !next.call.is_optional || is_awaited(write);
-            if !next.call.writes().any(is_due) {
+        for candidate in next_calls {
+            // A read-only call that fits `state` was applied already, so this one waits for a write.
+            if !candidate.call.has_write() {
+                continue;
+            }
+            // An optional call, whose outcome is unknown, is put off until a read can see what it writes.
+            if candidate.call.is_optional && !candidate.call.can_be_seen_by(next_calls) {
                 continue;
             }
             if successors == width {
@@ -381,7 +390,7 @@ impl<'c> ClientCalls<'c> {
             }
 
             let mut successor = state.to_vec();
-            if self.apply(&mut successor, *next) {
+            if self.apply(&mut successor, *candidate) {
                 self.apply_reads(&mut successor);
                 reached.insert(successor);
                 successors += 1;
@@ -443,8 +452,10 @@ impl Search<'_> {
         None
     }
 
-    /// Searches for an order of the calls that explains every answer. Each round applies one more
-    /// write, and keeps the `width` states that are closest to the recorded order.
+    /// Searches for an order of the calls that explains every answer. A state is the progress of each
+    /// client and the values of the registers. Each round applies one more write, and keeps the `width`
+    /// states that are closest to the recorded order. Only a search that dropped nothing proves that there
+    /// is no order.
     fn beam_search(&mut self, clients: &ClientCalls<'_>, width: usize) -> Attempt {
         let mut states = vec![clients.first_state(&self.initial)];
         let mut is_exhaustive = true;
@@ -463,6 +474,7 @@ impl Search<'_> {
                 let expansion = clients.expand(state, &next_calls, width, &mut reached);
                 is_exhaustive &= expansion.is_complete;
 
+                // The budget counts work in words of memory, here those of the state and its successors.
                 let words = (expansion.successors + 1) * (state.len() + OVERHEAD_WORDS);
                 if self.spend(words).is_none() {
                     return Attempt::OverBudget;

@@ -46,7 +46,7 @@ fn forbids_read(row: &LevelSpec, single: &Candidate<TxnEvidence>) -> bool {
 
 /// Whether a violation of the level may be spurious: repeatable read allows predicate reads to miss
 /// rows, and this checker cannot tell them from other reads.
-pub(in crate::checker) fn misses_rows(history: &History, row: &LevelSpec) -> bool {
+pub(in crate::checker) fn may_miss_rows(history: &History, row: &LevelSpec) -> bool {
     history.header.reads_by_condition && *row == level::REPEATABLE_READ
 }
 
@@ -186,7 +186,7 @@ impl Analysis<'_> {
         };
 
         match self.decide_by_other_levels(row, holds) {
-            Holds::No(_) if misses_rows(self.transactions.history, row) => Holds::Unknown,
+            Holds::No(_) if may_miss_rows(self.transactions.history, row) => Holds::Unknown,
             holds => holds,
         }
     }
@@ -360,12 +360,13 @@ impl Analysis<'_> {
 
     /// Decides causal consistency, PRAM or monotonic reads if values repeat, so that reads do not
     /// identify their writers. Sequential consistency proves them, and a client whose reads fit no
-    /// order refutes them.
+    /// order refutes them. The result for any other level is unknown.
     fn decide_by_one_client(&mut self, row: &LevelSpec) -> Holds {
         let history = self.transactions.history;
         let is_monotonic_reads =
             matches!(row.rule, Rule::Session(level::Guarantee::MonotonicReads));
-        if !is_monotonic_reads && !matches!(row.rule, Rule::Causal | Rule::Pram) {
+        let is_supported = is_monotonic_reads || matches!(row.rule, Rule::Causal | Rule::Pram);
+        if !is_supported {
             return Holds::Unknown;
         }
 
@@ -391,7 +392,8 @@ impl Analysis<'_> {
     }
 
     /// Decides the level `causal`, which holds if causal convergence or causal memory does. To refute
-    /// it takes one cycle that breaks both, or a cycle for each.
+    /// it takes one cycle that breaks both, or a cycle for each. A cycle of causal convergence breaks both
+    /// if it needs only the causal order and the reads of one client.
     fn decide_causal(&mut self) -> Holds {
         let breaks_both =
             || Some("This breaks both causal convergence and causal memory.".to_string());
@@ -405,18 +407,22 @@ impl Analysis<'_> {
 
         match (convergence, self.decide_directly(&level::CAUSAL_MEMORY)) {
             (_, Holds::Yes) => Holds::Yes,
-            // A cycle without `reasons` uses nothing but the causal order, which both levels keep.
+            // `reasons` justify the steps that hold only in one client's order. A cycle without any uses
+            // nothing but the causal order, which both levels keep.
             (_, Holds::No(cycle))
                 if cycle.reasons.is_empty() && self.needs_only_one_client(&cycle) =>
             {
                 Holds::No(Cycle { conclusion: breaks_both(), ..cycle })
             }
-            (Holds::No(first), Holds::No(second)) if !first.steps.is_empty() => {
+            // Show both cycles. A refutation without steps, as by a single read, has no cycle to show.
+            (Holds::No(of_convergence), Holds::No(of_memory))
+                if !of_convergence.steps.is_empty() =>
+            {
                 let conclusion = Some("This breaks causal memory.".to_string());
-                let also = Some(Box::new(Cycle { conclusion, ..second }));
+                let also = Some(Box::new(Cycle { conclusion, ..of_memory }));
                 let text =
                     "This breaks causal convergence. The following breaks the other causal level.";
-                Holds::No(Cycle { conclusion: Some(text.to_string()), also, ..first })
+                Holds::No(Cycle { conclusion: Some(text.to_string()), also, ..of_convergence })
             }
             _ => Holds::Unknown,
         }

@@ -33,7 +33,8 @@ pub(super) fn check(txns: &Transactions<'_>) -> Holds {
 }
 
 /// Checks one read for a lost update: if the transaction `node` read a list up to the version `read`
-/// and then appended to it, its element must directly follow that version.
+/// and then appended to it, its element must directly follow that version. Any other read passes.
+/// `positions` has the index of each version in the order of its object.
 fn check_append_after_read(
     txns: &Transactions<'_>,
     positions: &[usize],
@@ -46,18 +47,19 @@ fn check_append_after_read(
     }
     let Some(appended) = txns.first_write(node, txns.object_index(read)) else { return Holds::Yes };
 
-    // Beyond `list.known` are the elements that were never read, whose order is unknown. If another
-    // transaction wrote one, it may have come in between.
-    let next = positions[read as usize] + 1;
-    if next >= list.known {
-        let has_other_writer = list.order[next..].iter().any(|later| txns.writer(*later) != node);
+    // From the position `list.known` on are the elements that were never read, whose order is unknown. If
+    // only those follow the read, one of another transaction may have come before the append.
+    let after_read = positions[read as usize] + 1;
+    if after_read >= list.known {
+        let unread = &list.order[after_read..];
+        let has_other_writer = unread.iter().any(|element| txns.writer(*element) != node);
         return if has_other_writer { Holds::Unknown } else { Holds::Yes };
     }
 
     // The update is lost if the element of another transaction lies between the read and the append. An
     // append before the read does not count.
-    let missed = list.order[next];
-    if txns.writer(missed) != node && positions[appended as usize] > next {
+    let missed = list.order[after_read];
+    if txns.writer(missed) != node && positions[appended as usize] > after_read {
         return lost_update(txns, missed, appended);
     }
     Holds::Yes

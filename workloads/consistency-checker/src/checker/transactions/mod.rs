@@ -47,7 +47,7 @@ use crate::verdict::{AnomalyKind, Judgement, Verdict};
 
 pub(super) use explain::Cycle;
 use graph::{CycleSearch, Dependency, Graph, Step};
-pub(super) use levels::{forbidden_by, forbids, misses_rows};
+pub(super) use levels::{forbidden_by, forbids, may_miss_rows};
 use objects::{NO_TRANSACTION, Node, Object, Transactions, TxnEvidence, Version, VersionInfo};
 use orders::{Forbidden, OrderSearch, Orders};
 use schedule::Span;
@@ -405,8 +405,9 @@ impl<'h> Analysis<'h> {
     }
 
     /// Finds forbidden cycles that are certain, which means that they do not depend on a guessed
-    /// version order. Tries the most severe class first, and reports at most one cycle for each
-    /// strongly connected component. Stops early if time runs out.
+    /// version order. Tries the classes of cycles that `forbidden` includes (G0, G1c and so on), the most
+    /// severe first, and reports at most one cycle for each strongly connected component. Stops early if
+    /// time runs out.
     fn certain_cycles(&self, forbidden: Cycles) -> Vec<Cycle> {
         let positions = self.transactions.positions();
         let graph = Graph::new(&self.transactions);
@@ -414,16 +415,14 @@ impl<'h> Analysis<'h> {
         let mut is_reported = vec![false; self.transactions.is_included.len()];
         let mut cycles = Vec::new();
 
-        // Try the classes of plain dependencies, and those with the same order (sessions or real time)
-        // as `forbidden`.
-        let has_order =
-            |class: &Cycles| [Order::Dependencies, forbidden.order].contains(&class.order);
-        for class in classes::within(forbidden).filter(has_order) {
-            // Skip a class without anti-dependencies if even all forbidden edges together have no cycle
-            // under its order.
-            if class.rw_edges == RwEdges::None
-                && graph.components(Cycles { order: class.order, ..forbidden }).is_empty()
-            {
+        // The order of a class says which edges it has beside ww, wr and rw: none, those of sessions, or
+        // those of real time. Only the classes with none, or with those of `forbidden`, are tried.
+        let tried_orders = [Order::Dependencies, forbidden.order];
+        for class in classes::within(forbidden).filter(|class| tried_orders.contains(&class.order))
+        {
+            // A class without rw edges has no cycle if the widest class of the same order has none.
+            let widest = Cycles { order: class.order, ..forbidden };
+            if class.rw_edges == RwEdges::None && graph.components(widest).is_empty() {
                 continue;
             }
 
@@ -437,7 +436,7 @@ impl<'h> Analysis<'h> {
 
                 let found = graph.shortest(class, &component, &mut search);
                 let CycleSearch::Cycle(mut steps) = found else { continue };
-                self.prefer_reads(&mut steps, &positions);
+                self.prefer_wr_steps(&mut steps, &positions);
                 if let Some(cycle) = self.certain_cycle(steps, forbidden, &positions) {
                     for node in &component {
                         is_reported[*node as usize] = true;
@@ -451,7 +450,7 @@ impl<'h> Analysis<'h> {
 
     /// Replaces a step that depends on an inferred version order by a wr dependency between the
     /// same transactions, which is a more direct proof.
-    fn prefer_reads(&self, steps: &mut [Step], positions: &[usize]) {
+    fn prefer_wr_steps(&self, steps: &mut [Step], positions: &[usize]) {
         let txns = &self.transactions;
         let without_times = Cycles { order: Order::Dependencies, ..STRICT };
 

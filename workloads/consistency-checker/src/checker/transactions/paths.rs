@@ -139,9 +139,10 @@ pub(super) struct Paths<'a> {
 }
 
 impl Paths<'_> {
-    /// Finds a shortest non-empty path by breadth-first search.
+    /// Finds a shortest non-empty path by breadth-first search. If `from` is `to`, that is a cycle.
     pub(super) fn shortest(&self, from: Node, to: Node) -> Option<Vec<Step>> {
         let mut reached_by: FxHashMap<Node, Step> = FxHashMap::default();
+        // For each session, the index from which all its transactions are reached already.
         let mut session_tails = FxHashMap::default();
         let mut queue = VecDeque::from([from]);
         let mut steps = Vec::new();

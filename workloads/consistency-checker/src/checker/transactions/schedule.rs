@@ -68,7 +68,7 @@ struct Scheduler<'t, 'h> {
     by_begin: DancingLinks,
     by_end: DancingLinks,
     /// For each object, the versions not yet installed, ordered by the start of their span.
-    versions: DancingLinks,
+    uninstalled: DancingLinks,
     schedule: Schedule,
     /// The undo log: the version that each executed write replaced.
     overwritten: Vec<Version>,
@@ -111,7 +111,7 @@ pub(super) fn schedule(txns: &Transactions<'_>, spans: &[Span]) -> Schedule {
         unread: versions.map(|version| txns.readers.get(version).len() as u32).collect(),
         by_begin: link_transactions(txns, &txns.begins),
         by_end: link_transactions(txns, &txns.ends),
-        versions: link_versions(txns, spans),
+        uninstalled: link_versions(txns, spans),
         schedule: Schedule { order: Vec::with_capacity(count), is_serial: true },
         overwritten: Vec::new(),
         alternatives: Vec::new(),
@@ -301,8 +301,8 @@ impl Scheduler<'_, '_> {
         Err(if next < version { self.remaining_writer(next, node) } else { None })
     }
 
-    /// Checks that no other transaction must run before `node` replaces the current version `held` with
-    /// `version`. The error is such a transaction.
+    /// Checks that no other transaction must be executed before the transaction `node` replaces `held`, the
+    /// current version of an object, with `version`. The error is such a transaction, and never `None`.
     fn check_replaceable(
         &self,
         node: Node,
@@ -313,8 +313,9 @@ impl Scheduler<'_, '_> {
         let object = txns.object_index(version);
 
         // Another version of a register must be installed first if its writer or a reader of it ended
-        // before the writer or a reader of `version` began.
-        if let Some(earliest) = self.versions.first(object)
+        // before the writer or a reader of `version` began. The uninstalled versions are sorted by the
+        // first such end, so only the first one is tested.
+        if let Some(earliest) = self.uninstalled.first(object)
             && !txns.objects[object as usize].is_list
             && self.spans[earliest as usize].first_end < self.spans[version as usize].last_begin
             && let Some(writer) = self.remaining_writer(earliest, node)
@@ -369,7 +370,7 @@ impl Scheduler<'_, '_> {
             let old = std::mem::replace(&mut self.held[object], *version);
             self.overwritten.push(old);
             self.state ^= hash(old) ^ hash(*version);
-            self.versions.take(*version);
+            self.uninstalled.take(*version);
         }
 
         self.by_begin.take(node);
@@ -390,7 +391,7 @@ impl Scheduler<'_, '_> {
         self.by_begin.put_back(node);
 
         for version in txns.writes.get(node).iter().rev() {
-            self.versions.put_back(*version);
+            self.uninstalled.put_back(*version);
             let old = self.overwritten.pop().expect("every write is in the undo log");
             self.held[txns.object_index(*version) as usize] = old;
             self.state ^= hash(old) ^ hash(*version);

@@ -106,6 +106,8 @@ pub(super) fn check(txns: &Transactions<'_>, guarantee: Guarantee) -> GuaranteeR
 
 /// Maps a written version to one that is certainly older: the version that was replaced by the latest
 /// compare-and-set of the same session and object, up to and including this write.
+///
+/// For example, if a session swaps x from 1 to 2 and then writes 3, both 2 and 3 map to 1.
 fn replaced_by_compare_and_set(
     txns: &Transactions<'_>,
     sessions: &Sessions,
@@ -208,6 +210,17 @@ struct Observations {
     list_ends: FxHashMap<SessionObject, usize>,
 }
 
+/// The reads so far that kept monotonic reads, as far as later ones are compared with them.
+#[derive(Default)]
+struct EarlierReads {
+    /// The last read of each session and object.
+    last: FxHashMap<SessionObject, VersionRead>,
+    /// For each reading session and object, and each writing session: the last read of one of its writes.
+    last_by_writer: FxHashMap<(SessionObject, u32), VersionRead>,
+    /// For each session, the values of registers that it saw replaced.
+    seen_replaced: FxHashSet<(u32, Version)>,
+}
+
 struct SessionChecker<'a, 'h> {
     txns: &'a Transactions<'h>,
     sessions: Sessions,
@@ -261,12 +274,13 @@ impl SessionChecker<'_, '_> {
         };
 
         // A session's writes are ordered, and a compare-and-set orders its value after the one that it
-        // replaced. So walk back from `other` to `version`, or to a later write of the same session.
+        // replaced. So walk back from `other` through ever older versions. It is newer than `version` if
+        // the walk reaches `version`, or a write that the session of `version` made after it.
         let mut ancestor = other;
         for _ in 0..SWAPS_MAX {
-            if let Some(later) = self.writer_position(ancestor)
-                && later.session == writer.session
-                && writer.index < later.index
+            if let Some(ancestor_writer) = self.writer_position(ancestor)
+                && ancestor_writer.session == writer.session
+                && ancestor_writer.index > writer.index
             {
                 return true;
             }
@@ -307,9 +321,9 @@ impl SessionChecker<'_, '_> {
                         continue;
                     }
 
-                    // The session read this value, overwrote it, and now reads it again. That proves no
-                    // violation, because this guarantee alone allows the other write to be ordered
-                    // after the own one. But it rules out a pass.
+                    // For example, the session read x=1, wrote x=2, and now reads x=1 again. That proves
+                    // no violation, because this guarantee alone allows the write of 1 to be ordered after
+                    // that of 2. But it rules out a pass.
                     if !self.txns.is_list(read.version) && own.read_before == Some(read.version) {
                         is_complete = false;
                     }
@@ -319,7 +333,9 @@ impl SessionChecker<'_, '_> {
 
             for version in self.acknowledged_writes(node).iter().copied() {
                 let key = self.key(node, version);
-                if own_writes.get(&key).is_none_or(|own| !self.is_older(version, own.version)) {
+                let has_newer_write =
+                    own_writes.get(&key).is_some_and(|own| self.is_older(version, own.version));
+                if !has_newer_write {
                     let read_before = last_reads.get(&key).copied();
                     own_writes.insert(key, OwnWrite { version, read_before });
                 }
@@ -330,52 +346,66 @@ impl SessionChecker<'_, '_> {
 
     /// Checks that no read returns an older version than its session has read before.
     fn monotonic_reads(&self) -> GuaranteeResult {
-        let mut last_reads: FxHashMap<SessionObject, VersionRead> = FxHashMap::default();
-        // For each reading session and object, and each writing session: the last read of one of its
-        // writes.
-        let mut last_by_writer: FxHashMap<(SessionObject, u32), VersionRead> = FxHashMap::default();
-        // For each session, the values of registers that it saw replaced.
-        let mut seen_replaced: FxHashSet<(u32, Version)> = FxHashSet::default();
+        let mut earlier = EarlierReads::default();
         let mut violations = Vec::new();
 
         for read in self.reads() {
-            let key = self.key(read.reader, read.version);
-            let writer_key = self.writer_position(read.version).map(|writer| (key, writer.session));
-            let previous = last_reads.get(&key).copied();
-
-            // Look for an earlier read of a newer version, first among those of the same writer.
-            let is_newer = |earlier: &VersionRead| self.is_older(read.version, earlier.version);
-            let was_seen_replaced = seen_replaced.contains(&(key.session, read.version));
-            let of_same_writer = writer_key.and_then(|key| last_by_writer.get(&key).copied());
-            let newer = of_same_writer
-                .filter(is_newer)
-                .or(previous.filter(|previous| was_seen_replaced || is_newer(previous)));
-            if let Some(newer) = newer
+            if let Some(newer) = self.find_read_of_newer_version(read, &earlier)
                 && newer.version != read.version
             {
                 violations.push(old_read(read, newer.version, newer.version, newer.reader));
-                continue;
-            }
-
-            // The register has changed, so the previous value is old from now on.
-            if let Some(previous) = previous
-                && previous.version != read.version
-                && !self.txns.is_list(previous.version)
-            {
-                seen_replaced.insert((key.session, previous.version));
-            }
-            last_reads.insert(key, read);
-            if let Some(writer_key) = writer_key {
-                last_by_writer.insert(writer_key, read);
+            } else {
+                self.record_read(read, &mut earlier);
             }
         }
         GuaranteeResult { violations, is_complete: true }
     }
 
-    /// Checks that whoever saw a write of a session also sees the earlier writes of that session.
+    /// Returns an earlier read of the same session and object whose version counts as newer than that of
+    /// `read`. It tries the last read of a write by the same writing session, and then the last read of
+    /// all.
+    fn find_read_of_newer_version(
+        &self,
+        read: VersionRead,
+        earlier: &EarlierReads,
+    ) -> Option<VersionRead> {
+        let key = self.key(read.reader, read.version);
+        if let Some(writer) = self.writer_position(read.version)
+            && let Some(of_same_writer) = earlier.last_by_writer.get(&(key, writer.session))
+            && self.is_older(read.version, of_same_writer.version)
+        {
+            return Some(*of_same_writer);
+        }
+
+        // A value that the session saw replaced is old, even if the order of the writes is unknown.
+        let last = *earlier.last.get(&key)?;
+        let was_seen_replaced = earlier.seen_replaced.contains(&(key.session, read.version));
+        (was_seen_replaced || self.is_older(read.version, last.version)).then_some(last)
+    }
+
+    /// Adds a read to those with which later reads are compared.
+    fn record_read(&self, read: VersionRead, earlier: &mut EarlierReads) {
+        let key = self.key(read.reader, read.version);
+        let previous = earlier.last.insert(key, read);
+        if let Some(writer) = self.writer_position(read.version) {
+            earlier.last_by_writer.insert((key, writer.session), read);
+        }
+
+        // The register has changed, so the previous value is old from now on.
+        if let Some(previous) = previous
+            && previous.version != read.version
+            && !self.txns.is_list(previous.version)
+        {
+            earlier.seen_replaced.insert((key.session, previous.version));
+        }
+    }
+
+    /// Checks that a session that saw a write of any session also sees the earlier writes of that session.
+    /// For example, if one client wrote x and then y, a client that has read this y must not read an older
+    /// x. A list must also have the appends of each session in their order.
     fn monotonic_writes(&self) -> GuaranteeResult {
         let txns = self.txns;
-        let mut violations = Vec::from_iter(self.find_swapped());
+        let mut violations = Vec::from_iter(self.find_swapped_appends());
         // With one object, an old value after a newer one violates monotonic reads instead.
         if txns.objects.len() == 1 {
             return GuaranteeResult { violations, is_complete: true };
@@ -392,6 +422,7 @@ impl SessionChecker<'_, '_> {
             }
 
             for read in self.reads_of(node) {
+                // The read is compared with the writes of each session that wrote its object.
                 let by_session = writes.get(&txns.object_index(read.version));
                 let comparisons = 1 + by_session.map_or(0, FxHashMap::len) as u64;
                 comparisons_left = comparisons_left.saturating_sub(comparisons);
@@ -399,8 +430,8 @@ impl SessionChecker<'_, '_> {
                     return GuaranteeResult { violations, is_complete: false };
                 }
 
-                for (writer, writes) in by_session.into_iter().flatten() {
-                    violations.extend(self.find_missed(read, *writer, writes, &observations));
+                for (session, its_writes) in by_session.into_iter().flatten() {
+                    violations.extend(self.find_missed(read, *session, its_writes, &observations));
                 }
             }
         }
@@ -460,8 +491,10 @@ impl SessionChecker<'_, '_> {
         Some(old_read(read, missed, seen.read.version, seen.read.reader))
     }
 
-    /// Finds two elements of one client that a list has in the opposite order.
-    fn find_swapped(&self) -> Option<Violation> {
+    /// Finds two elements that one session appended in one order, and that a list has in the opposite
+    /// order. An `index` is the place of a transaction in its session, and a `position` that of an element
+    /// in its list.
+    fn find_swapped_appends(&self) -> Option<Violation> {
         let txns = self.txns;
         for list in txns.objects.iter().filter(|object| object.is_list && !object.is_incompatible) {
             // For each session, its latest append among the elements so far.

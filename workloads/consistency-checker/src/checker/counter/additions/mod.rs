@@ -37,28 +37,30 @@ type CounterCall = CallOf<Counter>;
 /// Decides whether all counters are linearizable. A counter whose additions all have the same amount is
 /// decided directly. The others get a quick check of their bounds, and then the general search.
 pub fn decide(model: &Counter, calls: &[CounterCall], budget: Budget<'_>) -> Decision {
-    let mut searched = Vec::new();
-    for part in search::parts(model, calls) {
-        let uniform = UniformCounter::new(model, calls, &part);
-        let refused = match &uniform {
+    // The indices of the calls that are left to the general search.
+    let mut undecided = Vec::new();
+    for counter_calls in search::parts(model, calls) {
+        let uniform = UniformCounter::new(model, calls, &counter_calls);
+        let impossible_read = match &uniform {
             Some(counter) => counter.find_impossible_read(),
-            None => find_unreachable_sum(model, calls, &part).map(|sum| sum.read),
+            None => find_unreachable_sum(model, calls, &counter_calls).map(|sum| sum.read),
         };
 
-        if let Some(refused) = refused {
-            let dead_end = DeadEnd { refused, since: None, last: Vec::new(), states: 0 };
+        if let Some(read) = impossible_read {
+            // No search ran, so there are no states to list.
+            let dead_end = DeadEnd { refused: read, since: None, last: Vec::new(), states: 0 };
             return Decision::Impossible(dead_end);
         }
         if uniform.is_none() {
-            searched.extend(part);
+            undecided.extend(counter_calls);
         }
     }
 
-    searched.sort_unstable();
-    let remaining: Vec<CounterCall> = searched.iter().map(|index| calls[*index].clone()).collect();
+    undecided.sort_unstable();
+    let remaining: Vec<CounterCall> = undecided.iter().map(|index| calls[*index].clone()).collect();
     match search::decide(model, &remaining, budget) {
         Decision::Impossible(dead_end) => {
-            Decision::Impossible(dead_end.with_original_indices(&searched))
+            Decision::Impossible(dead_end.with_original_indices(&undecided))
         }
         decision => decision,
     }
@@ -102,8 +104,9 @@ struct UnreachableSum {
     most: i128,
 }
 
-/// Finds a read outside the bounds that the additions allow. An addition that ended before the read
-/// must be included, and one that had begun may be.
+/// Finds a read outside the bounds that the additions allow. Its sum must include each addition that
+/// ended before the read began, and may include each that had begun when the read ended. `part` has the
+/// indices of the calls of one counter.
 fn find_unreachable_sum(
     model: &Counter,
     calls: &[CounterCall],
@@ -231,13 +234,14 @@ impl<'c> UniformCounter<'c> {
         let initial = model.initial;
         let mut counter =
             UniformCounter { calls, initial, amount: 0, additions: Vec::new(), reads: Vec::new() };
-        let mut seen = Vec::new();
+        let mut sums_read = Vec::new();
 
         for index in part.iter().copied() {
             let call = &calls[index];
             let time = Interval {
                 begin: call.began,
                 end: call.ended.unwrap_or(NEVER),
+                // Calls have no operation IDs, so the index stands for one.
                 by: OperationId(index as u32),
             };
             match (call.input.action, &call.output) {
@@ -249,18 +253,18 @@ impl<'c> UniformCounter<'c> {
                 }
                 (Action::Add(_), _) => return None,
                 (Action::Read, Some(Output::Sum(sum))) if call.ended.is_some() => {
-                    seen.push((time, *sum));
+                    sums_read.push((time, *sum));
                 }
                 (Action::Read, _) => {}
             }
         }
 
-        // Sums are divided by the amount, so it must not stay zero. Without additions any amount will
-        // do, because only the initial sum is possible.
+        // Convert each sum to a number of additions. That divides by the amount, so it must not stay
+        // zero. Without additions any amount will do, because only the initial sum is possible.
         if counter.amount == 0 {
             counter.amount = 1;
         }
-        for (time, sum) in seen {
+        for (time, sum) in sums_read {
             let additions = counter.additions_for(sum);
             counter.reads.push(SumRead { time, additions });
         }
@@ -329,8 +333,8 @@ impl<'c> UniformCounter<'c> {
     }
 
     /// Explains why the sum of the read `late` is too low: since an earlier read, or since the start,
-    /// more additions began and ended than the sum grew. `early` is that earlier read, if it is known
-    /// already.
+    /// more additions began and ended than the sum grew. For example, a client read 5, two additions of
+    /// 1 followed, and then `late` returned 6. `early` is that earlier read, if it is known already.
     fn explain_too_low(&self, late: SumRead, early: Option<SumRead>) -> Option<Contradiction> {
         let is_before = |time: &Interval| time.end < late.time.begin;
         let mut reads: Vec<SumRead> =
@@ -347,15 +351,15 @@ impl<'c> UniformCounter<'c> {
         };
         for early in candidates {
             // The additions are sorted latest first, so those that began after `early` are a prefix.
-            let between = match early {
+            let completed_between = match early {
                 Some(early) => {
                     additions.partition_point(|addition| addition.begin > early.time.end)
                 }
                 None => additions.len(),
             };
-            let grown = additions_between(early, late)?;
+            let grown = growth_in_additions(early, late)?;
 
-            if between as i64 > grown {
+            if completed_between as i64 > grown {
                 // To show the contradiction, one addition more than the sum grew is enough.
                 let needed = usize::try_from(grown + 1).unwrap_or(0);
                 let sentence = self.describe_too_low(early, needed, late);
@@ -400,7 +404,7 @@ impl<'c> UniformCounter<'c> {
         for early in reads.into_iter().map(Some).chain([None]) {
             let from = early.map_or(0, |early| early.time.begin);
             let open = additions.partition_point(|addition| addition.end >= from);
-            if additions_between(early, late)? > open as i64 {
+            if growth_in_additions(early, late)? > open as i64 {
                 let sentence = self.describe_too_high(early, open, late);
                 return Some(Contradiction::new(early, &additions[..open], late, sentence));
             }
@@ -446,7 +450,7 @@ impl<'c> UniformCounter<'c> {
 }
 
 /// Returns the number of additions by which the sum grew from `early`, or from the start, to `late`.
-fn additions_between(early: Option<SumRead>, late: SumRead) -> Option<i64> {
+fn growth_in_additions(early: Option<SumRead>, late: SumRead) -> Option<i64> {
     match early {
         Some(early) => Some(late.additions? - early.additions?),
         None => late.additions,

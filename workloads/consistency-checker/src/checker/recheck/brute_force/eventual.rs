@@ -111,9 +111,11 @@ impl Definitions<'_> {
             || self.all.iter().any(|read| self.has_read(read, old) && self.is_known_to(read, new))
     }
 
-    /// Returns whether `read` certainly saw `write`. Under `eventual`, it also counts if the read saw an
-    /// unanswered compare-and-set that replaced the value of `write`, directly or through a few more of
-    /// them.
+    /// Returns whether `read`, which may be a compare-and-set, certainly saw `write`.
+    ///
+    /// Under `eventual`, but not under `regular`, it may have seen it through a few unanswered
+    /// compare-and-sets. For example, `write` wrote 1, a compare-and-set from 1 to 2 got no answer, and
+    /// `read` returned 2.
     fn has_read(&self, read: &ParsedOperation, write: &ParsedOperation) -> bool {
         let swaps_max = if self.is_regular { 0 } else { SWAPS_MAX };
         let mut value = returned(read).flatten();
@@ -122,7 +124,7 @@ impl Definitions<'_> {
             if value.is_none() {
                 return false;
             }
-            // The source is certain only if exactly one write can have produced the value.
+            // Find the write of the value. It is certain only if no other write can have produced it.
             let sources = self.sources(read, value);
             let [source] = sources[..] else { return false };
 
@@ -135,6 +137,7 @@ impl Definitions<'_> {
                 return true;
             }
 
+            // An unanswered compare-and-set whose value was seen has swapped, so it saw what it expected.
             match source.op {
                 Op::CompareAndSet { expect, .. } if source.reply().is_none() => value = expect,
                 _ => return false,

@@ -189,7 +189,7 @@ impl Transaction<'_> {
 
 /// Breaks an operation into steps. Fails if it is not one on registers and lists.
 fn to_transaction(recorded: &ParsedOperation) -> Result<Transaction<'_>, String> {
-    let unknown = || format!("\"{}\" is no read or write of a register or a list", recorded.op);
+    let unsupported = || format!("\"{}\" is no read or write of a register or a list", recorded.op);
     let steps = match (&recorded.op, recorded.reply()) {
         (Op::Read { consistency: Consistency::Bounded(_), .. }, _) => {
             return Err("reads that may be old are not judged by other levels".to_string());
@@ -206,16 +206,16 @@ fn to_transaction(recorded: &ParsedOperation) -> Result<Transaction<'_>, String>
         (Op::CompareAndSet { key, expect, .. }, _) if recorded.is_mismatch() => {
             vec![(key, Access::ReadOther(*expect))]
         }
-        // It swapped, or has no reply. Then the caller decides whether it committed.
+        // It swapped, or has no reply. Without a reply, these are its steps in case it took effect.
         (Op::CompareAndSet { key, expect, value }, reply) => {
             let seen =
                 if let Some(Reply::Compared { observed, .. }) = reply { observed } else { expect };
             vec![(key, Access::Read(*seen)), (key, Access::Write(Some(*value)))]
         }
         (Op::Transaction(transaction), reply) => {
-            steps_of_transaction(transaction, reply).ok_or_else(unknown)?
+            steps_of_transaction(transaction, reply).ok_or_else(unsupported)?
         }
-        _ => return Err(unknown()),
+        _ => return Err(unsupported()),
     };
     Ok(Transaction { recorded, steps })
 }
@@ -260,6 +260,10 @@ fn contains(set: BitSet, index: usize) -> bool {
     set >> index & 1 == 1
 }
 
+fn is_subset(set: BitSet, of: BitSet) -> bool {
+    set & !of == 0
+}
+
 fn bit_set(indices: impl IntoIterator<Item = usize>) -> BitSet {
     indices.into_iter().fold(0, |set, index| set | 1 << index)
 }
@@ -270,7 +274,8 @@ struct ReadSource<'r> {
     reader: usize,
     step: usize,
     key: &'r Key,
-    /// The writer of the value or of the last element; `None` if the key was absent.
+    /// The writer of the value or of the last element; `None` if the key was absent. Under read
+    /// uncommitted, only a writer that overwrote the reader's own last write is recorded.
     source: Option<usize>,
     /// All transactions whose writes the read shows.
     shown: BitSet,
@@ -354,16 +359,15 @@ impl<'r> Execution<'_, 'r> {
         (0..self.committed.len()).filter(move |other| *other != reader)
     }
 
-    /// Completes the source of a read of a list, which its elements determine. Returns `None` if no
-    /// order can explain the read.
+    /// For a read of a list that returned `values`, fills in the elements that an order must explain, the
+    /// other transactions that appended them (`shown`), and the last of those (`source`). Read uncommitted
+    /// needs only the elements. Returns `None` if no order can explain the read.
     fn source_of_list(&self, read: ReadSource<'r>, values: &[Value]) -> Option<ReadSource<'r>> {
         let key = read.key;
         let mut elements: Vec<Option<Value>> = values.iter().copied().map(Some).collect();
         if self.level.visible == Visibility::Uncommitted {
             // This level allows a read to see failed appends, so no order has to explain them.
-            elements.retain(|element| {
-                !self.failed.iter().any(|failed| failed.values_written(key).contains(element))
-            });
+            elements.retain(|element| !self.is_written_by_failed(key, *element));
             return Some(ReadSource { elements, ..read });
         }
 
@@ -383,30 +387,38 @@ impl<'r> Execution<'_, 'r> {
             writers.push(writer);
         }
 
-        // The source is the last of these writers. The read must show its last append, or else it saw an
-        // intermediate state.
-        let source = writers.last().copied();
-        if source.is_some_and(|source| {
-            self.committed[source].values_written(key).last() != foreign.last()
-        }) {
+        // The read must show the last append of the last writer, or else it saw an intermediate state.
+        let last_writer = writers.last().copied();
+        if let Some(writer) = last_writer
+            && self.committed[writer].values_written(key).last() != foreign.last()
+        {
             return None;
         }
-        Some(ReadSource { source, shown: bit_set(writers), elements, ..read })
+        Some(ReadSource { source: last_writer, shown: bit_set(writers), elements, ..read })
     }
 
-    /// Returns the transactions whose write a read of a register can have seen; an entry of `None` stands
-    /// for the initial absence. The list is empty if nothing explains the read. Returns no list if the read
-    /// needs no other transaction, such as a read of its own write.
+    fn is_written_by_failed(&self, key: &Key, value: Option<Value>) -> bool {
+        self.failed.iter().any(|failed| failed.values_written(key).contains(&value))
+    }
+
+    /// Returns the possible sources of a read of a register: the committed transactions from which it can
+    /// have got its answer. The search tries each of them.
+    ///
+    /// - An entry of `None` stands for the initial state, in which the register is absent.
+    /// - An empty list means that nothing explains the read.
+    /// - No list means that the read needs no source, for example because it returned its own write.
+    ///
+    /// Read uncommitted has other rules, which are in [`Execution::sources_of_uncommitted`].
     fn sources_of_register(
         &self,
         read: &ReadSource<'_>,
         access: &Access<'_>,
     ) -> Option<Vec<Option<usize>>> {
-        let can_see_last =
+        let matches_last_write =
             |values: &[Option<Value>]| values.last().is_some_and(|last| access.can_see(*last));
 
         let own = self.committed[read.reader].values_written_before(read.key, read.step);
-        if can_see_last(&own) {
+        if matches_last_write(&own) {
             return None;
         }
         if self.level.visible == Visibility::Uncommitted {
@@ -419,7 +431,7 @@ impl<'r> Execution<'_, 'r> {
 
         let mut sources: Vec<Option<usize>> = self
             .others(read.reader)
-            .filter(|other| can_see_last(&self.committed[*other].values_written(read.key)))
+            .filter(|other| matches_last_write(&self.committed[*other].values_written(read.key)))
             .map(Some)
             .collect();
         if access.can_see(None) {
@@ -490,7 +502,7 @@ impl<'r> Execution<'_, 'r> {
                 client,
                 order: Vec::new(),
                 past: vec![0; self.committed.len()],
-                dead: FxHashSet::default(),
+                visited: FxHashSet::default(),
             };
             if !search.extend(tried)? {
                 return Ok(false);
@@ -511,7 +523,7 @@ struct OrderSearch<'a, 'r> {
     /// For each transaction in `order`, those that it depends on, directly or not.
     past: Vec<BitSet>,
     /// The prefixes that have been tried, as [`OrderSearch::summarize`] summarizes them.
-    dead: FxHashSet<Vec<BitSet>>,
+    visited: FxHashSet<Vec<BitSet>>,
 }
 
 /// The transactions that the next one of an order depends on.
@@ -519,6 +531,10 @@ struct OrderSearch<'a, 'r> {
 struct Predecessors {
     direct: BitSet,
     transitive: BitSet,
+}
+
+impl Predecessors {
+    const NONE: Predecessors = Predecessors { direct: 0, transitive: 0 };
 }
 
 impl<'r> OrderSearch<'_, 'r> {
@@ -535,18 +551,20 @@ impl<'r> OrderSearch<'_, 'r> {
         self.order.iter().position(|transaction| Some(*transaction) == read.source)
     }
 
-    /// Returns whether the order so far can be completed, by trying each remaining transaction next.
-    /// `tried` counts the steps, and the search fails at their limit.
+    /// Returns whether the commit order so far can be completed to a legal one, by trying each remaining
+    /// transaction next. `tried` counts these tries, and reaching their limit is an error.
     fn extend(&mut self, tried: &mut u64) -> Result<bool, String> {
         let is_complete = self.order.len() == self.committed.len();
-        if !self.lists_fit(is_complete) {
+        if !self.list_reads_match_order(is_complete) {
             return Ok(false);
         }
         if is_complete {
             return Ok(true);
         }
-        // An equivalent order that was tried before has failed, because a success ends the search.
-        let is_new = self.dead.insert(self.summarize());
+
+        // Orders with the same summary have the same completions. One that was visited before has failed,
+        // because a success ends the search.
+        let is_new = self.visited.insert(self.summarize());
         if !is_new {
             return Ok(false);
         }
@@ -569,7 +587,7 @@ impl<'r> OrderSearch<'_, 'r> {
     }
 
     /// Returns whether each read of a list is a prefix of what the order appends, or can still become one.
-    fn lists_fit(&self, is_complete: bool) -> bool {
+    fn list_reads_match_order(&self, is_complete: bool) -> bool {
         let mut lists =
             self.reads.iter().filter(|read| !read.elements.is_empty() && self.must_fit(read));
         lists.all(|read| {
@@ -599,42 +617,56 @@ impl<'r> OrderSearch<'_, 'r> {
         self.committed[left].written_keys().any(|key| self.committed[right].writes(key))
     }
 
-    /// Returns the transactions that `next` depends on, or `None` if it cannot commit next: one that must
-    /// precede it is not in the order yet, or one of its reads would miss a visible write.
+    /// Checks whether the level lets the transaction `next` commit right after those in the order so far.
+    /// Returns the transactions that it then depends on, or `None` if it cannot commit there.
     fn check_next(&self, next: usize) -> Option<Predecessors> {
         let ordered = bit_set(self.order.iter().copied());
-        let required = bit_set((0..self.committed.len()).filter(|other| {
-            self.committed[*other].is_before(self.committed[next], self.level.required)
-        }));
-        if required & !ordered != 0 {
+        let required = self.required_before(next);
+        if !is_subset(required, ordered) {
             return None;
         }
 
-        // At this level a read has a source only if that transaction overwrote the reader's own write (see
-        // `sources_of_uncommitted`). So the source must commit after the reader.
+        // Read uncommitted lets a read see any write, so only the order of the writes matters.
         if self.level.visible == Visibility::Uncommitted {
-            if self.reads_of(next).any(|read| self.position_of_source(read).is_some()) {
-                return None;
-            }
-            return Some(Predecessors { direct: 0, transitive: 0 });
+            let is_too_late = self.is_overwriter_in_order(next);
+            return if is_too_late { None } else { Some(Predecessors::NONE) };
         }
 
+        // A transaction commits after those that it read from.
         let read_from = self.read_from(next);
-        if read_from & !ordered != 0 {
+        if !is_subset(read_from, ordered) {
             return None;
         }
 
         let direct = required | read_from | self.overwritten_by(next);
-        let direct_ones = self.order.iter().filter(|other| contains(direct, **other));
-        let transitive = direct_ones.fold(direct, |set, other| set | self.past[*other]);
-        let predecessors = Predecessors { direct, transitive };
+        let predecessors = Predecessors { direct, transitive: self.with_their_past(direct) };
 
+        // No read that this order must explain may miss a write that the level makes visible to it.
         let mut reads = self.reads_of(next).filter(|read| self.must_fit(read));
-        if reads.any(|read| self.misses_write(read, predecessors)) {
-            None
-        } else {
-            Some(predecessors)
-        }
+        let is_stale = reads.any(|read| self.misses_write(read, predecessors));
+        if is_stale { None } else { Some(predecessors) }
+    }
+
+    /// Returns the transactions that must precede `next` whatever it read: those of the initial state and,
+    /// if the level says so, those that are earlier in its session or in real time.
+    fn required_before(&self, next: usize) -> BitSet {
+        bit_set((0..self.committed.len()).filter(|other| {
+            self.committed[*other].is_before(self.committed[next], self.level.required)
+        }))
+    }
+
+    /// Under read uncommitted, returns whether a transaction that overwrote a write of `reader` is in the
+    /// order already, although it must commit after `reader`. For example, `reader` wrote x=1 and then read
+    /// x=2, so the writer of 2 overwrote it. At this level, only such a writer is recorded as the source
+    /// of a read.
+    fn is_overwriter_in_order(&self, reader: usize) -> bool {
+        self.reads_of(reader).any(|read| self.position_of_source(read).is_some())
+    }
+
+    /// Returns these transactions of the order, and all that they depend on, directly or not.
+    fn with_their_past(&self, transactions: BitSet) -> BitSet {
+        let members = self.order.iter().filter(|other| contains(transactions, **other));
+        members.fold(transactions, |set, member| set | self.past[*member])
     }
 
     /// Returns the writers that must precede a transaction because it read from them. Under PRAM, the
@@ -667,7 +699,8 @@ impl<'r> OrderSearch<'_, 'r> {
     }
 
     /// Returns whether the level requires `read` to see the transaction at `position` in the order. The
-    /// read belongs to the transaction that commits next, which has these `predecessors`.
+    /// read belongs to the transaction that commits next. Its direct `predecessors` are those that it read
+    /// from or must follow, and at some levels those that it overwrites.
     fn is_visible(
         &self,
         position: usize,
@@ -683,6 +716,7 @@ impl<'r> OrderSearch<'_, 'r> {
         match self.level.visible {
             Visibility::Uncommitted | Visibility::None => false,
             Visibility::IfUpdated => self.committed[read.reader].writes(read.key),
+            // An earlier read of the same transaction has shown a write of `writer`.
             Visibility::ReadEarlier => self
                 .reads_of(read.reader)
                 .any(|earlier| earlier.step < read.step && contains(earlier.shown, writer)),

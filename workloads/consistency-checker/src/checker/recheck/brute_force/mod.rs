@@ -209,6 +209,11 @@ struct Search<'o> {
     tried: u64,
 }
 
+/// Returns whether a set of operations has the one with this index.
+fn contains(set: u64, index: usize) -> bool {
+    set & (1 << index) != 0
+}
+
 impl<'o> Search<'o> {
     fn new(operations: &'o [ParsedOperation], is_part: bool) -> Self {
         let increments =
@@ -228,14 +233,15 @@ impl<'o> Search<'o> {
 
     /// Returns the operations that the order must include and that are not in `done`.
     fn remaining_certain(&self, done: u64) -> impl Iterator<Item = &ParsedOperation> {
-        let remaining = (0..self.operations.len()).filter(move |index| done & (1 << index) == 0);
+        let remaining = (0..self.operations.len()).filter(move |index| !contains(done, *index));
         remaining
             .filter(move |index| self.certain[*index])
             .map(move |index| &self.operations[index])
     }
 
     /// Returns whether the operations in the bit set `done`, which led to `state`, can be extended to an
-    /// order of all operations that certainly took effect. The others are optional.
+    /// order that explains every answer. It must include the *certain* operations, which are known to have
+    /// taken effect, and may include the others. Fails if the search needs too many states.
     fn extend(&mut self, done: u64, state: &StoreState) -> Result<bool, String> {
         // The next operation must have begun before the first remaining certain one ended. If none remains,
         // the order is complete.
@@ -251,19 +257,21 @@ impl<'o> Search<'o> {
             return Err(format!("undecided: more than {STATES_MAX} states"));
         }
 
-        if self.try_expiry(done, state)? {
+        // The next event is either the expiry of a lock, or an operation.
+        if self.extend_by_expiry(done, state)? {
             return Ok(true);
         }
 
         let operations = self.operations;
         for (index, operation) in operations.iter().enumerate() {
-            if done & (1 << index) != 0 || operation.began > deadline {
+            if contains(done, index) || operation.began > deadline {
                 continue;
             }
 
             self.tried += 1;
             let mut next = state.clone();
-            // Operations that an excerpt omits may have incremented a counter, so it only has to grow.
+            // If the history is an excerpt, omitted operations may have incremented a counter. Its exact
+            // value is then unknown, and it only has to grow.
             let fits = if self.growing[index] {
                 grow(operation, &mut next)
             } else {
@@ -277,7 +285,7 @@ impl<'o> Search<'o> {
     }
 
     /// Returns whether a full order exists if one of the held locks expires now.
-    fn try_expiry(&mut self, done: u64, state: &StoreState) -> Result<bool, String> {
+    fn extend_by_expiry(&mut self, done: u64, state: &StoreState) -> Result<bool, String> {
         if state.locks.is_empty() {
             return Ok(false);
         }
@@ -303,15 +311,18 @@ impl<'o> Search<'o> {
 /// Returns `None` for other operations.
 fn apply_to_lock(operation: &ParsedOperation, state: &mut StoreState) -> Option<bool> {
     // A lock operation takes effect between the clock times of its invocation and its completion.
+    // `state.now` is the earliest clock time that the order so far allows.
     if matches!(operation.op, Op::Acquire { .. } | Op::Renew { .. } | Op::Release { .. }) {
         state.now = state.now.max(operation.began_at);
-        if operation.ended.is_some() && operation.is_certain() && state.now > operation.ended_at {
+        let is_answered = operation.ended.is_some() && operation.is_certain();
+        if is_answered && state.now > operation.ended_at {
             return Some(false);
         }
     }
 
-    // If no answer has revealed the token of a lease yet, `check_held` follows the recorded reply.
-    let said = match operation.reply() {
+    // The store chooses the token of a lease, so the model knows it only once an answer reveals it. Until
+    // then, the recorded reply to a renewal or a release decides whether the request had the right token.
+    let recorded_as_held = match operation.reply() {
         Some(Reply::WasHeld(held)) => Some(*held),
         _ => None,
     };
@@ -321,14 +332,14 @@ fn apply_to_lock(operation: &ParsedOperation, state: &mut StoreState) -> Option<
             return Some(check_acquire_reply(state, lock, *holder, owner, operation.reply()));
         }
         Op::Renew { lock, holder, token } => {
-            let is_held = state.check_held(lock, *holder, *token, said);
+            let is_held = state.check_held(lock, *holder, *token, recorded_as_held);
             if is_held && let Some(lease) = Rc::make_mut(&mut state.locks).get_mut(lock) {
                 lease.renew(operation.began_at);
             }
             Reply::WasHeld(is_held)
         }
         Op::Release { lock, holder, token } => {
-            let is_held = state.check_held(lock, *holder, *token, said);
+            let is_held = state.check_held(lock, *holder, *token, recorded_as_held);
             if is_held {
                 Rc::make_mut(&mut state.locks).remove(lock);
             }

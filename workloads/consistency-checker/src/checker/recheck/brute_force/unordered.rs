@@ -8,9 +8,11 @@ use crate::operation::{Op, Outcome, Reply, Value};
 /// The limit on writes of unknown outcome, of which every subset is tried.
 const UNKNOWN_MAX: usize = 16;
 
-/// Judges the operations on one key with siblings, or on one counter without sums. Returns `None` if
-/// `header` is of another workload, or if there are only final reads, as in the proof of a divergence.
-/// `is_part` says that the history is an excerpt, which omits writes that had not seen its first write.
+/// Judges the operations on one key with siblings, or on one counter without sums. `header` is the first
+/// line of their file, and `is_part` says that they are an excerpt of a longer history.
+///
+/// Returns `None` if the general search must judge them instead: they are of another workload, or they
+/// are several final reads and nothing else, as in the proof of a divergence.
 pub(super) fn judge(
     header: &str,
     operations: &[ParsedOperation],
@@ -21,6 +23,7 @@ pub(super) fn judge(
         return None;
     }
 
+    // A failed operation had no effect, and a read without an answer shows nothing.
     let (mut reads, updates): (Vec<_>, Vec<_>) = operations
         .iter()
         .filter(|operation| !matches!(operation.outcome, Some(Outcome::Fail(_))))
@@ -166,7 +169,8 @@ fn judge_counter(
         return Err(format!("undecided: expected adds of 1 and at most {OPERATIONS_MAX} reads"));
     }
 
-    // No read counts more adds than were sent, and the final state has all acknowledged ones.
+    // Eventual: no read counts more adds than were sent before it ended, and the final state has all
+    // acknowledged ones.
     let counts_only_sent = reads.iter().all(|read| {
         let sent = count(adds, |add| !read.precedes(add));
         (0..=sent).contains(&total(read))
@@ -175,10 +179,11 @@ fn judge_counter(
     let final_total = final_state(reads).into_iter().map(total).max();
     let is_eventual = counts_only_sent && final_total.is_none_or(|total| total >= acknowledged);
 
-    // Local reads may be stale at every level.
-    let ordered = || reads.iter().filter(|read| !is_local(&read.op));
-    let is_regular = ordered().all(|read| total(read) >= count(adds, |add| add.precedes(read)));
-    let is_linearizable = ordered().all(|from| ordered().all(|to| growth_fits(adds, from, to)));
+    // Regular: a read counts the adds that were acknowledged before it began. Linearizable: any two reads
+    // differ by the adds between them. Local reads are exempt, because they may be stale at every level.
+    let nonlocal = || reads.iter().filter(|read| !is_local(&read.op));
+    let is_regular = nonlocal().all(|read| total(read) >= count(adds, |add| add.precedes(read)));
+    let is_linearizable = nonlocal().all(|from| nonlocal().all(|to| growth_fits(adds, from, to)));
 
     // A level may name a conflict rule, as in `eventual=siblings`, which does not concern counters.
     Ok(match level.and_then(|level| level.split('=').next()) {

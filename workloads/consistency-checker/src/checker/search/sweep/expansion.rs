@@ -236,21 +236,29 @@ impl<M: Model + ?Sized> Search<'_, M> {
         false
     }
 
-    /// Adds the configurations that follow if one open update takes effect.
+    /// Adds to `expansion` each configuration that follows from `from` if one more open update takes
+    /// effect. A configuration is a state of the model, and the open calls that have taken effect. Each
+    /// open call has a slot, which is its bit in a set of such calls.
     fn follow_updates(&mut self, from: &Configuration, expansion: &mut Expansion) {
         // Take the entry out of the cache while the loop borrows `self` mutably. It is put back at the end.
         let successors = self.successors.remove(&from.state).unwrap_or_default();
 
         for (slot, state) in successors.updates.iter().copied() {
             let Some(open) = self.point.open[slot] else { continue };
-            let bit: Slots = 1 << slot;
-            let is_done = from.done & bit != 0;
-            // Of open calls with equal input and output, the one that ends first takes effect first.
-            let waits_for_twin = open.earlier_twins & !from.done != 0;
-            if is_done || waits_for_twin || self.only_piggybacks(slot, expansion.target) {
+            if from.is_done(slot) {
+                continue;
+            }
+            // Of open calls with equal input and output (twins), the one that ends first goes first.
+            if from.pending_among(open.earlier_twins) != 0 {
+                continue;
+            }
+            // Some writes need no branch of their own: `apply_piggyback` lets them take effect right
+            // before another write.
+            if self.only_piggybacks(slot, expansion.target) {
                 continue;
             }
             // A state that occurs only once must last while a pending call requires it.
+            let bit: Slots = 1 << slot;
             if state != from.state && !self.may_leave(from, bit, state, expansion.time) {
                 continue;
             }
@@ -266,13 +274,15 @@ impl<M: Model + ?Sized> Search<'_, M> {
         self.successors.insert(from.state, successors);
     }
 
-    /// Adds the configurations that follow if one unanswered call takes effect.
+    /// Adds to `reached` each configuration that follows from `from` if one more unanswered call takes
+    /// effect. Unanswered calls with the same input form a class, of which only one call is tried.
     fn follow_unanswered(
         &mut self,
         from: &Configuration,
         time: u64,
         reached: &mut Vec<Configuration>,
     ) {
+        // A hazard is an open call that needs any state but one, such as a refused compare-and-set.
         let has_hazard = self.point.has_pending_hazard(from.done);
         let mut has_tried_free_write = false;
 
@@ -280,12 +290,14 @@ impl<M: Model + ?Sized> Search<'_, M> {
             let class = self.point.classes[index];
             let class_id = index as ClassId;
 
-            // A write whose state no call requires (unread) is useful only to a hazard: an open call that
-            // needs any state but one. Free unread writes are interchangeable, so trying the first is
-            // enough.
-            let is_redundant = class.is_free && has_tried_free_write;
-            if class.is_unread && (!has_hazard || is_redundant || is_seeded(Bug::SkipsUnreadWrites))
-            {
+            // A write is unread if no call requires its state. It can then only help a hazard.
+            if class.is_unread && (!has_hazard || is_seeded(Bug::SkipsUnreadWrites)) {
+                continue;
+            }
+            // It is also free if it is unconditional and no hazard excludes its state. All such writes
+            // help alike, so trying the first is enough.
+            let is_free_write = class.is_unread && class.is_free;
+            if is_free_write && has_tried_free_write {
                 continue;
             }
 
@@ -296,15 +308,16 @@ impl<M: Model + ?Sized> Search<'_, M> {
                 continue;
             }
 
-            has_tried_free_write |= class.is_unread && class.is_free;
+            has_tried_free_write |= is_free_write;
             if let Some(after) = self.apply_unanswered(from, class_id, time) {
                 reached.push(after);
             }
         }
     }
 
-    /// Returns the configuration after one more unanswered call of a class, or `None` if the call is not
-    /// allowed, leaves a state that a pending call requires, or changes nothing.
+    /// Returns the configuration after one more call of `class`, a group of unanswered calls with the
+    /// same input. Returns `None` if the model does not allow the call, if it replaces a state that a
+    /// pending call requires, or if it changes nothing.
     fn apply_unanswered(
         &mut self,
         from: &Configuration,
@@ -322,17 +335,19 @@ impl<M: Model + ?Sized> Search<'_, M> {
             return None;
         }
 
+        // Open writes that this call would overwrite can take effect right before it ("piggyback"). A
+        // call that keeps the state is useful only if some did.
         let mut after = from.clone();
         self.apply_piggyback(&mut after, kind, None);
-        // A call that keeps the state is useful only if open writes took effect right before it.
         if state == from.state && after.done == from.done {
             return None;
         }
 
         after.state = state;
         after.used = with_class(&from.used, class);
-        // Record a representative of the class; `order` substitutes the actual call.
-        after.trail = self.paths.push(after.trail, self.space.kinds[kind as usize]);
+        // The path records the same call for the whole class. `sweep::order` substitutes the actual one.
+        let representative = self.space.kinds[kind as usize];
+        after.trail = self.paths.push(after.trail, representative);
         Some(after)
     }
 }

@@ -405,9 +405,11 @@ impl<'c, M: Model + ?Sized> Search<'c, M> {
         }
     }
 
-    /// Sweeps over all events. Returns `Ok` if an order exists, and any other decision as the error. A
-    /// sweep that has dropped configurations for lack of room is a beam search. At a dead end it
-    /// backtracks, further and with a wider beam each time, and also looks for a proof near that point.
+    /// Sweeps over all events. Returns `Ok` if an order exists, and any other decision as the error.
+    ///
+    /// A sweep is exact while it keeps every configuration, that is, every possible outcome of the events
+    /// so far. Once it drops some for lack of room, it is a beam search, whose dead ends prove nothing.
+    /// It then backtracks, further and with a wider beam each time.
     fn judge(&mut self) -> Result<(), Box<Decision>> {
         // The number of dead ends near the same point.
         let mut dead_ends = 0;
@@ -423,10 +425,12 @@ impl<'c, M: Model + ?Sized> Search<'c, M> {
                 return Err(Box::new(Decision::Impossible(dead_end)));
             }
 
-            // The beam has dropped configurations, so its dead end proves nothing. Up to `beam.until`, a
-            // dead end counts as near the previous one.
+            // Backtracking widens the beam until `beam.until` calls have ended. A dead end within that
+            // range counts as near the previous one.
             let is_new_point = self.point.ended > self.beam.until;
             dead_ends = if is_new_point { 1 } else { dead_ends + 1 };
+
+            // Repeated dead ends suggest a real violation, which the few calls before them may prove.
             if dead_ends == DEAD_ENDS_MAX
                 && let Some(proven) = self.refute_near(dead_end.refused)
             {

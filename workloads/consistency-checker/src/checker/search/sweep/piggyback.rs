@@ -53,9 +53,12 @@ impl<M: Model + ?Sized> Search<'_, M> {
         slot != target && self.piggyback.iter().any(piggybacks)
     }
 
-    /// Lets the open writes in `self.piggyback` take effect, each with its readers, right before a call of
-    /// the kind `next_kind`. That call overwrites them, so the state is not updated. `next_slot` is that
-    /// call's slot, if it is an open one.
+    /// Lets the open writes in `self.piggyback` take effect, each with the open reads of its value, right
+    /// before the next call. For example, `write 1` and `read 1` can both go right before `write 2`.
+    /// That call overwrites them, so the state is not updated.
+    ///
+    /// `next_kind` identifies the input and output of the next call. `next_slot` is its place among the
+    /// open calls; `None` if it is an unanswered one.
     pub(super) fn apply_piggyback(
         &mut self,
         configuration: &mut Configuration,
@@ -67,18 +70,21 @@ impl<M: Model + ?Sized> Search<'_, M> {
         }
 
         // A conditional call must find its required state, so no write may be put before it.
-        let (input, output) = view::<M>(&self.calls[self.space.kinds[next_kind as usize]]);
+        let next_call = &self.calls[self.space.kinds[next_kind as usize]];
+        let (input, output) = view::<M>(next_call);
         if self.space.model.required_state(input, output).is_some() {
             return;
         }
 
         for piggyback in &self.piggyback {
-            let write: Slots = 1 << piggyback.slot;
-            if configuration.done & write != 0 || next_slot == Some(piggyback.slot) {
+            let is_next_call = next_slot == Some(piggyback.slot);
+            if configuration.is_done(piggyback.slot) || is_next_call {
                 continue;
             }
 
-            let readers = piggyback.reads & !configuration.done;
+            // `Slots` is a set of open calls, with one bit for each.
+            let write: Slots = 1 << piggyback.slot;
+            let readers = configuration.pending_among(piggyback.reads);
             configuration.done |= write | readers;
             // Record the write first, then its readers.
             let after_write = self.point.extend_path(&mut self.paths, configuration.trail, write);

@@ -67,7 +67,7 @@ struct Job {
     /// The acknowledged run, or read that listed the job, that ended first.
     done: Option<OperationId>,
     /// The last read that listed the job.
-    seen: Option<OperationId>,
+    last_listed_by: Option<OperationId>,
     /// Whether the job has a run of unknown outcome.
     is_in_doubt: bool,
 }
@@ -156,13 +156,15 @@ impl<'o> JobChecker<'o> {
         JobChecker { operations, jobs, has_adds, last_read, findings: Findings::new() }
     }
 
-    /// Records that the acknowledged operation `id` ran the job `value`, or listed a run of it. Reports the
-    /// job if it had not been added, or was done twice.
+    /// Records that the acknowledged operation `id` shows the job `value` as done: it is a run of the job,
+    /// or a read, for which this is called once per listed run. Reports the job if it had not been added,
+    /// or was done twice.
     fn record_done(&mut self, value: Value, id: OperationId) {
         let operations = self.operations;
         let operation = &operations[id.0 as usize];
         let job = self.jobs.entry(value).or_default();
 
+        // In a history that records no adds, any job may run.
         if self.has_adds
             && let Some(violation) = job.check_added_before(operation, operations)
         {
@@ -170,20 +172,20 @@ impl<'o> JobChecker<'o> {
         }
 
         if is_read(operation) {
-            let is_listed_twice = job.seen == Some(id);
-            job.seen = Some(id);
+            let is_listed_twice = job.last_listed_by == Some(id);
+            job.last_listed_by = Some(id);
             if is_listed_twice {
                 report(&mut self.findings, id, value, JobViolation::ListedTwice);
             }
         } else if let Some(first) = job.done
             && self.last_read.is_none()
         {
-            // A second run is reported only in a history without a read. Otherwise the read shows whether
-            // that run repeated the work.
+            // A worker may run a job again, as long as the work is done once, and a read shows whether it
+            // was. Only in a history without a read does each acknowledged run count as doing the work.
             report(&mut self.findings, id, value, JobViolation::RunTwice { first });
         }
 
-        // Keep the operation that ended first.
+        // Of the operations that show the job as done, keep the one that ended first.
         if job.done.is_none_or(|done| operations[done.0 as usize].ended > operation.ended) {
             job.done = Some(id);
         }
@@ -200,7 +202,7 @@ impl<'o> JobChecker<'o> {
         let has_work_ended = operations.iter().all(|other| is_read(other) || is_earlier(other));
 
         let mut undecided = 0;
-        for (value, job) in self.jobs.iter().filter(|(_, job)| job.seen != Some(last)) {
+        for (value, job) in self.jobs.iter().filter(|(_, job)| job.last_listed_by != Some(last)) {
             // The last read must list every job that ran before it and, if all work had ended, every
             // job that was added.
             let added = job.acknowledged_add(operations);

@@ -93,24 +93,30 @@ impl JobProgress {
     }
 }
 
-/// Judges the history of a run. A pass needs a final read, and a job that a successor ran again.
+/// Judges the history of the workload `jobs`, in which a worker takes the lease of a job and runs it. If it
+/// crashes, a *successor* takes the lease and runs the job again, and the work must still be done only
+/// once.
+///
+/// A pass also needs final reads, no job that is stuck behind its lease, and a job that a successor ran
+/// again.
 pub fn check_run(history: &History) -> Judgement {
     if let Some(unknown) = unjudged(NAME, history) {
         return unknown;
     }
 
     let mut progress = JobProgress::default();
-    let (mut operations, original) = observe(history, |operation| progress.convert(operation));
+    let (mut operations, original_ids) = observe(history, |operation| progress.convert(operation));
     let JobProgress { jobs, done } = progress;
 
-    // The test can end while any job is open. So give every add an unknown outcome: then its job may run,
-    // but need not.
+    // The first request for the lease of a job counts as adding it. The checker requires an acknowledged
+    // add to lead to a run, but the test can end while any job is open. So give every add an unknown
+    // outcome.
     for add in operations.iter_mut().filter(|operation| matches!(operation.what, Action::Add(_))) {
         add.ended = None;
         add.is_failed = false;
     }
 
-    let judgement = check_each_list(history, &operations, &original);
+    let judgement = check_each_list(history, &operations, &original_ids);
     if judgement.verdict != Verdict::Pass {
         return judgement;
     }
@@ -136,18 +142,20 @@ pub fn check_run(history: &History) -> Judgement {
     Judgement { summary, ..judgement }
 }
 
-/// Judges the jobs of each list by the final read of that list. `original` has the ID in `history` of each
-/// of the `operations`.
+/// Runs the checker of jobs on each list separately. A run of a job appends the job to a list, so the final
+/// read of that list shows how often it was done. `original_ids` has the ID in `history` of each of the
+/// `operations`.
 fn check_each_list(
     history: &History,
     operations: &[Operation],
-    original: &[OperationId],
+    original_ids: &[OperationId],
 ) -> Judgement {
-    // Indices into `operations`: the add of each job, and the operations that concern each list.
+    // Indices into `operations`: the add of each job, and for each list its reads, its runs and the adds of
+    // their jobs.
     let mut adds: BTreeMap<&Value, usize> = BTreeMap::new();
     let mut lists: BTreeMap<&Key, BTreeSet<usize>> = BTreeMap::new();
     for (index, operation) in operations.iter().enumerate() {
-        let list = history.operation(original[index]).op.key();
+        let list = history.operation(original_ids[index]).op.key();
         match &operation.what {
             Action::Add(job) => {
                 adds.insert(job, index);
@@ -167,13 +175,13 @@ fn check_each_list(
     let mut judgement = Judgement { verdict: Verdict::Pass, ..Judgement::unknown(NAME, "") };
     let mut anomalies = Vec::new();
     for (list, mut indices) in lists {
-        // The checker lets any job run if a history has no adds at all. So include one, no matter which.
+        // The checker reports a job that was never added only if it gets at least one add. Any will do.
         indices.extend(adds.values().next());
         let of_list: Vec<Operation> =
             indices.iter().map(|index| operations[*index].clone()).collect();
-        let ids: Vec<OperationId> = indices.iter().map(|index| original[*index]).collect();
+        let ids: Vec<OperationId> = indices.iter().map(|index| original_ids[*index]).collect();
 
-        // Without a read, the checker would count every acknowledged run as an execution.
+        // Without a read, the checker would report a job that ran again as done twice.
         if of_list.iter().any(|operation| matches!(operation.what, Action::Read(_))) {
             anomalies.extend(restore_ids(super::check(&of_list), &ids).anomalies);
         } else {

@@ -8,15 +8,18 @@ use crate::checker::support::findings::Findings;
 use crate::history::OperationId;
 use crate::verdict::AnomalyKind;
 
-/// A write-read dependency: `by` polled a message of `sender`.
+/// A write-read dependency: `reader` polled a message of `sender`.
 struct Dependency {
     sender: OperationId,
-    by: OperationId,
-    at: Message,
+    reader: OperationId,
+    message: Message,
 }
 
-/// Reports the transactions that polled a message before it can have been committed. Visits them in
-/// topological order, each sender before its readers, and returns the cycles that prevent such an order.
+/// Reports the transactions that polled a message before it can have been committed.
+///
+/// A sender commits before the readers of its messages, and this is transitive: if C polled a message of B,
+/// and B one of A, then C must not end before A or B began. So the transactions are visited in topological
+/// order, each sender before its readers. Reports and returns the cycles that prevent such an order.
 pub(super) fn check(
     history: &History,
     offsets: &OffsetIndex,
@@ -25,31 +28,29 @@ pub(super) fn check(
     let dependencies = find_dependencies(history, offsets, findings);
     let mut in_degree = vec![0_u32; history.operations.len()];
     for edge in &dependencies {
-        in_degree[edge.by.0 as usize] += 1;
+        in_degree[edge.reader.0 as usize] += 1;
     }
 
-    // For each operation, the latest invocation among itself and all that must commit before it.
-    let mut latest: Vec<OperationId> =
-        (0..history.operations.len() as u32).map(OperationId).collect();
-    let mut ready: Vec<OperationId> =
-        latest.iter().copied().filter(|id| in_degree[id.0 as usize] == 0).collect();
+    // For each transaction, the one that began last among itself and all that must commit before it. IDs
+    // are in order of invocation, so that is the greatest ID.
+    let all_ids = (0..history.operations.len() as u32).map(OperationId);
+    let mut began_last: Vec<OperationId> = all_ids.clone().collect();
+    let mut ready: Vec<OperationId> = all_ids.filter(|id| in_degree[id.0 as usize] == 0).collect();
 
     while let Some(sender) = ready.pop() {
-        let since = latest[sender.0 as usize];
-        // The dependencies are sorted by sender.
-        let first = dependencies.partition_point(|edge| edge.sender < sender);
-        for edge in dependencies[first..].iter().take_while(|edge| edge.sender == sender) {
-            let reader = edge.by.0 as usize;
+        // The sender cannot have committed before `since` began.
+        let since = began_last[sender.0 as usize];
+        for edge in dependencies_on(&dependencies, sender) {
+            let reader = edge.reader.0 as usize;
             if history.operations[reader].is_before(&history.operations[since.0 as usize]) {
-                let proof = LogViolation::FutureRead { at: edge.at, sender, since };
-                report(findings, AnomalyKind::FutureRead, edge.by, proof);
+                let proof = LogViolation::FutureRead { at: edge.message, sender, since };
+                report(findings, AnomalyKind::FutureRead, edge.reader, proof);
             }
 
-            // IDs are in order of invocation.
-            latest[reader] = latest[reader].max(since);
+            began_last[reader] = began_last[reader].max(since);
             in_degree[reader] -= 1;
             if in_degree[reader] == 0 {
-                ready.push(edge.by);
+                ready.push(edge.reader);
             }
         }
     }
@@ -71,52 +72,64 @@ fn find_dependencies(
                 Some(sender) if sender == by => {
                     report(findings, AnomalyKind::G1c, by, LogViolation::OwnMessage { at });
                 }
-                Some(sender) => dependencies.push(Dependency { sender, by, at }),
+                Some(sender) => dependencies.push(Dependency { sender, reader: by, message: at }),
                 None => {}
             }
         }
     }
 
-    dependencies.sort_by_key(|edge| (edge.sender, edge.by));
-    dependencies.dedup_by_key(|edge| (edge.sender, edge.by));
+    dependencies.sort_by_key(|edge| (edge.sender, edge.reader));
+    dependencies.dedup_by_key(|edge| (edge.sender, edge.reader));
     dependencies
 }
 
-/// Reports and returns the cycles among the transactions that the topological sort left over. Those have an
-/// `in_degree` above zero, which this function clears.
+/// Returns the dependencies on the messages of `sender`. `dependencies` are sorted by sender.
+fn dependencies_on(
+    dependencies: &[Dependency],
+    sender: OperationId,
+) -> impl Iterator<Item = &Dependency> {
+    let first = dependencies.partition_point(|edge| edge.sender < sender);
+    dependencies[first..].iter().take_while(move |edge| edge.sender == sender)
+}
+
+/// Reports and returns cycles of transactions in which each polled a message of the next one.
+///
+/// `in_degree` is above zero for the transactions that a topological sort left over. Each of them polled a
+/// message of another one, so a walk from readers to senders ends in a cycle. This function sets
+/// `in_degree` to zero to mark a transaction as visited.
 fn find_cycles(
     dependencies: &[Dependency],
     in_degree: &mut [u32],
     findings: &mut Findings<LogViolation>,
 ) -> Vec<Vec<OperationId>> {
-    // For each leftover transaction, one dependency on another leftover one.
-    let mut predecessor: Vec<Option<usize>> = vec![None; in_degree.len()];
-    for (index, edge) in dependencies.iter().enumerate() {
+    // For each leftover reader, one dependency on a leftover sender.
+    let mut dependency_of: Vec<Option<&Dependency>> = vec![None; in_degree.len()];
+    for edge in dependencies {
         if in_degree[edge.sender.0 as usize] > 0 {
-            predecessor[edge.by.0 as usize] = Some(index);
+            dependency_of[edge.reader.0 as usize] = Some(edge);
         }
     }
 
     let mut cycles = Vec::new();
     for start in 0..in_degree.len() {
-        // Follow the predecessors up to a visited transaction, which an in-degree of zero marks.
+        // Walk from readers to senders until `current` is a visited transaction.
         let mut current = start;
-        let mut path = Vec::new();
+        let mut path: Vec<&Dependency> = Vec::new();
         while in_degree[current] > 0 {
             in_degree[current] = 0;
-            let Some(edge) = predecessor[current] else { break };
-            path.push((OperationId(current as u32), edge));
-            current = dependencies[edge].sender.0 as usize;
+            let Some(edge) = dependency_of[current] else { break };
+            path.push(edge);
+            current = edge.sender.0 as usize;
         }
 
-        // If that transaction is on this path, the rest of the path is a new cycle.
-        let Some(first) = path.iter().position(|(id, _)| id.0 as usize == current) else {
+        // Only if this walk visited it, and not an earlier one, is the path from there on a new cycle.
+        let Some(first) = path.iter().position(|edge| edge.reader.0 as usize == current) else {
             continue;
         };
-        let (by, edge) = path[first];
-        let proof = LogViolation::Cycle { at: dependencies[edge].at, cycle: cycles.len() };
-        report(findings, AnomalyKind::G1c, by, proof);
-        cycles.push(path[first..].iter().map(|(id, _)| *id).collect());
+        let cycle = &path[first..];
+        let proof = LogViolation::Cycle { at: cycle[0].message, cycle: cycles.len() };
+        report(findings, AnomalyKind::G1c, cycle[0].reader, proof);
+        cycles.push(cycle.iter().map(|edge| edge.reader).collect());
     }
     cycles
 }

@@ -32,17 +32,7 @@ pub(super) fn check(
     offsets: &OffsetIndex,
     findings: &mut Findings<LogViolation>,
 ) -> UndecidedCounts {
-    let mut checker = ConsumerChecker {
-        offsets,
-        next_read: next_read(offsets),
-        is_shared: !history.records_rebalances && subscribers(history) > 1,
-        is_certain: !history.operations.iter().any(is_unanswered_poll),
-        skips: Vec::new(),
-        starts: Vec::new(),
-        ends: FxHashMap::default(),
-        repeated: 0,
-    };
-
+    let mut checker = ConsumerChecker::new(history, offsets);
     let mut consumers: FxHashMap<ClientId, Consumer> = FxHashMap::default();
     for (id, operation) in numbered(&history.operations) {
         let consumer = consumers.entry(operation.client).or_default();
@@ -50,22 +40,24 @@ pub(super) fn check(
             Action::Assign { .. } if operation.is_failed => {}
             Action::Assign { logs, mode } => consumer.assign(logs, *mode, id, operation.ended),
             Action::Transaction { steps, rebalanced } => {
-                // A transaction that was not committed leaves the consumer's position unchanged.
-                let kept =
+                // The polls of a transaction that was not acknowledged are checked too, but afterwards the
+                // consumer is back at its previous positions.
+                let positions_to_restore =
                     if operation.is_done() { None } else { Some(consumer.positions.clone()) };
                 checker.replay_steps(consumer, id, steps, rebalanced, findings);
-                if let Some(kept) = kept {
-                    consumer.positions = kept;
+                if let Some(positions) = positions_to_restore {
+                    consumer.positions = positions;
                 }
             }
         }
     }
 
     find_missing_at_end(history, &checker.ends, findings);
-    // `find_lost` looks up gaps by binary search, for which `furthest` sorts and extends them.
-    let skips = furthest(checker.skips);
-    let starts = furthest(checker.starts);
-    let counts = find_lost(history, offsets, &skips, &starts, findings);
+
+    // A message that a consumer skipped is lost if no other poll returned it.
+    let skips = index_skips(checker.skips);
+    let assignment_skips = index_skips(checker.assignment_skips);
+    let counts = find_lost(history, offsets, &skips, &assignment_skips, findings);
     UndecidedCounts { repeated: checker.repeated, ..counts }
 }
 
@@ -135,7 +127,7 @@ impl Consumer {
 /// The messages of a log that a consumer skipped, up to but excluding the slot `to`.
 struct Skip {
     log: LogId,
-    /// The first skipped slot. In `starts` the time of the assignment replaces the slot.
+    /// The first skipped slot. In `assignment_skips` the time of the assignment replaces the slot.
     from: u64,
     to: u32,
     gap: Gap,
@@ -164,9 +156,9 @@ struct LogEnd {
     since: u64,
 }
 
-/// Sorts skips and extends each to the furthest end among those before it. Later logs have greater
-/// slots, so no skip extends into another log.
-fn furthest(mut skips: Vec<Skip>) -> Vec<Skip> {
+/// Prepares skips for the binary search of [`find_gap`]: sorts them, and extends each to the furthest end
+/// among those before it. Later logs have greater slots, so no skip extends into another log.
+fn index_skips(mut skips: Vec<Skip>) -> Vec<Skip> {
     skips.sort_by_key(|skip| (skip.log, skip.from));
     for index in 1..skips.len() {
         let Skip { to, gap, .. } = skips[index - 1];
@@ -190,21 +182,36 @@ struct ConsumerChecker<'s> {
     /// For each slot, the first polled slot at or after it.
     next_read: Vec<u32>,
     /// Whether several consumers share logs and the history does not record rebalances.
-    is_shared: bool,
+    has_unrecorded_rebalances: bool,
     /// Whether all polls were answered. Otherwise a consumer may start after messages that an
     /// unanswered poll consumed.
-    is_certain: bool,
+    are_polls_answered: bool,
     /// Skips that start at a known slot.
     skips: Vec<Skip>,
     /// Skips of the messages that were sent after an assignment.
-    starts: Vec<Skip>,
+    assignment_skips: Vec<Skip>,
     ends: FxHashMap<LogId, LogEnd>,
     /// See [`UndecidedCounts::repeated`].
     repeated: u64,
 }
 
-impl ConsumerChecker<'_> {
-    /// Replays the steps of the transaction `id`, during which the logs `rebalanced` were moved.
+impl<'s> ConsumerChecker<'s> {
+    fn new(history: &History, offsets: &'s OffsetIndex) -> Self {
+        ConsumerChecker {
+            offsets,
+            next_read: next_read(offsets),
+            has_unrecorded_rebalances: !history.records_rebalances && subscribers(history) > 1,
+            are_polls_answered: !history.operations.iter().any(is_unanswered_poll),
+            skips: Vec::new(),
+            assignment_skips: Vec::new(),
+            ends: FxHashMap::default(),
+            repeated: 0,
+        }
+    }
+
+    /// Applies the steps of the transaction `id` to its consumer, and checks each message that it polled.
+    /// `rebalanced` has the logs that a rebalance revoked or assigned meanwhile, which may have moved the
+    /// consumer's position in them.
     fn replay_steps(
         &mut self,
         consumer: &mut Consumer,
@@ -272,7 +279,9 @@ impl ConsumerChecker<'_> {
         self.record_skip(delivery.skip_from(first, GapStart::Seek(from)), findings);
     }
 
-    /// Checks that a delivery directly follows the consumer's previous one from the same log.
+    /// Checks that `delivery`, a message that a consumer polled, directly follows the `previous` one that
+    /// it got from the same log. Offsets may have gaps, so this compares *slots*, which number the known
+    /// messages consecutively in the order of their offsets.
     fn check_after_previous(
         &mut self,
         consumer: &Consumer,
@@ -282,9 +291,12 @@ impl ConsumerChecker<'_> {
     ) {
         let went_back = delivery.slot <= previous.slot;
 
-        // A rebalance between two operations may have revoked the log and assigned it again.
-        let is_shared = self.is_shared && consumer.mode == Some(AssignMode::Subscribed);
-        if is_shared && previous.by != delivery.by {
+        // Between two operations, a rebalance may have revoked the log and assigned it again, at another
+        // position. If the history would not show that, a repeated message is only counted.
+        let may_be_rebalanced = self.has_unrecorded_rebalances
+            && consumer.mode == Some(AssignMode::Subscribed)
+            && previous.by != delivery.by;
+        if may_be_rebalanced {
             self.repeated += u64::from(went_back);
             return;
         }
@@ -295,17 +307,15 @@ impl ConsumerChecker<'_> {
             report(findings, AnomalyKind::NonmonotonicPoll, delivery.by, proof);
         }
 
-        // Slots number the known messages in order, so the consumer skipped any slot between the two.
-        let first = u64::from(previous.slot) + 1;
-        self.record_skip(
-            delivery.skip_from(first, GapStart::Message(previous.by, offset)),
-            findings,
-        );
+        // The consumer skipped the slots between the two messages, if there are any.
+        let expected_slot = u64::from(previous.slot) + 1;
+        let skip = delivery.skip_from(expected_slot, GapStart::Message(previous.by, offset));
+        self.record_skip(skip, findings);
     }
 
     /// Records what a consumer without a position skipped, if it is known where it had to start.
     fn record_first_delivery(&mut self, consumer: &Consumer, delivery: Delivery, is_moved: bool) {
-        let is_start_known = self.is_certain && !is_moved;
+        let is_start_known = self.are_polls_answered && !is_moved;
         let starts_at_beginning = match consumer.mode {
             Some(mode) => mode == AssignMode::AssignedFromBeginning,
             None => is_start_known,
@@ -315,7 +325,7 @@ impl ConsumerChecker<'_> {
             let first = u64::from(self.offsets.first(delivery.at.log));
             self.skips.push(delivery.skip_from(first, GapStart::Beginning));
         } else if is_start_known && let Some((assignment, ended)) = consumer.assignment {
-            self.starts.push(delivery.skip_from(ended, GapStart::Assignment(assignment)));
+            self.assignment_skips.push(delivery.skip_from(ended, GapStart::Assignment(assignment)));
         }
     }
 
@@ -337,31 +347,32 @@ impl ConsumerChecker<'_> {
     }
 }
 
-/// Reports the messages that were acknowledged or polled before a consumer reached the end of their log
-/// without them.
+/// Reports the messages that the final polls of their log lack, although they had been acknowledged or
+/// polled before. `ends` has, for each log, the final poll that found its end.
 fn find_missing_at_end(
     history: &History,
     ends: &FxHashMap<LogId, LogEnd>,
     findings: &mut Findings<LogViolation>,
 ) {
-    // The messages that are in the final log or already reported.
-    let mut settled = final_messages(history, ends);
+    // The messages that need no report: those in the final logs, and those that are already reported.
+    let mut accounted_for = final_messages(history, ends);
 
-    for (id, operation) in
-        numbered(&history.operations).filter(|(_, operation)| operation.is_done())
-    {
-        let sent = operation
+    for (id, operation) in numbered(&history.operations) {
+        if !operation.is_done() {
+            continue;
+        }
+        let sent_with_offset = operation
             .what
             .sent()
             .filter_map(|(log, value, offset)| Some(Message { log, offset: offset?, value }));
 
-        for at in sent.chain(operation.what.polled()) {
-            if let Some(end) = ends.get(&at.log)
+        for message in sent_with_offset.chain(operation.what.polled()) {
+            if let Some(end) = ends.get(&message.log)
                 && operation.is_before(&history.operations[end.by.0 as usize])
-                && !settled.contains(&(at.log, at.value))
+                && !accounted_for.contains(&(message.log, message.value))
             {
-                settled.insert((at.log, at.value));
-                let proof = LogViolation::MissingAtEnd { at, by: end.by };
+                accounted_for.insert((message.log, message.value));
+                let proof = LogViolation::MissingAtEnd { at: message, by: end.by };
                 report(findings, AnomalyKind::LostWrite, id, proof);
             }
         }
@@ -384,48 +395,52 @@ fn final_messages(history: &History, ends: &FxHashMap<LogId, LogEnd>) -> FxHashS
     messages
 }
 
-/// Reports the messages that a consumer skipped and none got. Counts the committed messages that no
-/// consumer reached. `skips` are the gaps that begin at a known slot, and `starts` those between an
-/// assignment and the first message after it, which cover only messages that were sent after the
-/// assignment.
+/// Looks at each committed message that no consumer got. If a consumer skipped it, it is reported as lost.
+/// Otherwise it may still be in the log, and is only counted.
+///
+/// `skips` are looked up by the *slot* of the message, its position among all messages with a known offset.
+/// `assignment_skips` reach from an assignment to the consumer's first message after it. They cover only
+/// messages that were sent after the assignment, so they are also looked up by the time of the send.
 fn find_lost(
     history: &History,
     offsets: &OffsetIndex,
     skips: &[Skip],
-    starts: &[Skip],
+    assignment_skips: &[Skip],
     findings: &mut Findings<LogViolation>,
 ) -> UndecidedCounts {
     let mut counts = UndecidedCounts::default();
     for (id, operation) in numbered(&history.operations) {
-        if !offsets.is_done(history, id) {
+        if !offsets.is_committed(history, id) {
             continue;
         }
 
         for (step, (log, value, offset)) in operation.what.sent().enumerate() {
-            if offsets.is_read(log, value, offset) {
+            if offsets.is_polled(log, value, offset) {
                 continue;
             }
 
-            let slot = offset.and_then(|offset| offsets.slot(log, offset));
-            let gap = slot.and_then(|slot| {
-                let by_slot = find_gap(skips, log, u64::from(slot), slot);
-                by_slot.or_else(|| find_gap(starts, log, operation.began, slot))
-            });
+            if let Some(offset) = offset
+                && let Some(slot) = offsets.slot(log, offset)
+                && let Some(gap) = find_gap(skips, log, u64::from(slot), slot)
+                    .or_else(|| find_gap(assignment_skips, log, operation.began, slot))
+            {
+                let proof = LogViolation::Lost { at: Message { log, offset, value }, gap };
+                report(findings, AnomalyKind::LostWrite, id, proof);
+                continue;
+            }
+            if operation.is_done() {
+                counts.unread += 1;
+                continue;
+            }
 
-            // If a later message of the transaction was polled, this one was sent too.
-            let mut later = operation.what.sent().skip(step);
-            let was_sent = later.any(|(log, value, offset)| offsets.is_read(log, value, offset));
-
-            match gap {
-                Some(gap) => {
-                    let at = Message { log, offset: offset.unwrap_or_default(), value };
-                    report(findings, AnomalyKind::LostWrite, id, LogViolation::Lost { at, gap });
-                }
-                None if operation.is_done() => counts.unread += 1,
-                // The transaction may have been aborted before this message was sent.
-                None if history.reads_uncommitted && !was_sent => {}
-                // The transaction was not answered, and consumers got only some of its messages.
-                None => counts.torn += 1,
+            // The transaction was not answered, and consumers got only some of its messages, so it is torn.
+            // But if they read uncommitted messages, it may have been aborted before this step, unless they
+            // got a message of a later step.
+            let mut remaining = operation.what.sent().skip(step);
+            let was_sent =
+                remaining.any(|(log, value, offset)| offsets.is_polled(log, value, offset));
+            if was_sent || !history.reads_uncommitted {
+                counts.torn += 1;
             }
         }
     }

@@ -34,9 +34,9 @@ struct Sends {
     /// The number of sends that may have succeeded.
     possible: u32,
     /// The message's lowest offset, and the operation that reported it.
-    found: Option<(u64, OperationId)>,
+    first_copy: Option<(u64, OperationId)>,
     /// The number of offsets that hold the message.
-    offsets: u32,
+    copies: u32,
     is_read: bool,
 }
 
@@ -57,8 +57,8 @@ impl OffsetClaim {
 }
 
 impl OffsetIndex {
-    /// Builds the index from all claims of polls and sends that a message is at an offset, and reports
-    /// those that contradict each other.
+    /// Builds the index of the message at each offset, and reports the claims that contradict each other or
+    /// the sends. A *claim* is the answer of a poll or of a committed send that a message is at an offset.
     pub(super) fn new(history: &History, findings: &mut Findings<LogViolation>) -> Self {
         let mut offsets = OffsetIndex {
             slots: Vec::new(),
@@ -67,7 +67,8 @@ impl OffsetIndex {
             proven: vec![false; history.operations.len()],
         };
 
-        // The polls come first, because they prove that unanswered sends were committed.
+        // The polls come first, because an unanswered send counts as committed once `mark_read` has
+        // recorded a poll of its message.
         let mut claims = Vec::new();
         for (by, operation) in numbered(&history.operations) {
             for Message { log, offset, value } in operation.what.polled() {
@@ -76,7 +77,7 @@ impl OffsetIndex {
             }
         }
         for (by, operation) in numbered(&history.operations) {
-            if !offsets.is_done(history, by) {
+            if !offsets.is_committed(history, by) {
                 continue;
             }
             for (log, value, offset) in operation.what.sent() {
@@ -89,8 +90,9 @@ impl OffsetIndex {
         for same_offset in claims.chunk_by(|a, b| (a.log, a.offset) == (b.log, b.offset)) {
             offsets.record_offset(same_offset, history.allows_duplicates, findings);
         }
-        // Complete `firsts`: the remaining logs have no slots, and the last entry is the number of all
-        // slots.
+
+        // `firsts` has the index in `slots` at which each log begins, and then the number of all slots. So
+        // far it reaches only to the last log with a claim.
         offsets.firsts.resize(history.logs.len() + 1, offsets.slots.len() as u32);
         offsets
     }
@@ -127,7 +129,9 @@ impl OffsetIndex {
         }
     }
 
-    /// Counts one more offset of a message, and reports it if no send is left to explain it.
+    /// Records one *copy* of a message: an offset at which it is stored, according to `claim`. Each send
+    /// that may have succeeded explains one copy. Reports the copy if the message was never sent, if all
+    /// its sends failed, or if it has more copies than sends and the history does not allow that.
     fn record_copy(
         &mut self,
         claim: &OffsetClaim,
@@ -144,27 +148,27 @@ impl OffsetIndex {
             return report(findings, AnomalyKind::AbortedRead, claim.by, proof);
         }
 
-        sends.offsets += 1;
-        match sends.found {
-            None => sends.found = Some((claim.offset, claim.by)),
-            Some((also, by)) if sends.offsets > sends.possible && !allows_duplicates => {
-                let proof = LogViolation::StoredTwice { at, also, by };
-                report(findings, AnomalyKind::Duplicate, claim.by, proof);
-            }
-            Some(_) => {}
+        sends.copies += 1;
+        let Some((also, by)) = sends.first_copy else {
+            sends.first_copy = Some((claim.offset, claim.by));
+            return;
+        };
+        if sends.copies > sends.possible && !allows_duplicates {
+            let proof = LogViolation::StoredTwice { at, also, by };
+            report(findings, AnomalyKind::Duplicate, claim.by, proof);
         }
     }
 
     /// Returns whether an operation was committed: it was acknowledged, or one of its messages was
     /// polled.
-    pub(super) fn is_done(&self, history: &History, id: OperationId) -> bool {
+    pub(super) fn is_committed(&self, history: &History, id: OperationId) -> bool {
         let operation = &history.operations[id.0 as usize];
         operation.is_done() || operation.is_unknown() && self.proven[id.0 as usize]
     }
 
     /// Counts the messages that have more offsets than sends.
     pub(super) fn duplicated(&self) -> usize {
-        self.sends.values().filter(|sends| sends.offsets > sends.possible).count()
+        self.sends.values().filter(|sends| sends.copies > sends.possible).count()
     }
 
     /// Returns the slot of an offset that was polled or acknowledged.
@@ -197,12 +201,12 @@ impl OffsetIndex {
     /// Returns the offset of a message that only one operation can have sent.
     pub(super) fn offset(&self, log: LogId, value: Value) -> Option<u64> {
         let sends = self.sends.get(&(log, value)).filter(|sends| sends.possible == 1)?;
-        sends.found.map(|(offset, _)| offset)
+        sends.first_copy.map(|(offset, _)| offset)
     }
 
     /// Returns whether a message was polled. If it was sent several times, only the copy at
     /// `offset` counts.
-    pub(super) fn is_read(&self, log: LogId, value: Value, offset: Option<u64>) -> bool {
+    pub(super) fn is_polled(&self, log: LogId, value: Value, offset: Option<u64>) -> bool {
         let sends = &self.sends[&(log, value)];
         match offset.and_then(|offset| self.slot(log, offset)) {
             Some(slot) if sends.possible > 1 => self.slots[slot as usize].reader.is_some(),
@@ -215,7 +219,7 @@ fn sends(history: &History) -> FxHashMap<(LogId, Value), Sends> {
     let mut all: FxHashMap<(LogId, Value), Sends> = FxHashMap::default();
     for (by, operation) in numbered(&history.operations) {
         for (log, value, _) in operation.what.sent() {
-            let none = Sends { by, possible: 0, found: None, offsets: 0, is_read: false };
+            let none = Sends { by, possible: 0, first_copy: None, copies: 0, is_read: false };
             let sends = all.entry((log, value)).or_insert(none);
             if !operation.is_failed || history.reads_uncommitted {
                 if sends.possible == 0 {

@@ -22,10 +22,11 @@ pub(super) fn check(
     findings: &mut Findings<LogViolation>,
 ) {
     let committed =
-        || numbered(&history.operations).filter(|(id, _)| offsets.is_done(history, *id));
+        || numbered(&history.operations).filter(|(id, _)| offsets.is_committed(history, *id));
 
     // Compare the sends within each operation, and collect the acknowledged ones.
     let mut sends: Vec<AcknowledgedSend> = Vec::new();
+    // For each log, the offset of the current operation's previous send to it.
     let mut last_offsets = Vec::new();
     for (by, operation) in committed() {
         last_offsets.clear();
@@ -33,7 +34,7 @@ pub(super) fn check(
             if let Some(ended) = operation.ended {
                 sends.push(AcknowledgedSend { log: at.log, ended, offset: at.offset, by });
             }
-            check_step(at, by, &mut last_offsets, findings);
+            check_after_previous_send(at, by, &mut last_offsets, findings);
         }
     }
 
@@ -61,7 +62,7 @@ fn stored_messages(operation: &Operation, offsets: &OffsetIndex) -> impl Iterato
 
 /// Compares a send with the previous one of the operation `by` to the same log, because the steps of
 /// one operation follow each other. `last_offsets` has the offset of that send for each log.
-fn check_step(
+fn check_after_previous_send(
     at: Message,
     by: OperationId,
     last_offsets: &mut Vec<(LogId, u64)>,

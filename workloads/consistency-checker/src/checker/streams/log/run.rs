@@ -11,7 +11,8 @@ use crate::history::{History, Kind, Operation};
 use crate::operation::{Key, Op, Reply, stream};
 use crate::verdict::{Judgement, Verdict};
 
-/// Judges the history of a run. A pass needs a final poll that found the end of each log.
+/// Judges the history of the workload `log`: converts it to the operations of the checker of logs, and the
+/// IDs in the judgement back. A pass needs a final poll that found the end of each log.
 pub fn check_run(history: &History) -> Judgement {
     if let Some(unknown) = unjudged(NAME, history) {
         return unknown;
@@ -26,9 +27,9 @@ pub fn check_run(history: &History) -> Judgement {
     }
 
     let mut converter = Converter::default();
-    let (operations, original) = observe(history, |operation| converter.convert(operation));
+    let (operations, original_ids) = observe(history, |operation| converter.convert(operation));
     let Converter { logs, has_end, .. } = converter;
-    let unfinished = has_end.iter().position(|has_end| !has_end).map(|log| logs[log].clone());
+    let log_without_end = has_end.iter().position(|has_end| !has_end).map(|log| logs[log].clone());
 
     let judgement = super::check(&super::History {
         logs,
@@ -37,11 +38,11 @@ pub fn check_run(history: &History) -> Judgement {
         allows_duplicates: history.header.kind == Kind::LogWithDuplicates,
         reads_uncommitted: false,
     });
-    match unfinished {
+    match log_without_end {
         Some(log) if judgement.verdict == Verdict::Pass => {
             Judgement::unknown(NAME, format!("no final poll reached the end of {log}"))
         }
-        _ => tally::count_messages(history, restore_ids(judgement, &original)),
+        _ => tally::count_messages(history, restore_ids(judgement, &original_ids)),
     }
 }
 
@@ -74,12 +75,15 @@ impl Converter {
                 vec![Step::Send { log, value, offset: Some(offset) }]
             }
             (&Op::Send { value, .. }, _) => vec![Step::Send { log, value, offset: None }],
+            // A final poll that returns nothing has found the end. `since` is when the final polls began.
             (&Op::Poll { from, .. }, Some(Reply::Polled(messages)))
                 if messages.is_empty() && operation.is_final =>
             {
                 self.has_end[log as usize] = true;
                 vec![Step::End { log, offset: from, since: self.first_finals[&log] }]
             }
+            // A poll names its first offset, whereas the checker's consumers have a position. So seek
+            // first.
             (&Op::Poll { from, .. }, Some(Reply::Polled(messages))) => {
                 let message = |&stream::Message { offset, value }| Message { log, offset, value };
                 vec![

@@ -25,31 +25,43 @@ struct WatchedKey<'h> {
     events: BTreeMap<u64, (Option<Value>, &'h Operation)>,
 }
 
-/// Checks that the final read of each key returns the value of its last event. The verdict is `unknown` if
-/// no watched key has a final read, or if no watch showed a final value although nothing was compacted.
+impl WatchedKey<'_> {
+    /// Returns whether the events can be compared with the final value of the key: one of them showed it,
+    /// or it may be the initial absence, which has no event. Otherwise the watches may have missed the last
+    /// event.
+    fn can_compare(&self, final_value: Option<Value>) -> bool {
+        let may_be_deleted = self.writes.contains_key(&None);
+        let is_initial = final_value.is_none() && (self.events.is_empty() || !may_be_deleted);
+        is_initial || self.events.values().any(|(value, _)| *value == final_value)
+    }
+}
+
+/// Checks that the final read of each key returns the value of its last *event*, the change with the
+/// greatest revision that a watch showed. The verdict is `unknown` if no watched key has a final read, or
+/// if no watch showed a final value although nothing was compacted.
 pub(crate) fn check(history: &History) -> Judgement {
     let finals = FinalReads::for_durability(history);
     let mut findings = Findings::new();
     let mut compared = 0;
+    // The first key whose final value no watch showed.
     let mut unwatched = None;
 
-    for (key, WatchedKey { writes, events }) in watched_keys(history) {
+    for (key, watched) in watched_keys(history) {
         let Ok(&[read, ..]) = finals.reads_of(key.as_str()) else { continue };
-        let Some(Reply::Read(held)) = read.reply() else { continue };
-
-        // A final value that no event showed cannot be compared, unless it is the initial absence.
-        let is_initial = held.is_none() && (events.is_empty() || !writes.contains_key(held));
-        if !is_initial && events.values().all(|(value, _)| value != held) {
+        let Some(&Reply::Read(final_value)) = read.reply() else { continue };
+        if !watched.can_compare(final_value) {
             unwatched.get_or_insert(key);
             continue;
         }
 
-        let Some((&revision, &(last, watch))) = events.last_key_value() else { continue };
+        let Some((&revision, &(last_value, watch))) = watched.events.last_key_value() else {
+            continue;
+        };
         compared += 1;
         // A write of unknown outcome can take effect after the final read. So the last event is lost only
         // if its write was acknowledged or watched before that read began.
-        if let Some(write) = writes.get(&last)
-            && last != *held
+        if let Some(write) = watched.writes.get(&last_value)
+            && last_value != final_value
             && end(write).min(end(watch)) < begin(read)
         {
             let proof = LostEvent { revision, watch, final_read: read };
@@ -57,17 +69,24 @@ pub(crate) fn check(history: &History) -> Judgement {
         }
     }
 
-    let (verdict, summary) = match unwatched {
-        Some(key) if !is_compacted(history) => {
-            (Verdict::Unknown, format!("no watch showed the value that {key} has at the end"))
-        }
-        _ if compared == 0 => (Verdict::Unknown, "no watched key has a final read".to_string()),
-        _ => (
-            Verdict::Pass,
-            format!("{} ended with the value of the last event", counted(compared, "key")),
-        ),
-    };
+    let (verdict, summary) = summarize(history, compared, unwatched);
     findings.judge(NAME, verdict, summary, |found| explain(history, found))
+}
+
+/// Returns the verdict and the summary for the case that there is no anomaly. This many keys were
+/// `compared`, and `unwatched` is a key whose final value no watch showed, which a compaction excuses.
+fn summarize(history: &History, compared: u64, unwatched: Option<&Key>) -> (Verdict, String) {
+    if let Some(key) = unwatched
+        && !is_compacted(history)
+    {
+        return (Verdict::Unknown, format!("no watch showed the value that {key} has at the end"));
+    }
+    if compared == 0 {
+        return (Verdict::Unknown, "no watched key has a final read".to_string());
+    }
+
+    let keys = counted(compared, "key");
+    (Verdict::Pass, format!("{keys} ended with the value of the last event"))
 }
 
 /// The proof that the last event of a key is not in the data.

@@ -217,6 +217,7 @@ fn index_writes(operations: &[Operation]) -> Result<Writes<'_>, String> {
     Ok(writes)
 }
 
+/// Compares a sequence of `events`, the changes that watches showed, with the `writes` that made them.
 /// Reports the events that no write explains, that are repeated, that were seen before their write began,
 /// or whose order contradicts the real-time order of their writes.
 fn check_against_writes<'h>(
@@ -226,8 +227,8 @@ fn check_against_writes<'h>(
     findings: &mut Findings<WatchViolation<'h>>,
 ) {
     let mut seen: FxHashMap<&Change, WatchEvent<'h>> = FxHashMap::default();
-    // The event whose write began last, and that write.
-    let mut latest: Option<(WatchEvent<'h>, OperationId)> = None;
+    // Of the events so far, the one whose write began last, and that write. IDs are in order of invocation.
+    let mut began_last: Option<(WatchEvent<'h>, OperationId)> = None;
 
     for &event in events {
         let WatchEvent { change, by, .. } = event;
@@ -236,8 +237,8 @@ fn check_against_writes<'h>(
             report(findings, AnomalyKind::Phantom, by, proof);
             continue;
         };
-        let written = &operations[write.0 as usize];
-        if written.is_failed {
+        let write_operation = &operations[write.0 as usize];
+        if write_operation.is_failed {
             let proof = WatchViolation::Unwritten { event, failed: Some(write) };
             report(findings, AnomalyKind::AbortedRead, by, proof);
             continue;
@@ -249,19 +250,20 @@ fn check_against_writes<'h>(
             report(findings, AnomalyKind::Duplicate, by, proof);
             continue;
         }
-        if operations[by.0 as usize].is_before(written) {
+        if operations[by.0 as usize].is_before(write_operation) {
             let proof = WatchViolation::FutureRead { event, write };
             report(findings, AnomalyKind::FutureRead, by, proof);
         }
 
-        match latest {
-            Some((after, later)) if written.is_before(&operations[later.0 as usize]) => {
-                let proof = WatchViolation::OutOfOrder { event, write, after, later };
-                report(findings, AnomalyKind::OutOfOrder, by, proof);
-            }
-            // IDs are in order of invocation, so `latest` still has the write that began last.
-            Some((_, later)) if later > write => {}
-            _ => latest = Some((event, write)),
+        // An event must not follow one whose write began only after its own write had ended.
+        if let Some((other_event, other_write)) = began_last
+            && write_operation.is_before(&operations[other_write.0 as usize])
+        {
+            let proof =
+                WatchViolation::OutOfOrder { event, write, after: other_event, later: other_write };
+            report(findings, AnomalyKind::OutOfOrder, by, proof);
+        } else if began_last.is_none_or(|(_, other_write)| other_write <= write) {
+            began_last = Some((event, write));
         }
     }
 }

@@ -21,8 +21,9 @@ struct WatcherLog<'h> {
     is_final: bool,
 }
 
-/// Checks the log of each watcher against the writes, and that it is a prefix of the longest log. Returns
-/// the verdict and the summary for the case that there is no anomaly.
+/// Checks watchers that all began with the first change. The *log* of a watcher is all changes that it saw,
+/// in order. It must agree with the writes, and be a prefix of the longest log. Returns the verdict and the
+/// summary for the case that there is no anomaly.
 pub(super) fn check<'h>(
     operations: &'h [Operation],
     writes: &Writes<'_>,
@@ -36,22 +37,22 @@ pub(super) fn check<'h>(
         return (Verdict::Unknown, NOTHING_SEEN.to_string());
     };
 
-    // A log that is invalid by itself would also differ from all others, so compare only valid
-    // logs.
-    let mut unseen = 0;
+    // A log that is invalid by itself would also differ from all others, so compare them only if all are
+    // valid.
+    let mut unseen_writes = 0;
     if findings.is_empty() {
         let seen: FxHashSet<&Change> = longest.events.iter().map(|event| event.change).collect();
         for log in &logs[1..] {
             compare(longest, &seen, log, findings);
         }
-        unseen = find_missed_writes(operations, writes, longest, &seen, findings);
+        unseen_writes = find_missed_writes(operations, writes, longest, &seen, findings);
     }
 
-    summarize(&logs, longest.events.len(), unseen)
+    summarize(&logs, longest.events.len(), unseen_writes)
 }
 
-/// Returns the log of each client, the longest first. Reports the watches in which the client saw
-/// the revisions go backwards.
+/// Returns the *log* of each client: all changes that its answered watches showed, in order. The longest
+/// log comes first. Reports the watches in which the client saw the revisions go backwards.
 fn collect_logs<'h>(
     operations: &'h [Operation],
     findings: &mut Findings<WatchViolation<'h>>,
@@ -67,7 +68,8 @@ fn collect_logs<'h>(
             report(findings, AnomalyKind::OutOfOrder, by, WatchViolation::Backwards);
         }
 
-        // After a failed watch the client resumes from its earlier position.
+        // After a watch without success, the client resumes from its earlier position and sees the same
+        // changes again, so those of that watch do not count.
         if operation.is_done() {
             let log = logs.entry(operation.client).or_default();
             log.events.extend(seen.iter().map(|change| WatchEvent { change, revision: None, by }));
@@ -141,8 +143,9 @@ fn check_complete<'h>(
     }
 }
 
-/// Reports the acknowledged writes that the longest log skipped. Returns the number of writes that
-/// may have come too late for it.
+/// Looks at each acknowledged write that is not among `seen`, the changes in the `longest` log of any
+/// watcher. Reports those that the log skipped. Returns the number of the others, which may have come after
+/// its end.
 fn find_missed_writes<'h>(
     operations: &'h [Operation],
     writes: &Writes<'_>,
@@ -152,7 +155,7 @@ fn find_missed_writes<'h>(
 ) -> u64 {
     // The event whose write began last. IDs are in order of invocation.
     let written = longest.events.iter().map(|event| (writes[event.change], *event));
-    let Some((later, after)) = written.max_by_key(|(write, _)| *write) else { return 0 };
+    let Some((last_write, last_event)) = written.max_by_key(|(write, _)| *write) else { return 0 };
 
     let mut unseen = 0;
     for (id, operation) in numbered(operations).filter(|(_, operation)| operation.is_done()) {
@@ -162,8 +165,8 @@ fn find_missed_writes<'h>(
         }
 
         // The log shows a write that began after this one had ended, so it must show this one too.
-        if operation.is_before(&operations[later.0 as usize]) {
-            let proof = WatchViolation::Missed { change, after, later };
+        if operation.is_before(&operations[last_write.0 as usize]) {
+            let proof = WatchViolation::Missed { change, after: last_event, later: last_write };
             report(findings, AnomalyKind::PollSkip, id, proof);
         } else {
             unseen += 1;

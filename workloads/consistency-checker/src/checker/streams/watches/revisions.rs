@@ -28,6 +28,14 @@ struct Watch<'h> {
     is_final: bool,
 }
 
+impl Watch<'_> {
+    /// Returns whether the watch got as far as `revision`, or was told that this revision is compacted.
+    fn has_reached(&self, revision: u64) -> bool {
+        let is_compacted = self.compacted.is_some_and(|oldest_kept| oldest_kept > revision);
+        is_compacted || self.events.last().is_some_and(|(last, _)| *last >= revision)
+    }
+}
+
 /// The change at each revision, according to the first watch that saw one there.
 type Changes<'h> = BTreeMap<u64, WatchEvent<'h>>;
 
@@ -98,14 +106,15 @@ fn report_skip<'h>(
     }
 }
 
-/// Returns the verdict and the summary for the case that there is no anomaly. The watches saw this
-/// many `changes`, and `last` is the greatest revision of an acknowledged one.
+/// Returns the verdict and the summary for the case that there is no anomaly: a pass, unless the watches
+/// saw too little. They saw this many `changes`, and `last` is the greatest revision of an acknowledged
+/// one. `unseen` counts the acknowledged writes that no watch showed, perhaps because they came too late
+/// for the watches or were compacted.
 fn summarize(watches: &[Watch<'_>], changes: u64, last: u64, unseen: &Unseen) -> (Verdict, String) {
-    // For each node, whether one of its final watches reached that revision, or found it compacted.
+    // For each node, whether one of its final watches reached the last revision.
     let mut has_finished: BTreeMap<Option<NodeId>, bool> = BTreeMap::new();
     for watch in watches.iter().filter(|watch| watch.is_final) {
-        *has_finished.entry(watch.node).or_default() |= watch.compacted > Some(last)
-            || watch.events.last().is_some_and(|(revision, _)| *revision >= last);
+        *has_finished.entry(watch.node).or_default() |= watch.has_reached(last);
     }
 
     let writes = |number| counted(number, "acknowledged write");
@@ -125,6 +134,7 @@ fn summarize(watches: &[Watch<'_>], changes: u64, last: u64, unseen: &Unseen) ->
             "the final watch{node} did not reach revision {last}, which other watches saw"
         ));
     }
+    // Compaction excuses unseen writes, but not more of them than there are changes that were checked.
     if unseen.compacted > changes {
         let compacted = writes(unseen.compacted);
         return undecided(format!(
@@ -139,8 +149,9 @@ fn summarize(watches: &[Watch<'_>], changes: u64, last: u64, unseen: &Unseen) ->
     (Verdict::Pass, summary)
 }
 
-/// Checks each answered watch by itself, and returns the valid ones. An invalid one is only reported,
-/// because it would also differ from all others.
+/// Checks each answered watch by itself: its events must not precede the revision `from` that it asked for,
+/// must agree with the writes, and must have increasing revisions. Reports the invalid watches, and returns
+/// only the valid ones, because an invalid one would also differ from all others.
 fn valid_watches<'h>(
     operations: &'h [Operation],
     writes: &Writes<'_>,
@@ -179,6 +190,10 @@ fn valid_watches<'h>(
 
 /// Reports the acknowledged writes that no watcher saw, although watches covered every revision that they
 /// can have. Returns the counts of the other unseen writes.
+///
+/// A write does not return its revision, so real time bounds it. For example, a write began after that of
+/// revision 4 had ended, and ended before that of revision 7 began. It is missed if watches covered 5 and
+/// 6.
 fn find_missed_writes<'h>(
     operations: &'h [Operation],
     writes: &Writes<'_>,
@@ -196,7 +211,8 @@ fn find_missed_writes<'h>(
 
     let timeline = ChangeTimeline::new(operations, writes, changes);
     let covered = covered(watches);
-    let compacted = watches.iter().filter_map(|watch| watch.compacted).max();
+    // Some node has compacted all revisions below this one.
+    let oldest_kept = watches.iter().filter_map(|watch| watch.compacted).max();
 
     let mut unseen = Unseen::default();
     for (id, operation) in numbered(operations).filter(|(_, operation)| operation.is_done()) {
@@ -205,21 +221,17 @@ fn find_missed_writes<'h>(
             continue;
         }
 
-        // Find the lowest revision that the write can have without a watch covering it. `covered` has
-        // sorted ranges that exclude their ends.
-        let lowest = timeline.lowest_revision(operation);
-        let range = covered[..covered.partition_point(|(from, _)| *from <= lowest)].last();
-        let uncovered = range.map_or(lowest, |(_, to)| lowest.max(*to));
-
-        match timeline.first_change_after(operation) {
-            // The write must precede this later change, but no uncovered revision is left before it.
-            Some((revision, after)) if uncovered >= revision => {
-                let proof = WatchViolation::Missed { change, after, later: writes[after.change] };
-                report(findings, AnomalyKind::PollSkip, id, proof);
-            }
-            // Its revision may have been compacted before a watch reached it.
-            _ if Some(uncovered) < compacted => unseen.compacted += 1,
-            _ => unseen.late += 1,
+        // The write has at least this revision, or a watch would have shown it.
+        let lowest = first_uncovered(&covered, timeline.lowest_revision(operation));
+        if let Some((revision, after)) = timeline.first_change_after(operation)
+            && lowest >= revision
+        {
+            let proof = WatchViolation::Missed { change, after, later: writes[after.change] };
+            report(findings, AnomalyKind::PollSkip, id, proof);
+        } else if oldest_kept.is_some_and(|oldest_kept| lowest < oldest_kept) {
+            unseen.compacted += 1;
+        } else {
+            unseen.late += 1;
         }
     }
     unseen
@@ -282,4 +294,10 @@ fn covered(watches: &[Watch<'_>]) -> Vec<(u64, u64)> {
         is_adjacent
     });
     ranges
+}
+
+/// Returns the first revision from `revision` on that is in none of the `ranges` that [`covered`] returned.
+fn first_uncovered(ranges: &[(u64, u64)], revision: u64) -> u64 {
+    let begun = ranges.partition_point(|(from, _)| *from <= revision);
+    ranges[..begun].last().map_or(revision, |(_, to)| revision.max(*to))
 }

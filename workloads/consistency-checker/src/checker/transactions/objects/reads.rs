@@ -28,8 +28,8 @@ impl Parser<'_> {
         history: &History,
         findings: &mut Findings<TxnEvidence>,
     ) -> Vec<(Node, Version)> {
-        // `own` tracks what the current transaction did to each object. An earlier pass has used it
-        // too.
+        // `own` has what the current transaction last read and wrote of each object, so that its next read
+        // can be compared with that. It still has entries from the recording of the steps.
         self.own.fill(OwnSteps::NONE);
         let mut reads = Vec::new();
 
@@ -62,8 +62,11 @@ impl Parser<'_> {
         reads
     }
 
-    /// Checks a read of a list, and returns the version that it saw. If it is not a prefix of the
-    /// longest read, marks the list as incompatible instead.
+    /// Reports the anomalies of a read of a list that returned `values`. Returns the version on which the
+    /// read depends: its last element that another transaction appended, or else the empty list.
+    ///
+    /// The longest read of a list gives the order of its elements, so every other read must be a prefix of
+    /// that one. If this read is not, the list is marked as incompatible, and no version is returned.
     fn check_list_read(
         &mut self,
         read: ReadStep,
@@ -92,10 +95,10 @@ impl Parser<'_> {
             return None;
         };
 
-        // Skip the transaction's own appends: it depends on the last element of another
-        // transaction.
+        // `order` has the version of the empty list, and then one for each element.
         let seen = object.order.get(..=prefix_length)?;
-        seen.iter().rfind(|version| self.versions[**version as usize].by != read.reader.0).copied()
+        let is_own = |version: Version| self.versions[version as usize].by == read.reader.0;
+        seen.iter().copied().rfind(|version| !is_own(*version))
     }
 
     /// Reports a read of an element that its own transaction appended only later.
@@ -145,8 +148,9 @@ impl Parser<'_> {
         if writer.failed { None } else { Some(OperationId(writer.by)) }
     }
 
-    /// Reports the elements of a read that were never written or occur twice, and the first one of a
-    /// failed transaction, which it also notes in the list. Returns `true` if all elements are valid.
+    /// Returns whether all elements of a read of a list are valid. Reports each that was never written or
+    /// occurs twice. Of those that failed transactions wrote, it reports only the first, and sets the
+    /// list's `has_aborted`.
     fn check_elements(
         &mut self,
         read: ReadStep,
@@ -172,6 +176,7 @@ impl Parser<'_> {
                     let by = OperationId(writer.by);
                     report(findings, reader, TxnEvidence::Twice { object, value, by });
                 }
+                // Unlike in the other arms, the element is valid.
                 Some(_) => continue,
             }
             are_valid = false;
@@ -279,8 +284,8 @@ impl Parser<'_> {
         report(findings, reader, TxnEvidence::Internal { object, between, misses_own_write });
     }
 
-    /// Reports a value that a read of a register must not return. Returns where the value came from,
-    /// if exactly one other transaction wrote it and did not fail.
+    /// Reports an anomaly if no read of the register may return `value` at this step. Returns where the
+    /// value came from, if exactly one other transaction wrote it and did not fail.
     fn check_register_value(
         &self,
         read: ReadStep,
@@ -298,6 +303,7 @@ impl Parser<'_> {
             report(findings, reader, TxnEvidence::Aborted { object, value, by });
             return None;
         }
+        // Several transactions wrote the value, so it is unknown which of them the read saw.
         if writer.is_repeated {
             return None;
         }
@@ -308,6 +314,7 @@ impl Parser<'_> {
             return None;
         }
 
+        // The writer replaced the value within its own transaction, so no other may see it (G1b).
         if writer.is_intermediate {
             let then = self.next_values[&(object, value)];
             report(findings, reader, TxnEvidence::Intermediate { object, value, then, by });
@@ -380,17 +387,22 @@ impl Parser<'_> {
         let list = &self.objects[object as usize];
         let reader = list.longest?.reader;
 
-        // A transaction that reads its own elements is covered by the internal check.
-        if list.is_incompatible || by == reader {
+        // The reads of the list contradict each other, so the longest one proves no order.
+        if list.is_incompatible {
+            return None;
+        }
+        // A read of the transaction's own elements is compared with its steps in `check_list_read`.
+        if by == reader {
             return None;
         }
 
         let mut later = later_writes.iter().map(|(_, version)| *version);
         let next = later.find(|version| self.versions[*version as usize].object == object)?;
 
-        // The versions of a list are numbered in list order, which is certain only for the first
-        // `known`.
-        if next >= element || !list.order[..list.known].contains(&next) {
+        // Version numbers grow along the list. That order is certain only for the first `known` versions,
+        // which the longest read has shown.
+        let is_swapped = next < element && list.order[..list.known].contains(&next);
+        if !is_swapped {
             return None;
         }
 

@@ -20,13 +20,13 @@ impl Parser<'_> {
         }
     }
 
-    /// Includes the transactions of unknown outcome whose writes were read. Also notes if a read saw
-    /// a value that has several writers.
+    /// Includes in the checked transactions each one of unknown outcome whose write was read, because that
+    /// proves that it took effect. If a read saw a value that has several writers, it proves nothing about
+    /// any of them, which is noted in `self.ambiguity`.
     pub(super) fn include_observed_writers(&mut self) {
         // Most histories have nothing to find, and looking up every read takes long.
-        let is_unknown =
-            |node: usize| !self.is_included[node] && !self.steps_of(node as Node).is_empty();
-        if !self.has_repeated && !(0..self.is_included.len()).any(is_unknown) {
+        let may_find_any = self.has_repeated || self.has_unknown_outcomes();
+        if !may_find_any {
             return;
         }
 
@@ -48,6 +48,13 @@ impl Parser<'_> {
                 self.collect_values_read(writer.by, &mut observed);
             }
         }
+    }
+
+    /// Whether an operation has steps but is not included. Its outcome is then unknown, because the steps
+    /// of failed operations were dropped.
+    fn has_unknown_outcomes(&self) -> bool {
+        (0..self.is_included.len())
+            .any(|node| !self.is_included[node] && !self.steps_of(node as Node).is_empty())
     }
 
     /// Returns the values that the included transactions read, each with its object.
@@ -125,38 +132,73 @@ impl Parser<'_> {
         }
     }
 
-    /// Returns the version that `node` installs with the step at `index` in `steps`, and creates it if
-    /// needed. Every append installs one, but only a transaction's last write of a register does.
+    /// Returns the version that the transaction `node` installs with its step at `index` in `self.steps`,
+    /// if it installs one. To install a value is to leave it for other transactions to read. A transaction
+    /// installs each element that it appends, but only the last value that it writes to a register.
     fn number_write(&mut self, node: Node, index: usize) -> Option<Version> {
-        let (object_index, step) = self.steps[index];
-        let (MicroOp::Append(value) | MicroOp::Write(value)) = step else { return None };
-        let object = &mut self.objects[object_index as usize];
-        let writer = self.written[object_index as usize].get_mut(&value);
-        let writer = writer.expect("every write has been taken in");
-
-        // Another transaction wrote the same value before, so `writer` does not describe this write.
-        if writer.by != node {
-            let later_steps = &self.steps[index + 1..self.starts[node as usize + 1]];
-            let is_overwritten = later_steps
-                .iter()
-                .any(|(other, step)| *other == object_index && matches!(step, MicroOp::Write(_)));
-            if is_overwritten {
-                return None;
+        let (object, step) = self.steps[index];
+        match step {
+            MicroOp::Append(value) => Some(self.number_append(node, object, value)),
+            // `self.written` has one record for each value, that of its first writer.
+            MicroOp::Write(value) if self.written[object as usize][&value].by == node => {
+                self.number_write_of_first_writer(node, object, value)
             }
-            return Some(add_version(&mut self.versions, object, node, value));
+            MicroOp::Write(value) => self.number_write_of_later_writer(node, index, value),
+            MicroOp::Read(_) | MicroOp::List(_) => None,
         }
+    }
 
-        // The transaction overwrote this value of a register, or wrote it twice and has installed it
-        // already.
-        if !object.is_list && (writer.is_intermediate || writer.version.is_some()) {
+    /// Returns the version of an element that `node` appended. [`Parser::number_longest_reads`] has created
+    /// it if the longest read of the list has the element. Otherwise it is created now.
+    ///
+    /// The element has no other writer, because the lists with repeated elements were left out.
+    fn number_append(&mut self, node: Node, list: u32, value: Value) -> Version {
+        let object = &mut self.objects[list as usize];
+        let writer = self.written[list as usize].get_mut(&value);
+        let writer = writer.expect("every write has been taken in");
+        *writer.version.get_or_insert_with(|| add_version(&mut self.versions, object, node, value))
+    }
+
+    /// Creates the version of a value that `node` was the first to write to a register, and stores it in
+    /// the record of the value, where reads find it. Returns `None` if `node` went on to leave another
+    /// value there, or if it wrote this one twice and its earlier step has created the version.
+    fn number_write_of_first_writer(
+        &mut self,
+        node: Node,
+        register: u32,
+        value: Value,
+    ) -> Option<Version> {
+        let writer = self.written[register as usize].get_mut(&value);
+        let writer = writer.expect("every write has been taken in");
+        if writer.is_intermediate || writer.version.is_some() {
             return None;
         }
 
-        // An element of the longest read already has its version.
-        if writer.version.is_none() {
-            writer.version = Some(add_version(&mut self.versions, object, node, value));
-        }
+        let object = &mut self.objects[register as usize];
+        writer.version = Some(add_version(&mut self.versions, object, node, value));
         writer.version
+    }
+
+    /// Creates a further version of a value that another transaction wrote to the register before `node`
+    /// did with its step at `index`. Returns `None` if `node` writes the register again. The record of the
+    /// value says that only of the first writer, so the later steps are searched.
+    fn number_write_of_later_writer(
+        &mut self,
+        node: Node,
+        index: usize,
+        value: Value,
+    ) -> Option<Version> {
+        let (register, _) = self.steps[index];
+        let later_steps = &self.steps[index + 1..self.starts[node as usize + 1]];
+        let is_overwritten = later_steps
+            .iter()
+            .any(|(object, step)| *object == register && matches!(step, MicroOp::Write(_)));
+        if is_overwritten {
+            return None;
+        }
+
+        let object = &mut self.objects[register as usize];
+        Some(add_version(&mut self.versions, object, node, value))
     }
 
     /// Orders the writes of the first `count` transactions, the initial state, before all others.

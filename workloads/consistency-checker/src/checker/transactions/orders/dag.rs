@@ -226,13 +226,18 @@ impl Dag {
         }
     }
 
-    /// Returns the cheapest cycle that begins with `closing`, and otherwise uses only known edges and those
-    /// of assignments before the index `limit` (E. Dijkstra, 1959).
+    /// Returns the cheapest cycle that begins with the edge `closing`, if there is one (E. Dijkstra, 1959).
+    ///
+    /// Its other edges are known from the start, or were added by an assignment whose index is below
+    /// `limit`. An assignment is the solver's choice of an order for two versions, and they are numbered as
+    /// they are made. So `limit` gives the graph as it was at an earlier time.
     pub(super) fn cycle(&mut self, closing: Edge, limit: u32) -> Option<Vec<Edge>> {
-        // In topological order, no path from the target of `closing` passes a vertex before it.
+        // Edges point forward in the topological order, so the cycle has no vertex before this position.
         let floor = self.position(closing.to);
 
-        // The search runs backwards, from the source of `closing` to its target.
+        // The search follows incoming edges, from `closing.from` until it reaches `closing.to`. For each
+        // vertex, `paths` has the cost and the first edge of the cheapest path from there to
+        // `closing.from`.
         let mut paths = FxHashMap::from_iter([(closing.from, Path { cost: 0, first: closing })]);
         let mut queue = BinaryHeap::from([Reverse((0, closing.from))]);
 
@@ -248,12 +253,12 @@ impl Dag {
 
             for edge in self.known.get(vertex).iter().chain(&self.added[vertex as usize]) {
                 self.work += 1;
-                let cost = cost + edge.cost();
+                let new_cost = cost + edge.cost();
                 let is_early_enough = edge.assignment.is_none_or(|index| index < limit);
                 let is_usable = is_early_enough && self.position(edge.from) >= floor;
-                if is_usable && paths.get(&edge.from).is_none_or(|best| cost < best.cost) {
-                    paths.insert(edge.from, Path { cost, first: *edge });
-                    queue.push(Reverse((cost, edge.from)));
+                if is_usable && paths.get(&edge.from).is_none_or(|best| new_cost < best.cost) {
+                    paths.insert(edge.from, Path { cost: new_cost, first: *edge });
+                    queue.push(Reverse((new_cost, edge.from)));
                 }
             }
         }

@@ -136,8 +136,9 @@ impl Transactions<'_> {
         self.reads.get(self.writer(order.later)).contains(&order.earlier)
     }
 
-    /// Whether two versions must be in this order, because the opposite order alone would close a
-    /// cycle.
+    /// Whether two versions of an object must be in this order, because it is known or because the opposite
+    /// order alone would close one of the forbidden `cycles`. `positions` has the index of each version in
+    /// the order of its object.
     fn is_forced(
         &self,
         order: AssumedOrder,
@@ -149,11 +150,12 @@ impl Transactions<'_> {
         let first_writer = self.writer(earlier);
         let second_writer = self.writer(later);
 
+        // The first `known` versions of an object, such as the initial one, certainly precede the rest.
         let is_known = positions[earlier as usize] < self.object_of(earlier).known;
         if is_known || first_writer == NO_TRANSACTION || is_seeded(Bug::KnowsEveryOrder) {
             return true;
         }
-        // The second writer read the earlier version, so it follows the first writer.
+        // If wr edges count and the second writer read the earlier version, it follows the first writer.
         if cycles.reads && self.is_read_then_write(order) {
             return true;
         }

@@ -176,10 +176,13 @@ impl<'t, 'h> Orders<'t, 'h> {
         }
     }
 
-    /// Turns a refutation into a counterexample of as few transactions as possible. It is named after the
-    /// most severe class of cycles that no order of their versions avoids.
+    /// Turns a refutation, which shows that every version order has a forbidden cycle, into a
+    /// counterexample of as few transactions as possible. It is named after a class of cycles (G0, G1c and
+    /// so on) that no order of their versions avoids: the most severe one, if that fits the cycle that is
+    /// shown.
     pub(super) fn explain(&self, refutation: Refutation, forbidden: Forbidden) -> Cycle {
         let minimal = self.minimize(refutation, forbidden);
+        // Cursor stability forbids only lost updates, so there is no class to choose.
         if forbidden.only_updates {
             return self.counterexample(minimal, AnomalyKind::LostUpdate);
         }
@@ -201,11 +204,13 @@ impl<'t, 'h> Orders<'t, 'h> {
         let clearest = refuted.iter().position(|(_, refutation)| refutation.proof.is_some());
         let (class, refutation) = refuted.swap_remove(clearest.unwrap_or(0));
 
-        // The name of the most severe class is used only if it fits the cycle that is shown.
-        let shown =
-            refutation.proof.as_ref().map_or(class, |proof| classes::of_steps(&proof.steps));
-        let named = if classes::includes(most_severe, shown) { most_severe } else { class };
-        self.counterexample(refutation, classes::anomaly(named))
+        let class_shown = match &refutation.proof {
+            Some(proof) => classes::of_steps(&proof.steps),
+            None => class,
+        };
+        let fits_most_severe = classes::includes(most_severe, class_shown);
+        let kind = classes::anomaly(if fits_most_severe { most_severe } else { class });
+        self.counterexample(refutation, kind)
     }
 
     /// Drops each transaction that the refutation can do without.

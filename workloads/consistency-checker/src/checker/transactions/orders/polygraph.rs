@@ -78,8 +78,9 @@ pub(super) struct Polygraph<'m> {
 }
 
 impl<'m> Polygraph<'m> {
-    /// Builds the polygraph in time that depends only on `members`, which must be sorted. `positions` are
-    /// those of [`Transactions::positions`].
+    /// Builds the polygraph of the transactions `members`, which must be sorted: the edges that hold under
+    /// every version order, and the versions whose order the solver must choose. The time for that depends
+    /// only on `members`. `positions` are those of [`Transactions::positions`].
     pub(super) fn new(
         transactions: &Transactions<'_>,
         positions: &[usize],
@@ -127,9 +128,11 @@ impl<'m> Polygraph<'m> {
         }
     }
 
-    /// Adds a ww edge to each version of known order from the version before it. Each version of
-    /// unknown order gets a slot instead, for the solver to order. `writer` returns the member that
-    /// wrote a version, if any did.
+    /// Adds the writes of the members, which are the transactions of this polygraph. The first `known`
+    /// versions of an object have a certain order, so each gets a ww edge from the writer of the version
+    /// before it. Each other version gets a slot instead: a number under which the solver orders it.
+    ///
+    /// `writer` returns the member that wrote a version, if any did.
     fn add_writes(
         &mut self,
         transactions: &Transactions<'_>,
@@ -184,9 +187,9 @@ impl<'m> Polygraph<'m> {
         }
     }
 
-    /// Adds the edges of each read: wr from its writer, and rw to the writer of the next version if
-    /// that is known. Otherwise the reader is recorded for the slot of its version. `writer` returns
-    /// the member that wrote a version, if any did.
+    /// Adds the reads of the members, which are the transactions of this polygraph. As far as the forbidden
+    /// cycles can use them, a read gets a wr edge from its writer, and an rw edge to the writer of the next
+    /// version. `writer` returns the member that wrote a version, if any did.
     fn add_reads(
         &mut self,
         transactions: &Transactions<'_>,
@@ -213,7 +216,9 @@ impl<'m> Polygraph<'m> {
                     continue;
                 }
 
-                // Without a known successor, the rw edge depends on the order that the solver chooses.
+                // Only the first `known` versions have a certain order. If the next one is not among them,
+                // the rw edge depends on the order that the solver chooses. The reader is then kept under
+                // the solver's number for the version, its slot.
                 let next = object.order[..object.known].get(positions[version as usize] + 1);
                 match next {
                     Some(next) => self.add_known_rw(member, writer(*next), *next),

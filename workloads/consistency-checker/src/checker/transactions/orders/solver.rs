@@ -138,8 +138,11 @@ impl Solver<'_> {
         Ok(has_assigned)
     }
 
-    /// Returns those of the versions `near` that must precede `later`, because their writer precedes its
-    /// writer or one of its readers.
+    /// Returns those of the versions `near` that must precede the version `later` of the same object,
+    /// because the opposite order would close a cycle. That is so if the graph has a path from their writer
+    /// to the writer of `later`, or to one of its readers. `near` includes `later` itself.
+    ///
+    /// In the graph, a transaction has a start and a commit, which at most levels are the same vertex.
     fn forced_before(&mut self, later: Slot, near: &[Slot]) -> Vec<Slot> {
         let polygraph = self.polygraph;
         let dag = &mut self.trail.dag;
@@ -157,7 +160,8 @@ impl Solver<'_> {
             near.iter().map(|slot| dag.is_marked(polygraph.start_of_writer(*slot))).collect();
 
         // It would also add an rw edge from the start of each reader of `later` to the other writer's
-        // commit.
+        // commit. That closes a cycle if this commit is an ancestor of such a start. The marks from above
+        // stay, but only affect versions that are forced already.
         for reader in polygraph.starts_of_readers(later) {
             dag.mark_ancestors(reader, floor);
         }

@@ -200,17 +200,20 @@ impl<'p> Trail<'p> {
         Ok(())
     }
 
-    /// Learns from a conflict, as a SAT solver does: derives a nogood (pairs that cannot all hold) with
-    /// only one pair of the latest decision level, and backtracks to where that pair is forced the
-    /// other way. Returns the assignment to make, or the refutation if the conflict depends on no
-    /// guess.
+    /// Learns from a conflict, as a SAT solver does. An assignment gives a pair of versions an order, and
+    /// its level is the number of guesses up to and including it.
+    ///
+    /// Records a nogood, a set of assignments that cannot all hold, of which only one is at the highest
+    /// level. Then backtracks to the highest level of the others, where they force the opposite of that
+    /// one. Returns this opposite, for the caller to assign. The error is the refutation, if the conflict
+    /// depends on no guess.
     fn learn(&mut self, conflict: &Conflict) -> Result<(Pair, Reason), Refutation> {
         let mut premises = Premises::default();
         self.add_conflict(conflict, &mut premises);
 
-        // Replace the latest assignment by its reason, until it is the only one of its level (the first
-        // unique implication point). If all are at level 0, no guess is to blame.
-        let (last, level) = loop {
+        // The premises are the assignments that cause the conflict. Replace the latest by those that forced
+        // it, until it is the only one of its level (the first unique implication point).
+        let (last, level_of_others) = loop {
             let mut latest_first = premises.assignments.iter().rev().copied();
             let last = latest_first.next();
             let level_of_others = latest_first.next().map_or(0, |second| self.level(second));
@@ -221,13 +224,14 @@ impl<'p> Trail<'p> {
                     premises.assignments.remove(&last);
                     self.add_reason(last, &mut premises);
                 }
+                // Any premises that are left are at level 0, so the conflict depends on no guess.
                 _ => return Err(self.refute(conflict, premises)),
             }
         };
 
         let forced = self.assignments[last as usize].pair.reversed();
         let nogood = self.add_nogood(premises);
-        self.backtrack(level);
+        self.backtrack(level_of_others);
         Ok((forced, Reason::Nogood(nogood)))
     }
 
@@ -296,10 +300,11 @@ impl<'p> Trail<'p> {
         cycles.min_by_key(|cycle| dag::cost(cycle)).expect("the opposite order closed a cycle")
     }
 
-    /// Builds the refutation for a conflict that depends on no guess (level 0), from all the
-    /// assignments and nogoods that it follows from.
+    /// Builds the refutation for a conflict that depends on no guess. To collect all transactions that it
+    /// needs, follows its `premises` back to their own premises. A premise is an assignment (the order of
+    /// two versions) or a nogood (assignments that an earlier conflict has shown to be incompatible).
     fn refute(&mut self, conflict: &Conflict, mut premises: Premises) -> Refutation {
-        // `premises` serves as the work list, and these sets have what was already expanded.
+        // `premises` serves as the work list, and these sets have what was already followed.
         let mut assignments = BTreeSet::new();
         let mut nogoods = BTreeSet::new();
         loop {
