@@ -401,7 +401,8 @@ fn parse_request(line: &str) -> OperationRequest {
     })
 }
 
-/// Executes the requests for one address in order, and prints each answer as a line of JSON.
+/// Executes the requests of one client in order, each until its deadline, and prints each answer as a line
+/// of JSON. A request goes to the address `node`, unless it has a connection string in `url`.
 async fn serve_client<S: Store>(
     store: Arc<S>,
     mut requests: mpsc::UnboundedReceiver<(OperationRequest, Instant)>,
@@ -410,6 +411,7 @@ async fn serve_client<S: Store>(
     while let Some((request, deadline)) = requests.recv().await {
         let OperationRequest { id, node, url, nodes, operation, .. } = request;
         let address = url.unwrap_or(node);
+        // `nodes` are the nodes to which the operation may be redirected.
         let mut route = Route { nodes, last: None };
         let outcome = execute_with_redirects(
             &*store,
@@ -479,8 +481,9 @@ fn error_answer(error: OpError) -> Json {
     }
 }
 
-/// Executes one operation, connecting first if necessary. `redirect` is the reason of the redirect
-/// that led here.
+/// Executes one operation at `node`, connecting first if necessary, and returns the answer for the harness.
+/// If another node has redirected the operation here, `redirect` is the reason that it gave. Otherwise the
+/// store's client may choose another node of `route` by itself.
 async fn connect_and_execute<S: Store>(
     store: &S,
     node: &str,
@@ -499,7 +502,7 @@ async fn connect_and_execute<S: Store>(
     }
     let connected = connection.as_mut().expect("it is connected");
 
-    let done = match redirect {
+    let timed_outcome = match redirect {
         Some(reason) => {
             timeout_at(deadline, store.execute_redirected(connected, operation, reason)).await
         }
@@ -507,7 +510,8 @@ async fn connect_and_execute<S: Store>(
     };
 
     // Unlike a timeout while connecting, this one leaves open whether the operation took effect.
-    let mut answer = done.unwrap_or_else(|_| Err(OpError::Unknown("timeout".to_string())))?;
+    let mut answer =
+        timed_outcome.unwrap_or_else(|_| Err(OpError::Unknown("timeout".to_string())))?;
     answer["ok"] = true.into();
     Ok(answer)
 }

@@ -11,7 +11,7 @@ use bumpalo::Bump;
 use super::Remark;
 use super::edn::Edn;
 use super::events::{Completion, RawOperation, shortened};
-use super::forms::is_status;
+use super::forms::names_success_flag;
 use super::options::{Choices, NilRead, OkFalse, Written};
 use crate::history::HistoryError;
 
@@ -64,8 +64,10 @@ impl ResponseSummary {
         }
     }
 
-    /// Rewrites an operation into the form that the models expect, and adds it to this summary. Fails if
-    /// the completion has another key or other steps than the invocation.
+    /// Rewrites an operation into the form that the models expect, because stores answer in many ways.
+    /// Afterwards `raw.end` is the real outcome, even if an `:ok` carried an error, and `raw.argument` has
+    /// the value that an acknowledged update wrote. This summary records what the operation shows about the
+    /// whole file. Fails if the completion does not fit the invocation, as when it has another key.
     pub(crate) fn normalize<'a>(
         &mut self,
         raw: &mut RawOperation<'a>,
@@ -79,7 +81,8 @@ impl ResponseSummary {
 
         match (raw.function, raw.end) {
             ("txn", _) => self.reconcile_transaction(raw, choices, arena)?,
-            // A transaction under another name. `record_observation` would mistake it for a plain operation.
+            // A value such as `[[:read :x nil]]` makes this a transaction. Return here, because
+            // `record_observation` goes by the function, and would count it as a plain read or write.
             ("read" | "write", _) if are_steps(&raw.argument) => {
                 return self.reconcile_transaction(raw, choices, arena);
             }
@@ -166,7 +169,9 @@ impl ResponseSummary {
         Ok(())
     }
 
-    /// Separates the request of an acknowledged read from its result, and applies `--nil-read`.
+    /// Normalizes an acknowledged read that returned `seen`, and records whether that is nil or a value.
+    /// With `--nil-read unknown`, a read of nil gets an unknown outcome. Fails if `seen` is for another
+    /// key.
     fn reconcile_read<'a>(
         &mut self,
         raw: &mut RawOperation<'a>,
@@ -176,18 +181,15 @@ impl ResponseSummary {
     ) -> Result<(), HistoryError> {
         expect_same_key(raw, seen)?;
 
-        // If the invocation already contains the result, only its key is part of the request.
+        // The argument is a copy of the result if the invocation is missing, or was filled in afterwards.
         if raw.argument == seen && seen != Edn::Nil {
             raw.repeats_result = true;
-            raw.argument = match seen {
-                Edn::Sequence([key, Edn::Nil | Edn::Sequence(_)]) if !key.has_parts() => {
-                    Edn::Sequence(arena.alloc([*key, Edn::Nil]))
-                }
-                _ => Edn::Nil,
-            };
+            raw.argument = request_for(seen, arena);
         }
 
-        if matches!(seen, Edn::Nil | Edn::Sequence([_, Edn::Nil])) {
+        // The result is either `value` or `[key value]`.
+        let is_nil_read = matches!(seen, Edn::Nil | Edn::Sequence([_, Edn::Nil]));
+        if is_nil_read {
             self.nil_read.get_or_insert(raw.end_line());
             if choices.get::<NilRead>() == NilRead::Unknown {
                 raw.end = Completion::Info;
@@ -199,8 +201,9 @@ impl ResponseSummary {
         Ok(())
     }
 
-    /// Checks that each step of the completion answers that of the invocation, and puts the written
-    /// values into the completion.
+    /// Checks that each step in the completion of a transaction answers the same step of its invocation.
+    /// The models take the steps from the completion, so a write that is answered with something else than
+    /// its value gets that value back: `[:w :x "OK"]` in answer to `[:w :x 1]` becomes `[:w :x 1]`.
     fn reconcile_transaction<'a>(
         &mut self,
         raw: &mut RawOperation<'a>,
@@ -208,9 +211,11 @@ impl ResponseSummary {
         arena: &'a Bump,
     ) -> Result<(), HistoryError> {
         let answered = raw.answer().unwrap_or(Edn::Nil).items();
-        // The steps of an interactive transaction appear only in its completion. Log steps have
-        // different forms in the two events, so the log model reads both.
-        if matches!(raw.argument, Edn::Nil | Edn::Sequence([])) && !answered.iter().any(is_of_log) {
+
+        // An interactive transaction lists its steps only in its completion, so copy them from there. Sends
+        // and polls are not copied: in a completion they have offsets, which an invocation cannot have.
+        let is_invoked_without_steps = matches!(raw.argument, Edn::Nil | Edn::Sequence([]));
+        if is_invoked_without_steps && !answered.iter().any(is_send_or_poll) {
             raw.argument = Edn::Sequence(answered);
         }
 
@@ -229,9 +234,12 @@ impl ResponseSummary {
         Ok(())
     }
 
-    /// Checks the answer to one step, `[function key value]`. If the step is a write and the answer
-    /// has another value, returns the step with the value that was written. For a read, records in
-    /// the summary whether it returned `nil` or a value.
+    /// Checks that `answer` has the function and the key of the invoked `step`, `[function key value]`. A
+    /// key of nil matches any answer. For a read, records in the summary whether it returned nil or a
+    /// value.
+    ///
+    /// Returns a replacement for `answer` if the step is a write and the two values differ. The replacement
+    /// has the value that was really written.
     fn reconcile_step<'a>(
         &mut self,
         raw: &RawOperation<'a>,
@@ -246,7 +254,8 @@ impl ResponseSummary {
         }
 
         let answered = answer.items().get(2).copied().unwrap_or(Edn::Nil);
-        // Only Knossos's `:read` counts here. With Elle's `:r`, nil always means absent.
+        // The summary tracks nil where it may mean "absent" or "unknown", as in Knossos's `:read`. In
+        // Elle's `:r` it always means "absent".
         if function.is_named("read") {
             if answered == Edn::Nil {
                 self.nil_read.get_or_insert(raw.end_line());
@@ -279,7 +288,7 @@ pub(crate) fn is_read_only(raw: &RawOperation<'_>) -> bool {
 /// a lost response.
 pub(crate) fn has_position(raw: &RawOperation<'_>) -> bool {
     match raw.function {
-        "txn" => raw.argument.items().iter().any(is_of_log),
+        "txn" => raw.argument.items().iter().any(is_send_or_poll),
         "send" | "poll" | "assign" | "subscribe" | "crash" | "watch" | "final-watch" => true,
         _ => false,
     }
@@ -295,13 +304,24 @@ pub(crate) fn are_steps(value: &Edn<'_>) -> bool {
     value.items().iter().any(|step| is_step(step, &["r", "w", "read", "write", "append"]))
 }
 
-fn is_of_log(step: &Edn<'_>) -> bool {
+fn is_send_or_poll(step: &Edn<'_>) -> bool {
     is_step(step, &["send", "poll"])
 }
 
 /// Returns whether an argument has no value, apart from a key.
 fn is_blank(argument: &Edn<'_>) -> bool {
     matches!(argument, Edn::Nil | Edn::Sequence([] | [_, Edn::Nil]))
+}
+
+/// Returns the request of a read that returned `seen`: `[key nil]` if `seen` is a key followed by nil or by
+/// a sequence, as in `[7 [1 2]]`, and otherwise nil.
+fn request_for<'a>(seen: Edn<'a>, arena: &'a Bump) -> Edn<'a> {
+    match seen {
+        Edn::Sequence([key, Edn::Nil | Edn::Sequence(_)]) if !key.has_parts() => {
+            Edn::Sequence(arena.alloc([*key, Edn::Nil]))
+        }
+        _ => Edn::Nil,
+    }
 }
 
 /// Renames a function to the one that the models know.
@@ -317,30 +337,13 @@ fn resolve_alias(raw: &mut RawOperation<'_>) {
     }
 }
 
-/// Interprets a status map that answers an update: `{:ok false}` means `false`, and `{:error ...}`
-/// means an unknown outcome. A map that is the written document itself is not a status.
+/// Corrects the outcome of an update that is `:ok` with a status map as its value. `{:error "timeout"}`
+/// makes the outcome unknown, and `{:ok false}` becomes plain `false`.
 fn interpret_status(raw: &mut RawOperation<'_>) {
-    // If both events have the form `[key value]` with the same key, look only at the values.
-    let (argument, answer) = match (raw.argument, raw.end) {
-        (Edn::Sequence([key, argument]), Completion::Ok(Edn::Sequence([same, answer])))
-            if key == same =>
-        {
-            (*argument, *answer)
-        }
-        (argument, Completion::Ok(answer)) => (argument, answer),
-        _ => return,
-    };
+    let Some(answer) = raw.answer() else { return };
+    let (argument, answer) = without_common_key(raw.argument, answer);
     let Edn::Map(entries) = answer else { return };
-
-    let may_get_status = match raw.function {
-        "acquire" | "release" | "delete" => true,
-        // Without an argument, the map may be the written value.
-        "write" | "put" | "append" | "cas" | "add" | "remove" | "enqueue" | "transfer" => {
-            argument != Edn::Nil
-        }
-        _ => false,
-    };
-    if !may_get_status || argument.contains(&answer) {
+    if !is_status_map(raw.function, &argument, &answer) {
         return;
     }
 
@@ -350,24 +353,51 @@ fn interpret_status(raw: &mut RawOperation<'_>) {
         return;
     }
 
-    // After a boolean argument, `interpret_success_flag` would take a boolean for the written value.
-    let is_update = !matches!(raw.function, "acquire" | "release" | "delete");
-    if is_update && matches!(argument, Edn::Bool(_)) {
+    // A write of a boolean keeps its map, because plain `false` would be mistaken for the written value.
+    let writes_value = !matches!(raw.function, "acquire" | "release" | "delete");
+    if writes_value && matches!(argument, Edn::Bool(_)) {
         return;
     }
 
     if has_success_flag(entries, false) {
         raw.end = Completion::Ok(Edn::Bool(false));
     } else if has_success_flag(entries, true) && raw.function == "cas" {
-        // Only a compare-and-set needs this: `expect_confirmed_swap` does not accept a map.
+        // Other updates may keep a map that reports success, but a compare-and-set would be rejected for
+        // it.
         raw.end = Completion::Ok(Edn::Bool(true));
     }
+}
+
+/// Returns only the two values if both forms are `[key value]` with the same key, and otherwise the forms.
+fn without_common_key<'a>(argument: Edn<'a>, answer: Edn<'a>) -> (Edn<'a>, Edn<'a>) {
+    match (argument, answer) {
+        (Edn::Sequence([key, sent]), Edn::Sequence([answered_key, answered]))
+            if key == answered_key =>
+        {
+            (*sent, *answered)
+        }
+        _ => (argument, answer),
+    }
+}
+
+/// Returns whether the map `answer` reports the outcome of an update, and is not a document that was
+/// written or read.
+fn is_status_map(function: &str, argument: &Edn<'_>, answer: &Edn<'_>) -> bool {
+    let may_get_status = match function {
+        "acquire" | "release" | "delete" => true,
+        // Without an argument, the map may be the written value.
+        "write" | "put" | "append" | "cas" | "add" | "remove" | "enqueue" | "transfer" => {
+            *argument != Edn::Nil
+        }
+        _ => false,
+    };
+    may_get_status && !argument.contains(answer)
 }
 
 /// Returns whether a status map has a field such as `:ok` with the value `flag`.
 fn has_success_flag(entries: &[(Edn<'_>, Edn<'_>)], flag: bool) -> bool {
     entries.iter().any(|(name, value)| {
-        matches!(name, Edn::Keyword(name) | Edn::Text(name) if is_status(name.as_bytes()))
+        matches!(name, Edn::Keyword(name) | Edn::Text(name) if names_success_flag(name.as_bytes()))
             && *value == Edn::Bool(flag)
     })
 }
@@ -443,32 +473,51 @@ fn written_value<'a>(
     choices: &Choices<'_>,
     arena: &'a Bump,
 ) -> Edn<'a> {
-    let value_in = |event| match event {
+    if argument == answer || is_acknowledgement(&answer) {
+        return argument;
+    }
+    if argument == Edn::Nil {
+        return answer;
+    }
+
+    // Sequences such as `[key value]` are decided part by part.
+    if let (Edn::Sequence(sent), Edn::Sequence(answered)) = (argument, answer)
+        && sent.len() == answered.len()
+    {
+        let mut parts: Vec<Edn<'a>> = Vec::with_capacity(sent.len());
+        for (sent_part, answered_part) in sent.iter().zip(answered) {
+            parts.push(written_value(raw, *sent_part, *answered_part, choices, arena));
+        }
+        return Edn::Sequence(arena.alloc_slice_copy(&parts));
+    }
+
+    // An answer of another type, such as a revision number for a string, is not the value.
+    if discriminant(&argument) != discriminant(&answer) {
+        return argument;
+    }
+
+    // The values conflict. `get` and `ask` both return the value of `--written`, but if the flag is not
+    // given, `ask` also reports the line as ambiguous.
+    let trusted_event: Written = if is_row_count_or_status(&answer, &argument) {
+        choices.get()
+    } else {
+        choices.ask(raw.end_line())
+    };
+    match trusted_event {
         Written::Invocation => argument,
         Written::Completion => answer,
-    };
+    }
+}
 
-    match (argument, answer) {
-        _ if argument == answer || is_acknowledgement(&answer) => argument,
-        (Edn::Nil, _) => answer,
-        (Edn::Sequence(argument), Edn::Sequence(answer)) if argument.len() == answer.len() => {
-            let pairs = argument.iter().zip(answer);
-            let parts: Vec<Edn<'a>> = pairs
-                .map(|(argument, answer)| written_value(raw, *argument, *answer, choices, arena))
-                .collect();
-            Edn::Sequence(arena.alloc_slice_copy(&parts))
+/// Returns whether the answer to an update is evidently not a value: the row count 1, or a map such as
+/// `{:ok 1}` that shares no key with the document in `argument`.
+fn is_row_count_or_status<'a>(answer: &Edn<'a>, argument: &Edn<'a>) -> bool {
+    match (answer, argument) {
+        (Edn::Int(1), _) => true,
+        (Edn::Map(status), Edn::Map(document)) => {
+            !document.iter().any(|(key, _)| status.iter().any(|(other, _)| key == other))
         }
-        // An answer of another type, such as a revision number for a string, is not the value.
-        _ if discriminant(&argument) != discriminant(&answer) => argument,
-        // A row count of 1, or a status such as `{:ok 1}` that shares no key with the document, is
-        // not ambiguous. So these use `get`, which unlike `ask` does not report an ambiguity.
-        (_, Edn::Int(1)) => value_in(choices.get()),
-        (Edn::Map(sent), Edn::Map(status))
-            if !sent.iter().any(|(key, _)| status.iter().any(|(other, _)| key == other)) =>
-        {
-            value_in(choices.get())
-        }
-        _ => value_in(choices.ask(raw.end_line())),
+        _ => false,
     }
 }
 

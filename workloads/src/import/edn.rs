@@ -210,6 +210,12 @@ const fn kinds() -> [u8; 256] {
 
 static KINDS: [u8; 256] = kinds();
 
+/// Returns whether a byte belongs to the token before it, unlike whitespace, a bracket, `"` or `;`.
+#[inline]
+fn continues_token(byte: &u8) -> bool {
+    KINDS[usize::from(*byte)] & ENDS == 0
+}
+
 /// A parser for the forms in a block of input.
 pub(crate) struct Parser<'b> {
     bytes: &'b [u8],
@@ -362,8 +368,8 @@ impl<'b> Parser<'b> {
         Ok(())
     }
 
-    /// Parses a map key. Returns its name if it is a plain keyword or string, and otherwise an
-    /// empty name.
+    /// Parses the map key that starts at the next byte, and returns its name without copying it: `type` for
+    /// both `:type` and `"type"`. Any other key, including a string with escapes, has the empty name.
     #[inline]
     pub(crate) fn name(&mut self) -> ParseResult<&'b [u8]> {
         let begin = self.at;
@@ -373,6 +379,7 @@ impl<'b> Parser<'b> {
                 if word.len() > 1 {
                     return Ok(&word[1..]);
                 }
+                // A colon alone is no keyword. Rewind, so that `form` reports it below.
                 self.at = begin;
             }
             b'"' => {
@@ -388,7 +395,7 @@ impl<'b> Parser<'b> {
             _ => {}
         }
 
-        // Skip any other key, including a string with escapes. This also reports syntax errors.
+        // Consume any other key, or report its syntax error.
         self.form()?;
         Ok(b"")
     }
@@ -469,6 +476,8 @@ impl<'b> Parser<'b> {
         let opened = self.at;
         self.at += 1;
 
+        // Each round reads up to the next quote or backslash. `unescaped` collects the text up to and
+        // including the last escape, and `last_part` is the text from there to the closing quote.
         let mut unescaped = BumpVec::new_in(self.arena);
         let last_part = loop {
             let rest = &self.bytes[self.at..];
@@ -482,7 +491,8 @@ impl<'b> Parser<'b> {
             }
 
             unescaped.extend_from_slice(&rest[..end]);
-            unescaped.extend_from_slice(self.escape()?.encode_utf8(&mut [0; 4]).as_bytes());
+            let character = self.escape()?;
+            unescaped.extend_from_slice(character.encode_utf8(&mut [0; 4]).as_bytes());
         };
 
         let bytes = if unescaped.is_empty() {
@@ -545,8 +555,8 @@ impl<'b> Parser<'b> {
         is_next
     }
 
-    /// The fast path for integers of up to 18 characters. Consumes nothing if the next token is
-    /// something else.
+    /// Parses the next token if it is an integer of up to 18 characters, which is the common case. For any
+    /// other token, such as `1.5` or `12N`, consumes nothing and returns `None`.
     #[inline]
     fn number(&mut self) -> Option<i64> {
         let rest = &self.bytes[self.at..];
@@ -556,16 +566,15 @@ impl<'b> Parser<'b> {
         // With at most 18 digits, the number cannot overflow.
         let mut number = 0;
         let mut end = first_digit;
-        while let Some(digit) = rest.get(end).map(|byte| byte.wrapping_sub(b'0'))
-            && digit <= 9
-            && end < 18
+        while end < 18
+            && let Some(digit @ b'0'..=b'9') = rest.get(end).copied()
         {
-            number = number * 10 + i64::from(digit);
+            number = number * 10 + i64::from(digit - b'0');
             end += 1;
         }
 
         let next = rest.get(end);
-        let token_continues = next.is_some_and(|byte| KINDS[usize::from(*byte)] & ENDS == 0);
+        let token_continues = next.is_some_and(continues_token);
         if end == first_digit || token_continues {
             return None;
         }
@@ -610,8 +619,7 @@ impl<'b> Parser<'b> {
         if self.bytes[begin] == b'\\' {
             self.at = self.bytes.len().min(begin + 2);
         }
-        let is_word = |byte: &u8| KINDS[usize::from(*byte)] & ENDS == 0;
-        while self.bytes.get(self.at).is_some_and(is_word) {
+        while self.bytes.get(self.at).is_some_and(continues_token) {
             self.at += 1;
         }
         self.hit_end |= self.at == self.bytes.len();

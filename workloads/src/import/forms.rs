@@ -72,11 +72,11 @@ pub(crate) struct Event<'a> {
     /// A time in a field other than `:time`, so its unit is unknown.
     pub(crate) timestamp: Option<Edn<'a>>,
     /// Whether a field such as `:success` is false.
-    pub(crate) is_denied: bool,
+    pub(crate) has_false_success_flag: bool,
     /// The process, from a field such as `:client` or `:thread`.
     pub(crate) client: Option<Edn<'a>>,
     /// The names of the first two unknown fields that hold numbers or times.
-    pub(crate) unknown_numbers: [Option<&'a [u8]>; 2],
+    pub(crate) possible_time_fields: [Option<&'a [u8]>; 2],
     pub(crate) consumer: ConsumerFields<'a>,
     /// The source text of the value and the key.
     pub(crate) value_text: &'a [u8],
@@ -124,7 +124,7 @@ const CLIENTS: [&str; 8] =
     ["client", "clientid", "thread", "threadid", "worker", "workerid", "session", "sessionid"];
 
 /// Returns whether a field with this name, in an event or a response, is a success flag.
-pub(crate) fn is_status(name: &[u8]) -> bool {
+pub(crate) fn names_success_flag(name: &[u8]) -> bool {
     const NAMES: [&str; 8] =
         ["ok", "success", "succeeded", "applied", "swapped", "acquired", "result", "output"];
     let letters = name.iter().filter(|byte| byte.is_ascii_alphanumeric());
@@ -132,7 +132,8 @@ pub(crate) fn is_status(name: &[u8]) -> bool {
 }
 
 impl<'a> Event<'a> {
-    /// Stores a field. `text` is the source of its value, at byte offset `at`.
+    /// Stores the field `name` with the value `form`, which was parsed from `text` at the byte offset `at`.
+    /// Fails if a field such as `:type` occurs twice.
     #[inline]
     pub(crate) fn put(
         &mut self,
@@ -176,7 +177,8 @@ impl<'a> Event<'a> {
     }
 
     /// Interprets a field that Jepsen does not define, if its name suggests a time, a client or a success
-    /// flag. Case, `-` and `_` in the name are ignored.
+    /// flag, as `:start_time`, `:threadId` and `:success` do. Case, `-` and `_` in the name are ignored. Of
+    /// two fields with the same meaning, the first counts.
     fn put_other(&mut self, name: &'a [u8], form: Edn<'a>) {
         if form == Edn::Nil || form.has_parts() {
             return;
@@ -193,14 +195,14 @@ impl<'a> Event<'a> {
         } else if is_one_of(&CLIENTS) {
             self.client.get_or_insert(form);
         } else if form == Edn::Bool(false) {
-            self.is_denied |= is_status(name);
+            self.has_false_success_flag |= names_success_flag(name);
         } else if super::timeline::time(form).is_some() {
             if is_one_of(&TIMES) {
                 self.timestamp.get_or_insert(form);
             }
-            // Keep the first two such names. If the file has no invocations, they may be a start and an
-            // end time, and the error message quotes them.
-            if let Some(free) = self.unknown_numbers.iter_mut().find(|name| name.is_none()) {
+            // Remember the first two fields that could hold times. A completion without an invocation is
+            // rejected if it has two, since they may say when it began and ended. The error names them.
+            if let Some(free) = self.possible_time_fields.iter_mut().find(|name| name.is_none()) {
                 *free = Some(name);
             }
         }
@@ -242,9 +244,9 @@ impl<'a> Event<'a> {
             start: copy(self.start),
             end: copy(self.end),
             timestamp: copy(self.timestamp),
-            is_denied: self.is_denied,
+            has_false_success_flag: self.has_false_success_flag,
             client: copy(self.client),
-            unknown_numbers: self.unknown_numbers.map(|name| name.map(bytes)),
+            possible_time_fields: self.possible_time_fields.map(|name| name.map(bytes)),
             consumer: ConsumerFields {
                 rebalances: copy(self.consumer.rebalances),
                 ..self.consumer
@@ -422,32 +424,36 @@ pub(crate) fn each(
     each_in_buffer(Buffer::new(input, BLOCK), notation, emit)
 }
 
-/// Like [`each`], with a given buffer.
+/// Calls `emit` for each top-level form of the file behind `buffer`, which holds one block at a time.
+/// Returns whether brackets enclosed the forms, and whether the file is truncated.
 fn each_in_buffer(
-    mut text: Buffer<impl BufRead>,
+    mut buffer: Buffer<impl BufRead>,
     notation: Notation,
     mut emit: impl FnMut(Position, Form<'_>) -> Result<(), HistoryError>,
 ) -> Result<FileEnd, HistoryError> {
     let mut arena = Bump::new();
+    // Whether the parser is before, inside or after the brackets that may enclose all forms.
     let mut section = Section::Beginning;
     loop {
+        // Parse one token: a whole form, an enclosing bracket, or the end of the file.
         arena.reset();
-        let bytes = &text.bytes[text.begin..];
-        let ParseStep { next, end, hit_end } = ParseStep::read(bytes, notation, section, &arena);
+        let unparsed = &buffer.bytes[buffer.begin..];
+        let ParseStep { next, end, hit_end } = ParseStep::read(unparsed, notation, section, &arena);
 
         // A token that reaches the end of the block is parsed again with more input.
-        let needs_more = hit_end && !text.is_last;
-        if end > FORM_MAX || (needs_more && bytes.len() > FORM_MAX) {
-            return Err(text.at.malformed(format!("one value is longer than {FORM_MAX} bytes")));
+        let needs_more = hit_end && !buffer.is_exhausted;
+        let is_too_long = end > FORM_MAX || (needs_more && unparsed.len() > FORM_MAX);
+        if is_too_long {
+            return Err(buffer.at.malformed(format!("one value is longer than {FORM_MAX} bytes")));
         }
         if needs_more {
             // `next` borrows the buffer that is about to be refilled.
             drop(next);
-            text.read_more()?;
+            buffer.read_more()?;
             continue;
         }
 
-        let (begin, token) = match next.map_err(|error| text.locate(*error)) {
+        let (begin, token) = match next.map_err(|error| buffer.locate(*error)) {
             Ok(next) => next,
             // A syntax error at the end of the input means that the file is truncated.
             Err(error) if hit_end => {
@@ -457,7 +463,8 @@ fn each_in_buffer(
             Err(error) => return Err(error),
         };
 
-        let position = text.at.advance(&bytes[..begin]);
+        // The token is `unparsed[begin..end]`.
+        let position = buffer.at.advance(&unparsed[..begin]);
         section = section.after(&token, position)?;
         match token {
             Token::End => return Ok(section.end_of_file(position)),
@@ -465,8 +472,8 @@ fn each_in_buffer(
             _ => {}
         }
 
-        text.at = position.advance(&bytes[begin..end]);
-        text.begin += end;
+        buffer.at = position.advance(&unparsed[begin..end]);
+        buffer.begin += end;
     }
 }
 
@@ -479,7 +486,7 @@ struct Buffer<R> {
     /// The file position of `begin`.
     at: Position,
     /// Whether the input is exhausted.
-    is_last: bool,
+    is_exhausted: bool,
     /// The minimum read size.
     block: usize,
 }
@@ -487,7 +494,7 @@ struct Buffer<R> {
 impl<R: BufRead> Buffer<R> {
     fn new(input: R, block: usize) -> Self {
         let at = Position { line: 1, column: 1 };
-        Buffer { input, bytes: Vec::new(), begin: 0, at, is_last: false, block }
+        Buffer { input, bytes: Vec::new(), begin: 0, at, is_exhausted: false, block }
     }
 
     /// Converts a syntax error in the unparsed input to an error with a line and a column.
@@ -502,7 +509,7 @@ impl<R: BufRead> Buffer<R> {
         self.begin = 0;
         let wanted = self.bytes.len().clamp(self.block, FORM_MAX);
         let count = self.input.by_ref().take(wanted as u64).read_to_end(&mut self.bytes)?;
-        self.is_last = count < wanted;
+        self.is_exhausted = count < wanted;
         Ok(())
     }
 }

@@ -33,7 +33,7 @@ impl IndexDisorder {
 
 impl Indices {
     /// Records an event's index. `before` is the previous index of the same process.
-    pub(crate) fn take(&mut self, position: Position, index: i64, before: Option<i64>) {
+    pub(crate) fn record(&mut self, position: Position, index: i64, before: Option<i64>) {
         if let Some(last) = self.all.last().copied().filter(|last| *last >= index) {
             self.disorder.get_or_insert(IndexDisorder { position, last, index });
         }

@@ -63,16 +63,20 @@ pub enum ExportError {
     Io(#[from] io::Error),
 }
 
-/// Exports a history. An unsupported operation is detected before the first byte is written.
+/// Exports a history of registers as Jepsen's EDN, one event per line. Returns how many operations were
+/// written, and what the format could not keep. A truncated history or an unsupported operation is detected
+/// before the first byte is written.
 pub fn write(history: &History, mut out: impl Write) -> Result<ExportSummary, ExportError> {
     if !history.complete {
         return Err(ExportError::CutOff);
     }
 
+    // A read of nil would mean "unknown", so an unused number stands for an absent register.
     let initial = unused_value(history);
     let mut summary = ExportSummary { operations: 0, initial, weakened: 0, omitted: 0 };
     let mut events = Vec::new();
     for operation in &history.operations {
+        // A local read may be stale, which a checker of linearizability would report.
         if operation.op.is_local() {
             summary.omitted += 1;
             continue;
@@ -81,7 +85,10 @@ pub fn write(history: &History, mut out: impl Write) -> Result<ExportSummary, Ex
         // The result is not needed yet, only the error for an unsupported operation.
         translate(operation, initial, &Bump::new())?;
         summary.operations += 1;
-        summary.weakened += usize::from(is_mismatch_without_value(operation));
+        if is_mismatch_without_value(operation) {
+            // This compare-and-set becomes a plain `:fail`, which does not say that the value differed.
+            summary.weakened += 1;
+        }
 
         events.push(ExportedEvent { operation, stamp: operation.invoked, is_invocation: true });
         if let Some(stamp) = operation.completed {
@@ -109,7 +116,8 @@ struct ExportedEvent<'h> {
 }
 
 impl ExportedEvent<'_> {
-    /// Writes the event as one line.
+    /// Writes the event as one line of EDN. `index` is its place in the file, and `initial` is the number
+    /// that stands for an absent register.
     fn write(
         &self,
         index: usize,
@@ -218,7 +226,8 @@ fn translate<'a>(
         (Op::Write { value, .. }, _) => JepsenOperation::update("write", form(Some(*value))),
         (Op::Delete { .. }, _) => JepsenOperation::update("write", form(None)),
         (Op::CompareAndSet { expect, value, .. }, reply) => match reply {
-            // The reply contradicts itself: it must have swapped exactly if it saw the expected value.
+            // The reply contradicts itself: it swapped although it saw another value than the expected one,
+            // or did not although it saw that value.
             Some(Reply::Compared { swapped, observed }) if *swapped != (observed == expect) => {
                 let why = "was refused because of the value that it saw, which EDN cannot express";
                 return Err(unsupported(why));

@@ -107,13 +107,17 @@ struct LineReader {
     /// the log has other loggers.
     held_error: Option<HistoryError>,
     /// Whether an error message may continue on the next line.
-    may_continue: bool,
+    error_may_continue: bool,
     /// Whether events start their lines, as in a history.txt.
-    is_bare: bool,
+    events_begin_lines: bool,
 }
 
 impl LineReader {
-    /// Returns the event in a line; `None` if the line is skipped.
+    /// Parses the event in `text`, which is the line with the number `line`. Returns `None` for a line that
+    /// is empty, continues an error message, or may be from another logger than the one for events.
+    ///
+    /// Other loggers are allowed only if the first event has `jepsen.util` in its line. So the error for an
+    /// earlier line is held back until that event is read.
     fn read<'a>(
         &mut self,
         text: &'a [u8],
@@ -133,23 +137,24 @@ impl LineReader {
             Err(error) => return Err(error),
         };
 
-        // If the first event names its logger, the log may have other loggers too. Otherwise every line
-        // must be an event, and an error that was held back for an earlier line applies.
+        // The first event decides for the whole file.
         let has_other_loggers = *self.has_other_loggers.get_or_insert_with(|| names_logger(text));
         if !has_other_loggers && let Some(error) = self.held_error.take() {
             return Err(error);
         }
 
-        // The next line may continue the error message of this event; see `continues_error_message`.
-        self.is_bare = begins_with_event(text);
-        self.may_continue =
+        // The error message of an `:info` or `:fail` may continue on the next line. To tell such a line
+        // from an event, remember whether events begin their lines or follow a prefix.
+        self.events_begin_lines = begins_with_event(text);
+        self.error_may_continue =
             event.kind.is_some_and(|kind| kind.is_named("info") || kind.is_named("fail"));
         Ok(Some((position, event)))
     }
 
     fn continues_error_message(&self, text: &[u8]) -> bool {
-        let is_event = if self.is_bare { begins_with_event(text) } else { is_line(text) };
-        self.may_continue && !is_event && !names_logger(text) && !is_damaged_event(text)
+        let is_event =
+            if self.events_begin_lines { begins_with_event(text) } else { is_line(text) };
+        self.error_may_continue && !is_event && !names_logger(text) && !is_damaged_event(text)
     }
 
     fn may_be_of_other_logger(&self, text: &[u8], line: u64) -> bool {
@@ -185,7 +190,8 @@ fn parse_event<'a>(
     Ok((position, event))
 }
 
-/// Parses an event's process, type, function, value and error. The last two are optional.
+/// Parses an event such as `4 :fail :cas [3 0] :no-connection`: its process, type, function, value and
+/// error. The last two are optional.
 fn parse_fields<'a>(bytes: &'a [u8], arena: &'a Bump) -> ParseResult<Event<'a>> {
     let mut parser = Parser::new(bytes, arena);
     let mut event = Event {
@@ -194,29 +200,32 @@ fn parse_fields<'a>(bytes: &'a [u8], arena: &'a Bump) -> ParseResult<Event<'a>> 
         function: Some(required_form(&mut parser, "f")?),
         ..Event::default()
     };
-    let may_have_error =
-        !event.kind.is_some_and(|kind| kind.is_named("invoke") || kind.is_named("ok"));
+    let is_invoke_or_ok =
+        event.kind.is_some_and(|kind| kind.is_named("invoke") || kind.is_named("ok"));
 
-    // Everything after `end` is the error message.
-    let mut end = parser.at();
-    match optional_form(&mut parser) {
+    // The error is the rest of the line: after the value if there is one, and else after the function.
+    let after_function = parser.at();
+    let error_start = match optional_form(&mut parser) {
         // In a `:fail` or `:info`, a keyword or text that is not EDN is no value, but already the error.
-        Ok(Some(Edn::Keyword(_))) | Err(_) if may_have_error => {}
-        Ok(value) => {
-            event.value = value;
-            event.value_text = if value.is_some() { parser.text_since(end) } else { b"" };
-            end = parser.at();
+        Ok(Some(Edn::Keyword(_))) | Err(_) if !is_invoke_or_ok => after_function,
+        Ok(Some(value)) => {
+            event.value = Some(value);
+            event.value_text = parser.text_since(after_function);
+            parser.at()
         }
+        Ok(None) => parser.at(),
         Err(error) => return Err(error),
-    }
+    };
 
-    let rest = std::str::from_utf8(&bytes[end..]).unwrap_or("an error that is no UTF-8").trim();
+    let rest =
+        std::str::from_utf8(&bytes[error_start..]).unwrap_or("an error that is no UTF-8").trim();
     if rest.is_empty() {
         return Ok(event);
     }
     // After the value of an `:invoke` or `:ok`, only text that begins with a keyword is accepted.
-    if !may_have_error && !rest.starts_with(':') {
-        return edn::malformed(end, format!("expected one value and nothing after it, got {rest}"));
+    if is_invoke_or_ok && !rest.starts_with(':') {
+        let what = format!("expected one value and nothing after it, got {rest}");
+        return edn::malformed(error_start, what);
     }
     event.error = Some(Edn::Text(rest.trim_start_matches(':')));
     Ok(event)

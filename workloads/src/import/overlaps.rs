@@ -94,9 +94,10 @@ impl Overlaps {
         candidates
     }
 
-    /// Checks that it does not matter whether a completion belongs to the open operation `chosen` or to
-    /// one of the `others`: they must be the same request, and complete in the same way. The others are
-    /// still open, so this completion is stored as their `twin` and compared when they complete.
+    /// Checks that it does not matter whether a completion belongs to the open operation at the index
+    /// `chosen` or to one of the `others` that it also fits. They must all be the same request, and
+    /// complete in the same way. The others have not completed yet, so each remembers what it must complete
+    /// with.
     fn expect_interchangeable(
         &mut self,
         chosen: usize,
@@ -105,12 +106,14 @@ impl Overlaps {
     ) -> Result<(), HistoryError> {
         let ClientEvent { position, kind, function, .. } = *completion;
         let value = completion.value();
-        let end = format!("{kind} {value}");
+        let outcome = format!("{kind} {value}");
 
         let Overlap { invocation, arguments } = &self.0[chosen];
         let are_identical = others.iter().all(|at| self.0[*at].arguments.is_same(arguments));
-        let ends_differently = arguments.twin.as_ref().is_some_and(|known| *known != end);
-        if !are_identical || ends_differently {
+        // `chosen` may itself have been one of the `others` of an earlier completion.
+        let has_other_outcome =
+            arguments.required_outcome.as_ref().is_some_and(|required| *required != outcome);
+        if !are_identical || has_other_outcome {
             let line = invocation.position.line;
             let what = format!(
                 ":{function} {} may be the answer to line {line} or to another operation that was \
@@ -123,7 +126,7 @@ impl Overlaps {
         }
 
         for other in others {
-            self.0[*other].arguments.twin = Some(end.clone());
+            self.0[*other].arguments.required_outcome = Some(outcome.clone());
         }
         Ok(())
     }

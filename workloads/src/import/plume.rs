@@ -187,8 +187,9 @@ impl TransactionCollector {
         Ok(())
     }
 
-    /// Returns the index of a line's transaction, which is added if it is new; `None` if the line
-    /// is to be ignored.
+    /// Returns the index in `transactions` of the transaction of `line`, which has the line number
+    /// `number`. A new transaction is added first. Returns `None` if the line is to be ignored, and as an
+    /// error what was expected instead of its transaction ID.
     fn find_or_begin(
         &mut self,
         line: &Line,
@@ -197,14 +198,14 @@ impl TransactionCollector {
     ) -> Result<Option<usize>, String> {
         let new_index = self.transactions.len();
         let index = match line.transaction {
-            ..ABORTED => {
+            id if id < ABORTED => {
                 return Err("a transaction from 0 on, or -1 for an aborted one".to_string());
             }
-            // No level constrains the reads of an aborted transaction.
+            // No isolation level constrains the reads of an aborted transaction.
             ABORTED if !line.is_write => return Ok(None),
-            // All aborted transactions have the same ID, so each of their writes becomes one of its own.
+            // All aborted transactions have the same ID, so each of their writes becomes a transaction.
             ABORTED => new_index,
-            transaction => *self.indices.entry(transaction).or_insert(new_index),
+            id => *self.indices.entry(id).or_insert(new_index),
         };
 
         if index == new_index {

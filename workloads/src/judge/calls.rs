@@ -132,18 +132,21 @@ pub(super) fn judge<M: Searchable>(
     Assessment::new(vec![judgement], levels)
 }
 
-/// Judges a level below linearizability. A phantom (an answer that no updates can produce) or a wrong
-/// final state refutes it, and a linearization proves it. Apart from `eventual`, the rest is undecided.
+/// Judges a level below linearizability, for which these models have no exact checker. A phantom (an answer
+/// that no updates can produce) or a wrong final state refutes the level, and a linearization proves it.
+/// Anything else is undecided, unless the level is `eventual` and the model has a checker for that.
 fn judge_weaker<M: Searchable>(
     history: &Calls<M>,
     model: ModelName,
     level: Level,
     budget: Budget<'_>,
 ) -> Judgement {
-    // A phantom proves nothing at read uncommitted, which may see the failed updates that `calls` omits.
-    // Nor does it in a truncated file (`no_pass_reason`), which may lack the update.
-    if level != Level::READ_UNCOMMITTED
-        && history.no_pass_reason.is_none()
+    // A file that cannot pass, such as a truncated one, may lack the update that explains an answer.
+    let may_lack_updates = history.no_pass_reason.is_some();
+
+    // Read uncommitted may see failed updates, which `calls` omits, so a phantom proves nothing there.
+    if !may_lack_updates
+        && level != Level::READ_UNCOMMITTED
         && let Some(index) = M::phantom(history)
     {
         let call = quote(history, index);
@@ -153,20 +156,17 @@ fn judge_weaker<M: Searchable>(
         return failed(history, level.name(), &summary, AnomalyKind::Phantom, proof);
     }
 
-    // `eventual` may have a checker of its own. Without final reads, only its failure is conclusive.
-    let convergence =
-        if level.name() == Level::EVENTUAL.name() { judge_convergence(history) } else { None };
+    // The checker of `eventual` needs final reads for any verdict but a failure. Unanswered ones count, and
+    // `final_doubt` says that there are some.
     let has_final_reads = !history.finals.is_empty() || history.final_doubt.is_some();
-    if let Some(judgement) = convergence
+    if level.name() == Level::EVENTUAL.name()
+        && let Some(judgement) = judge_convergence(history)
         && (has_final_reads || judgement.verdict == Verdict::Fail)
     {
         return judgement;
     }
 
-    // A truncated file may lack the update that explains a final read.
-    if history.no_pass_reason.is_none()
-        && let Some((kind, proof)) = M::wrong_final_state(history)
-    {
+    if !may_lack_updates && let Some((kind, proof)) = M::wrong_final_state(history) {
         let summary = format!("not {level}: the final reads do not show an acknowledged update");
         return failed(history, level.name(), &summary, kind, proof);
     }
@@ -313,7 +313,9 @@ pub(super) fn render<M: Model>(
     }
 }
 
-/// Shrinks the history to a minimal counterexample, and lists the states that the search reached in it.
+/// Explains a `dead_end`, the point at which the search for a linearization found no way to let the
+/// *refused* call take effect. Shrinks the history to a counterexample, and says which calls are impossible
+/// in each state that the search reached there.
 fn explain_by_search<M: Model>(
     history: &Calls<M>,
     dead_end: &DeadEnd,
@@ -329,16 +331,18 @@ fn explain_by_search<M: Model>(
         line(refused.ended.unwrap_or(refused.began))
     )];
 
-    // `last` is a sample of the states in which the search got stuck, and `states` is their total number.
-    for last in dead_end.last.iter().filter(|last| !last.refuses.is_empty()) {
-        let quoted: Vec<String> = last.refuses.iter().map(|index| quote(history, *index)).collect();
+    // The dead end lists only some of its states, but counts all.
+    let listed_states = &dead_end.last;
+    for listed in listed_states.iter().filter(|listed| !listed.refuses.is_empty()) {
+        let quoted: Vec<String> =
+            listed.refuses.iter().map(|index| quote(history, *index)).collect();
         let are = if quoted.len() == 1 { "is" } else { "are" };
         let calls = quoted.join(" and ");
-        let state = &last.state;
+        let state = &listed.state;
         sentences.push(format!("In the state {state}, {calls} {are} impossible."));
     }
-    if dead_end.states > dead_end.last.len() {
-        let more = dead_end.states - dead_end.last.len();
+    if dead_end.states > listed_states.len() {
+        let more = dead_end.states - listed_states.len();
         sentences.push(format!("{more} more states exclude it as well."));
     }
 

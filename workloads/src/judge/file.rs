@@ -26,8 +26,9 @@ pub struct JudgedFile {
 
 /// Judges a file that was parsed with `options`, at `level` or else at the strongest level.
 ///
-/// If the file is ambiguous, `reread` parses it again with the options of each other interpretation that
-/// could change the verdict. If their verdicts differ, the result is undecided.
+/// A file can be ambiguous: a read of `nil`, for example, may or may not mean that the key was absent. Then
+/// `reread` parses it again with the options of each other *interpretation* that could change the verdict.
+/// If their verdicts differ, the result is undecided.
 ///
 /// # Errors
 ///
@@ -64,16 +65,16 @@ pub fn file(
 
         let agrees = other.assessment.verdict == verdict;
         if verdict == Verdict::Unknown && affects_only_search(&ambiguity, level) {
-            // Both interpretations have the same true verdict, and only the search gave up. If it has
-            // finished under the other one, and no ambiguity is left there, that verdict holds.
+            // This ambiguity cannot change whether the level holds, only whether the search finishes. So
+            // adopt a verdict that the other interpretation has reached, unless that is ambiguous too.
             if !agrees && other.file.ambiguities.is_empty() {
                 return Ok(other);
             }
         } else if !agrees {
-            let first = (verdict, reason);
-            return Ok(disagreement(reported.file, &ambiguity, first, &other.assessment));
+            let first_result = (verdict, reason);
+            return Ok(disagreement(reported.file, &ambiguity, first_result, &other.assessment));
         } else if ambiguity.only_weakens && verdict == Verdict::Fail {
-            // Report the violation that does not depend on the stricter interpretation.
+            // Both fail, and the other interpretation assumes less, so its violation is the better proof.
             let remark = format!("{}; it also fails with {}", ambiguity.other, ambiguity.taken);
             other.file.remarks.push(Remark::Interpretation(remark));
             reported = other;
@@ -149,7 +150,9 @@ fn disagreement(
     JudgedFile { file, assessment }
 }
 
-/// Judges one interpretation of a file, and withdraws a verdict that the file's remarks do not support.
+/// Judges a file as it was parsed with `options`, without regard to other ways to read it. A pass or a
+/// failure becomes undecided if a remark on the file says that it has too little information for that
+/// verdict.
 fn judge_interpretation(
     mut file: ParsedFile,
     options: &ReadOptions,
@@ -158,22 +161,7 @@ fn judge_interpretation(
 ) -> Result<JudgedFile, HistoryError> {
     let level = level.map(|level| apply_level(&mut file, level)).transpose()?;
 
-    // A history that Splitbrain recorded is judged like a run, with all checkers of its workload.
-    let mut is_run = file.format == Format::Jsonl && options.model.is_none();
-    // As with `consistency` in a suite, a level replaces only the ordering checkers. The others need
-    // final reads; without any, the file is judged like an imported one.
-    if is_run
-        && level.is_some()
-        && let ParsedHistory::Operations(history) = &mut file.history
-    {
-        history.header.consistency = level;
-        is_run = history.operations.iter().any(|operation| operation.is_final);
-        if !is_run {
-            let what = "lost writes and agreement of nodes, because the file has no final reads";
-            file.remarks.push(Remark::Unchecked(what.to_string()));
-        }
-    }
-
+    let is_run = prepare_as_run(&mut file, options, level);
     let subject = match &file.history {
         ParsedHistory::Operations(history) if is_run => Subject::Run(history),
         history => Subject::Imported(history, level),
@@ -188,6 +176,31 @@ fn judge_interpretation(
     }
     let assessment = withdraw_if_unsupported(assessment, &file.remarks);
     Ok(JudgedFile { file, assessment })
+}
+
+/// Returns whether to judge a file like a run, with all checkers of its workload. That is for a history
+/// that Splitbrain recorded, unless `options` name a model.
+///
+/// A requested `level` goes into the header of such a history. As with `consistency` in a suite, it
+/// replaces only the ordering checkers. The others need final reads, so without any this adds a remark and
+/// returns false.
+fn prepare_as_run(file: &mut ParsedFile, options: &ReadOptions, level: Option<Level>) -> bool {
+    if file.format != Format::Jsonl || options.model.is_some() {
+        return false;
+    }
+
+    if level.is_some()
+        && let ParsedHistory::Operations(history) = &mut file.history
+    {
+        history.header.consistency = level;
+        let has_final_reads = history.operations.iter().any(|operation| operation.is_final);
+        if !has_final_reads {
+            let what = "lost writes and agreement of nodes, because the file has no final reads";
+            file.remarks.push(Remark::Unchecked(what.to_string()));
+            return false;
+        }
+    }
+    true
 }
 
 /// Checks that a requested level applies to the file, and returns the level to judge. A convergent level is
@@ -217,23 +230,28 @@ fn withdraw_if_unsupported(assessment: Assessment, remarks: &[Remark]) -> Assess
     caveat.map_or(assessment, Assessment::undecided)
 }
 
-/// Returns why a pass of bounded staleness may rest on a wrong time unit. `:time` is read as nanoseconds. If
-/// the file uses a larger unit, the whole history seems shorter than the bound, and every stale read passes.
+/// Returns why a pass of bounded staleness may rest on a wrong time unit, or `None` if the pass can stand.
+///
+/// `:time` in an imported file is read as nanoseconds. If the file uses a larger unit, most operations seem
+/// impossibly fast, the whole history seems shorter than the bound, and every stale read passes.
 fn suspicious_time_unit(file: &ParsedFile, level: Level, budget: Budget<'_>) -> Option<String> {
     /// No round trip to a store is faster.
     const FASTEST_MICROS: u64 = 20;
 
-    let age = level.max_age()?;
+    let bound = level.max_age()?;
     let ParsedHistory::Operations(history) = &file.history else { return None };
 
+    // The invocation and completion of each operation, except the made-up writes of the initial values.
     let operations = history.operations.iter().filter(|op| op.client != ClientId::INITIAL);
     let times: Vec<(u64, u64)> =
         operations.filter_map(|op| Some((op.invoked.at.0, op.completed?.at.0))).collect();
     let first = times.iter().map(|(began, _)| *began).min()?;
     let span = times.iter().map(|(_, ended)| *ended).max()?.saturating_sub(first);
+
     let too_fast = times.iter().filter(|(began, ended)| *ended < began + FASTEST_MICROS).count();
     let most_are_too_fast = 2 * too_fast > times.len();
-    let is_suspicious = file.format != Format::Jsonl && span <= age.0 && most_are_too_fast;
+    let is_imported = file.format != Format::Jsonl;
+    let is_suspicious = is_imported && span <= bound.0 && most_are_too_fast;
     if !is_suspicious {
         return None;
     }
@@ -249,12 +267,14 @@ fn suspicious_time_unit(file: &ParsedFile, level: Level, budget: Budget<'_>) -> 
     ))
 }
 
-/// Rejects a level that the model does not have, or that needs times which the file lacks.
+/// Rejects a level that the checker of the file's model does not know, or that needs times which the file
+/// lacks. Most models take any level. Jobs, watches, logs and unique IDs have promises of their own.
 fn expect_level_applies(file: &ParsedFile, level: Level) -> Result<(), HistoryError> {
     let model = file.history.model();
     let is_imported = file.format != Format::Jsonl;
     let applies = match model {
         ModelName::Jobs | ModelName::Watch => false,
+        // These two levels say whether consumers may get the messages of uncommitted transactions.
         ModelName::Log => {
             is_imported && [Level::READ_COMMITTED, Level::READ_UNCOMMITTED].contains(&level)
         }

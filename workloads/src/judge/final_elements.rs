@@ -21,7 +21,11 @@ pub(super) fn find_loss(history: &Calls<Set>) -> Option<(AnomalyKind, Contradict
     last.into_values().find_map(|(read, held)| check_read(history, read, held))
 }
 
-/// Finds an update that the call `read`, which returned `held`, must show but does not.
+/// Finds an update of a set that the final read at the index `read`, which returned `held`, must show but
+/// does not.
+///
+/// An update *agrees* with the read if it adds an element that the read has, or removes one that the read
+/// lacks. Otherwise it *contradicts* the read.
 fn check_read(
     history: &Calls<Set>,
     read: usize,
@@ -31,9 +35,9 @@ fn check_read(
     held.sort_unstable();
     let final_read = &history.calls[read];
 
-    // For each element: the latest acknowledged update that contradicts the read, and the time until which
-    // one that agrees with it may have taken effect.
+    // For each element, the last contradicting update that was acknowledged before the read began.
     let mut contradicting: BTreeMap<Value, usize> = BTreeMap::new();
+    // For each element, the time until which an agreeing update may have taken effect.
     let mut agreeing: BTreeMap<Value, u64> = BTreeMap::new();
     for (index, call) in history.calls.iter().enumerate() {
         let (Action::Add(element) | Action::Remove(element)) = call.input.action else { continue };
@@ -44,7 +48,8 @@ fn check_read(
         let ended = call.ended.unwrap_or(u64::MAX);
         let is_add = matches!(call.input.action, Action::Add(_));
         let is_held = held.binary_search(&element).is_ok();
-        if is_add == is_held {
+        let agrees = is_add == is_held;
+        if agrees {
             let until = agreeing.entry(element).or_default();
             *until = ended.max(*until);
         } else if ended < final_read.began {
@@ -53,10 +58,10 @@ fn check_read(
     }
 
     // The read is wrong only if no agreeing update can have taken effect after the contradicting one.
-    let is_last = |(element, update): &(Value, usize)| {
+    let is_never_undone = |(element, update): &(Value, usize)| {
         agreeing.get(element).is_none_or(|until| *until < history.calls[*update].began)
     };
-    let (element, update) = contradicting.into_iter().find(is_last)?;
+    let (element, update) = contradicting.into_iter().find(is_never_undone)?;
     let (kind, sentence) = describe_loss(&history.calls[update].input.action, element);
     let proof =
         Contradiction { calls: vec![update, read], refused: read, sentences: vec![sentence] };

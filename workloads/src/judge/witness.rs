@@ -80,8 +80,10 @@ struct Header<'a> {
 }
 
 impl Witness {
-    /// Finds and verifies a linearization. A failing or truncated history has none.
+    /// Finds a linearization, which is one order of the operations for each key or partition, and verifies
+    /// it by a replay. A failing history has none, nor has one whose model asks for no such order.
     pub fn find(parsed: &ParsedHistory, budget: Budget<'_>) -> Result<Witness, NoWitness> {
+        // The number of orders, and the operations in them, one order after the other.
         let (orders, placed) = match parsed {
             ParsedHistory::Operations(history) if history.header.kind == Kind::RwRegister => {
                 let calls = rw_register::calls(history).map_err(NoWitness::NoOrder)?;
@@ -154,7 +156,9 @@ fn without_order(parsed: &ParsedHistory) -> NoWitness {
     ))
 }
 
-/// Finds and verifies the orders of a set or of registers. Returns their number and their entries.
+/// Finds a linearization, and verifies it by a replay. It has one order for a set, or one for each
+/// register. Returns the number of orders, and an entry for each operation in them, one order after the
+/// other. A truncated history has none.
 fn linearize_history(
     history: &History,
     budget: Budget<'_>,
@@ -192,7 +196,9 @@ fn linearize_history(
     Ok((orders.len(), placed))
 }
 
-/// Finds and verifies an order for each partition of a model. Returns their number and their entries.
+/// Finds a linearization of each partition of the calls, such as those on one key, and verifies it by a
+/// replay. Returns the number of these orders, and an entry for each call in them, one order after the
+/// other.
 fn linearize_calls<M: Model>(
     model: &M,
     calls: &[CallOf<M>],

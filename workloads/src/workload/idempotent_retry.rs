@@ -91,9 +91,9 @@ impl Workload for IdempotentRetrySpec {
             random: seed.stream("workload"),
             appended: 0,
             position: 0,
-            again: VecDeque::new(),
-            later: VecDeque::new(),
-            sent: FxHashMap::default(),
+            resend_now: VecDeque::new(),
+            resend_later: VecDeque::new(),
+            attempts: FxHashMap::default(),
             last_done: None,
         })
     }
@@ -115,11 +115,11 @@ struct RetryGenerator {
     /// Like `appended`, plus the unused room of retired lists.
     position: u32,
     /// The requests to resend as soon as possible.
-    again: VecDeque<Op>,
+    resend_now: VecDeque<Op>,
     /// The requests to resend once `appended` reaches their number.
-    later: VecDeque<(u32, Op)>,
+    resend_later: VecDeque<(u32, Op)>,
     /// The number of attempts of each request that may still be resent.
-    sent: FxHashMap<RequestKey, u8>,
+    attempts: FxHashMap<RequestKey, u8>,
     /// The last acknowledged request that is not to be resent.
     last_done: Option<Op>,
 }
@@ -132,15 +132,15 @@ impl RetryGenerator {
 
     /// Removes and returns a request that is to be resent now. When the lists are full, all are.
     fn take_due_request(&mut self) -> Option<Op> {
-        if let Some(op) = self.again.pop_front() {
+        if let Some(op) = self.resend_now.pop_front() {
             return Some(op);
         }
 
-        let (due, _) = self.later.front()?;
+        let (due, _) = self.resend_later.front()?;
         if *due > self.appended && self.appended != self.capacity() {
             return None;
         }
-        self.later.pop_front().map(|(_, op)| op)
+        self.resend_later.pop_front().map(|(_, op)| op)
     }
 }
 
@@ -173,8 +173,8 @@ impl Generator for RetryGenerator {
         if self.spec.again > 0
             && let Some(op @ Op::Once { request, .. }) = self.last_done.take()
         {
-            self.sent.insert(request, 1);
-            self.again.push_back(op);
+            self.attempts.insert(request, 1);
+            self.resend_now.push_back(op);
         }
 
         if self.spec.keys.is_none() {
@@ -182,21 +182,23 @@ impl Generator for RetryGenerator {
         }
     }
 
-    /// Decides whether a request is sent again with the same idempotency key, and when.
+    /// Decides whether a request is sent again with the same idempotency key, and when. A later repetition
+    /// is due after `spec.apart` new requests, which `appended` counts.
     fn completed(&mut self, _client: ClientId, op: &Op, outcome: &Outcome) {
         let Op::Once { request, .. } = op else { return };
 
         // A repetition that was refused, as during an outage, is tried again later: it tests whether the
-        // store remembers the key across the outage. Not so with a limited number of lists, because the
-        // load would then never end.
-        let is_repetition = self.sent.contains_key(request);
-        if is_repetition && matches!(outcome, Outcome::Fail(_)) && self.spec.keys.is_none() {
+        // store remembers the key across the outage. But a limited load ends only when nothing is left to
+        // send, so there such retries could go on forever.
+        let is_repetition = self.attempts.contains_key(request);
+        let is_load_unlimited = self.spec.keys.is_none();
+        if is_repetition && matches!(outcome, Outcome::Fail(_)) && is_load_unlimited {
             let due = self.appended.saturating_add(self.spec.apart.max(1));
-            self.later.push_back((due, op.clone()));
+            self.resend_later.push_back((due, op.clone()));
             return;
         }
 
-        let attempts = self.sent.remove(request).unwrap_or(0) + 1;
+        let attempts = self.attempts.remove(request).unwrap_or(0) + 1;
         // After a lost response, retry at once, as a real client would.
         let is_lost = matches!(outcome, Outcome::Info(_));
         // Some acknowledged requests are repeated once, to see whether the store remembers their keys.
@@ -205,11 +207,12 @@ impl Generator for RetryGenerator {
             && self.random.random_range(0..100) < self.spec.again;
 
         if is_lost && attempts < SENDINGS_MAX {
-            self.sent.insert(*request, attempts);
-            self.again.push_back(op.clone());
+            self.attempts.insert(*request, attempts);
+            self.resend_now.push_back(op.clone());
         } else if will_repeat {
-            self.sent.insert(*request, attempts);
-            self.later.push_back((self.appended.saturating_add(self.spec.apart), op.clone()));
+            self.attempts.insert(*request, attempts);
+            let due = self.appended.saturating_add(self.spec.apart);
+            self.resend_later.push_back((due, op.clone()));
         } else if matches!(outcome, Outcome::Ok(_)) {
             // `retire_keys` sends this request again at the next fault or heal.
             self.last_done = Some(op.clone());

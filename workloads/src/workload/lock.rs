@@ -125,6 +125,11 @@ fn lock_key(lock: u32) -> Key {
     Key::new(format!("l{lock}"))
 }
 
+/// The inverse of [`lock_key`].
+fn lock_number(key: &Key) -> u32 {
+    key.as_str()[1..].parse().unwrap_or(0)
+}
+
 fn resource(lock: u32) -> Key {
     Key::new(format!("{RESOURCE_PREFIX}{lock}"))
 }
@@ -237,6 +242,9 @@ impl Generator for LockGenerator {
         self.retired.extend(self.fenced.extract_if(.., is_retired));
     }
 
+    /// Tracks which lock the client believes it holds. For each grant, draws the number of writes before
+    /// the release, and whether the holder is *late*: whether it sleeps past the time to live before the
+    /// last write.
     fn completed(&mut self, client: ClientId, op: &Op, outcome: &Outcome) {
         self.resources.completed(op, outcome);
         if let Op::WriteGuarded { resource, token, .. } = op
@@ -249,8 +257,7 @@ impl Generator for LockGenerator {
             (Op::Acquire { lock, .. }, Outcome::Ok(Reply::Granted { token })) => {
                 let writes = self.random.random_range(1..=WRITES_MAX);
                 let is_late = self.spec.fencing && self.percent() < self.spec.late;
-                // The key is the letter `l` and the number of the lock; see `lock_key`.
-                let lock = lock.as_str()[1..].parse().unwrap_or(0);
+                let lock = lock_number(lock);
                 self.holders.insert(client, Holder { lock, token: *token, writes, is_late });
             }
             // The client has released its lock, or learned that it has lost it. After an unknown outcome,

@@ -129,6 +129,8 @@ impl SessionsGenerator {
 }
 
 impl Generator for SessionsGenerator {
+    /// Returns a write of one of the client's own two keys, or a read. A client beyond the limit on
+    /// sessions has no session and no keys, so it only reads.
     fn next(&mut self, client: ClientId) -> Option<Op> {
         self.begin_session(client);
 
@@ -143,12 +145,12 @@ impl Generator for SessionsGenerator {
         }
 
         // Half of the reads go to the session's own keys, the rest to those of the newest sessions.
-        let begun = self.sessions.len();
-        let session = match self.sessions.get(&client) {
+        let count = self.sessions.len();
+        let owner = match self.sessions.get(&client) {
             Some(own) if self.random.random_ratio(1, 2) => own.number,
-            _ => self.random.random_range(begun.saturating_sub(NEWEST)..begun),
+            _ => self.random.random_range(count.saturating_sub(NEWEST)..count),
         };
-        let key = self.keys.for_read(2 * session + self.random.random_range(0..2));
+        let key = self.keys.for_read(2 * owner + self.random.random_range(0..2));
         let consistency = match self.spec.consistency {
             Reads::Linearizable => Consistency::Linearizable,
             Reads::Session => Consistency::Session,

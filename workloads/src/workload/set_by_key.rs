@@ -56,11 +56,13 @@ impl ByKeyGenerator {
 }
 
 impl Generator for ByKeyGenerator {
+    /// Returns the next operation on a set in which each element is a key: a write adds it, and a delete
+    /// removes it. Returns `None` when all elements are added and the load has no reads.
     fn next(&mut self, client: ClientId) -> Option<Op> {
         let read = |key| Some(Op::Read { key, consistency: Consistency::Linearizable });
 
         // Follow up on earlier operations first: delete the element that this client has just read, or
-        // add a removed one again, with a value that no first add has.
+        // add a removed one again. Its value is then above `SECOND_VALUES`, so that all values are unique.
         if let Some(key) = self.removing.remove(&client) {
             return Some(Op::Delete { key });
         }
@@ -79,7 +81,7 @@ impl Generator for ByKeyGenerator {
             return read(key);
         }
 
-        // Otherwise read one of the newest elements, or add the next one.
+        // Otherwise read one of the newest elements, `READS` times for every 100 adds, or add the next one.
         let is_full = Some(self.added) == self.spec.elements;
         let is_read_due =
             is_full || (self.added > 0 && self.random.random_ratio(READS, 100 + READS));

@@ -72,6 +72,8 @@ impl Store for CouchDb {
         Ok(Node { sender, address: node.to_string() })
     }
 
+    /// Executes an operation on the document of a key. Concurrent writes leave a document with several
+    /// current revisions, its leaves. CouchDB picks one as the winner, which `leaves` returns last.
     async fn execute(&self, node: &mut Node, operation: Operation) -> Result<Json, OpError> {
         match operation {
             Operation::Read { key, consistency, .. } => {
@@ -199,6 +201,8 @@ impl CouchDb {
                 document["_rev"] = winner.into();
                 self.put(node, key, document).await?;
             }
+            // Ordinary updates would succeed or fail one by one. So build a successor of each revision
+            // here, and store them all in a way that cannot meet a conflict.
             Some(winner) => {
                 let mut documents = vec![self.child_of(node, key, &winner, document).await?];
                 for loser in losers {

@@ -191,7 +191,8 @@ impl Kafka {
 
     /// Creates the topic with a replica of each partition at every broker, unless it exists.
     async fn create_topic(&self, broker: &mut Broker, partitions: i32) -> Result<(), OpError> {
-        // Kafka would begin at a random broker, but suites name the first leader of a partition.
+        // The first replica of a partition is its first leader. Kafka would choose it at random, but suites
+        // rely on it, so partition 0 begins at the first broker, partition 1 at the second, and so on.
         let mut assignments = Vec::new();
         for partition in 0..partitions {
             let mut replicas = self.brokers.clone();
@@ -258,13 +259,14 @@ impl Kafka {
         partition: i32,
         value: i64,
     ) -> Result<Json, OpError> {
+        // Brokers recognize a repeated batch by its producer's ID and its sequence number.
         if self.idempotence && client.producer.is_none() {
             client.producer = Some(client.bootstrap.new_producer().await.map_err(without_effect)?);
         }
         let batch = batch(client.producer.as_ref(), partition, value);
 
         // The timeout of the operation ends this loop, like the producer's `delivery.timeout.ms`.
-        let mut is_first = true;
+        let mut is_first_attempt = true;
         let offset = loop {
             let failure = match self.try_send(client, route, partition, batch.clone()).await {
                 Ok(offset) => break offset,
@@ -273,14 +275,15 @@ impl Kafka {
             // The leader may have changed, so the next attempt looks it up again.
             client.leaders.clear();
 
-            // A later failure is not definite, because an earlier attempt may have taken effect.
-            let is_definite = is_first && matches!(failure.error, OpError::Failed(_));
+            // `Failed` says that this attempt had no effect. Only on the first attempt does that hold for
+            // the whole send, because an earlier one may have taken effect.
+            let is_definite = is_first_attempt && matches!(failure.error, OpError::Failed(_));
             let may_retry = self.retries && failure.is_retriable;
             if is_definite || !may_retry {
                 return Err(failure.error);
             }
             tokio::time::sleep(RETRY_BACKOFF).await;
-            is_first = false;
+            is_first_attempt = false;
         };
 
         if let Some(producer) = &mut client.producer {

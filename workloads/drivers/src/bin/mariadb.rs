@@ -78,11 +78,11 @@ enum Server {
 struct Driver {
     server: Server,
     /// The suffix of reads in a transaction: empty, or `FOR UPDATE`.
-    locks: &'static str,
+    lock_clause: &'static str,
     /// Whether read-only servers answer all reads but the final ones.
     reads_at_replicas: bool,
     /// The SQL function that single writes compare with their deadline, if they have one.
-    clock: Option<&'static str>,
+    deadline_clock: Option<&'static str>,
 }
 
 impl Store for Driver {
@@ -112,8 +112,9 @@ impl Store for Driver {
 
         Ok(match operation {
             Operation::Read { key, consistency, .. } => {
-                let rows = read(server, READ, key, needs_primary(consistency)).await?;
-                json!({ "value": rows.into_iter().flatten().next() as Option<i64> })
+                let rows: Vec<Option<i64>> =
+                    read(server, READ, key, needs_primary(consistency)).await?;
+                json!({ "value": rows.into_iter().flatten().next() })
             }
             Operation::List { prefix, consistency, .. } => {
                 let rows = read(server, LIST, prefix, needs_primary(consistency)).await?;
@@ -124,7 +125,7 @@ impl Store for Driver {
                     read(server, READ_LIST, key, needs_primary(consistency)).await?;
                 list(rows.into_iter().flatten().next())?
             }
-            Operation::Write { key, value } => match self.clock {
+            Operation::Write { key, value } => match self.deadline_clock {
                 Some(clock) => write_before_deadline(server, clock, key, value).await?,
                 None => self.step(server, Step::Write(key, value)).await?,
             },
@@ -186,14 +187,17 @@ impl Driver {
 
         let mut results = Vec::new();
         for step in if conditions_hold { request.then } else { request.otherwise } {
+            // The first write to a key that a condition found absent creates its row.
             let creates_row = match &step {
                 Step::Write(key, _) => absent.remove(key),
                 _ => false,
             };
             match step {
-                // Reading an absent row may not have locked it, so another client may have inserted it.
+                // Reading an absent row may not have locked it, so another client may have inserted it
+                // since. Unlike an ordinary write, `create` notices that.
                 Step::Write(key, value) if creates_row => {
-                    if !create(&mut txn, key, value).await? {
+                    let is_created = create(&mut txn, key, value).await?;
+                    if !is_created {
                         txn.rollback().await?;
                         return Err(OpError::Failed("created-meanwhile".to_string()));
                     }
@@ -209,7 +213,7 @@ impl Driver {
 
     /// Executes one read or write. `server` is a connection or an open transaction.
     async fn step(&self, server: &mut impl Queryable, step: Step) -> Result<Json, OpError> {
-        let lock_clause = self.locks;
+        let lock_clause = self.lock_clause;
         match step {
             Step::Read(key) => {
                 let statement = format!("SELECT value FROM pairs WHERE name = :name {lock_clause}");
@@ -428,13 +432,13 @@ async fn main() {
             ["--server", "mariadb-ring"] => driver.server = Server::MariaDbRing,
             ["--server", "mysql"] => driver.server = Server::MySql,
             ["--server", "mysql-group"] => driver.server = Server::MySqlGroup,
-            ["--transaction-reads", "plain"] => driver.locks = "",
-            ["--transaction-reads", "for-update"] => driver.locks = "FOR UPDATE",
+            ["--transaction-reads", "plain"] => driver.lock_clause = "",
+            ["--transaction-reads", "for-update"] => driver.lock_clause = "FOR UPDATE",
             ["--reads", "primary"] => driver.reads_at_replicas = false,
             ["--reads", "any"] => driver.reads_at_replicas = true,
-            ["--writes", "plain"] => driver.clock = None,
-            ["--writes", "now"] => driver.clock = Some("NOW(6)"),
-            ["--writes", "sysdate"] => driver.clock = Some("SYSDATE(6)"),
+            ["--writes", "plain"] => driver.deadline_clock = None,
+            ["--writes", "now"] => driver.deadline_clock = Some("NOW(6)"),
+            ["--writes", "sysdate"] => driver.deadline_clock = Some("SYSDATE(6)"),
             _ => usage(USAGE),
         }
     }

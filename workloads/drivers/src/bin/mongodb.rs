@@ -157,27 +157,16 @@ impl CommandError {
 }
 
 impl Connection {
-    /// Sends a command as an OP_MSG with one body section, and returns the body of the answer.
+    /// Sends a command and returns its answer, or the error that the answer reports. Remembers the answer's
+    /// `operationTime`.
     async fn command(
         &mut self,
         database: &str,
         mut command: Document,
     ) -> Result<Document, CommandError> {
         command.insert("$db", database);
-        let body = command.to_vec()?;
-        // The length, the request ID, `responseTo`, the opcode and the flags; then the section's kind.
-        let header =
-            [(BODY_OFFSET + body.len()) as i32, 1, 0, OP_MSG, 0].map(i32::to_le_bytes).concat();
-        self.stream.write_all(&[&header[..], &[0], &body].concat()).await?;
-
-        let length = self.stream.read_u32_le().await? as usize;
-        if !(BODY_OFFSET..=MESSAGE_MAX).contains(&length) {
-            return Err(CommandError::Connection(format!("a message of {length} bytes")));
-        }
-        // The four bytes of the length are part of the message, and have been read.
-        let mut rest = vec![0; length - 4];
-        self.stream.read_exact(&mut rest).await?;
-        let answer = Document::from_reader(&rest[BODY_OFFSET - 4..])?;
+        self.write_message(command).await?;
+        let answer = self.read_message().await?;
 
         self.operation_time = answer.get_timestamp("operationTime").ok();
         if number(answer.get("ok")) != Some(1) {
@@ -190,6 +179,30 @@ impl Connection {
         if let Some(error) = documents(answer.get("writeErrors")).next() {
             return Err(CommandError::from_document(error, false));
         }
+        Ok(answer)
+    }
+
+    /// Sends an OP_MSG with one section, which holds `command`.
+    async fn write_message(&mut self, command: Document) -> Result<(), CommandError> {
+        let body = command.to_vec()?;
+        // The length, the request ID, `responseTo`, the opcode and the flags; then the section's kind.
+        let header =
+            [(BODY_OFFSET + body.len()) as i32, 1, 0, OP_MSG, 0].map(i32::to_le_bytes).concat();
+        self.stream.write_all(&[&header[..], &[0], &body].concat()).await?;
+        Ok(())
+    }
+
+    /// Receives an OP_MSG, and returns the document in its first section.
+    async fn read_message(&mut self) -> Result<Document, CommandError> {
+        let length = self.stream.read_u32_le().await? as usize;
+        if !(BODY_OFFSET..=MESSAGE_MAX).contains(&length) {
+            return Err(CommandError::Connection(format!("a message of {length} bytes")));
+        }
+
+        // The four bytes of the length are part of the message, and have been read.
+        let mut rest = vec![0; length - 4];
+        self.stream.read_exact(&mut rest).await?;
+        let answer = Document::from_reader(&rest[BODY_OFFSET - 4..])?;
         Ok(answer)
     }
 
@@ -326,15 +339,17 @@ impl Connection {
         }))
     }
 
-    /// Initiates the replica set, and creates the collections, which a transaction of 4.2 cannot do.
-    /// It fails until this node is the primary.
+    /// Initiates a replica set of `members`, which are addresses separated by commas, and waits until all
+    /// of them replicate. Also creates the collections, because in MongoDB 4.2 a transaction cannot. It
+    /// fails until this node is the primary, and can be repeated: `ensure` accepts the error for "already
+    /// done".
     async fn initiate(&mut self, members: &str, election_timeout_ms: i64) -> Result<(), OpError> {
         let members =
             (0..).zip(members.split(',')).map(|(id, host)| doc! { "_id": id, "host": host });
         let members: Vec<Document> = members.collect();
         let member_count = members.len() as i32;
 
-        // The defaults are 10 s and 2 s.
+        // Keep the ratio of MongoDB's defaults, which are 10 s and 2 s.
         let settings = doc! {
             "electionTimeoutMillis": election_timeout_ms,
             "heartbeatIntervalMillis": election_timeout_ms / 5,
@@ -443,11 +458,12 @@ impl MongoDb {
         let mut options = doc! { "maxTimeMS": READ_TIME_MAX_MS };
         let mut concern = doc! { "level": level };
 
-        // `seen` is the session's latest timestamp, with the seconds in its upper half; 0 if it has none.
+        // A causal read waits until the member has reached `seen`, the latest timestamp in the answers to
+        // this client. It is 0 if there was none.
         if let Consistency::Session(seen @ 1..) = consistency
             && self.is_causal
         {
-            let time = Timestamp { time: (seen >> 32) as u32, increment: seen as u32 };
+            let time = unpack_timestamp(seen);
             concern.insert("afterClusterTime", time);
             // A node refuses a time after its own cluster time, so clients pass that on too. Without
             // access control the signature is all zeros.
@@ -525,16 +541,17 @@ impl MongoDb {
             Err(error) => return Err(error.outcome()),
         };
 
-        // Pack the timestamp into one number, which the client passes back in a session read.
-        if let Some(Timestamp { time, increment }) = node.operation_time {
-            answer["seen"] = (u64::from(time) << 32 | u64::from(increment)).into();
+        // The client passes this timestamp back in a session read.
+        if let Some(time) = node.operation_time {
+            answer["seen"] = pack_timestamp(time).into();
         }
         Ok(answer)
     }
 
     /// Runs the steps of `then` if all conditions hold, and else those of `otherwise`, in one transaction.
     async fn transact(&self, node: &mut Connection, request: Transaction) -> Result<Json, OpError> {
-        // A higher number also aborts an earlier transaction that is still open.
+        // Each transaction of a session has a higher number. Using it also aborts an earlier transaction
+        // that is still open.
         node.transaction += 1;
         let ids = doc! {
             "lsid": { "id": node.session },
@@ -546,19 +563,21 @@ impl MongoDb {
         let start = doc! { "startTransaction": true, "readConcern": { "level": level } };
         let mut fields = TransactionFields { ids, start: Some(start) };
 
-        let mut done = true;
+        let mut conditions_hold = true;
         for (key, expected) in request.conditions {
             let found = node.step(Step::Read(key), fields.for_next_step()).await;
-            done &= found.map_err(CommandError::aborted)? == json!({ "value": expected });
+            conditions_hold &=
+                found.map_err(CommandError::aborted)? == json!({ "value": expected });
         }
 
         let mut results = Vec::new();
-        for step in if done { request.then } else { request.otherwise } {
+        for step in if conditions_hold { request.then } else { request.otherwise } {
             let answer = node.step(step, fields.for_next_step()).await;
             results.push(result(answer.map_err(CommandError::aborted)?));
         }
 
-        // The first command takes `start` with it. Without any command, there is nothing to commit.
+        // `for_next_step` moves `start` into the first command. If no command was sent, the server knows no
+        // transaction to commit.
         let has_started = fields.start.is_none();
         if has_started {
             let mut commit = doc! { "commitTransaction": 1 };
@@ -566,8 +585,18 @@ impl MongoDb {
             commit.extend(self.write_options());
             node.command("admin", commit).await.map_err(CommandError::outcome)?;
         }
-        Ok(json!({ "done": done, "results": results }))
+        Ok(json!({ "done": conditions_hold, "results": results }))
     }
+}
+
+/// Converts a timestamp to one number with the same order: the seconds are its upper half.
+fn pack_timestamp(Timestamp { time, increment }: Timestamp) -> u64 {
+    u64::from(time) << 32 | u64::from(increment)
+}
+
+/// Reverses [`pack_timestamp`].
+fn unpack_timestamp(packed: u64) -> Timestamp {
+    Timestamp { time: (packed >> 32) as u32, increment: packed as u32 }
 }
 
 impl Store for MongoDb {

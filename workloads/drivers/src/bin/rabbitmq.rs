@@ -143,6 +143,7 @@ async fn consume(amqp: &Amqp, received: &mut Vec<String>) -> Result<(), OpError>
 
     loop {
         match timeout(QUIET, deliveries.recv()).await {
+            // From the outside in: no timeout, the callback still exists, no error, and not cancelled.
             Ok(Some(Ok(Some(delivery)))) => {
                 record_delivery(&delivery, received);
                 delivery.ack(BasicAckOptions::default()).await?;

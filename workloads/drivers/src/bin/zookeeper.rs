@@ -56,13 +56,13 @@ impl Store for ZooKeeper {
     ) -> Result<Json, OpError> {
         let session = &connection.session;
         // A server reads from its own copy. ZooKeeper's `sync` first makes it catch up with the leader.
-        let sync = self.sync || operation.is_final();
+        let syncs_reads = self.sync || operation.is_final();
 
         Ok(match operation {
             Operation::Read { key, consistency, .. }
             | Operation::ReadGuarded { resource: key, consistency, .. } => {
-                let sync = sync && consistency == Consistency::Linearizable;
-                let current = read(session, &path(&key), sync).await?;
+                let syncs_first = syncs_reads && consistency == Consistency::Linearizable;
+                let current = read(session, &path(&key), syncs_first).await?;
                 json!({ "value": current.map(|(value, _)| value) })
             }
             Operation::Write { key, value } => {
@@ -118,7 +118,8 @@ impl ZooKeeper {
         Ok(json!({ "done": done }))
     }
 
-    /// Stores `TOKEN/VALUE`. Returns `false` if the resource refuses the token.
+    /// Writes to a resource that a fencing token guards. Its znode holds `TOKEN/VALUE` of the last write.
+    /// Returns `false`, and writes nothing, if tokens are checked and that write had a greater one.
     async fn write_guarded(
         &self,
         session: &Client,

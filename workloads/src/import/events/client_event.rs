@@ -107,7 +107,7 @@ impl<'a> ClientEvent<'_, 'a> {
     /// Returns the outcome that a completion reports. Fails if its `:type` is unknown.
     pub(super) fn completion(&self) -> Result<Completion<'a>, HistoryError> {
         Ok(match self.kind {
-            "ok" if self.fields.is_denied => match self.function {
+            "ok" if self.fields.has_false_success_flag => match self.function {
                 "cas" | "acquire" => Completion::Ok(Edn::Bool(false)),
                 // For a read, the false field may be the value, or mean that the key was absent.
                 "read" | "get" | "dequeue" => Completion::Ok(self.value()),

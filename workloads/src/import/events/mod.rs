@@ -57,7 +57,8 @@ pub(crate) struct FileSummary {
     pub(crate) answers: ResponseSummary,
 }
 
-/// Reads all events. Emits each operation when it completes, and the open ones at the end.
+/// Reads all events, and pairs each invocation with its completion. Calls `emit` for each operation when it
+/// completes, and at the end for those that never do. Returns the facts about the whole file.
 pub(crate) fn read(
     input: impl BufRead,
     notation: Notation,
@@ -70,7 +71,7 @@ pub(crate) fn read(
     let mut pairing = Pairing::new(notation, choices);
 
     let end = each_event(input, notation, |position, event| {
-        if sorter.skips(position, event)? {
+        if sorter.skips_as_fault(position, event)? {
             return Ok(());
         }
         // A file that must be sorted by time is buffered, and paired below. Any other is paired at once.
@@ -86,7 +87,8 @@ pub(crate) fn read(
     pairing.finish(end, &mut emit)
 }
 
-/// Calls `emit` for each event in the order of the lines. Fails if the file has no events.
+/// Calls `emit` for each event in the order of the lines. Returns whether brackets enclosed the events, and
+/// whether the file is truncated. Fails if the file has no events, unless it is a pair of empty brackets.
 fn each_event(
     input: impl BufRead,
     notation: Notation,
@@ -138,7 +140,7 @@ struct EventSorter<'a> {
 impl<'a> EventSorter<'a> {
     /// Returns whether this is a fault event, which must neither decide the order nor be buffered.
     /// Once the line order is chosen, [`Pairing`] skips fault events itself.
-    fn skips(&self, position: Position, event: &Event<'_>) -> Result<bool, HistoryError> {
+    fn skips_as_fault(&self, position: Position, event: &Event<'_>) -> Result<bool, HistoryError> {
         if self.is_decided && self.timeline.is_none() {
             return Ok(false);
         }

@@ -81,7 +81,10 @@ impl<'c> Pairing<'c> {
         Ok(())
     }
 
-    /// Runs the checks that need the whole file, and emits the operations that never completed.
+    /// Ends the pairing after the last event: emits the operations that never completed, and returns the
+    /// facts about the file, with remarks on what had to be assumed about its order and its clients. Fails
+    /// if a process went on although a completion is missing, or if `:index` shows that events are out of
+    /// order.
     pub(super) fn finish(
         mut self,
         end: FileEnd,
@@ -92,7 +95,9 @@ impl<'c> Pairing<'c> {
         }
 
         let mut remarks = self.remarks;
-        remarks.extend(self.indices.finish()?.map(Remark::Order));
+        if let Some(order) = self.indices.finish()? {
+            remarks.push(Remark::Order(order));
+        }
         self.clock.report_contradiction(self.choices, &mut remarks);
         self.sessions.report_assumptions(self.choices, &mut remarks);
         if self.clock.lacks_times {
@@ -119,8 +124,9 @@ impl<'c> Pairing<'c> {
         self.indices.disorder.take().map_or(error, IndexDisorder::into_error)
     }
 
-    /// Opens an operation for an invocation, or closes and returns the one that a completion belongs to.
-    /// Events that are not from a client, such as faults, are skipped.
+    /// Processes the next event of the file. An invocation opens an operation of its process, and a
+    /// completion closes one and returns it. Returns `None` for an invocation, and for an event that is not
+    /// from a client, such as a fault.
     fn process_event<'a>(
         &'a mut self,
         position: Position,
@@ -129,21 +135,23 @@ impl<'c> Pairing<'c> {
         let process = Process::from_event(position, fields)?;
         let ProcessState { session, open, last_index } = self.processes.state_of(process);
         if let Some(Edn::Int(index)) = fields.index {
-            // `indices` checks the order of `:index`, also within each process. Events without `:process`
-            // may come from several processes, so they have no predecessor.
+            // The index must not decrease within a process. Events without `:process` may come from several
+            // processes, so they are exempt.
             let previous = if process == Process::Unnamed { None } else { *last_index };
-            self.indices.take(position, index, previous);
+            self.indices.record(position, index, previous);
             *last_index = Some(index);
         }
 
         let kind = event_type(position, fields)?;
-        let is_open = open.latest.is_some();
-        let Some(function) = client_function(position, fields, process, kind, is_open)? else {
+        let has_open_operation = open.latest.is_some();
+        let Some(function) = client_function(position, fields, process, kind, has_open_operation)?
+        else {
             return Ok(None);
         };
         let stamp = self.clock.stamp(position, kind == "invoke", fields);
         let event = ClientEvent { position, process, kind, function, stamp, fields };
 
+        // If the process goes on after an update of unknown outcome, that update needs a client of its own.
         self.sessions.detach_indeterminate(session, &event);
         if event.is_invocation() {
             self.sessions.begin_operation(session, open, &event)?;
@@ -155,6 +163,7 @@ impl<'c> Pairing<'c> {
         self.arena.reset();
         let mut raw = match open.take_completed(&event, self.notation, &self.arena)? {
             Some(raw) => raw,
+            // Some files record only completions. In any other file, this is an error.
             None => self.sessions.infer_invocation(session, &event)?,
         };
 

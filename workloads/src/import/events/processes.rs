@@ -199,8 +199,9 @@ pub(crate) struct Arguments {
     pub(crate) function: String,
     value: Vec<u8>,
     key: Vec<u8>,
-    /// The completion of a concurrent operation of the same process with the same arguments.
-    pub(crate) twin: Option<String>,
+    /// The type and value that the completion must have, because a concurrent operation of the same process
+    /// with the same arguments has completed with them.
+    pub(crate) required_outcome: Option<String>,
 }
 
 impl Arguments {
@@ -216,7 +217,7 @@ impl Arguments {
         self.value.extend_from_slice(event.value_text);
         self.key.clear();
         self.key.extend_from_slice(event.key_text);
-        self.twin = None;
+        self.required_outcome = None;
     }
 
     /// Parses the value; nil if there is none.

@@ -82,19 +82,22 @@ impl SessionTracker {
         }
     }
 
-    /// Opens the operation that an event invokes.
+    /// Gives the operation that `event` invokes a client and a number, and adds it to `open`, the
+    /// operations of its process that have not completed yet.
     pub(super) fn begin_operation(
         &mut self,
         session: &mut Session,
         open: &mut OpenOperations,
         event: &ClientEvent<'_, '_>,
     ) -> Result<(), HistoryError> {
-        // The file began with a completion. This invocation shows that the start of the file is missing.
+        // A file may begin with a completion only if it has no invocations at all. This file has one, so
+        // the error that was held back for its first completion applies.
         if let Some(error) = self.completions_only.take() {
             return Err(error);
         }
 
-        // The process invokes again before its previous operation has completed.
+        // If the previous operation of the process is still open, it moves to `overlaps`. The first process
+        // to do this is remembered for a remark.
         if let Some(earlier) = open.latest.take() {
             self.overlapping.get_or_insert_with(|| event.process.to_string());
             open.overlaps.put_aside(earlier, &mut open.arguments, event.position)?;
@@ -134,8 +137,9 @@ impl SessionTracker {
         Ok(without_invocation(event, client, number, predecessor))
     }
 
-    /// Sets when an operation ended, if its outcome is known, and decides whether its session
-    /// continues.
+    /// Sets `raw.ended` to the sequence number of the completion `event`, unless the outcome is unknown.
+    /// Then decides whether the next operation of the process continues `session`, and so has the same
+    /// client.
     pub(super) fn end_operation(
         &self,
         session: &mut Session,
@@ -144,24 +148,29 @@ impl SessionTracker {
     ) {
         let has_only_completions = self.completions_only.is_some();
         let seq = event.stamp.seq;
+        // In a file without invocations, the numbers are spread out to make room for inferred ones.
         let ended = if has_only_completions { completion_seq(seq) } else { seq };
         raw.ended = if raw.is_indeterminate() { None } else { Some(ended) };
 
-        // An operation that overlapped others of its process has its own client.
+        // An operation that overlapped others of its process has its own client, outside of the session.
         if session.client != Some(raw.client) {
             return;
         }
 
+        // After an unknown outcome, a process counts as a new client under `--sessions until-info`. So does
+        // a consumer of a log or a watcher, because its position in the stream is no longer known.
         let is_unknown = raw.end == Completion::Info;
-        let connects_again =
+        let reconnects =
             is_unknown && (self.mode == Sessions::UntilInfo || answers::has_position(raw));
-        let is_own_session = self.mode == Sessions::None
+        let is_only_operation_of_session = self.mode == Sessions::None
             || (has_only_completions && event.process == Process::Unnamed);
-        if is_own_session || connects_again {
+
+        if is_only_operation_of_session || reconnects {
             // The session ends: the next operation of the process gets a new client.
             session.client = None;
         } else if is_unknown && !answers::is_read_only(raw) {
-            // The update may still take effect. If the session goes on, it moves to a client of its own.
+            // The update may still take effect during the next operation of the process. If there is one,
+            // the update will be moved to a client of its own.
             session.indeterminate = Some(raw.number);
         }
     }
@@ -250,8 +259,11 @@ impl SessionTracker {
     }
 }
 
-/// Builds the open operation for a completion without an invocation. It begins just after
-/// `predecessor`, or else at the start of the file. A final read begins just before it ends.
+/// Builds the still open operation for the completion `event`, in a file that has no invocations.
+///
+/// Its beginning must be assumed: just after the completion `predecessor`, or without one, at the start of
+/// the file. A final read begins just before it ends. `completion_seq` leaves the sequence numbers just
+/// before and after each completion free for this.
 fn without_invocation<'a>(
     event: &ClientEvent<'_, 'a>,
     client: ClientId,
@@ -261,7 +273,7 @@ fn without_invocation<'a>(
     let (began, invoked_at) = match predecessor {
         _ if event.is_final() => (completion_seq(event.stamp.seq) - 1, event.stamp.at),
         Some(Timestamp { seq, at }) => (completion_seq(seq) + 1, at),
-        // Operation numbers are distinct, and lower than the sequence number of any completion.
+        // The operation's number serves as a sequence number that is unique, and before all completions.
         None => (number as u64, Micros(0)),
     };
 
@@ -290,7 +302,7 @@ fn without_invocation<'a>(
 /// Ignoring them would make all operations overlap, and nearly every history would pass.
 fn expect_no_other_times(position: Position, event: &Event<'_>) -> Result<(), HistoryError> {
     let time = event.time.map(|_| &b"time"[..]);
-    let mut names = time.into_iter().chain(event.unknown_numbers.into_iter().flatten());
+    let mut names = time.into_iter().chain(event.possible_time_fields.into_iter().flatten());
     let (Some(first), Some(second)) = (names.next(), names.next()) else { return Ok(()) };
 
     let [first, second] = [first, second].map(String::from_utf8_lossy);

@@ -83,8 +83,9 @@ fn key(account: &Edn<'_>, keys: &mut Keys) -> Key {
     }
 }
 
-/// Prepends a transaction that opens the accounts: with `total`, or else with the balances of the
-/// first read that has the most common total.
+/// Prepends a transaction that opens the accounts, which an imported history lacks, so that the checker
+/// knows how much money there is. That is `total`, the argument of `--initial`, or else the total that most
+/// reads found. The accounts come from the first such read. Without any read, nothing is prepended.
 pub(super) fn with_opening(
     history: History,
     total: Option<&str>,
@@ -97,23 +98,29 @@ pub(super) fn with_opening(
     }
 
     let Op::Transaction(read) = &majority.first.op else { return Ok(history) };
-    // If the read's total is not the given one, its balances cannot be trusted. The first account
-    // then gets all the money.
-    let other_total = total.filter(|total| sum(majority.first) != i128::from(*total));
-    let mut then = Vec::new();
-    for (index, (step, seen)) in read.then.iter().zip(balances(majority.first)).enumerate() {
-        let balance = match (other_total, seen) {
-            (Some(total), _) if index == 0 => Value(total),
-            (None, StepReply::Read(Some(seen))) => *seen,
-            _ => Value(0),
-        };
-        then.push(Step::Write(step.key().clone(), balance));
-    }
+    let then = opening_writes(&read.then, majority.first, total);
 
+    // An opening is conditional on all of its accounts being absent.
     let conditions = then.iter().map(|step| Condition(step.key().clone(), None)).collect();
     let reply = Reply::Transacted { succeeded: true, results: vec![StepReply::Done; then.len()] };
     let transaction = Transaction { conditions, then, ..Transaction::default() };
     Ok(initial::prepend([(Op::Transaction(Box::new(transaction)), reply)], history))
+}
+
+/// Returns a write of the balance that `read` found for each of its `steps`. If those balances do not add
+/// up to a given `total`, they cannot be trusted, and the first account gets all the money.
+fn opening_writes(steps: &[Step], read: &Operation, total: Option<i64>) -> Vec<Step> {
+    let differing_total = total.filter(|total| sum(read) != i128::from(*total));
+    let mut writes = Vec::new();
+    for (index, (step, seen)) in steps.iter().zip(balances(read)).enumerate() {
+        let balance = match (differing_total, seen) {
+            (Some(total), _) if index == 0 => Value(total),
+            (None, StepReply::Read(Some(seen))) => *seen,
+            _ => Value(0),
+        };
+        writes.push(Step::Write(step.key().clone(), balance));
+    }
+    writes
 }
 
 /// Parses the argument of `--initial`.

@@ -82,11 +82,14 @@ impl<'f> Collector<'f> {
         self.encode(raw)
     }
 
-    /// Determines the model if necessary, and returns all operations.
+    /// Infers the model if no operation has determined it, and returns all operations in invocation order,
+    /// with the final client IDs of `renumbering`. They are in `operations` if the model converts them one
+    /// at a time, and otherwise still unconverted in `raw`.
     pub(super) fn finish(
         mut self,
         renumbering: &ClientRenumbering,
     ) -> Result<CollectedOperations<'f>, HistoryError> {
+        // The operations were added as they completed. Restore the order of their first events.
         self.raw.sort_by_key(|raw| raw.number);
         let model = match self.model {
             Some(model) => model,
@@ -98,11 +101,11 @@ impl<'f> Collector<'f> {
         }
         self.registers.finish(self.choices)?;
 
-        // Raw operations are left only if the model converts them all at once.
         for raw in &mut self.raw {
             renumbering.correct(raw.number, &mut raw.client);
         }
-        // Sort again, by invocation: in a completions-only history, the numbers follow the completions.
+        // In a file without invocations, the first event of an operation is its completion. So sort again,
+        // by the invocations that were inferred.
         self.raw.sort_by_key(|raw| raw.began);
 
         let operations = in_invocation_order(self.operations, renumbering);
@@ -148,9 +151,33 @@ impl<'f> Collector<'f> {
         Ok(())
     }
 
-    /// Converts an operation, and stores it under its number.
+    /// Converts an operation according to the model, and stores it under its number. The model must be one
+    /// that converts operations one at a time.
     fn encode(&mut self, raw: &RawOperation<'_>) -> Result<(), HistoryError> {
-        // Only registers support several objects that `:key` names. In other models it must not change.
+        self.expect_same_object(raw)?;
+
+        let keys = &mut self.keys;
+        let encoded = match self.model {
+            Some(ModelName::ListAppend) => list_append::operation(raw, keys)?,
+            Some(ModelName::MultiRegister) => {
+                rw_register::operation(raw, keys, self.choices.get())?
+            }
+            Some(ModelName::Bank | ModelName::BankWithDebts) => bank::operation(raw, keys)?,
+            // The only other such model is `Register`.
+            _ => self.registers.operation(raw, keys, self.choices.get())?,
+        };
+
+        // Operations arrive as they complete, so those with lower numbers may still be missing.
+        if self.operations.len() <= raw.number {
+            self.operations.resize_with(raw.number + 1, || None);
+        }
+        self.operations[raw.number] = Some(super::operation(raw, encoded));
+        Ok(())
+    }
+
+    /// Fails if the operation has another `:key` than earlier ones. `:key` names an independent object, and
+    /// only the register model supports several.
+    fn expect_same_object(&mut self, raw: &RawOperation<'_>) -> Result<(), HistoryError> {
         if let Some(key) = raw.key
             && let Some(model) = self.model
             && model != ModelName::Register
@@ -160,22 +187,6 @@ impl<'f> Collector<'f> {
                 return Err(super::objects::several(raw, model, first, &key));
             }
         }
-
-        let keys = &mut self.keys;
-        let encoded = match self.model {
-            Some(ModelName::ListAppend) => list_append::operation(raw, keys)?,
-            Some(ModelName::MultiRegister) => {
-                rw_register::operation(raw, keys, self.choices.get())?
-            }
-            Some(ModelName::Bank | ModelName::BankWithDebts) => bank::operation(raw, keys)?,
-            _ => self.registers.operation(raw, keys, self.choices.get())?,
-        };
-
-        // Operations arrive as they complete, so those with lower numbers may still be missing.
-        if self.operations.len() <= raw.number {
-            self.operations.resize_with(raw.number + 1, || None);
-        }
-        self.operations[raw.number] = Some(super::operation(raw, encoded));
         Ok(())
     }
 }

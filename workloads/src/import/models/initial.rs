@@ -72,16 +72,20 @@ enum Began {
     After,
 }
 
-/// Returns the line of the first read of `value` that began at the `wanted` time: `After` if an access to
-/// the same register that satisfies `is_reference` had ended by then, and otherwise `Before`.
+/// Finds the first read of `value` that began `Before` or `After` (as `wanted`) the earliest end of a
+/// reference access to its register, and returns the line of its completion. An access is a successful read
+/// or write, and `is_reference` selects the reference accesses. If there is none, every read is `Before`.
+///
+/// For example, with the writes of 0 as the reference, a read of 0 that began `Before` may have seen an
+/// initial value.
 fn first_read(
     operations: &[Operation],
     value: Option<Value>,
     wanted: Began,
     is_reference: impl Fn(&Access<'_>) -> bool,
 ) -> Option<u64> {
-    // For each register, the earliest end of such an access.
-    let mut first_end: FxHashMap<&Key, u64> = FxHashMap::default();
+    // For each register, the earliest end of a reference access.
+    let mut reference_end: FxHashMap<&Key, u64> = FxHashMap::default();
     let mut found = None;
 
     // Operations are sorted by invocation, so all that ended before a read began are visited before
@@ -93,11 +97,11 @@ fn first_read(
         let Some(ended) = access.operation.ended() else { return };
 
         if is_reference(&access) {
-            let first = first_end.entry(access.key).or_insert(ended);
-            *first = ended.min(*first);
+            let earliest = reference_end.entry(access.key).or_insert(ended);
+            *earliest = ended.min(*earliest);
         } else if !access.is_write && access.value == value {
-            let began = match first_end.get(access.key) {
-                Some(first) if *first < access.operation.invoked.seq => Began::After,
+            let began = match reference_end.get(access.key) {
+                Some(earliest) if *earliest < access.operation.invoked.seq => Began::After,
                 _ => Began::Before,
             };
             if began == wanted {

@@ -160,7 +160,9 @@ fn row_name<'f>(key: Edn<'_>, row: usize, arena: &'f Bump) -> Edn<'f> {
     Edn::Text(arena.alloc_str(&format!("{key}_{row}")))
 }
 
-/// Converts an insertion to a write of a key, and a read to a list of the keys with a prefix.
+/// Converts an operation on a set, whose elements become keys with a common prefix. Inserting 2 into the
+/// set 7, `[7 2]`, becomes a write of the key `7/2`, and a read of that set lists the keys that begin with
+/// `7/`.
 fn operation(raw: &RawOperation<'_>) -> Result<(Op, Outcome), HistoryError> {
     let (set, element) = raw.argument.split_key();
     let prefix = match set {

@@ -82,8 +82,10 @@ impl LogConverter {
         Ok(Some(Action::Assign { logs, mode }))
     }
 
-    /// Converts a send, a poll, or a transaction of both.
+    /// Converts a send, a poll, or a transaction of both. The steps come from the completion if it has any,
+    /// and are checked against those of the invocation.
     fn transaction(&mut self, raw: &RawOperation<'_>) -> Result<Action, HistoryError> {
+        // If the invocation has no value, only the answer says what was requested.
         let request = match (&raw.argument, &raw.end) {
             (Edn::Nil, Completion::Ok(answer)) => answer,
             (argument, _) => argument,
@@ -91,16 +93,21 @@ impl LogConverter {
         let requested = steps(request).ok_or_else(|| raw.malformed(STEPS, request))?;
         let answered = answered_steps(raw, requested)?;
 
-        // Without an invocation in the file, the argument is only a copy of the response.
-        let has_invocation = raw.end_position.is_some() || raw.end == Completion::Open;
-        let has_request = has_invocation && raw.argument != Edn::Nil;
+        // Compare a step only with a real request, not with a copy of the answer.
+        let has_request = has_invocation(raw) && raw.argument != Edn::Nil;
         let mut steps = Vec::with_capacity(answered.len());
         for (at, answer) in answered.iter().enumerate() {
             let request = if has_request { requested.get(at) } else { None };
             steps.push(self.step(raw, request, answer)?);
         }
 
-        // The logs that the operation's `:rebalance-log` names.
+        let rebalanced = self.record_rebalances(raw);
+        Ok(Action::Transaction { steps, rebalanced })
+    }
+
+    /// Returns the logs that the operation's `:rebalance-log` names. If it has that field, notes that the
+    /// history records rebalances.
+    fn record_rebalances(&mut self, raw: &RawOperation<'_>) -> Vec<LogId> {
         let mut rebalanced = Vec::new();
         if let Some(Edn::Sequence(events)) = raw.consumer.rebalances {
             self.history.records_rebalances = true;
@@ -108,7 +115,7 @@ impl LogConverter {
                 rebalanced.extend(self.logs(keys).unwrap_or_default());
             }
         }
-        Ok(Action::Transaction { steps, rebalanced })
+        rebalanced
     }
 
     /// Converts one step. `request` is the same step in the invocation, if that is known.
@@ -150,6 +157,12 @@ impl LogConverter {
         }
         Ok(Step::Poll(polled))
     }
+}
+
+/// Returns whether the file has an invocation for the operation. If it has only a completion, that is the
+/// operation's `position`, there is no `end_position`, and the argument is a copy of the answer.
+fn has_invocation(raw: &RawOperation<'_>) -> bool {
+    raw.end_position.is_some() || raw.end == Completion::Open
 }
 
 /// Returns the steps of the completion, or the `requested` ones if it has none.

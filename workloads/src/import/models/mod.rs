@@ -50,8 +50,9 @@ use crate::import::{Calls, Format, ModelName, ParsedHistory, Remark};
 use crate::model::{Call, CallOf, Model, ONLY_KEY};
 use crate::operation::{Key, Op, Outcome, Reason, Reply, Value};
 
-/// Reads a file of events. Returns the history and the exact format, and adds remarks on its
-/// interpretation.
+/// Reads a file of Jepsen-style events, and converts it to a history of its model, such as registers or a
+/// queue. Returns the history and the file's format, which for EDN is known only after reading. Adds to
+/// `remarks` what had to be assumed.
 pub(crate) fn read(
     input: impl BufRead,
     notation: Notation,
@@ -70,14 +71,16 @@ pub(crate) fn read(
     if choices.options.initial.is_some() {
         expect_initial_applies(model)?;
     }
+    // Of the models whose operations are still raw, only this one supports several objects named by `:key`.
     if model != ModelName::KeyValue {
         objects::expect_one(model, &collected.raw)?;
     }
 
     let initial = initial_value(&collected, &answers, choices);
     if let Some(line) = ambiguous_nil_read(&collected, initial, &answers, choices) {
-        // Report the ambiguity. Taking nil as unknown only removes constraints, so a pass stands, unless
-        // all reads are nil: then nothing would be left to check.
+        // This read of nil may mean "absent" or "unknown". Unless `--nil-read` says which, report that the
+        // first was assumed. The second only removes constraints, so a pass also holds under it, except if
+        // no answer has a value: then nothing would be left to check.
         let only_weakens = answers.has_values;
         choices.ask_with::<NilRead>(line, only_weakens);
     }
@@ -467,8 +470,12 @@ fn text(edn: &Edn<'_>) -> Arc<str> {
 /// An input and its output, if known; `None` for an operation that carries no information.
 type ModelCall<M> = Option<(<M as Model>::Input, Option<<M as Model>::Output>)>;
 
-/// Converts the operations to calls of `model`, without those that failed or for which `encode` returns
-/// `None`. Also records which calls are final reads, and whether a final read stayed unanswered.
+/// Converts the operations to calls of `model`, the input of the search for a linearization. `encode`
+/// returns an operation's input and output, or `None` if it carries no information. Such operations are
+/// left out, and so are those that failed.
+///
+/// The result also says which calls are final reads, and whether a final read got no answer and was not
+/// repeated, in which case the final state of a node is in doubt.
 fn calls<M: Model>(
     model: M,
     raw: &[RawOperation<'_>],
@@ -481,15 +488,10 @@ fn calls<M: Model>(
         // Failed operations are dropped, but must still be well-formed.
         let encoded = encode(raw)?;
 
-        let outcome = match raw.end {
-            Completion::Ok(_) => FinalOutcome::Answered,
-            Completion::Fail => FinalOutcome::Failed,
-            _ => FinalOutcome::Unknown,
-        };
+        // Other operations than final reads are recorded too, to learn when each client first appears: a
+        // client that appears after a final read of unknown outcome may repeat that read.
         let key = encoded.as_ref().and_then(|(input, _)| model.partition(input));
-        let final_read = if raw.is_final { Some((key, outcome)) } else { None };
-        // Every operation is recorded, because the order in which clients first appear decides which of
-        // them may repeat the final read of another.
+        let final_read = if raw.is_final { Some((key, final_outcome(raw))) } else { None };
         unanswered.record(raw.client, final_read);
 
         let Some((input, output)) = encoded else { continue };
@@ -505,4 +507,13 @@ fn calls<M: Model>(
 
     let final_doubt = unanswered.doubt();
     Ok(Calls { model, calls, finals, final_doubt, operations: raw.len(), no_pass_reason: None })
+}
+
+/// Returns how a final read ended.
+fn final_outcome(raw: &RawOperation<'_>) -> FinalOutcome {
+    match raw.end {
+        Completion::Ok(_) => FinalOutcome::Answered,
+        Completion::Fail => FinalOutcome::Failed,
+        Completion::Info | Completion::Open => FinalOutcome::Unknown,
+    }
 }

@@ -30,8 +30,11 @@ type Observed = Vec<(Key, Option<i64>)>;
 /// each.
 type Values = BTreeMap<Option<i64>, bool>;
 
-/// Converts reads and increments of counters to transactions on registers. For values that no increment
-/// of the file produced, initial writes and indeterminate increments are prepended.
+/// Converts reads and increments of counters to transactions on registers.
+///
+/// Every value that was seen needs a write. So the lowest value of each counter is written initially, and
+/// for each other value that no increment of the file returned, an increment of unknown outcome by an extra
+/// client is prepended.
 pub(super) fn history(
     raw: &[RawOperation<'_>],
     remarks: &mut Vec<Remark>,
@@ -48,12 +51,12 @@ pub(super) fn history(
         }
 
         let (op, reply) = transaction(counters.steps_of(operation, observed)?);
-        operations
-            .push((op, if has_no_values { no_answer(operation) } else { Outcome::Ok(reply) }));
+        let outcome = if has_no_values { no_answer(operation) } else { Outcome::Ok(reply) };
+        operations.push((op, outcome));
     }
 
-    let (initial_writes, missing) = counters.unexplained();
-    let count = missing.len();
+    let (initial_writes, missing_increments) = counters.unexplained();
+    let count = missing_increments.len();
     if count > 0 {
         remarks.push(Remark::Clients(format!(
             "{count} more, each for a value to which no increment of the file had counted"
@@ -62,7 +65,7 @@ pub(super) fn history(
 
     let mut history = history_of(Kind::RwRegister, raw, operations);
     history.header.no_pass_reason = no_pass_reason;
-    Ok(prepend_unexplained(history, initial_writes, missing))
+    Ok(prepend_unexplained(history, initial_writes, missing_increments))
 }
 
 /// The values of all counters that the operations have shown so far.
@@ -82,23 +85,24 @@ impl Counters {
         let mut steps = Vec::new();
         for (key, value) in observed {
             // Maps each known value of the counter to whether an increment has produced it.
-            let values = self.values.entry(key.clone()).or_default();
+            let is_produced = self.values.entry(key.clone()).or_default();
             if raw.function == "read" {
-                values.entry(value).or_insert(false);
+                is_produced.entry(value).or_insert(false);
                 steps.push(read(key, value));
                 continue;
             }
 
+            // This is an increment, which returned the counter's new value.
             let value =
                 value.ok_or_else(|| raw.malformed("what became of the counter", &Edn::Nil))?;
             let before = value.saturating_sub(1);
-            values.entry(Some(before)).or_insert(false);
+            is_produced.entry(Some(before)).or_insert(false);
             steps.push(read(key.clone(), Some(before)));
 
-            // Two increments with the same result must remain distinct versions.
-            let was_produced = values.insert(Some(value), true);
-            let is_repeated = was_produced == Some(true);
-            let written = if is_repeated {
+            // The checker tells writes apart by their values. So if an earlier increment had the same
+            // result, this one writes a value such as "3 again".
+            let was_produced = is_produced.insert(Some(value), true);
+            let written = if was_produced == Some(true) {
                 Value::intern(&format!("{value} again"))
             } else {
                 Value::number(value)

@@ -152,11 +152,13 @@ impl<'c, 't> TransactionConverter<'c, 't> {
         }
     }
 
-    /// Converts each step to reads and writes of registers. `:rp` is a predicate read.
+    /// Converts the transaction's steps on rows to reads and writes of registers, one register for each
+    /// row. Returns them as a transaction, with its outcome.
     fn convert(mut self) -> Result<(Op, Outcome), HistoryError> {
         let raw = self.raw;
         for step in steps(raw)? {
             match step.items() {
+                // A predicate read, `[:rp condition rows]`. Only an `:ok` transaction must have the rows.
                 [what, condition, rest @ ..] if what.is_named("rp") => {
                     if let [Edn::Map(returned)] = rest {
                         self.read_by_condition(condition, returned)?;
@@ -167,7 +169,7 @@ impl<'c, 't> TransactionConverter<'c, 't> {
                 [what, key, rest @ ..] if what.is_named("r") => {
                     self.read_row(&text_key(key), rest.first().unwrap_or(&Edn::Nil));
                 }
-                // A write, an insert, or a delete, which has no value.
+                // `[:w key value]`, `[:insert key value]`, or `[:delete key]`, which writes nil.
                 [what, key, rest @ ..] => {
                     let key = text_key(key);
                     // An insert shows that the row was absent, unless this transaction has changed it before.
@@ -258,9 +260,11 @@ impl<'t> Row<'t> {
         }
     }
 
-    /// Infers the value of a row that a predicate read did not return: of all values that the row can
-    /// have, one that is absent or does not match `condition`. `own` is the transaction's own earlier
-    /// write to the row.
+    /// Infers the value of a row that a predicate read did not return. The row was absent or did not match
+    /// `condition`, so its value is known if only one of its possible values is like that. For example, if
+    /// a row only ever holds 0 or 1, and `[:= 0]` did not return it, it held 1.
+    ///
+    /// `own` is the transaction's own earlier write to the row, which is then the only possible value.
     fn unmatched(
         &self,
         raw: &RawOperation<'_>,
@@ -275,6 +279,7 @@ impl<'t> Row<'t> {
             possible.extend_from_slice(&self.written);
         }
 
+        // The distinct values that explain why the row was not returned. Nil stands for an absent row.
         let mut unmatched: Vec<Edn<'_>> = Vec::new();
         for value in possible {
             let is_new = !unmatched.contains(&value);
@@ -284,7 +289,8 @@ impl<'t> Row<'t> {
         }
 
         Ok(match *unmatched {
-            // Every possible value matches, so the row should have been returned.
+            // Every possible value matches, so the row should have been returned. A read of a value that
+            // was never written makes the checker report this.
             [] => impossible("absent"),
             [value] => self.held(&value),
             _ => RowValue::OneOfSeveral,

@@ -97,21 +97,27 @@ fn no_function(raw: &RawOperation<'_>) -> HistoryError {
     raw.malformed("a function of a queue: enqueue, dequeue or drain", &raw.argument)
 }
 
-/// Converts the history of an unordered queue.
+/// Converts the history of an unordered queue to calls for the search for a linearization, in one of two
+/// modes:
+///
+/// - `Order::AnyNeverEmpty` checks each element separately. It can miss a violation if a dequeue found the
+///   queue empty during an enqueue.
+/// - `Order::Any` searches the whole queue, and is used in that case. But it cannot handle dequeues of
+///   unknown outcome. A history that has both is checked element by element, and cannot pass.
 pub(super) fn in_any_order(raw: &[RawOperation<'_>]) -> Result<Calls<Queue>, HistoryError> {
-    // The dequeues of a drain need no order among themselves, so the sequence numbers stay as they are.
-    let expanded = expand_drains(raw, 1, 0)?;
+    // Replace each drain with dequeues. They need no order among themselves, so no new sequence numbers.
+    let spread = 1;
+    let per_drain = 0;
+    let expanded = expand_drains(raw, spread, per_drain)?;
+
     let dequeues = || expanded.iter().filter(|op| op.function == "dequeue");
     let indeterminate: Vec<&RawOperation<'_>> =
         dequeues().filter(|op| op.is_indeterminate()).collect();
     let empty = EmptyDequeues::new(dequeues().filter(|op| op.end == Completion::Ok(Edn::Nil)));
 
-    // `AnyNeverEmpty` checks each element separately, which can miss a violation if the queue was found
-    // empty during an enqueue. `Any` searches the whole queue, but cannot handle indeterminate dequeues.
-    // If the history has both, elements are checked separately and it cannot pass.
-    let is_added_meanwhile =
+    let is_empty_during_enqueue =
         expanded.iter().any(|op| op.function == "enqueue" && empty.overlaps(op));
-    let order = if is_added_meanwhile && indeterminate.is_empty() {
+    let order = if is_empty_during_enqueue && indeterminate.is_empty() {
         Order::Any
     } else {
         Order::AnyNeverEmpty
@@ -123,9 +129,10 @@ pub(super) fn in_any_order(raw: &[RawOperation<'_>]) -> Result<Calls<Queue>, His
         return Ok(history);
     }
 
+    // Dequeues that found nothing or have an unknown outcome name no element, so they have no calls yet.
     let missing = add_absences(&mut history, &expanded, &empty, &indeterminate)?;
     assign_indeterminate_dequeues(&mut history, missing, indeterminate);
-    if is_added_meanwhile {
+    if is_empty_during_enqueue {
         let reason = "the queue was found empty while elements were added, and it is not known what some \
                       dequeues took";
         history.no_pass_reason = Some(reason.to_string());
@@ -162,9 +169,13 @@ struct MissingElement {
     element: Key,
 }
 
-/// Restates "the queue was empty" for a check of each element separately: after each successful enqueue,
-/// the next empty dequeue becomes a call that finds this element absent. Returns the elements that only
-/// an indeterminate dequeue can have removed by then.
+/// Restates "the queue was empty" for a check of each element separately. If a dequeue found the queue
+/// empty after the enqueue of x had succeeded, x must have left the queue. So for each such enqueue, this
+/// adds a call to `history` that finds x absent, with the times of the next `empty` dequeue.
+///
+/// Returns those of these elements that were dequeued less often than enqueued. Only one of the
+/// `indeterminate` dequeues can have removed them. Fails if there is such a dequeue and such an element was
+/// enqueued more than once.
 fn add_absences(
     history: &mut Calls<Queue>,
     raw: &[RawOperation<'_>],
@@ -193,6 +204,7 @@ fn add_absences(
             missing.push(MissingElement { deadline: found_empty.ended, element: element.clone() });
         }
 
+        // A dequeue that looks only at this element, and finds nothing.
         let input = Input::Dequeue(Some(element));
         let RawOperation { client, began, ended, .. } = *found_empty;
         history.calls.push(Call { client, input, output: Some(Output::Took(None)), began, ended });
@@ -264,16 +276,17 @@ impl<'t> EmptyDequeues<'t> {
     }
 }
 
-/// Expands drains into dequeues.
+/// Returns the operations with each drain, which removes all elements at once, replaced by single dequeues.
 ///
-/// To make room for the new events, all sequence numbers are multiplied by `spread`. Of each gap that
-/// this opens, every drain gets `per_drain` numbers. If `per_drain` is 0, its dequeues share their numbers.
+/// The new events need sequence numbers between the existing ones. So all numbers are multiplied by
+/// `spread`: with 10, the events 1 and 2 become 10 and 20. In each such gap, `per_drain` numbers are
+/// reserved for each drain. If `per_drain` is 0, the dequeues reuse the numbers of existing events.
 fn expand_drains<'f>(
     raw: &[RawOperation<'f>],
     spread: u64,
     per_drain: u64,
 ) -> Result<Vec<RawOperation<'f>>, HistoryError> {
-    let remaining = remaining(raw);
+    let remaining_count = remaining(raw);
     let mut expander =
         DrainExpander { spread, per_drain, offset: 0, first_enqueues: first_enqueues(raw) };
 
@@ -290,7 +303,7 @@ fn expand_drains<'f>(
             ("drain", Completion::Fail) => {}
             ("drain", Completion::Info | Completion::Open) => {
                 // It may have removed every element that no other operation is known to have removed.
-                expanded.extend(expander.expand_indeterminate(&operation, remaining));
+                expanded.extend(expander.expand_indeterminate(&operation, remaining_count));
             }
             _ => expanded.push(operation),
         }
@@ -319,35 +332,37 @@ struct DrainExpander {
 }
 
 impl DrainExpander {
-    /// Returns a dequeue of each element, and a last one that finds the queue empty.
+    /// Replaces a drain that returned `elements` with a dequeue of each, and a last one that finds the
+    /// queue empty.
     ///
-    /// An element cannot be dequeued before its enqueue begins, so each dequeue begins no earlier
-    /// than that, and no earlier than the previous one. If no other event lies within the drain, its
-    /// dequeues are sequential.
+    /// The sequence numbers of the file, including those of `drain`, have been multiplied by `spread`. This
+    /// leaves a gap after each event, in which each dequeue has two numbers of its own. If the drain
+    /// completes right after its invocation, its dequeues run one after another. Otherwise they all last
+    /// until it ends.
     fn expand_answered<'f>(
         &mut self,
         drain: &RawOperation<'f>,
         elements: &[Edn<'f>],
     ) -> Vec<RawOperation<'f>> {
-        // Consecutive events of the file are `spread` apart.
-        let is_alone = drain.ended == Some(drain.began + self.spread);
+        let completes_at_once = drain.ended == Some(drain.began + self.spread);
         let drain_ended = drain.ended.unwrap_or(drain.began);
 
         let mut dequeues = Vec::with_capacity(elements.len() + 1);
         let mut earliest = drain.began;
         for (index, taken) in elements.iter().copied().chain([Edn::Nil]).enumerate() {
+            // Within the drain, a dequeue begins no earlier than the previous one, and no earlier than the
+            // first enqueue of its element.
             let first_enqueue = self.first_enqueues.get(&element_of(&taken)).copied().unwrap_or(0);
             earliest = earliest.max(first_enqueue * self.spread).min(drain_ended);
 
-            // `shift` gives each dequeue two sequence numbers of its own, in the gap after an event.
-            let began = earliest + self.shift(index);
+            let began = earliest + self.place_in_gap(index);
             let ended = if self.per_drain == 0 {
-                // There are no gaps.
+                // An unordered queue needs no order of the dequeues, so there are no gaps.
                 drain_ended
-            } else if is_alone {
+            } else if completes_at_once {
                 began + 1
             } else {
-                drain_ended + self.shift(index) + 1
+                drain_ended + self.place_in_gap(index) + 1
             };
 
             let end = Completion::Ok(taken);
@@ -372,7 +387,7 @@ impl DrainExpander {
     ) -> Vec<RawOperation<'f>> {
         let mut dequeues = Vec::with_capacity(count);
         for index in 0..count {
-            let began = drain.began + self.shift(index);
+            let began = drain.began + self.place_in_gap(index);
             dequeues.push(RawOperation { function: "dequeue", began, ..*drain });
         }
 
@@ -381,7 +396,7 @@ impl DrainExpander {
     }
 
     /// Returns how far after an event of the file a dequeue of the current drain begins.
-    fn shift(&self, index: usize) -> u64 {
+    fn place_in_gap(&self, index: usize) -> u64 {
         if self.per_drain == 0 { 0 } else { self.offset + 2 * index as u64 + 1 }
     }
 }

@@ -34,7 +34,9 @@ pub(super) struct RegisterConverter {
 }
 
 impl RegisterConverter {
-    /// Converts an operation.
+    /// Converts a read, write, delete or compare-and-set of a register, and returns it with its outcome.
+    /// `pairs` says whether a value `[a b]` is a key and a value. Also records how the file writes keys and
+    /// values, which is checked when the whole file is read.
     pub(super) fn operation(
         &mut self,
         raw: &RawOperation<'_>,
@@ -42,14 +44,9 @@ impl RegisterConverter {
         pairs: Pairs,
     ) -> Result<(Op, Outcome), HistoryError> {
         let (key, value) = self.split(raw, pairs)?;
+        self.record_use_of_key(raw, key.is_some(), value);
 
-        // Remember the first operation with a key and the first without; `finish` rejects a file with
-        // both. Only a value or an acknowledged update shows which form is used.
-        if value != Edn::Nil || (raw.function != "read" && raw.is_ok()) {
-            let first = if key.is_some() { &mut self.keyed } else { &mut self.unkeyed };
-            first.get_or_insert(raw.position);
-        }
-
+        // In a file without keys, all operations are on one register.
         let key = keys.or_only(key);
         let (op, reply) = match (raw.function, value_of(&value)) {
             ("read", seen) => {
@@ -74,6 +71,16 @@ impl RegisterConverter {
             return Ok((op, Outcome::Fail(Reason::new(Reason::MISMATCH))));
         }
         Ok((op, outcome(raw, reply)))
+    }
+
+    /// Remembers the first operation with a key and the first without, so that a file with both can be
+    /// rejected. Only an operation with a value, or an acknowledged update, shows which form the file uses.
+    fn record_use_of_key(&mut self, raw: &RawOperation<'_>, has_key: bool, value: Edn<'_>) {
+        let is_acknowledged_update = raw.function != "read" && raw.is_ok();
+        if value != Edn::Nil || is_acknowledged_update {
+            let first = if has_key { &mut self.keyed } else { &mut self.unkeyed };
+            first.get_or_insert(raw.position);
+        }
     }
 
     /// Prepares the error for the first read of a collection.

@@ -91,7 +91,8 @@ fn insert(raw: &RawOperation<'_>, keys: &mut Keys) -> Result<(Op, Outcome), Hist
     Ok((Op::transaction(then), outcome(raw, Reply::Transacted { succeeded: true, results })))
 }
 
-/// Converts a transaction.
+/// Converts a transaction such as `[[:w :x 1] [:r :y nil]]`, or an `:insert`, which stands for one, and
+/// returns it with its outcome. A read is left out if `nil_read` says that its result is unknown.
 pub(super) fn operation(
     raw: &RawOperation<'_>,
     keys: &mut Keys,

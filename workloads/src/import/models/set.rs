@@ -57,7 +57,7 @@ fn suits_set_checker(raw: &[RawOperation<'_>], are_keyed: bool) -> bool {
     })
 }
 
-/// Returns the operation's set, if present are several. A read may name it only in its response.
+/// Returns the operation's set, if there are several. A read may name it only in its response.
 fn key<'t>(raw: &RawOperation<'t>, are_keyed: bool) -> Option<Edn<'t>> {
     if !are_keyed {
         return None;
@@ -116,7 +116,9 @@ fn operation(
     Ok((op, outcome(raw, reply)))
 }
 
-/// Converts an operation for the generic search.
+/// Converts an add, a remove or a read to an input and an output of the set model, for the search for a
+/// linearization. With `are_keyed`, the file has several sets, and its values are `[set value]`. Returns
+/// `None` for an operation that then neither names its set nor has a result.
 fn call(
     raw: &RawOperation<'_>,
     are_keyed: bool,
@@ -137,14 +139,16 @@ fn call(
         _ => return Err(raw.malformed("a function of a set: add, remove or read", &raw.argument)),
     };
 
-    let key = match key(raw, are_keyed) {
-        None if are_keyed && answer.is_some_and(|answer| answer != Edn::Nil) => {
+    let set = key(raw, are_keyed);
+    if are_keyed && set.is_none() {
+        let has_result = answer.is_some_and(|answer| answer != Edn::Nil);
+        if has_result {
             return Err(raw.malformed("a set after its key, such as [7 #{1 2}]", &raw.argument));
         }
-        // This read has neither a key nor a result.
-        None if are_keyed => return Ok(None),
-        key => keys.or_only(key),
-    };
+        return Ok(None);
+    }
+
+    let key = keys.or_only(set);
     Ok(Some((Input { key, action }, output)))
 }
 

@@ -82,11 +82,11 @@ impl Database for Session {
     }
 
     async fn create(&mut self) -> Result<(), OpError> {
-        self.post("kv/put", put(&self.pair(MARKER), "1")).await.map(drop)
+        self.post("kv/put", put(&self.pair_key(MARKER), "1")).await.map(drop)
     }
 
     async fn has_arrived(&mut self) -> Result<bool, OpError> {
-        Ok(self.get(&self.pair(MARKER), Consistency::Local).await?.is_some())
+        Ok(self.get(&self.pair_key(MARKER), Consistency::Local).await?.is_some())
     }
 
     async fn remove(&mut self) -> Result<(), OpError> {
@@ -99,19 +99,20 @@ impl Database for Session {
     async fn execute(&mut self, operation: Operation) -> Result<Json, OpError> {
         Ok(match operation {
             Operation::Read { key, consistency, .. } => {
-                let text = self.get(&self.pair(&key), consistency).await?;
+                let text = self.get(&self.pair_key(&key), consistency).await?;
                 json!({ "value": number(text.as_deref())? })
             }
             Operation::ReadList { key, consistency, .. } => {
-                let text = self.get(&self.list(&key), consistency).await?;
+                let text = self.get(&self.list_key(&key), consistency).await?;
                 json!({ "values": numbers(text.as_deref())? })
             }
             Operation::Write { key, value } => {
-                self.post("kv/put", put(&self.pair(&key), &value.to_string())).await?;
+                self.post("kv/put", put(&self.pair_key(&key), &value.to_string())).await?;
                 json!({})
             }
             Operation::Delete { key } => {
-                self.post("kv/deleterange", json!({ "key": encoded(&self.pair(&key)) })).await?;
+                self.post("kv/deleterange", json!({ "key": encoded(&self.pair_key(&key)) }))
+                    .await?;
                 json!({})
             }
             Operation::Append { key, value } => {
@@ -119,7 +120,7 @@ impl Database for Session {
                 json!({})
             }
             Operation::CompareAndSet { key, expect, value } => {
-                self.compare_and_set(&self.pair(&key), expect, value).await?
+                self.compare_and_set(&self.pair_key(&key), expect, value).await?
             }
             Operation::Transaction(request) => {
                 json!({ "done": true, "results": self.transact(steps(request)?).await? })
@@ -237,17 +238,17 @@ impl Session {
 
     fn key(&self, step: &Step) -> Result<String, OpError> {
         match step {
-            Step::Read(key) | Step::Write(key, _) => Ok(self.pair(key)),
-            Step::ReadList(key) | Step::Append(key, _) => Ok(self.list(key)),
+            Step::Read(key) | Step::Write(key, _) => Ok(self.pair_key(key)),
+            Step::ReadList(key) | Step::Append(key, _) => Ok(self.list_key(key)),
             other => Err(unsupported(other)),
         }
     }
 
-    fn pair(&self, key: &str) -> String {
+    fn pair_key(&self, key: &str) -> String {
         format!("{}/pair/{key}", self.name)
     }
 
-    fn list(&self, key: &str) -> String {
+    fn list_key(&self, key: &str) -> String {
         format!("{}/list/{key}", self.name)
     }
 }

@@ -28,8 +28,9 @@ impl Member {
         self.append(&key, value, Some(request)).await
     }
 
-    /// Appends to a list. The same transaction records the idempotency key `request`, so no crash can
-    /// separate the two.
+    /// Appends to a list. With the idempotency key `request`, it does nothing if an append with that key
+    /// has already taken effect. A marker in etcd says so, which is written in the same transaction as the
+    /// list, so that no crash can separate the two.
     pub async fn append(
         &mut self,
         key: &str,
@@ -44,19 +45,21 @@ impl Member {
             let mut list = elements(&entry)?;
             list.push(value);
 
+            // etcd runs `success` if all of `compare` holds, and else `failure`. The revision 0 means that
+            // a key is absent.
             let mut compare = vec![changed_at(key, revision)];
             let mut success = vec![put(key, &json!(list).to_string())];
             let mut failure = Vec::new();
             if let Some(request) = request {
-                let record = format!("{key}/once/{request}");
-                compare.push(created_at(&record, 0));
-                success.push(put(&record, ""));
-                failure.push(json!({ "request_range": { "key": encoded(&record) } }));
+                let marker = format!("{key}/once/{request}");
+                compare.push(created_at(&marker, 0));
+                success.push(put(&marker, ""));
+                failure.push(json!({ "request_range": { "key": encoded(&marker) } }));
             }
 
             let body = json!({ "compare": compare, "success": success, "failure": failure });
             let answer = self.post("kv/txn", body).await?;
-            // If the `failure` branch found the record, an earlier attempt of this request has appended
+            // If the `failure` branch found the marker, an earlier attempt of this request has appended
             // the value.
             let is_repeated = !answer["responses"][0]["response_range"]["kvs"][0].is_null();
             if answer["succeeded"] == true || is_repeated {

@@ -111,17 +111,20 @@ impl Database for Session {
             Operation::Transaction(request) => return self.transact(steps(request)?).await,
             other => return Err(unsupported(other)),
         };
+        let is_linearizable_read = consistency == Some(Consistency::Linearizable);
+
         // With `directConnection=true`, the library would also read from a secondary.
-        if self.is_direct && consistency == Some(Consistency::Linearizable) {
+        if self.is_direct && is_linearizable_read {
             self.require_primary().await?;
         }
 
-        // Final reads need the newest value, whatever the URL says.
-        let needs_newest = is_final && consistency == Some(Consistency::Linearizable);
-        let reading =
+        // Final reads need the newest value, whatever the URL says. The primary has it, and its read
+        // concern `local` includes writes that no majority has yet.
+        let needs_newest = is_final && is_linearizable_read;
+        let read_options =
             if needs_newest { Some(local_read_at(ReadPreference::Primary)) } else { None };
         let session = self.client.start_session().causal_consistency(false).await;
-        self.step(&mut session.map_err(classify)?, step, reading, classify).await
+        self.step(&mut session.map_err(classify)?, step, read_options, classify).await
     }
 }
 
@@ -151,24 +154,24 @@ impl Session {
         Ok(json!({ "done": true, "results": results }))
     }
 
-    /// Executes a step. `reading` replaces the URL's options for reads. `classify` decides whether an
+    /// Executes a step. `read_options` replaces the URL's options for reads. `classify` decides whether an
     /// error is a definite failure, which depends on whether the step is part of a transaction.
     async fn step(
         &self,
         session: &mut ClientSession,
         step: Step,
-        reading: Option<FindOneOptions>,
+        read_options: Option<FindOneOptions>,
         classify: fn(Error) -> OpError,
     ) -> Result<Json, OpError> {
         let value = |found: Option<Document>| found.map(|found| to_json(found.get("v")));
 
         let answer = match step {
             Step::Read(key) => {
-                let find = self.pairs.find_one(doc! { "_id": key }).with_options(reading);
+                let find = self.pairs.find_one(doc! { "_id": key }).with_options(read_options);
                 find.session(session).await.map(|found| json!({ "value": value(found) }))
             }
             Step::ReadList(key) => {
-                let find = self.lists.find_one(doc! { "_id": key }).with_options(reading);
+                let find = self.lists.find_one(doc! { "_id": key }).with_options(read_options);
                 let found = find.session(session).await;
                 found.map(|found| json!({ "values": value(found).unwrap_or(json!([])) }))
             }

@@ -154,28 +154,36 @@ impl Tables {
             format!("SELECT (SELECT {column} FROM {table} WHERE key = $1), {IS_STANDBY}")
         };
 
+        // A standby refuses writes, so one that succeeds was answered by the primary.
+        let written = (json!({}), false);
+
         match step {
             Step::Read(key) => {
                 let rows = query(client, &select("value", &self.pairs), &[&key]).await?;
                 let value: Option<i64> = rows[0].get(0);
-                return Ok((json!({ "value": value }), rows[0].get(1)));
+                let is_standby: bool = rows[0].get(1);
+                Ok((json!({ "value": value }), is_standby))
             }
             Step::ReadList(key) => {
                 let rows = query(client, &select("items", &self.lists), &[&key]).await?;
                 let values: Option<Vec<i64>> = rows[0].get(0);
-                return Ok((json!({ "values": values.unwrap_or_default() }), rows[0].get(1)));
+                let is_standby: bool = rows[0].get(1);
+                Ok((json!({ "values": values.unwrap_or_default() }), is_standby))
             }
             Step::Write(key, value) => {
-                query(client, &self.with_own_table(WRITE), &[&key, &value]).await?
+                query(client, &self.with_own_table(WRITE), &[&key, &value]).await?;
+                Ok(written)
             }
             Step::Append(key, value) => {
-                query(client, &APPEND.replace("lists", &self.lists), &[&key, &value]).await?
+                query(client, &APPEND.replace("lists", &self.lists), &[&key, &value]).await?;
+                Ok(written)
             }
-            Step::Delete(key) => query(client, &self.with_own_table(DELETE), &[&key]).await?,
-            other => return Err(unsupported(other)),
-        };
-        // A standby would have refused the write.
-        Ok((json!({}), false))
+            Step::Delete(key) => {
+                query(client, &self.with_own_table(DELETE), &[&key]).await?;
+                Ok(written)
+            }
+            other => Err(unsupported(other)),
+        }
     }
 
     /// Replaces the table `pairs` in a statement with the table of this session.

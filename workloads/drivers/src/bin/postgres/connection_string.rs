@@ -23,8 +23,9 @@ type Options = Vec<(String, String)>;
 /// Parses a connection string into the settings of the client library and its TLS connector. A missing
 /// password or TLS option is taken from libpq's environment variables.
 pub fn parse(text: &str) -> Result<(Config, MakeRustlsConnect), OpError> {
-    let (rest, options) = split(text)?;
-    let mut config: Config = rest.parse().map_err(|error| invalid(describe(&error)))?;
+    // The client library lacks the options for certificates, so those for TLS are handled here.
+    let (without_tls, options) = split(text)?;
+    let mut config: Config = without_tls.parse().map_err(|error| invalid(describe(&error)))?;
     if config.get_password().is_none_or(<[u8]>::is_empty)
         && let Some(password) = password("PGPASSWORD")
     {

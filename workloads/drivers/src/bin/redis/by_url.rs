@@ -60,7 +60,7 @@ impl Database for Session {
     }
 
     async fn remove(&mut self) -> Result<(), OpError> {
-        let index = self.index();
+        let index = self.index_key();
         loop {
             let some = cmd("SRANDMEMBER").arg(&index).arg(BATCH).take();
             let keys: Vec<String> = some.query_async(&mut self.redis).await.map_err(classify)?;
@@ -108,7 +108,7 @@ impl Session {
         expect: Option<i64>,
         value: i64,
     ) -> Result<Json, OpError> {
-        let pair = self.pair(&key);
+        let pair = self.pair_key(&key);
         let mut watch = pipe();
         watch.cmd("WATCH").arg(&pair).ignore().get(&pair).cmd("HELLO");
         let (held, hello): (Option<i64>, Value) =
@@ -162,37 +162,37 @@ impl Session {
         let mut written = Vec::new();
         for step in steps {
             transaction.add_command(match step {
-                Step::Read(key) => Cmd::get(self.pair(key)),
-                Step::ReadList(key) => Cmd::lrange(self.list(key), 0, -1),
-                Step::Delete(key) => Cmd::del(self.pair(key)),
+                Step::Read(key) => Cmd::get(self.pair_key(key)),
+                Step::ReadList(key) => Cmd::lrange(self.list_key(key), 0, -1),
+                Step::Delete(key) => Cmd::del(self.pair_key(key)),
                 Step::Write(key, value) => {
-                    written.push(self.pair(key));
-                    Cmd::set(self.pair(key), value)
+                    written.push(self.pair_key(key));
+                    Cmd::set(self.pair_key(key), value)
                 }
                 Step::Append(key, value) => {
-                    written.push(self.list(key));
-                    Cmd::rpush(self.list(key), value)
+                    written.push(self.list_key(key));
+                    Cmd::rpush(self.list_key(key), value)
                 }
                 other => return Err(unsupported(other)),
             });
         }
 
-        // The index lists all written keys, so that they can be found without a scan of the user's keys.
+        // The index is a set of all written keys, so that the cleanup needs no scan of the user's keys.
         if !written.is_empty() {
-            transaction.sadd(self.index(), written).ignore();
+            transaction.sadd(self.index_key(), written).ignore();
         }
         Ok(transaction)
     }
 
-    fn pair(&self, key: &str) -> String {
+    fn pair_key(&self, key: &str) -> String {
         format!("{}:pair:{key}", self.name)
     }
 
-    fn list(&self, key: &str) -> String {
+    fn list_key(&self, key: &str) -> String {
         format!("{}:list:{key}", self.name)
     }
 
-    fn index(&self) -> String {
+    fn index_key(&self) -> String {
         format!("{}:keys", self.name)
     }
 }
@@ -227,7 +227,8 @@ fn client(url: &str) -> Result<Client, OpError> {
         match &*key {
             "cacert" => ca = Some(value.into_owned()),
             "protocol" => {}
-            // In a URL with a host, the library would silently ignore any other, even `ssl=true`.
+            // The library would silently ignore any other option, even `ssl=true`. Only the URL of a Unix
+            // socket, which has no host, has more options.
             _ if url.has_host() => {
                 return Err(invalid("its options are cacert and protocol; for TLS, use rediss://"));
             }
@@ -242,7 +243,7 @@ fn client(url: &str) -> Result<Client, OpError> {
         let login = info.redis_settings().clone().set_password(password);
         info = info.set_redis_settings(login);
     }
-    // The library would skip the login, and so act as the user `default`.
+    // Without a password the library would skip the login, and so act as the user `default`.
     let login = info.redis_settings();
     if login.username().is_some() && login.password().is_none() {
         return Err(OpError::Failed("the URL has a user, but no password was given".to_string()));
