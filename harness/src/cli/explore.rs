@@ -167,7 +167,7 @@ impl Search<'_> {
         let (report, code) = explorer.run(Campaign::new(&batch, log, self.parallelism())?)?;
         args.output.publish(&batch.directory.report(), &|style| text::explore(&report, style))?;
 
-        // An error while shrinking is only printed: the exit code remains that of the search.
+        // An error while shrinking does not change the exit code. It is printed, unless it is an interrupt.
         if let Some(worst) = report.findings.first()
             && let Err(failure) = self.shrink(worst, &batch, code)
             && failure.code != ExitCode::Interrupted

@@ -126,8 +126,9 @@ fn describe_probe(target: &Json, pointers: &Pointers, file: &Path) -> String {
     text + &format!("wrote {file}\nnext: splitbrain run {file}\n")
 }
 
-/// Returns the first keys of a target for a Compose file. What the options leave open is taken from the
-/// file.
+/// Begins the description of a store that a Compose `file` starts: which services are its nodes, their
+/// client port, and the known target from which it inherits (`like`). What `args` leave open is guessed
+/// from the file.
 fn compose_target(file: &str, args: &Args) -> Result<Json, Failure> {
     let project = Project::read(file, &Default::default())?;
     let nodes = if args.services.is_empty() {

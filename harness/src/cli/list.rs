@@ -135,6 +135,7 @@ fn render(args: &Args) -> Result<String, Failure> {
     Ok(text::fitted(&paragraphs.join("\n")))
 }
 
+/// Returns what `splitbrain list` prints for one category: a title, and a row for each name.
 fn section(category: Category) -> Result<Section, Failure> {
     Ok(match category {
         Category::Suites => main_suites(),

@@ -31,7 +31,8 @@ pub(super) struct Output {
 }
 
 impl Output {
-    /// Starts a batch in a new directory, or in that of the search to `resume`.
+    /// Starts a batch: the runs of one command, which share a results directory and a summary. The
+    /// directory is a new one, or that of the search to `resume`.
     pub(super) fn batch<'a>(
         &self,
         pool: &'a Pool,
@@ -49,7 +50,8 @@ impl Output {
                 .with_context(|| format!("cannot write to {}", path.display()))?,
             None => self.create_directory(&name)?,
         };
-        // If the command ends with another exit code than its summary says, that summary is corrected.
+        // Remember the directory, so that its summary can be corrected if the process ends with another
+        // exit code than the summary says.
         super::final_code::track(directory.path());
 
         let origin = Origin {

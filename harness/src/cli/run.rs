@@ -130,7 +130,9 @@ fn suggest_pruning(output: &Output) {
     }
 }
 
-/// Applies `--set`, `--only`, `--part` and `--repeat`, in this order, and plans the runs.
+/// Applies the options of `splitbrain run` to a suite, and plans its runs. In this order, `--set` changes
+/// the store's settings, `--only` selects runs, `--part` takes this machine's share of them, and `--repeat`
+/// copies them.
 fn prepare(
     args: &Args,
     loaded: HashedSuite,
@@ -143,19 +145,20 @@ fn prepare(
     let fixed_seed = args.seed.or(suite.seed);
     let seed = fixed_seed.unwrap_or_else(sources::random_seed);
 
-    // The settings are checked after `--only`, because they need not suit the other runs.
+    // The alternatives are other settings with which a failed run can be repeated.
     let (mut suite, alternatives) =
         settings::apply(suite, &args.set, kinds).map_err(Failure::usage)?;
     if let Some(glob) = &args.only {
         selection::retain_matching(&mut suite, kinds, glob)?;
     }
+    // Only now check the settings, because they need not suit the runs that `--only` has removed.
     if !args.set.is_empty() {
         settings::check(&suite, kinds).map_err(Failure::usage)?;
     }
 
-    // If the user names a suite and gives `--set`, the report begins with an "answer": a table of what
-    // these settings lose. The default suite gets none, because the release gate uses it to show how a
-    // failure is explained, also under `--set`.
+    // If the user names a suite and gives `--set`, the report begins with an "answer": a table of what the
+    // store lost with these settings. Only that table needs the scenarios and the alternatives. The default
+    // suite keeps its ordinary report, which the checks before a release use to show an explained failure.
     let has_answer = !args.set.is_empty() && !args.suite.is_empty();
     let scenarios = if has_answer { scenarios::list(&suite, kinds) } else { Vec::new() };
     let alternatives = has_answer.then_some(alternatives);
@@ -216,7 +219,8 @@ fn stop_runs_on_violation(suite: &mut Suite) {
     }
 }
 
-/// Runs one suite in a new directory, and prints its report.
+/// Runs one suite in a new directory, prints its report, and returns its result. If the suite has
+/// `alternatives` to the settings of `--set`, runs that show an anomaly are repeated with those.
 fn run_suite(
     args: &Args,
     verbose: bool,
@@ -247,7 +251,8 @@ fn run_suite(
 
     let mut summary = batch.run(&runs, args.output.progress())?;
 
-    // `merge` expects only planned runs in a part, and `--stop-on-violation` asks for a quick end.
+    // The repetitions are unplanned runs. `splitbrain merge` expects none in the results of `--part`, and
+    // `--stop-on-violation` asks for a quick end.
     let may_add_runs = args.part.is_none() && !args.stop_on_violation;
     if may_add_runs && let Some(alternatives) = &alternatives {
         let tried = try_alternatives(args, &mut batch, &runs, alternatives, kinds, &mut summary);
@@ -284,7 +289,7 @@ fn try_alternatives(
             .filter_map(|run| alternatives.for_run(run, kinds).into_iter().nth(attempt))
             .filter(has_usable_target)
             .collect();
-        // A later alternative may be usable even if none of this attempt is.
+        // An attempt without plans does not end the loop: a later alternative may have a usable target.
         if plans.is_empty() || batch.pool.signals.is_interrupted() {
             continue;
         }

@@ -51,8 +51,8 @@ pub(super) fn main(args: &Args) -> CommandResult {
     })
 }
 
-/// Shrinks the plan of a failed run, and prints the report. If `explore` found the run, `explored` is the
-/// exit code of that search.
+/// Searches for a smaller plan that fails like the `recorded` run, and prints the report. If this is the
+/// last step of `splitbrain explore`, `explore_code` is the exit code with which that command will end.
 pub(super) fn shrink(
     pool: &Pool,
     parallelism: Parallelism,
@@ -60,7 +60,7 @@ pub(super) fn shrink(
     budget: Time,
     resume: Option<&Path>,
     output: &Output,
-    explored: Option<ExitCode>,
+    explore_code: Option<ExitCode>,
 ) -> CommandResult {
     let failure = RecordedFailure::new(recorded)?;
     let log = Log::open(failure.header(), resume)?;
@@ -82,11 +82,11 @@ pub(super) fn shrink(
             Ok(ExitCode::Undecided)
         }
         Outcome::Finished(mut report, code) => {
-            // The last line must show the exit code of the whole command.
-            if let Some(explored) = explored {
+            // The last line of the report must show the exit code of the whole command.
+            if let Some(explore_code) = explore_code {
                 let (_, own_reason) = &report.exit;
-                let reason = format!("{}; {own_reason}", explored.meaning());
-                report.exit = (explored as u8, reason);
+                let reason = format!("{}; {own_reason}", explore_code.meaning());
+                report.exit = (explore_code as u8, reason);
             }
             output.publish(&batch.directory.report(), &|style| text::shrink(&report, style))?;
             Ok(code)

@@ -191,11 +191,13 @@ impl Advice {
             (Expected::List, Some("none" | "no" | "null" | "false")) => {
                 self.help(format!("leave `{}` out", failure.key()));
             }
+            // The value is itself an item of a list, so a list within a list is expected.
             (Expected::List, Some(item)) if failure.is_item() => {
                 self.help(format!("put it into brackets: `[{item}]`"));
             }
             (Expected::List, text) => {
                 self.help("begin each item with `- `");
+                // Only a scalar has a text. To find further errors, a map is read as the only item.
                 if text.is_none() {
                     self.repair = Some(Repair::WrapInList);
                 }

@@ -112,7 +112,8 @@ impl<'t> Builder<'t> {
         Ok(())
     }
 
-    /// Builds the value whose first event has the index `next`, and moves `next` past it.
+    /// Builds one value from the events of the YAML parser. `next` is the index of its first event, and is
+    /// moved past its last. `depth` counts the lists, maps and aliases that lead to the value.
     fn build_node(&mut self, next: &mut usize, depth: usize) -> YamlResult<Node> {
         let (event, span) = self.events[*next].clone();
         *next += 1;
@@ -130,6 +131,7 @@ impl<'t> Builder<'t> {
                 return Ok(Node::new(scalar(&text, style, tag.as_deref()), span));
             }
             Event::SequenceStart(..) => Value::List(self.build_items(next, depth + 1)?),
+            // The only other event that begins a value is `MappingStart`.
             _ => Value::Map(self.build_entries(next, depth + 1)?),
         };
 
@@ -137,7 +139,7 @@ impl<'t> Builder<'t> {
         let end = self.events[*next].1.start;
         *next += 1;
         let span = match &collection {
-            // A map without braces is underlined at its first key.
+            // A map without braces begins with an empty span, so errors underline its first key.
             Value::Map(entries) if span.is_empty() && !entries.is_empty() => entries[0].key_span,
             // The `+ 1` includes the closing bracket or brace.
             _ => Span::new(span.start, Marker::new(end.index() + 1, end.line(), end.col() + 1)),

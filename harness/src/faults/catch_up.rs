@@ -14,7 +14,8 @@ use crate::testbed::events::EventLog;
 use crate::testbed::status::{ClusterStatus, CommitIndices};
 
 /// Spawns a task that emits [`Event::CaughtUp`] once for each node, when it has applied what was committed
-/// at the heal. The task ends when all have, or the cluster stops. `before` is the status before the fault.
+/// when `fault` was healed, which is now. The task ends when all have, or the cluster stops. `before` is
+/// the status before the fault.
 pub(super) fn report(
     fault: FaultId,
     before: ClusterStatus,
@@ -23,7 +24,8 @@ pub(super) fn report(
 ) {
     let healed = Instant::now();
     tokio::spawn(async move {
-        // The first commit index that is known for each group after the heal.
+        // What the nodes must apply: for each group, the first commit index that is reported after the
+        // heal.
         let mut goals = CommitIndices::new();
         let mut caught_up = BTreeSet::new();
         while status.changed().await.is_ok() {

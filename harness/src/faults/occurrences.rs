@@ -125,7 +125,9 @@ enum Observer {
 }
 
 impl Observer {
-    /// Begins to observe `awaited`. Returns `None` if that needs breakpoints, and the testbed has none.
+    /// Begins to observe the event that a trigger waits for. A system call is observed with a breakpoint,
+    /// which holds it only if `counter` says that it is the awaited one or a later one, such as the third
+    /// sync at the leader. Returns `None` if the testbed has no breakpoints for that.
     async fn begin(
         injector: &Injector,
         awaited: &Awaited,
@@ -196,9 +198,12 @@ struct FaultObserver {
 }
 
 impl FaultObserver {
-    /// Processes an entry of the event log. Returns one occurrence for each victim if the entry is the
-    /// awaited step of a fault, and else an empty list. `None` ends the wait: the fault with the awaited
-    /// label was skipped.
+    /// Processes an entry of the event log for a trigger that waits until another fault is active or
+    /// healed. The trigger may select that fault by its label, and by its kind in `awaited.pattern`.
+    ///
+    /// Returns one occurrence for each victim of the fault if the entry is the awaited one, and else an
+    /// empty list. Returns `None` if the wait is futile, because the fault with the awaited label was
+    /// skipped.
     fn update(
         &mut self,
         record: EventRecord,

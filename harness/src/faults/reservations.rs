@@ -240,7 +240,10 @@ impl Reservations {
     }
 }
 
-/// Lets `choose` resolve a fault, and adds it to `holders` unless one of its nodes is reserved.
+/// Reserves nodes for a fault that is about to begin, by adding it to `holders`, the active faults. `claim`
+/// says which part of a node it needs, and `choose` picks its victims, given the nodes that others occupy.
+///
+/// Returns the fault with its victims, or a [`Skip`] if `choose` finds none or they are not free yet.
 fn add_holder(
     holders: &mut Holders,
     claim: Claim,
@@ -262,6 +265,8 @@ fn add_holder(
         killable: BTreeSet::new(),
         killed: BTreeMap::new(),
     };
+    // Some faults can share a node, such as a partition and a pause. Both then note that they were not
+    // alone.
     for holder in holders.values_mut() {
         if holder.overlaps(&added) {
             holder.has_overlapped = true;

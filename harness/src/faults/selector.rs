@@ -90,8 +90,9 @@ impl Selector {
         }
     }
 
-    /// Returns the selected nodes: at least one, and none that another fault has reserved. The
-    /// roles in `view` must be those in the group of [`Selector::key`].
+    /// Returns the selected nodes: at least one, and all free, which means that no other fault has reserved
+    /// them. If the selector names a key, as in `leader of KEY`, `view` must show the roles in the group
+    /// that owns it. `view.source` is the node at which the fault's trigger fired.
     ///
     /// # Errors
     ///

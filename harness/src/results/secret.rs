@@ -108,8 +108,9 @@ pub(crate) fn erase(directory: &Path, names: &[&str]) -> io::Result<()> {
     erase_in_directory(&Dir::open(directory)?, Some(names), &spellings)
 }
 
-/// Overwrites the `spellings` of secrets in all files below a directory, or `only` below the named entries.
-/// Continues after an error, and returns the first one.
+/// Overwrites secrets in all files below a directory. `spellings` are the secrets in each encoding, such as
+/// Base64. `only` limits this to the entries of the directory with these names. Follows no links. Continues
+/// after an error, and returns the first one.
 fn erase_in_directory(
     directory: &Dir,
     only: Option<&[&str]>,
@@ -117,7 +118,8 @@ fn erase_in_directory(
 ) -> io::Result<()> {
     let mut result = Ok(());
     for (name, kind) in directory.list()? {
-        if only.is_some_and(|names| !names.iter().any(|wanted| name == *wanted)) {
+        let is_selected = only.is_none_or(|names| names.iter().any(|wanted| name == *wanted));
+        if !is_selected {
             continue;
         }
 

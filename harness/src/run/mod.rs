@@ -103,8 +103,11 @@ pub async fn execute(
     recording.finish().await
 }
 
-/// Creates the files of a run, then starts its cluster. The inner error is that of the cluster.
-/// `plans` has one plan for each workload, and `setup` is `None` if the run is not to be judged.
+/// Creates the files of a run, then starts its cluster. `plans` has one plan for each workload, and `setup`
+/// is `None` if the run is not to be judged.
+///
+/// Fails if the files cannot be created. An error of the cluster is returned beside the recording instead,
+/// so that the caller can record it.
 async fn begin<'a>(
     plans: &'a [PlannedRun],
     setup: Option<RunSetup>,
@@ -112,6 +115,7 @@ async fn begin<'a>(
 ) -> anyhow::Result<(Recording, anyhow::Result<ActiveRun<'a>>)> {
     let RunContext { target, processes, directory, listener, interrupt, prompt } = context;
     let (plan, further_plans) = plans.split_first().expect("a run has a workload");
+    // If faults hit the first start, or its system calls are traced, the nodes are launched only later.
     let is_observed = setup.is_some() && first_start::is_observed(plan);
     let clock = Clock::start();
 

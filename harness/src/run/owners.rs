@@ -16,8 +16,9 @@ const FIRST_KEYS: usize = 64;
 const HELP: &str = "docs/reference/targets.md explains `group`, `replicas` and `owner`";
 
 impl ActiveRun<'_> {
-    /// In a sharded store, waits until the keys that faults name and the first keys of the workload have
-    /// owners, and these groups are ready. A store may create its groups some time after its nodes answer.
+    /// In a sharded store, each key has an owner: the group of replicas that holds it. A store may create
+    /// its groups some time after its nodes answer. So this waits until the first keys of the workload and
+    /// the keys that faults name, as in `leader of KEY`, have owners, and those are ready.
     pub(super) async fn await_owners(&self) -> anyhow::Result<()> {
         let Some(owners) = self.cluster.status().borrow().owners() else { return Ok(()) };
         let bound = self.target.description().timeouts().start;
@@ -32,13 +33,14 @@ impl ActiveRun<'_> {
             reads.iter().flat_map(Op::keys).take(FIRST_KEYS).chain(keys_of_faults).collect();
         owners.refresh(&keys, bound).await.map_err(|why| Diagnostic::new(why, HELP))?;
 
-        // After a timeout, only an owner that no node reports is an error.
         let is_ready = |status: &ClusterStatus| {
             status.is_ready() && owners.groups().is_subset(&status.groups())
         };
         let mut status = self.cluster.status();
         tokio::time::timeout(bound, status.wait_for(is_ready)).await.ok();
 
+        // The timeout itself is no error. An owner that no node reports is one, probably of the
+        // description.
         let hosted = status.borrow().groups();
         let unknown: BTreeSet<GroupId> = &owners.groups() - &hosted;
         if !unknown.is_empty() {

@@ -56,8 +56,10 @@ pub(super) struct Variant {
 }
 
 impl Subject {
-    /// Builds a variant of `plan`, without its faults, for each promise under `explore` in the description of
-    /// its target. A plan from a suite keeps its own settings, and is the only variant.
+    /// Prepares the target of `plan` for a search. Under `explore`, its description lists promises:
+    /// settings, and the level of consistency that the store keeps with them. Each promise becomes a
+    /// variant, a copy of `plan` with these settings and without faults. A plan from a suite keeps its own
+    /// settings, and is the only variant.
     ///
     /// # Errors
     ///
@@ -79,8 +81,8 @@ impl Subject {
             promises = exploration.promises;
         }
 
-        // A level that the user chose replaces that of every promise, so the others would only repeat the
-        // first with weaker settings.
+        // If the user chose a level of consistency, it replaces the level of every promise. Only the first
+        // promise is then tested, because the later ones would test the same level with weaker settings.
         if base.consistency.is_some() {
             promises.truncate(1);
         }
@@ -145,8 +147,9 @@ impl Subject {
         self.given.settings.contains(name) || (self.given.is_suite && is_changed)
     }
 
-    /// Applies the settings, the size and the level of a promise to `base`. `number` names a promise that has
-    /// no name.
+    /// Returns the variant that tests one `promise` of the description: `base` with the promise's settings,
+    /// the first of its cluster sizes, and its level of consistency unless the user chose one. `number`
+    /// names a promise that has no name.
     fn variant(
         &self,
         mut base: PlannedRun,
@@ -167,11 +170,12 @@ impl Subject {
             base.consistency = Some("eventual".parse().expect("this is a level"));
         }
 
+        // `except` names the faults under which the store does not make this promise.
         let mut exceptions = Vec::new();
         for (faults, why) in &promise.except {
-            let exception = Exception::new(faults, why);
-            exceptions
-                .push(exception.map_err(|error| usage(format!("`except` of {name}: {error}")))?);
+            let exception = Exception::new(faults, why)
+                .map_err(|error| usage(format!("`except` of {name}: {error}")))?;
+            exceptions.push(exception);
         }
         Ok(Variant { name, base, description, sizes, exceptions, promise })
     }

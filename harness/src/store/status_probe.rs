@@ -82,9 +82,11 @@ impl Target {
         group_named(&answer.find(at)).ok_or_else(nothing)
     }
 
-    /// Asks the nodes for their status, and returns a message if none answers, or if a pointer of the
-    /// description matches nothing at any node. Otherwise it quotes the last status if the start has timed
-    /// out (`is_late`), and returns `None` if not.
+    /// Looks for a mistake in how the description reads the status. Asks the nodes, and returns a message
+    /// if none answers, or if a JSON pointer of the description finds nothing in any answer.
+    ///
+    /// If the start of the cluster has timed out (`is_late`) and no mistake is found, the message quotes
+    /// the last status. Returns `None` if there is nothing to say, or if a node has no `status` request.
     pub async fn diagnose_status(
         &self,
         topology: &Topology,
@@ -94,7 +96,8 @@ impl Target {
         let mut answers = Vec::new();
         let mut last_error = None;
         for node in NodeId::first(self.nodes()).filter(|node| self.holds_data(*node)) {
-            match self.ask(self.status_request(node)?, topology, node, None, limit).await {
+            let request = self.status_request(node)?;
+            match self.ask(request, topology, node, None, limit).await {
                 Ok(answer) => answers.push(answer),
                 Err(why) => last_error = Some(format!("`status` of {node}: {}", String::from(why))),
             }
@@ -102,13 +105,14 @@ impl Target {
         let Some(last) = answers.last() else { return last_error };
         let status = last.excerpt();
 
-        let items: Vec<Response> = answers.iter().flat_map(|all| self.replicas_in(all)).collect();
+        let replicas: Vec<Response> =
+            answers.iter().flat_map(|answer| self.replicas_in(answer)).collect();
         if let Some(at) = &self.description().status.replicas
-            && items.is_empty()
+            && replicas.is_empty()
         {
             return Some(format!("`replicas: {at}` finds no replica in the status {status}"));
         }
-        if let Some((key, at)) = self.unmatched_pointer(&items) {
+        if let Some((key, at)) = self.unmatched_pointer(&replicas) {
             return Some(format!("`{key}: {at}` finds nothing in the status {status}"));
         }
 
@@ -148,8 +152,8 @@ struct ReplicaReader<'a> {
 }
 
 impl ReplicaReader<'_> {
-    /// Returns the replica on `node`; `None` if the store is sharded and the status names no group.
-    /// The topology remembers the node if the replica leads.
+    /// Reads the state of a replica on `node` from its part of the status (`item`), with the JSON pointers
+    /// of the description. Returns `None` if the store is sharded and the status names no group.
     fn read(&self, topology: &Topology, node: NodeId) -> Option<Replica> {
         let pointers = self.pointers;
         let group = match &pointers.group {
@@ -159,6 +163,8 @@ impl ReplicaReader<'_> {
 
         let named_leader = self.text(&pointers.leader).and_then(|name| topology.node_of(&name));
         let role = self.role(named_leader == Some(node));
+
+        // The topology maps names to nodes. Under this made-up name it keeps the last leader of the group.
         let last_leader_alias = format!("{LAST_LEADER}{}", group.suffix());
         if role == Role::Leader {
             topology.learn(last_leader_alias.clone(), node);
@@ -168,7 +174,7 @@ impl ReplicaReader<'_> {
             // A leader need not name itself.
             (Some(_), Role::Leader) => named_leader.or(Some(node)),
             (Some(_), _) => named_leader,
-            // The status has neither a leader nor a role.
+            // The status names no leader, and says of the node only that it is up.
             (None, Role::Up) => None,
             // If nodes report only their role, assume that they follow the last known leader.
             (None, _) => topology.node_of(&last_leader_alias),

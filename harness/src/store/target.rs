@@ -47,7 +47,8 @@ pub struct Target {
 }
 
 impl Target {
-    /// Applies the settings, finds the programs, and runs `version` and `check`.
+    /// Makes a description ready for use: applies the settings of `spec`, finds the programs, and runs the
+    /// description's commands `version` and `check`.
     pub(super) fn open(spec: &TargetSpec, description: &Description) -> Result<Target, Diagnostic> {
         let settings = spec.all_settings();
         let patched = description.with(&settings).map_err(unusable)?;
@@ -56,11 +57,13 @@ impl Target {
         let program = find_programs(spec, &description)?;
         let version = read_version(spec, &description)?;
 
-        // `check` may report what the store promises with these settings.
+        // `check` may print what the store promises with these settings. `{"progress": true}` adds the
+        // promise to keep serving without an operator, and `{"invariants": false}` withdraws those about
+        // its status, such as one leader per epoch.
         let promises = run_check(spec, &description)?;
         let has_many_leaders = description.general.leaders == Leaders::Many;
-        let progress = description.admin.progress.unwrap_or(has_many_leaders)
-            || promises.find("/progress") == Json::Bool(true);
+        let declares_progress = description.admin.progress.unwrap_or(has_many_leaders);
+        let progress = declares_progress || promises.find("/progress") == Json::Bool(true);
         let invariants = match promises.find("/invariants") {
             Json::Bool(false) => Vec::new(),
             _ => description.checked_invariants(),

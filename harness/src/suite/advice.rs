@@ -46,7 +46,7 @@ pub(super) fn refine(failure: &Failure<'_>, advice: &mut Advice) {
         (ErrorKind::SecondKey(second), _) => {
             is_fault(second).then(|| format!("write `- {second}` for another fault"))
         }
-        // Only a name under `expect` or `stop` can lack its value, the anomaly. A workload needs no value.
+        // As in `expect: fail`. Only names under `expect` and `stop` need a value, which is an anomaly.
         (ErrorKind::MissingValue(name), _) => Some(missing_anomaly(key, name, advice)),
         (ErrorKind::WrongType(Expected::Map), [_, ..]) => not_a_map(failure, advice),
         (ErrorKind::WrongType(Expected::List), _) => None,
@@ -103,13 +103,15 @@ fn fault_at(path: &Path) -> Option<&str> {
     })
 }
 
-/// Returns help for a value that should be a map: the parameters of a fault, a workload or a target.
+/// Returns help for a value that should be a map: the parameters of a fault, a workload or a target. It may
+/// also change the label in `advice`. Returns `None` for any other map.
 fn not_a_map(failure: &Failure<'_>, advice: &mut Advice) -> Option<String> {
     let key = failure.key();
     let parent = failure.path.keys().rev().nth(1).unwrap_or_default();
 
-    let keys = failure.schema.at(failure.path).keys();
-    let victim_key = ["node", "isolate"].into_iter().find(|name| keys.contains(name));
+    // As in `- kill: leader`. The example uses the key with which this fault names its victim.
+    let valid_keys = failure.schema.at(failure.path).keys();
+    let victim_key = ["node", "isolate"].into_iter().find(|name| valid_keys.contains(name));
     if parent == "faults"
         && let Some(victim_key) = victim_key
     {
@@ -119,10 +121,11 @@ fn not_a_map(failure: &Failure<'_>, advice: &mut Advice) -> Option<String> {
         ));
     }
 
-    // A setting stands where the target's name belongs, as in `target: { nodes: 3 }`.
-    let is_of_target = |key: &str| key == "target" || key == "control";
+    // As in `target: { nodes: 3 }`: a setting stands where the name of a target belongs, so the schema does
+    // not know the path.
+    let holds_target = |key: &str| key == "target" || key == "control";
     if let Some(value) = failure.node().text()
-        && is_of_target(parent)
+        && holds_target(parent)
         && failure.schema.at(failure.path).is_unknown()
     {
         advice.problem.label("expected settings such as `{ nodes: 3 }`");
@@ -130,14 +133,14 @@ fn not_a_map(failure: &Failure<'_>, advice: &mut Advice) -> Option<String> {
     }
 
     // Only a workload or a fault of a run gets the hint to `splitbrain explain`.
-    if failure.path.keys().any(is_of_target) || !["workload", "faults"].contains(&parent) {
-        return None;
-    }
-    Some(format!("`splitbrain explain {key}` shows its keys"))
+    let is_inside_target = failure.path.keys().any(holds_target);
+    let is_workload_or_fault = ["workload", "faults"].contains(&parent) && !is_inside_target;
+    is_workload_or_fault.then(|| format!("`splitbrain explain {key}` shows its keys"))
 }
 
-/// Returns help for the unknown key or name `word`, unless the general advice is better. `known` are the
-/// names that are valid in its place. For a fault or a gate, it also rewords the message in `advice`.
+/// Returns help for the unknown key or name `word`; `None` to keep the general help that `advice` already
+/// has. `known` are the names that are valid in its place. For a fault or a gate, it also rewords the
+/// message in `advice`.
 fn unknown(
     failure: &Failure<'_>,
     word: &str,
@@ -158,17 +161,19 @@ fn unknown(
         _ => {}
     }
 
-    // A repair means that the general advice has found a likely typo. That advice stays, except at the top of
-    // a suite, where a key that is valid elsewhere is more likely misplaced than misspelled.
-    if advice.repair.is_some() {
+    // The general help corrects a likely typo. It stays, except at the top of a suite, where a key that is
+    // valid elsewhere is more likely misplaced than misspelled.
+    let is_likely_typo = advice.repair.is_some();
+    if is_likely_typo {
         let is_at_top = failure.path.len() == 1;
         return if is_at_top { proper_place(failure, word) } else { None };
     }
 
-    let instead =
-        WRONG_KEY.iter().find(|(right, wrong, _)| *wrong == word && known.contains(right));
-    if let Some((.., help)) = instead {
-        return Some(help.to_string());
+    // Some keys are often confused, such as `node` with `isolate`.
+    for (right_key, wrong_key, help) in WRONG_KEY {
+        if word == wrong_key && known.contains(&right_key) {
+            return Some(help.to_string());
+        }
     }
     if let Some(help) = proper_place(failure, word) {
         return Some(help);
@@ -177,15 +182,17 @@ fn unknown(
     Some(format!("`splitbrain explain {kind}` shows its keys"))
 }
 
-/// Returns help that says where a misplaced key belongs.
+/// Returns help that names the first place in a suite at which a misplaced key would be valid; `None` if it
+/// finds none.
 fn proper_place(failure: &Failure<'_>, key: &str) -> Option<String> {
-    // These paths are looked up in the schema, where index 0 stands for any item of a list.
-    let has_key = |path: &Path| failure.schema.at(path).keys().contains(&key);
+    // The paths are looked up in the schema. There, index 0 stands for any item of a list, and the target
+    // `store` and the fault `kill` serve as typical ones.
+    let allows_key = |path: &Path| failure.schema.at(path).keys().contains(&key);
     let run = Path::from_keys(&["runs"]).index(0);
     let fault = run.key("faults").index(0);
 
     let workload = workload_at(failure).unwrap_or_default();
-    let own_workload =
+    let in_workload =
         format!("to the workload, as in `workload: {{ {workload}: {{ {key}: ... }} }}`");
     let places = [
         (Path::from_keys(&["defaults"]), "in a run, or in `defaults` for all runs"),
@@ -198,17 +205,17 @@ fn proper_place(failure: &Failure<'_>, key: &str) -> Option<String> {
         (run.key("gates"), "under `gates` of a run"),
         (fault.key("kill"), "in a fault, as in `kill: { node: leader, at: 2s, for: 1s }`"),
         (Path::root(), "at the top of the suite, without indentation"),
-        (run.key("workload").key(workload), &own_workload),
+        (run.key("workload").key(workload), &in_workload),
     ];
-    if let Some((_, place)) = places.iter().find(|(path, _)| has_key(path)) {
+    if let Some((_, place)) = places.iter().find(|(path, _)| allows_key(path)) {
         return Some(format!("`{key}` belongs {place}"));
     }
 
-    // Inside one fault, the keys of other faults are no help.
+    // Last, look for any fault that has the key. That is no help if the error is inside another fault.
     if fault_at(failure.path).is_some() {
         return None;
     }
-    let kind = KINDS.iter().map(|kind| kind.name).find(|kind| has_key(&fault.key(kind)))?;
+    let kind = KINDS.iter().map(|kind| kind.name).find(|kind| allows_key(&fault.key(kind)))?;
     Some(format!("`{key}` is a key of the fault `{kind}`: `{kind}: {{ {key}: ... }}`"))
 }
 

@@ -53,32 +53,38 @@ impl Prediction {
 pub struct Alternatives(pub(super) BTreeMap<String, Vec<Prediction>>);
 
 impl Alternatives {
-    /// Returns copies of a failed `run` with other settings that the suite expects to pass, in the order in
-    /// which to try them: first the user's settings plus the protection that the canary's control adds, then
-    /// the suite's safe settings as a whole.
+    /// Returns copies of a `run` that has failed with the user's settings, each with other settings that
+    /// may pass. A prediction is the suite's statement that certain "safe" settings pass this run.
+    ///
+    /// The copies come in the order in which to try them: first the user's settings with only the one
+    /// protection by which a canary's control differs from it, then the safe settings as a whole.
     pub fn for_run(&self, run: &PlannedRun, kinds: &KnownTargets) -> Vec<PlannedRun> {
         let predictions = self.predictions_for(&run.name);
-        let protected = predictions.iter().map(|prediction| prediction.protect(&run.target, kinds));
-        let whole = predictions
+        let with_protection =
+            predictions.iter().map(|prediction| prediction.protect(&run.target, kinds));
+        let wholly_safe = predictions
             .iter()
             .map(|prediction| TargetSpec { nodes: run.target.nodes, ..prediction.safe.clone() });
 
         let mut tried = vec![nonempty_settings(&run.target)];
         let mut runs = Vec::new();
-        for target in protected.chain(whole) {
+        for target in with_protection.chain(wholly_safe) {
             let settings = nonempty_settings(&target);
-            let other = with_target(run, target);
+            if tried.contains(&settings) {
+                continue;
+            }
+
             // The protection may contradict another setting of the user.
-            if tried.contains(&settings)
-                || !validate(&other.to_suite(&other.name), kinds).is_empty()
-            {
+            let copy = with_target(run, target);
+            let is_valid = validate(&copy.to_suite(&copy.name), kinds).is_empty();
+            if !is_valid {
                 continue;
             }
 
             tried.push(settings);
             let name = format!("{}-alternative-{}", run.name, runs.len() + 1);
             let purpose = Purpose::Control { of: run.name.clone() };
-            runs.push(PlannedRun { name, purpose, ..other });
+            runs.push(PlannedRun { name, purpose, ..copy });
         }
         runs.truncate(TRIES_MAX);
         runs

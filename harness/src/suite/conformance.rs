@@ -11,8 +11,9 @@ use crate::store::description::Description;
 use crate::store::description::conformance::Configuration;
 use crate::store::loading::spec::TargetSpec;
 
-/// Returns the conformance suite for `target`: a run for each configuration in its description and each load
-/// that is selected for it. A run is named after the number of the configuration and the load, as `2-LOAD`.
+/// Returns the suite that tests the driver of `target`. Its description lists *configurations*, which are
+/// sizes and settings of the store, and the runs of `conformance.yaml` are the *loads*. The suite has a run
+/// for each configuration and each load that is selected for it, with a name such as `2-LOAD`.
 ///
 /// # Errors
 ///
@@ -28,14 +29,15 @@ pub fn suite(target: &TargetSpec, kinds: &KnownTargets) -> Result<Suite, String>
         // One node is enough by default, but the size of an external cluster is fixed.
         let smallest = if kind.has_own_processes() { 1 } else { target.nodes };
         let nodes = configuration.nodes.unwrap_or(smallest);
+        // A spec without a name only overrides the size and the settings of another.
         let change = TargetSpec { nodes, set: configuration.set.clone(), ..TargetSpec::named("") };
-        let target = change.over(target, kinds);
-        let description = kind.with(&target.with_defaults(kinds).all_settings())?;
+        let configured = change.over(target, kinds);
+        let description = kind.with(&configured.with_defaults(kinds).all_settings())?;
 
         for load in select(&loads, &configuration, &description)? {
             suite.runs.push(Run {
                 name: format!("{number}-{}", load.name),
-                target: Some(target.clone()),
+                target: Some(configured.clone()),
                 consistency: load.consistency.or(configuration.consistency),
                 duration: configuration.duration.or(load.duration),
                 ..load.clone()

@@ -377,7 +377,8 @@ fn complete_targets(
     Ok(())
 }
 
-/// Resolves the description of the target at the path `at`, and gives it a size if it has none.
+/// Completes the target at the path `at` of a suite: loads its description if that is the user's own, and
+/// gives it a size if it has none.
 fn complete_target(
     target: &mut Option<TargetSpec>,
     at: Path,
@@ -386,8 +387,9 @@ fn complete_target(
 ) -> Result<(), DocumentError> {
     let Some(spec) = target else { return Ok(()) };
 
-    // The description is written in the suite, or in a file beside it. For a known target, this is `None`.
-    let resolved = match &spec.own {
+    // The user's description is written in the suite (`own`), or in a file beside it whose name is `kind`.
+    // It is `None` if `kind` names no such file, but for example a known target.
+    let users_description = match &spec.own {
         Some(own) => Some(like::Source { document, at, own }.resolve(kinds, &[])?),
         None => {
             let file = std::path::Path::new(&document.file).with_file_name(&spec.kind);
@@ -395,16 +397,19 @@ fn complete_target(
         }
     };
 
-    // 0 means that the suite gives no size. A target without a kind only changes another, and keeps its size.
-    if spec.nodes == 0 && !spec.kind.is_empty() {
-        let description = resolved.as_ref().or_else(|| spec.kind_in(kinds));
+    // A target without a name only overrides settings of another, from which it later gets its size.
+    let is_override = spec.kind.is_empty();
+    let lacks_size = spec.nodes == 0;
+    if lacks_size && !is_override {
+        let description = users_description.as_ref().or_else(|| spec.kind_in(kinds));
         spec.nodes = description.and_then(Description::size).unwrap_or(DEFAULT_NODES);
     }
 
-    if let Some(description) = resolved {
+    if let Some(description) = users_description {
         *spec = spec.clone().with_description(description, kinds);
-    } else if let Some(kind) = kinds.get(&spec.kind) {
-        spec.sort_settings(kind);
+    } else if let Some(known) = kinds.get(&spec.kind) {
+        // A setting can be written directly or under `set`. This makes both spellings equal.
+        spec.sort_settings(known);
     }
     Ok(())
 }

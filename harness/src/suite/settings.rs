@@ -141,17 +141,21 @@ fn is_renumbered(suite: &Suite, run: &Run, nodes: u16) -> bool {
     ![0, target.nodes].contains(&nodes) && run.possible_faults().any(names_more)
 }
 
-/// Removes from each canary its expectation, its control, the settings that weaken it and, if that name is
-/// free, the prefix `canary-`. Returns for each run the settings that the suite predicts to pass. A canary
-/// that now equals an earlier run is dropped, and that run gets its prediction.
+/// Turns each canary, a run that is expected to fail with weakened settings, into a run that must pass. It
+/// loses its expectation, its control, those settings and, if that name is free, the prefix `canary-`.
+///
+/// Returns the predictions by the name of the run: the settings with which the suite expected it to pass.
 fn make_canaries_ordinary(suite: &mut Suite, kinds: &KnownTargets) -> Alternatives {
     let predictions = Prediction::of_runs(suite, kinds);
     let names: BTreeSet<String> = suite.runs.iter().map(|run| run.name.clone()).collect();
 
     let mut alternatives = Alternatives::default();
     for (mut run, prediction) in mem::take(&mut suite.runs).into_iter().zip(predictions) {
-        if run.expect != Expectation::Pass {
+        let is_canary = run.expect != Expectation::Pass;
+        if is_canary {
             make_ordinary(&mut run, suite.target.as_ref());
+
+            // If it now repeats an earlier run, it is dropped, and that run gets its prediction.
             if let Some(earlier) = suite.runs.iter().find(|other| differ_only_in_name(other, &run))
             {
                 alternatives.0.entry(earlier.name.clone()).or_default().extend(prediction);

@@ -38,6 +38,14 @@ impl Row {
         self.values.first().copied()
     }
 
+    /// Returns the holder of a lock and its time to live in milliseconds; `None` if the lock is free, or
+    /// if its lease has expired by `now`.
+    fn live_lease(&self, now: Time) -> Option<(ClientId, u32)> {
+        let (holder, ttl_ms, began) = self.lease?;
+        let expiry = began + u64::from(ttl_ms) * 1000;
+        (now < expiry).then_some((holder, ttl_ms))
+    }
+
     fn apply(&mut self, change: &Change) {
         match change {
             Change::Put(row) => *self = row.clone(),
@@ -109,16 +117,15 @@ impl Execution<'_> {
         }
     }
 
-    /// Acquires, renews or releases the lock that `row` holds.
+    /// Acquires, renews or releases the lock whose state is `row`, at the time `self.at`. Each new lease
+    /// gets the next fencing token, and only a request with that token can renew or release it.
     fn execute_on_lock(&mut self, op: &Op, mut row: Row) -> Reply {
-        // An expired lease counts as none.
-        let lease =
-            row.lease.filter(|(_, ttl_ms, began)| self.at < began + u64::from(*ttl_ms) * 1000);
-        let current = Token(row.token);
+        let lease = row.live_lease(self.at);
+        let current_token = Token(row.token);
 
         let reply = match (op, lease) {
-            (Op::Acquire { holder: asking, .. }, Some((holder, ..))) if *asking != holder => {
-                return Reply::Denied { holder, token: current };
+            (Op::Acquire { holder: asking, .. }, Some((holder, _))) if *asking != holder => {
+                return Reply::Denied { holder, token: current_token };
             }
             (Op::Acquire { holder, ttl_ms, .. }, _) => {
                 // A holder that acquires its lock again keeps its token.
@@ -128,11 +135,11 @@ impl Execution<'_> {
                 row.lease = Some((*holder, *ttl_ms, self.at));
                 Reply::Granted { token: Token(row.token) }
             }
-            (Op::Renew { token, .. }, Some((holder, ttl_ms, _))) if *token == current => {
+            (Op::Renew { token, .. }, Some((holder, ttl_ms))) if *token == current_token => {
                 row.lease = Some((holder, ttl_ms, self.at));
                 Reply::WasHeld(true)
             }
-            (Op::Release { token, .. }, Some(_)) if *token == current => {
+            (Op::Release { token, .. }, Some(_)) if *token == current_token => {
                 row.lease = None;
                 Reply::WasHeld(true)
             }

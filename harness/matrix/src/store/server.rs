@@ -82,7 +82,7 @@ pub fn main(args: Args) -> anyhow::Result<ExitCode> {
             }
         });
     }
-    for peer in server.sources() {
+    for peer in server.other_writers() {
         thread::spawn(move || server.follow(peer));
     }
 
@@ -149,7 +149,8 @@ impl Server {
         }
     }
 
-    /// Executes an operation here, or forwards it to the node that must execute it.
+    /// Executes an operation here, or forwards it to the node that must execute it. `is_final` marks a
+    /// final read, which some of the deliberate flaws of this store do not affect.
     fn execute(&self, op: Op, is_final: bool) -> Outcome {
         let executor = self.state().replica.executor(&op);
         if executor != self.id {
@@ -166,7 +167,7 @@ impl Server {
         // peer, and a write is then copied to one peer.
         let needs_quorum = self.args.settings.model == Model::Leaderless && !op.is_local();
         if needs_quorum && op.is_read() {
-            let has_fetched = self.sources().any(|peer| self.copy_from(peer));
+            let has_fetched = self.other_writers().any(|peer| self.copy_from(peer));
             if !has_fetched {
                 return Outcome::Fail(Reason::new("no-quorum"));
             }
@@ -174,7 +175,7 @@ impl Server {
 
         let outcome = self.execute_here(&op, is_final);
         if needs_quorum && op.is_acknowledged_write(&outcome) {
-            let is_replicated = self.sources().any(|peer| self.copy_to(peer));
+            let is_replicated = self.other_writers().any(|peer| self.copy_to(peer));
             if !is_replicated {
                 // This node keeps the write, so its outcome is unknown and not a failure.
                 return Outcome::Info(Reason::new("no-quorum"));
@@ -265,7 +266,7 @@ impl Server {
     }
 
     /// Returns the other nodes that accept writes.
-    fn sources(&self) -> impl Iterator<Item = usize> {
+    fn other_writers(&self) -> impl Iterator<Item = usize> {
         (0..self.args.settings.model.writers()).filter(|peer| *peer != self.id)
     }
 

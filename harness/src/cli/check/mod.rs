@@ -243,8 +243,9 @@ fn report_model(path: &Path, args: &Args, judged: &JudgedFile, written: &OutputF
     code
 }
 
-/// Prints the report for a history of our workloads' operations, and returns the exit code. `history` is
-/// the one in `judged`, and `written` describes the output files.
+/// Prints the report of `splitbrain check` for a history of our workloads' operations, and returns the exit
+/// code. `history` is the one in `judged`. `written` describes the output files, such as the witness: an
+/// order of the operations that shows the history to be valid.
 fn report_operations(
     path: &Path,
     args: &Args,
@@ -256,13 +257,15 @@ fn report_operations(
     let format = judged.file.format;
     let is_foreign = format != Format::Jsonl;
 
-    // A small counterexample is checked again by brute force. If that contradicts the checkers, or if their
-    // witness was rejected, the bug is ours.
+    // The checkers are themselves checked: a small counterexample by brute force, and a witness when it was
+    // written. If either check contradicts them, the bug is ours.
     let shown = main_anomaly(judgements, None);
-    let recheck = shown.filter(is_small).map(|shown| recheck(history, shown).0);
-    let disagrees = written.witness_rejected
-        || recheck.as_ref().is_some_and(|recheck| recheck.opinion == Opinion::Contradicted);
-    let code = if disagrees { ExitCode::HarnessBug } else { exit_code(overall(judgements)) };
+    let second_opinion = shown.filter(is_small).map(|shown| recheck(history, shown).0);
+    let is_contradicted =
+        second_opinion.as_ref().is_some_and(|second| second.opinion == Opinion::Contradicted);
+    let is_our_bug = written.witness_rejected || is_contradicted;
+
+    let code = if is_our_bug { ExitCode::HarnessBug } else { exit_code(overall(judgements)) };
     let exit_reason = match shown {
         Some(shown) if code == ExitCode::Fail => {
             format!("{}; see `splitbrain explain {}`", reason(code), shown.anomaly.kind)
@@ -283,7 +286,7 @@ fn report_operations(
         history,
         judgements,
         levels: levels.as_ref(),
-        recheck: recheck.as_ref(),
+        recheck: second_opinion.as_ref(),
         written: &rows,
         exit_code: code as u8,
         exit_reason: &exit_reason,

@@ -141,6 +141,7 @@ pub(super) fn check_suite(suite: &SuiteDirectory, args: &Args) -> CommandResult 
             None => without_files(recorded),
         });
     }
+    // The result of a canary also depends on that of its control.
     let runs = judge::with_controls(rejudged);
 
     let mut lines = String::new();
@@ -150,6 +151,8 @@ pub(super) fn check_suite(suite: &SuiteDirectory, args: &Args) -> CommandResult 
         let comparison = compare(run, recorded, has_files[index]);
         lines.push_str(&line(run, &recorded.name, &comparison.note));
         results.push(run.result);
+        // The comparison can add a result of its own: a contradiction, for example, is a bug of the
+        // harness.
         results.extend(comparison.further_result);
     }
 

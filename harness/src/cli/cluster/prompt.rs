@@ -45,16 +45,18 @@ pub(super) fn start(scheme: &'static str) -> (Prompt, Receiver<Exit>) {
     (Prompt { ready, commands }, exited)
 }
 
-/// Passes each line to the run and prints the reply, until the user or the run ends the prompt.
+/// Runs the prompt of `cluster up`: reads commands from the terminal or a pipe, passes each to the run, and
+/// prints the reply. If the user ends the prompt, `exit` gets the reason; if the run ends first, it gets
+/// none.
 fn converse(nodes: Vec<String>, commands: &Commands, exit: &Sender<Exit>) -> anyhow::Result<()> {
     let mut lines = Lines::open(nodes)?;
-    // The reason to report for `quit` or the end of the input. It changes if a piped command is refused.
-    let mut quit = Exit::Quit;
+    // A script must learn that one of its commands was refused, so that changes how a later `quit` ends.
+    let mut reason_of_quit = Exit::Quit;
 
     let (reason, last_command) = loop {
         let text = match lines.read()? {
             Line::Text(text) => text,
-            Line::End => break (quit, Command::Quit),
+            Line::End => break (reason_of_quit, Command::Quit),
             Line::Interrupted => break (Exit::Interrupted, Command::Quit),
         };
         if text.trim().is_empty() || text.trim_start().starts_with('#') {
@@ -63,7 +65,7 @@ fn converse(nodes: Vec<String>, commands: &Commands, exit: &Sender<Exit>) -> any
 
         let reply = match text.parse() {
             Ok(Command::Check) => break (Exit::Check, Command::Check),
-            Ok(Command::Quit) => break (quit, Command::Quit),
+            Ok(Command::Quit) => break (reason_of_quit, Command::Quit),
             Ok(command) => ask(commands, command),
             Err(why) => Some(Err(why)),
         };
@@ -73,7 +75,7 @@ fn converse(nodes: Vec<String>, commands: &Commands, exit: &Sender<Exit>) -> any
             Some(Err(why)) => {
                 eprint(&format!("error: {why}"));
                 if matches!(lines, Lines::Pipe) {
-                    quit = Exit::QuitAfterError;
+                    reason_of_quit = Exit::QuitAfterError;
                 }
             }
             // The run has ended.

@@ -138,7 +138,7 @@ impl Fault for Membership {
             before: BTreeSet::new(),
             joined: BTreeSet::new(),
             seen: None,
-            last: None,
+            last_voters: None,
             refusal: None,
             failed: None,
         };
@@ -157,7 +157,7 @@ struct MembershipAction {
     /// The evidence, once the change is complete.
     seen: Option<String>,
     /// The most recently observed voters.
-    last: Option<BTreeSet<NodeId>>,
+    last_voters: Option<BTreeSet<NodeId>>,
     /// The store's latest refusal to list or change its members.
     refusal: Option<String>,
     /// The error of the latest command. Commands are retried, because a busy store refuses them.
@@ -201,7 +201,8 @@ impl MembershipAction {
     }
 
     /// Reads the members, and requests the next change towards the voters `wanted`. Returns whether the
-    /// members already are as wanted.
+    /// members already are as wanted; the caller repeats this until they are. A new node is first added as
+    /// a learner, if the store has those, and is promoted by a later call.
     async fn reconcile(
         &mut self,
         ctx: &FaultContext<'_>,
@@ -210,7 +211,7 @@ impl MembershipAction {
         let Some((leader, Members { voters, learners })) = self.members(ctx).await else {
             return Ok(false);
         };
-        self.last = Some(voters.clone());
+        self.last_voters = Some(voters.clone());
 
         // Some stores allow only one learner, so learners come first. Voters are removed last, so that
         // the cluster never has fewer than necessary.
@@ -245,8 +246,8 @@ impl MembershipAction {
             // The requests were sent once, in `inject`. Any change at the remaining node
             // counts, because a careful store starts only one removal.
             (ChangeKind::Abandon, Some(stays)) => {
-                self.last = ctx.members(stays).await.ok().map(|members| members.voters);
-                Ok(self.last.as_ref().is_some_and(|last| *last != self.before))
+                self.last_voters = ctx.members(stays).await.ok().map(|members| members.voters);
+                Ok(self.last_voters.as_ref().is_some_and(|last| *last != self.before))
             }
             _ => self.reconcile(ctx, wanted).await,
         }
@@ -286,7 +287,7 @@ impl MembershipAction {
     }
 
     async fn describe_voters(&self, ctx: &FaultContext<'_>) -> String {
-        let now = self.last.clone().unwrap_or_default();
+        let now = self.last_voters.clone().unwrap_or_default();
         let mut text =
             format!("the voters are {}, before they were {}", names(&now), names(&self.before));
         if let Some(spare) = self.spare
@@ -345,7 +346,7 @@ impl Action for MembershipAction {
         loop {
             let is_complete = self.advance(ctx, &wanted).await?;
             // Removing a node that is not a voter succeeds at once, but has no effect.
-            if is_complete && self.last.as_ref() != Some(&self.before) {
+            if is_complete && self.last_voters.as_ref() != Some(&self.before) {
                 self.seen = Some(self.describe_voters(ctx).await);
                 period.end().await;
                 return Ok(());
@@ -361,20 +362,21 @@ impl Action for MembershipAction {
         // A member that is cut off cannot rejoin.
         ctx.await_other_faults().await;
 
-        // `restore_voters` overwrites these fields, but the evidence needs their values from before the
-        // heal. `refusal` is put back last, because the error for a timeout quotes the new one.
-        let last = self.last.clone();
-        let refusal = self.refusal.clone();
+        // The evidence is collected after the heal, but must describe the fault. So what `restore_voters`
+        // overwrites is saved here, and put back below.
+        let voters_under_fault = self.last_voters.clone();
+        let refusal_under_fault = self.refusal.clone();
 
         // A member may have to start, and then to copy all data.
         let timeout = ctx.timeouts().start + ctx.timeouts().settle;
         let restored = tokio::time::timeout(timeout, self.restore_voters(ctx)).await;
-        self.last = last;
+        self.last_voters = voters_under_fault;
         match restored {
             Ok(result) => result?,
+            // This error quotes the store's refusal of the heal, so that must still be in `self.refusal`.
             Err(_) => return Err(self.take_restore_error(timeout)),
         }
-        self.refusal = refusal;
+        self.refusal = refusal_under_fault;
 
         if let Some(spare) = self.spare {
             if ctx.process(spare).await.is_some() {
@@ -386,7 +388,7 @@ impl Action for MembershipAction {
     }
 
     async fn evidence(&self, _ctx: &FaultContext<'_>) -> Evidence {
-        match (&self.seen, &self.last) {
+        match (&self.seen, &self.last_voters) {
             (Some(seen), _) => Ok(seen.clone()),
             (None, Some(last)) => {
                 let last_is_before = *last == self.before;

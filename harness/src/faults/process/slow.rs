@@ -135,7 +135,8 @@ impl SlowAction {
         NodeChange::PauseSome(ProcessSample { probability, seed: Seed(self.rng.random()) })
     }
 
-    /// Waits for the end of one phase and records it. Returns whether the fault is still active.
+    /// The fault `slow` stops and resumes its victims in turn. Waits for the end of one such `phase`, and
+    /// adds it to the statistics for the evidence. Returns whether the fault is still active.
     async fn await_phase(
         &mut self,
         ctx: &FaultContext<'_>,
@@ -149,8 +150,8 @@ impl SlowAction {
         };
         let is_active = period.continues_after(length.duration()).await;
 
-        // The phase is confirmed if each victim that is checked is stopped or running, as the phase
-        // requires.
+        // The kernel confirms the phase if it shows the victims as stopped, or as running. Reading that
+        // takes time, so it is skipped where the evidence does not need it.
         let mut is_confirmed = true;
         for &node in ctx.victims {
             if self.needs_state_of(node, phase) {

@@ -134,11 +134,11 @@ struct NodeUpgrade {
     /// The exit status of that process, if it has exited.
     end: Option<ExitStatus>,
     /// The program that ran before the upgrade.
-    before: Option<Program>,
+    original: Option<Program>,
     /// The program that ran after the upgrade.
-    other: Option<Program>,
+    upgraded: Option<Program>,
     /// The program that ran after the downgrade.
-    after: Option<Program>,
+    downgraded: Option<Program>,
 }
 
 impl UpgradeAction {
@@ -149,12 +149,14 @@ impl UpgradeAction {
         node: NodeId,
         period: &mut ActivePeriod,
     ) -> anyhow::Result<()> {
-        let before = ctx.program(node).await;
+        let original = ctx.program(node).await;
         let process = ProcessSnapshot::take(ctx, &[node]).await;
 
         ctx.change(node, NodeChange::Terminate).await?;
         let end = ctx.exit(node).await;
-        self.upgrades.push(NodeUpgrade { node, process, end, before, other: None, after: None });
+        let upgrade =
+            NodeUpgrade { node, process, end, original, upgraded: None, downgraded: None };
+        self.upgrades.push(upgrade);
         if end.is_none() {
             // The node ignored SIGTERM, and two processes must not share a data directory.
             return Ok(());
@@ -164,7 +166,7 @@ impl UpgradeAction {
         period.continues_after(self.fault.down.duration()).await;
         ctx.change(node, NodeChange::Restart).await?;
         if let Some(upgrade) = self.upgrades.last_mut() {
-            upgrade.other = ctx.program(node).await;
+            upgrade.upgraded = ctx.program(node).await;
         }
         Ok(())
     }
@@ -211,7 +213,7 @@ impl Action for UpgradeAction {
                 restarted = restarted.and(ctx.change(upgrade.node, NodeChange::Restart).await);
             }
 
-            upgrade.after = ctx.program(upgrade.node).await;
+            upgrade.downgraded = ctx.program(upgrade.node).await;
             tokio::time::sleep(self.fault.apart.duration()).await;
         }
         restarted
@@ -230,7 +232,8 @@ impl Action for UpgradeAction {
 
 impl NodeUpgrade {
     /// Returns the evidence that this node restarted with another program, as the kernel reported it. With
-    /// `back`, the node must also have returned to its original program.
+    /// `back`, the node must also have returned to its original program. The error says what did not
+    /// happen.
     async fn evidence(&self, back: bool, ctx: &FaultContext<'_>) -> Evidence {
         let node = self.node;
         let restarts = evidence_of_restarts(&[(node, self.end)], &self.process, ctx).await?;
@@ -238,26 +241,26 @@ impl NodeUpgrade {
             return Err(format!("no process of {node} was found"));
         };
 
-        let (Some(before), Some(new)) = (&self.before, &self.other) else {
+        let (Some(old), Some(new)) = (&self.original, &self.upgraded) else {
             return Err(format!("the program of {node} could not be seen"));
         };
-        if before.path == new.path {
-            return Err(format!("{node} still runs {}", before.path));
+        if old.path == new.path {
+            return Err(format!("{node} still runs {}", old.path));
         }
 
-        let contents = if before.sha256 == new.sha256 {
+        let contents = if old.sha256 == new.sha256 {
             "the same contents".to_string()
         } else {
-            format!("sha256 {} -> {}", short_hash(before), short_hash(new))
+            format!("sha256 {} -> {}", short_hash(old), short_hash(new))
         };
-        let upgraded = format!("{restart}, {} -> {}, {contents}", before.path, new.path);
+        let evidence = format!("{restart}, {} -> {}, {contents}", old.path, new.path);
         if !back {
-            return Ok(upgraded);
+            return Ok(evidence);
         }
 
-        match &self.after {
-            Some(after) if after == before => Ok(upgraded + ", and back"),
-            Some(after) => Err(format!("{node} still runs {} after the downgrade", after.path)),
+        match &self.downgraded {
+            Some(program) if program == old => Ok(evidence + ", and back"),
+            Some(program) => Err(format!("{node} still runs {} after the downgrade", program.path)),
             None => Err(format!("{node} did not start again")),
         }
     }

@@ -131,8 +131,8 @@ impl DamageAction {
         self.compare(ctx).await
     }
 
-    /// Chooses the change that realizes the damage, and keeps the chosen byte in `self.byte`. Returns
-    /// `None` if there is too little data.
+    /// Returns the change to the node's files that does the planned damage, or `None` if there is too
+    /// little data. A flip and a truncation happen at a random byte, which is kept in `self.byte`.
     async fn choose_change(
         &mut self,
         ctx: &FaultContext<'_>,
@@ -142,17 +142,17 @@ impl DamageAction {
             Damage::Truncate(seed) => (ByteKind::Any, seed),
             Damage::Rollback(_) => return Ok(Some(DataChange::Rollback(self.pattern.clone()))),
         };
-        let minimum = match self.files.as_ref().and_then(Files::role) {
+        let min_bytes = match self.files.as_ref().and_then(Files::role) {
             // These files are written as a whole, and may be small.
             Some(FileRole::Snapshot | FileRole::Metadata) => 1,
             _ => BYTES_MIN,
         };
 
-        // The lowest three bits of the seed choose the bit, and the others choose the byte.
-        let bit = seed & 7;
-        let random = u64::from(seed >> 3);
+        // One seed chooses both the byte and one of its eight bits.
+        let bit = seed % 8;
+        let byte_seed = u64::from(seed / 8);
         let pattern = self.pattern.as_ref();
-        self.byte = StoredByte::choose(ctx, self.node, pattern, minimum, kind, random).await?;
+        self.byte = StoredByte::choose(ctx, self.node, pattern, min_bytes, kind, byte_seed).await?;
         let Some(StoredByte { file, offset, value }) = self.byte.clone() else { return Ok(None) };
 
         Ok(Some(match self.damage {

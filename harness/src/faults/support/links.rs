@@ -108,7 +108,8 @@ impl<'a> LinkSelection<'a> {
         format!("{node}{}{}", direction.unwrap_or_default(), self.scope.suffix())
     }
 
-    /// Validates the keys for a cluster of `nodes` nodes, except the selector.
+    /// Validates the keys with which a fault names its links, for a cluster of `nodes` nodes: either
+    /// `node`, with `direction` and `scope`, or a list in `links`. The value of `node` is not checked here.
     pub(crate) fn problems(&self, nodes: u16) -> Vec<Problem> {
         let has_node = self.node.is_some();
         let has_list = !self.links.is_empty();
@@ -190,8 +191,11 @@ pub(crate) fn has_duplicates<T: PartialEq>(listed: &[T]) -> bool {
     (1..listed.len()).any(|index| listed[..index].contains(&listed[index]))
 }
 
-/// Returns the links that match `direction` and `scope`, sorted and unique: those between nodes
-/// that `is_affected` accepts, and those between the victims and their clients.
+/// Returns the directed links on which a network fault acts, sorted and unique.
+///
+/// `scope` says which of two sorts count: the links between nodes for which `is_affected(from, to)` holds,
+/// and the links between the victims and their clients. A `direction` keeps only those that lead from a
+/// victim, or to one.
 pub(crate) fn select_links(
     nodes: &[NodeId],
     victims: &[NodeId],

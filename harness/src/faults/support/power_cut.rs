@@ -95,15 +95,18 @@ impl PowerCutAction {
         Ok(())
     }
 
-    /// Describes the data that the victims have lost. The error says that the fault had no effect, which is
-    /// so if a cut without a trigger found all data synced.
+    /// Returns phrases that describe the unsynced data that the victims have lost in the power cut. If
+    /// there was none, the fault had no effect, and the error says so, unless a trigger chose the moment of
+    /// the cut.
     async fn describe_losses(&self, ctx: &FaultContext<'_>) -> Result<Vec<String>, String> {
         let bytes = self.counters.total(ctx, |now| now.lost_bytes).await;
         let names = self.counters.total(ctx, |now| now.lost_names).await;
+        // In a torn write, some unsynced sectors survive.
         let kept = self.counters.total(ctx, |now| now.kept_sectors).await;
 
         let mut parts = Vec::new();
-        if bytes + names + kept == 0 {
+        let was_all_synced = bytes + names + kept == 0;
+        if was_all_synced {
             let nothing = "all data had been synced, so nothing was lost".to_string();
             // A trigger asks what a cut at that exact moment loses, and "nothing" is a valid result.
             if !self.is_triggered {

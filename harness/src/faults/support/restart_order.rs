@@ -17,15 +17,16 @@ pub(crate) fn describe(order: &[Selector]) -> String {
     if names.is_empty() { String::new() } else { format!(", first {}", names.join(" ")) }
 }
 
-/// Validates `order` for a fault on `victims` in a cluster of `nodes` nodes.
+/// Validates the key `order`, such as `[follower, follower, leader]`, for a cluster of `nodes` nodes. It
+/// says which of its `victims` a fault restarts first.
 pub(crate) fn problems(order: &[Selector], victims: &Selector, nodes: u16) -> Vec<Problem> {
     let is_name = |entry: &Selector| matches!(entry, Selector::Node(_));
     let is_valid = |entry: &Selector| is_name(entry) || Selector::ROLES.contains(entry);
 
     // Only `follower` may be repeated, because it selects another node each time.
-    let fixed: Vec<&Selector> =
+    let unrepeatable: Vec<&Selector> =
         order.iter().filter(|entry| **entry != Selector::Follower).collect();
-    let followers = order.len() - fixed.len();
+    let followers = order.len() - unrepeatable.len();
     // The cluster also has a leader, even if `order` does not list it.
     let nodes_needed = order.len().max(followers + 1);
 
@@ -34,7 +35,7 @@ pub(crate) fn problems(order: &[Selector], victims: &Selector, nodes: u16) -> Ve
         let message = "an entry of `order` must be `leader`, `follower` or a name such as `n2`";
         problems.push(Problem::at(&["order"], message));
     }
-    if has_duplicates(&fixed) {
+    if has_duplicates(&unrepeatable) {
         problems.push(Problem::at(&["order"], "a node is named twice"));
     }
     if nodes_needed > usize::from(nodes) {

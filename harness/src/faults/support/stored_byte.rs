@@ -87,8 +87,9 @@ pub(crate) struct StoredByte {
 }
 
 impl StoredByte {
-    /// Chooses a byte of this `kind` in the matching file with the most non-zero bytes. Returns `None` if
-    /// that file has fewer than `minimum` of them, or no such byte.
+    /// Chooses a byte of this `kind` in the data of `node`, for a fault to damage. Of the files that match
+    /// `pattern` it takes the one with the most non-zero bytes, since stores preallocate files with zeros.
+    /// Returns `None` if that file has fewer than `minimum` non-zero bytes, or no byte of this kind.
     pub(crate) async fn choose(
         ctx: &FaultContext<'_>,
         node: NodeId,
@@ -101,14 +102,14 @@ impl StoredByte {
 
         let mut fullest: Option<DataFile> = None;
         for name in names.into_iter().filter(|name| name.matches(pattern)) {
-            // The node was killed before this. If it survived, it may have deleted the file since the
-            // listing.
+            // The file may be gone since the listing, if the node has survived the kill before the damage.
             let Some(contents) = ctx.read_data(node, DataDir::Live, &name).await? else {
                 continue;
             };
             let file = spawn_blocking(move || DataFile::new(name, contents)).await?;
             let count = file.non_zero_bytes;
-            if count >= minimum && fullest.as_ref().is_none_or(|best| count > best.non_zero_bytes) {
+            let is_fullest = fullest.as_ref().is_none_or(|best| count > best.non_zero_bytes);
+            if count >= minimum && is_fullest {
                 fullest = Some(file);
             }
         }

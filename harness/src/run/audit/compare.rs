@@ -105,25 +105,27 @@ impl Comparison {
 
 impl ActiveRun<'_> {
     /// Prepares a comparison of the replicas: chooses the nodes, connects to them, and sets the time that
-    /// they get to agree. Convergence is measured from the time `healed`.
+    /// they get to agree. `settling` says whether the nodes have caught up with the log. Some runs also
+    /// measure convergence: the time from `healed` until the replicas agree.
     pub(super) async fn begin_comparison(
         &self,
         healed: Micros,
         settling: &Settling,
     ) -> anyhow::Result<Comparison> {
+        // In a sharded store, the owner of a key says which nodes have a replica of it.
         self.refresh_owners(&self.reads_of_all_data(Consistency::Linearizable)).await;
 
         let mut nodes = self.running_nodes().await;
-        let convergence = convergence_timeout(self.plan, &self.target);
-        if convergence.is_none()
-            && let Settling::Never { behind, .. } = settling
-        {
+        let time_to_converge = convergence_timeout(self.plan, &self.target);
+        let measures_convergence = time_to_converge.is_some();
+        if !measures_convergence && let Settling::Never { behind, .. } = settling {
             // Nodes that never caught up already fail the gate `settled`. Leave them out, so that the data
             // they lack is not also reported as a divergence.
             nodes.retain(|node| !behind.contains(node));
         }
-        let timeout = self.comparison_timeout(convergence, settling);
+        let timeout = self.comparison_timeout(time_to_converge, settling);
 
+        // Without local reads there are no clients, and nothing is compared.
         let reads = self.reads_of_all_data(Consistency::Local);
         let mut clients = Vec::new();
         if self.target.reads_locally() && !reads.is_empty() {
@@ -136,8 +138,8 @@ impl ActiveRun<'_> {
             clients,
             replicas: Replicas::new(&nodes, reads),
             rounds: Vec::new(),
-            is_converging: convergence.is_some(),
-            has_events: convergence.is_some(),
+            is_converging: measures_convergence,
+            has_events: measures_convergence,
             timeout,
             silence_timeout: timeout.max(self.settle_timeout()),
             clock: self.clock,
@@ -199,8 +201,9 @@ impl ActiveRun<'_> {
         comparison.rounds.push(round);
     }
 
-    /// Sends the reads with the indices `asked` to one node, and returns those answers that it gave itself.
-    /// Gives up after [`FAILURES_MAX`] failures in a row.
+    /// Sends the `reads` with the indices `asked` to the node of `client`, and returns its answers by
+    /// index. An answer after a redirect shows another node's replica, so it counts as a failure. Gives up
+    /// after [`FAILURES_MAX`] failures in a row.
     async fn read_locally(&self, client: &mut Worker, reads: &[Op], asked: &[usize]) -> Answers {
         let status = self.cluster.status();
         let mut answers = Answers::new();
@@ -208,9 +211,9 @@ impl ActiveRun<'_> {
 
         for &index in asked {
             let read = &reads[index];
-            // In a sharded store, the node may have no replica of the key.
-            let is_elsewhere = |key| status.borrow().is_no_replica(client.node(), key);
-            if read.keys().into_iter().any(is_elsewhere) {
+            // In a sharded store, the node may have no replica of the key. That is recorded as its answer.
+            let lacks_replica = |key| status.borrow().is_no_replica(client.node(), key);
+            if read.keys().into_iter().any(lacks_replica) {
                 answers.insert(index, client.skip_final_read(read));
                 continue;
             }

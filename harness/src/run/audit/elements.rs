@@ -98,38 +98,44 @@ impl ActiveRun<'_> {
         }
     }
 
-    /// Returns the requirements to read each element of a set's final lists by its key, and what they leave
-    /// out. Of a list with more than `key-reads` elements, an evenly spaced sample is read. Returns `None`
-    /// if the workload is no set, or the preflight has not tried such reads.
+    /// The workload `set` writes each element to a key of its own, and its final reads list only the
+    /// values. Returns the requirements that each listed element can also be read by its key, and for the
+    /// report which reads are left out. Of a list with more than `key-reads` elements, only a sample is
+    /// read.
+    ///
+    /// Returns `None` for other workloads, and if the preflight has not tried reads by key.
     pub(super) fn key_reads(&self, history: &History) -> Option<(Vec<Requirement>, KeyReads)> {
         let WorkloadSpec::Set(set) = &self.plan.workload else { return None };
         let limit = set.key_reads.unwrap_or(LIMIT);
-        let levels = self.readable_levels.lock().clone()?;
-        let keys: HashMap<Value, &Key> = writes(history).map(|(key, value)| (value, key)).collect();
+        // For each level of consistency at which the preflight could read a key: the nodes that served it.
+        let readers_by_level = self.readable_levels.lock().clone()?;
+        let key_of: HashMap<Value, &Key> =
+            writes(history).map(|(key, value)| (value, key)).collect();
 
         let mut requirements = Vec::new();
-        let mut extent = KeyReads::default();
+        let mut left_out = KeyReads::default();
         for list in self.final_lists(history) {
-            let Some(readers) = levels.get(&list.consistency) else {
-                extent.is_unsupported = true;
+            let Some(readers) = readers_by_level.get(&list.consistency) else {
+                left_out.is_unsupported = true;
                 continue;
             };
             if list.values.len() > limit as usize {
-                extent.limit = Some(limit);
+                left_out.limit = Some(limit);
             }
 
+            // Where a refusal also meets the requirement, the elements may never be read.
             let places = self.where_to_read(&list, readers);
             let may_be_refused = places.iter().any(|(_, refusals)| !refusals.are_excluded());
-            extent.is_unsupported |= may_be_refused;
+            left_out.is_unsupported |= may_be_refused;
 
-            for &key in evenly_spaced(list.values, limit).filter_map(|value| keys.get(value)) {
+            for &key in evenly_spaced(list.values, limit).filter_map(|value| key_of.get(value)) {
                 for (scope, refusals) in places.iter().cloned() {
                     let example = Op::Read { key: key.clone(), consistency: list.consistency };
                     requirements.push(Requirement { example, goal: Goal::Served(scope), refusals });
                 }
             }
         }
-        Some((requirements, extent))
+        Some((requirements, left_out))
     }
 
     /// Returns who must answer the reads of a list's elements, and how each may refuse.

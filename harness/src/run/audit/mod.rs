@@ -69,7 +69,8 @@ impl ActiveRun<'_> {
         self.clients.close_connections().await
     }
 
-    /// Compares the replicas, and reads all data.
+    /// Compares the replicas, and reads all data. The answers go into the history, for the checkers.
+    /// `settling` says whether the nodes have caught up with the log since the faults were `healed`.
     ///
     /// Replicas can agree while an acknowledged write still waits in a queue or a hint. If the store may
     /// answer with old data, both steps are therefore repeated until nothing is missing or time is up.
@@ -77,12 +78,14 @@ impl ActiveRun<'_> {
         let mut comparison = self.begin_comparison(healed, settling).await?;
         self.compare(&mut comparison).await;
 
-        // If the load ended before the cluster had recovered, run more of it and compare again. The
-        // convergence that the judge measures is that after the heal, so these rounds emit no events.
+        // If the load ended before the cluster had recovered, run more of it and compare again.
         if self.needs_more_load(settling).await? {
             self.resume_load().await?;
-            let again = self.begin_comparison(self.clock.now(), &Settling::NoPositions).await?;
-            comparison = again.without_events();
+            // It is not known which nodes have caught up with the new writes.
+            let unknown = Settling::NoPositions;
+            // The judge measures from events how long the replicas took to agree after the heal, so a
+            // second comparison must emit none.
+            comparison = self.begin_comparison(self.clock.now(), &unknown).await?.without_events();
             self.compare(&mut comparison).await;
         }
 
@@ -93,9 +96,11 @@ impl ActiveRun<'_> {
         }
 
         loop {
-            let is_last_round = self.is_late(&comparison) || !self.may_read_old_data();
+            // This is decided before the reads, so that the last ones begin after the time is up.
+            let may_repeat = !self.is_late(&comparison) && self.may_read_old_data();
             self.send_final_reads(&reads).await?;
-            if is_last_round || !self.final_state_fails().await? {
+            let must_repeat = may_repeat && self.final_state_fails().await?;
+            if !must_repeat {
                 return Ok(());
             }
 

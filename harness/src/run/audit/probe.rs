@@ -127,17 +127,47 @@ impl<'a> Prober<'a> {
         Err(first_miss.expect("a cluster has a node").into_record(requirement))
     }
 
-    /// Adapts the example of a requirement to the current data, so that it takes effect, and sends it.
+    /// Tries once whether `node` serves an operation like the example of `requirement`, with new values.
     async fn probe(&mut self, node: NodeId, requirement: &Requirement) -> Result<(), Miss> {
-        let consistency = Consistency::Linearizable;
         let mut op = requirement.example.clone();
         self.renew_values(&mut op);
 
-        match &mut op {
-            // These operations are only prepared here, and sent below.
+        match &op {
+            Op::Read { .. } if self.context.set.is_some() => self.probe_element(node, op).await,
+            Op::Enqueue { .. } | Op::Dequeue { .. } => self.probe_queue(node, op).await,
+            Op::Acquire { .. } | Op::Renew { .. } | Op::Release { .. } => {
+                self.probe_lock(node, requirement).await
+            }
+            Op::Watch { prefix, from, .. } => self.probe_watch(node, prefix, *from).await,
+            _ => {
+                self.make_effective(node, &mut op, requirement.scope()).await?;
+                match self.send(node, op).await {
+                    Ok(_) => Ok(()),
+                    // A node that has no replica of the key is right to say so.
+                    Err(miss) if miss.outcome.is_no_replica() => Ok(()),
+                    Err(miss) => Err(miss),
+                }
+            }
+        }
+    }
+
+    /// Makes sure that `op` will take effect when it is sent, by adapting it to the current data, or for a
+    /// delete by giving its key a value. An operation without effect proves nothing: even a read-only store
+    /// can report the mismatch of a compare-and-set.
+    ///
+    /// `scope` says what is under test: the key of `op`, or only its kind or a node, for which any key will
+    /// do.
+    async fn make_effective(
+        &mut self,
+        node: NodeId,
+        op: &mut Op,
+        scope: ProbeScope,
+    ) -> Result<(), Miss> {
+        let consistency = Consistency::Linearizable;
+        match op {
             Op::CompareAndSet { key, expect, value } => {
-                // An example that creates its key must do so again, unless this very key is under test.
-                let must_create = expect.is_none() && requirement.scope() != ProbeScope::Key;
+                // Without an expected value it creates its key, which is what such a probe is to test.
+                let must_create = expect.is_none() && scope != ProbeScope::Key;
                 let read = Op::Read { key: key.clone(), consistency };
                 match self.prepare(node, read).await? {
                     // The key exists by now, so the probe creates another one.
@@ -158,25 +188,9 @@ impl<'a> Prober<'a> {
             Op::Transaction(transfer) if !transfer.conditions.is_empty() => {
                 **transfer = self.empty_transfer(node, transfer).await?;
             }
-
-            // These have a probe of their own.
-            Op::Read { .. } if self.context.set.is_some() => {
-                return self.probe_element(node, op).await;
-            }
-            Op::Enqueue { .. } | Op::Dequeue { .. } => return self.probe_queue(node, op).await,
-            Op::Acquire { .. } | Op::Renew { .. } | Op::Release { .. } => {
-                return self.probe_lock(node, requirement).await;
-            }
-            Op::Watch { prefix, from, .. } => return self.probe_watch(node, prefix, *from).await,
             _ => {}
         }
-
-        match self.send(node, op).await {
-            Ok(_) => Ok(()),
-            // A node that has no replica of the key is right to say so.
-            Err(miss) if miss.outcome.is_no_replica() => Ok(()),
-            Err(miss) => Err(miss),
-        }
+        Ok(())
     }
 
     /// Writes a key unless a read shows that it has a value. A needless write could repair it.
@@ -216,17 +230,18 @@ impl<'a> Prober<'a> {
         Err(unserved_read(requirement, node, ProbeFailure::Differs(difference)))
     }
 
-    /// Checks that the read of `requirement` shows the `effect` of `write`, which the node `writer` has
-    /// acknowledged, and that the key has lost no element.
+    /// Tries once to read back a write of the audit, which the node `acknowledged_by` has served to meet
+    /// `write_requirement`. The read is the example of `requirement`. It must show the write's `effect`,
+    /// and of a list or a queue also the elements that were there before.
     async fn read_back(
         &mut self,
         effect: Effect,
-        writer: NodeId,
-        write: &Requirement,
+        acknowledged_by: NodeId,
+        write_requirement: &Requirement,
         requirement: &Requirement,
     ) -> Result<(), Unserved> {
         let read = &requirement.example;
-        let answered = self.send_first_to(writer, read.clone()).await;
+        let answered = self.send_first_to(acknowledged_by, read.clone()).await;
         let (node, answer) = answered.map_err(|miss| miss.into_record(requirement))?;
 
         let lost = self.context.written().lost_element(read.key(), &answer);
@@ -237,12 +252,12 @@ impl<'a> Prober<'a> {
             return Ok(());
         }
 
-        // Another write may rightly have replaced ours. Then write again, so that the next attempt can
-        // succeed. This attempt fails in any case.
+        // Our write may rightly have lost a conflict, or been replaced by a write of unknown outcome that
+        // arrived late. Then write again, so that the caller's next attempt can succeed.
         let may_be_replaced = self.context.has_conflicts
             || self.context.written().shows_late_write(read.key(), &answer);
         if may_be_replaced {
-            self.attempt(write).await?;
+            self.attempt(write_requirement).await?;
         }
         Err(unserved_read(requirement, node, ProbeFailure::WriteNotShown))
     }
@@ -310,8 +325,12 @@ impl<'a> Prober<'a> {
         self.send(node, Op::Release { lock, holder, token }).await.map(drop)
     }
 
-    /// Opens a watch and then makes a write, which the watch must show. The load would not notice a store
-    /// that never notifies an open watch, because its next watch finds the change anyway.
+    /// Tries once whether `node` notifies an open watch: opens one on `prefix`, and makes a write while it
+    /// is open. The load would not notice a store that fails to, because its next watch finds the change
+    /// anyway.
+    ///
+    /// The first attempt watches from the revision `from`. If the watch returns older events instead of the
+    /// write, the attempt fails, and the caller's next one begins after them.
     async fn probe_watch(&mut self, node: NodeId, prefix: &Key, from: u64) -> Result<(), Miss> {
         let wait_ms = self.watch_ms;
         let from = self.next_revisions.get(&node).copied().unwrap_or(from);
@@ -323,12 +342,11 @@ impl<'a> Prober<'a> {
         let Outcome::Ok(reply @ Reply::Watched(watched)) = &outcome else {
             return Err(Miss { op, node, outcome });
         };
-        match op.continuation(reply) {
-            // The next attempt at this node continues after the events of this one.
-            Some(Op::Watch { from, .. }) => _ = self.next_revisions.insert(node, from),
-            // The watch ended before the write, with nothing new. A store need not keep a watch open.
-            _ if !is_written => return Ok(()),
-            _ => {}
+        if let Some(Op::Watch { from: next_revision, .. }) = op.continuation(reply) {
+            self.next_revisions.insert(node, next_revision);
+        } else if !is_written {
+            // The watch returned nothing new, and ended before the write. A store need not keep it open.
+            return Ok(());
         }
 
         if watched.events.iter().any(|event| event.value == Some(value)) {
@@ -414,7 +432,8 @@ impl<'a> Prober<'a> {
         }
     }
 
-    /// Replaces the values that an operation writes with new ones.
+    /// Replaces the values that an operation writes with ones that were never written, so that a read can
+    /// tell this write from all others.
     fn renew_values(&self, op: &mut Op) {
         match op {
             // An element of a set is never written twice, so it needs a new key too.
@@ -436,6 +455,7 @@ impl<'a> Prober<'a> {
                     }
                 }
             }
+            // With its old request key, the store would take the operation for a repetition and skip it.
             Op::Once { request, op } => {
                 *request = RequestKey(self.new_value().0.unsigned_abs());
                 self.renew_values(op);

@@ -71,7 +71,7 @@ impl WrittenKeys {
             && op.is_acknowledged_write(outcome)
             && let Some(key) = self.0.get_mut(op.key())
         {
-            effect = key.apply(op, reply);
+            effect = key.record_acknowledged(op, reply);
             key.unread = effect.map(|effect| UnreadWrite { kind: op.kind(), node, effect });
         }
 
@@ -183,13 +183,18 @@ impl WrittenKey {
         }
     }
 
-    /// Updates the expected elements or sum of the key with an acknowledged write, and returns what a later
-    /// read must show. Returns `None` for accounts, logs and locks: the load keeps using those after the
-    /// faults, so the checkers already judge such writes.
-    fn apply(&mut self, write: &Op, reply: &Reply) -> Option<Effect> {
-        if let Reply::Dequeued(element) = reply {
-            self.elements.retain(|kept| Some(*kept) != *element);
-            return element.map(Effect::Dequeued);
+    /// Records that the store has acknowledged a `write` of the audit to this key. Returns what a later
+    /// read must show, or `None` if this write is not read back.
+    ///
+    /// Each value that the audit writes is greater than all before it. So after a write of 7, a read must
+    /// show at least 7: a greater value comes from a later write of the audit, and a smaller one is old.
+    fn record_acknowledged(&mut self, write: &Op, reply: &Reply) -> Option<Effect> {
+        if let Reply::Dequeued(dequeued) = reply {
+            // A dequeue that found the queue empty has changed nothing.
+            let element = (*dequeued)?;
+            // `elements` are those that a read of the queue must still return.
+            self.elements.remove(&element);
+            return Some(Effect::Dequeued(element));
         }
 
         match write {
@@ -206,9 +211,12 @@ impl WrittenKey {
             Op::Delete { .. } => Some(Effect::Deleted { final_value: self.final_value }),
             Op::Transaction(transaction) => match transaction.then[..] {
                 [Step::Append(_, value)] => Some(Effect::AtLeast(value)),
+                // The audit tests each list with a single append, and its transfers change no balance.
                 _ => None,
             },
-            Op::Once { op, .. } => self.apply(op, reply),
+            Op::Once { op, .. } => self.record_acknowledged(op, reply),
+            // The load keeps using its logs and locks after the faults, so the checkers already judge
+            // whether writes to them take effect.
             _ => None,
         }
     }

@@ -50,28 +50,30 @@ impl Replicas {
         })
     }
 
-    /// Stores the answers of a round in which each node was sent `asked` reads, and compares the latest
-    /// answers of all nodes. `round` is in the order of the nodes. A node that missed a read counts as
-    /// silent.
+    /// Stores the answers of one round of reads, and returns how much the nodes differ now. A round may
+    /// repeat only some of the reads; for the others, the earlier answers are compared.
+    ///
+    /// `round` has the answers of each node, in the order of the nodes. A node with fewer than `reads_sent`
+    /// answers counts as silent.
     pub(super) fn update(
         &mut self,
         round: Vec<Answers>,
-        asked: usize,
+        reads_sent: usize,
         took: Window,
     ) -> ReplicaComparison {
         let mut round = round.into_iter();
         let mut silent = Vec::new();
         let mut changed = false;
-        for (node, known) in &mut self.answers {
-            let answers = round.next().unwrap_or_default();
-            if answers.len() < asked {
+        for (node, stored_answers) in &mut self.answers {
+            let new_answers = round.next().unwrap_or_default();
+            if new_answers.len() < reads_sent {
                 silent.push(*node);
             }
-            for (index, answer) in answers {
-                if let Some(earlier) = known.get(&index) {
+            for (index, answer) in new_answers {
+                if let Some(earlier) = stored_answers.get(&index) {
                     changed |= has_changed(earlier, &answer, &self.reads[index]);
                 }
-                known.insert(index, answer);
+                stored_answers.insert(index, answer);
             }
         }
 

@@ -99,6 +99,21 @@ pub(super) fn of_nodes(history: &History, faults: Window) -> Vec<Requirement> {
 /// Returns a requirement for each key that the load has tried to change: it must accept the same kinds of
 /// write again.
 pub(super) fn of_keys(history: &History) -> Vec<Requirement> {
+    let writes = one_write_per_kind_and_key(history);
+
+    // A set has one key for each element, so an evenly spaced sample stands for all of them.
+    let step =
+        if history.header.kind == Kind::Set { writes.len().div_ceil(NEW_ELEMENTS) } else { 1 };
+    let chosen = writes.into_values().step_by(step.max(1));
+    chosen.map(|write| Requirement::without_refusals(ProbeScope::Key, write)).collect()
+}
+
+/// Returns one write of the load for each kind of write and each key: the last acknowledged one, or else
+/// the first that failed or has an unknown outcome.
+///
+/// The latter matter too. A write that a fault interrupted is the most likely one to leave its key locked.
+/// And if the store can no longer create keys, those keys appear only in refused writes.
+fn one_write_per_kind_and_key(history: &History) -> BTreeMap<(OpKind, &Key), Op> {
     let mut writes: BTreeMap<(OpKind, &Key), Op> = BTreeMap::new();
     for write in load(history).filter(|write| write.op.is_acknowledged_write(&write.outcome)) {
         for (key, op) in writes_by_key(&write.op) {
@@ -106,25 +121,19 @@ pub(super) fn of_keys(history: &History) -> Vec<Requirement> {
         }
     }
 
-    // Add the keys of writes that were not served, if the store has acknowledged their kind. A write that a
-    // fault interrupted is the most likely one to leave its key locked. And if the store can no longer
-    // create keys, those keys appear only in refused writes.
-    let kinds: BTreeSet<OpKind> = writes.keys().map(|(kind, _)| *kind).collect();
-    let unserved = load(history).filter(|write| !is_served(write));
-    for write in unserved.filter(|write| kinds.contains(&write.op.kind())) {
+    // The store may not support a kind of write that it has never acknowledged.
+    let supported_kinds: BTreeSet<OpKind> = writes.keys().map(|(kind, _)| *kind).collect();
+    let unserved = load(history).filter(|operation| !is_served(operation));
+    for write in unserved.filter(|operation| supported_kinds.contains(&operation.op.kind())) {
+        let is_outcome_unknown = matches!(write.outcome, Outcome::Info(_));
         for (key, op) in writes_by_key(&write.op) {
-            // Skip a refused write of several keys: a sharded store may refuse that combination by design.
-            if op.keys().len() == 1 || matches!(write.outcome, Outcome::Info(_)) {
+            // A failed write of several keys is left out: a sharded store may refuse it by design.
+            if op.keys().len() == 1 || is_outcome_unknown {
                 writes.entry((op.kind(), key)).or_insert(op);
             }
         }
     }
-
-    // A set has one key for each element, so an evenly spaced sample stands for all of them.
-    let step =
-        if history.header.kind == Kind::Set { writes.len().div_ceil(NEW_ELEMENTS) } else { 1 };
-    let chosen = writes.into_values().step_by(step.max(1));
-    chosen.map(|write| Requirement::without_refusals(ProbeScope::Key, write)).collect()
+    writes
 }
 
 /// Returns the requirements of [`of_keys`] for every node that has served such writes. Without one leader,
@@ -154,33 +163,38 @@ pub(super) fn readers(history: &History, faults: Window) -> BTreeSet<(NodeId, Op
     served
 }
 
-/// Returns a requirement for each combination of node, kind and key that last failed after the faults.
-/// All combinations would be too many, and these are the ones that the history gives a reason to doubt.
+/// Finds the operations that still failed after the faults, and requires their nodes to serve them now. For
+/// example, if the last read of `r3` at n2 came after the faults and timed out, n2 must serve a read of
+/// `r3`.
+///
+/// Trying every kind of operation on every key at every node would take too long, so the audit tries these.
 pub(super) fn of_last_failures(history: &History, faults: Window) -> Vec<Requirement> {
     let baseline = Baseline::before(history, faults.from);
     let last_operations = last_operations_after(history, faults.to);
-    let final_readers: BTreeSet<_> = last_operations
+    let served_in_final_reads: BTreeSet<(Option<NodeId>, OpKind)> = last_operations
         .iter()
         .filter(|operation| operation.is_final && operation.reply().is_some())
         .map(|read| (read.first_node(), read.op.kind()))
         .collect();
 
     let mut requirements = Vec::new();
-    for operation in last_operations {
+    for operation in last_operations.into_iter().filter(|operation| has_failed(operation)) {
         let Some(node) = operation.first_node() else { continue };
         let kind = operation.op.kind();
-        if is_served(operation) || operation.outcome.is_not_offered() || is_stream(kind) {
+        // Watches and polls have requirements of their own, which begin where the final reads ended.
+        if is_stream(kind) {
             continue;
         }
 
-        // The node must serve the operation if it served similar ones before the faults, or a final read of
-        // this kind.
-        let must_serve = baseline.served_like(node, &operation.op)
-            || final_readers.contains(&(Some(node), kind));
-        if !must_serve {
+        // Many followers serve nothing by design, so the node must have shown that it serves such
+        // operations.
+        let is_known_to_serve = baseline.served_like(node, &operation.op)
+            || served_in_final_reads.contains(&(Some(node), kind));
+        if !is_known_to_serve {
             continue;
         }
 
+        // A refusal that healthy nodes give too, such as "not the leader", is no reason to try again.
         let requirement = baseline.requirement(node, &operation.op);
         if !requirement.refusals.allow(&operation.outcome) {
             requirements.push(requirement);
@@ -246,27 +260,26 @@ struct Baseline {
 }
 
 impl Baseline {
-    /// Collects what each node served, and which refusals were usual, before `first_fault`. Only
-    /// `of_all_times` covers the whole history.
+    /// Learns from the load before `first_fault` how healthy nodes answer: what each node serves, and which
+    /// refusals are usual, such as "not the leader". A refusal is usual if some node gave it to at least
+    /// one in [`USUAL_ONE_IN`] of the operations of one kind that it answered.
     fn before(history: &History, first_fault: Micros) -> Baseline {
-        let mut baseline = Baseline::default();
+        // The refusals of the whole run are the fallback if too little was sent before the first fault.
+        let mut baseline = Baseline { of_all_times: all_refusals(history), ..Baseline::default() };
         let mut refusal_counts = BTreeMap::<_, usize>::new();
 
-        for operation in of_clients(history).filter(|operation| is_answered(operation)) {
+        for operation in load(history).filter(|operation| is_answered(operation)) {
             let Some(node) = operation.first_node() else { continue };
-            let node_and_kind = (node, operation.op.kind());
-            let reason = refusal(&operation.outcome);
-            baseline.of_all_times.entry(node_and_kind).or_default().extend(reason.cloned());
-
             let is_before_faults = operation.completed.is_some_and(|end| end.at < first_fault);
-            if operation.is_final || !is_before_faults {
+            if !is_before_faults {
                 continue;
             }
 
+            let node_and_kind = (node, operation.op.kind());
             *baseline.answered.entry(node_and_kind).or_default() += 1;
             if is_served(operation) {
                 baseline.add_served(node, &operation.op);
-            } else if let Some(reason) = reason {
+            } else if let Some(reason) = refusal(&operation.outcome) {
                 let is_read = operation.op.is_read();
                 *refusal_counts.entry((node_and_kind, is_read, reason)).or_default() += 1;
             }
@@ -347,26 +360,36 @@ impl Baseline {
     }
 }
 
-/// Returns the last served operation of each kind, as models for the probes. A compare-and-set that creates
-/// its key counts as a kind of its own, since stores have other code for it. Streams continue where the
-/// final reads ended: a watch after the last event, and a poll of each log at its last message.
+/// Returns the reasons with which each node has refused each kind of operation in the whole history. The
+/// set is empty if the node has answered such operations, and refused none.
+fn all_refusals(history: &History) -> BTreeMap<(NodeId, OpKind), BTreeSet<Reason>> {
+    let mut refusals = BTreeMap::<_, BTreeSet<Reason>>::new();
+    for operation in of_clients(history).filter(|operation| is_answered(operation)) {
+        let Some(node) = operation.first_node() else { continue };
+        let reasons = refusals.entry((node, operation.op.kind())).or_default();
+        reasons.extend(refusal(&operation.outcome).cloned());
+    }
+    refusals
+}
+
+/// Returns an example of each kind of operation that the store has served, for the audit to send again.
+/// Except for polls and watches, that is the last successful one of the load.
 fn examples(history: &History) -> Vec<Op> {
-    // The key is the kind and, for a poll, its log.
+    // Keyed by the kind and, for a poll, its log. A later example replaces an earlier one.
     let mut examples = BTreeMap::new();
     let mut creation = None;
 
     for operation in &history.operations {
         let Some(reply) = operation.reply() else { continue };
         let kind = operation.op.kind();
-        // The example of a watch is a final read, and that of the other kinds is from the load.
-        let is_example =
-            if kind == OpKind::Watch { operation.is_final } else { !operation.is_final };
 
         match (&operation.op, reply) {
+            // A compare-and-set that creates its key is a kind of its own: stores have other code for it.
             (Op::CompareAndSet { expect: None, .. }, Reply::Compared { swapped: true, .. }) => {
                 creation = Some(operation.op.clone());
             }
             (Op::CompareAndSet { expect: None, .. }, _) => {}
+            // A poll begins at the last message that the final reads saw, so it must return something.
             (Op::Poll { log, .. }, Reply::Polled(messages)) => {
                 if operation.is_final
                     && let Some(last) = messages.last()
@@ -375,7 +398,11 @@ fn examples(history: &History) -> Vec<Op> {
                     examples.insert((kind, Some(log)), poll);
                 }
             }
-            (op, _) if is_example => {
+            // The last watch of the final reads begins after the old events, so it waits for a new one.
+            (watch, _) if kind == OpKind::Watch && operation.is_final => {
+                examples.insert((kind, None), watch.clone());
+            }
+            (op, _) if kind != OpKind::Watch && !operation.is_final => {
                 examples.insert((kind, None), op.clone());
             }
             _ => {}
@@ -398,7 +425,6 @@ fn writes_by_key(write: &Op) -> Vec<(&Key, Op)> {
     }
 }
 
-/// Streams are probed at their ends, and for each key anyway.
 fn is_stream(kind: OpKind) -> bool {
     matches!(kind, OpKind::Watch | OpKind::Poll)
 }
@@ -425,6 +451,12 @@ fn is_strong_read(op: &Op) -> bool {
 fn is_served(operation: &Operation) -> bool {
     let outcome = &operation.outcome;
     operation.reply().is_some() || outcome.is_unmet_condition() || outcome.is_no_replica()
+}
+
+/// Returns whether an operation was not served. One for which the description has no request was never
+/// sent, so it does not count.
+fn has_failed(operation: &Operation) -> bool {
+    !is_served(operation) && !operation.outcome.is_not_offered()
 }
 
 fn is_answered(operation: &Operation) -> bool {

@@ -56,26 +56,26 @@ async fn work<R, C: Attempt<R>>(
     timeout: &impl Fn() -> Duration,
 ) {
     let take_next = || queue.lock().pop_front();
-    // The time since this client's last success.
-    let mut lost_time = Duration::ZERO;
+    let mut time_without_success = Duration::ZERO;
 
     while let Some(PendingRequest { request, last_failure }) = take_next() {
         let began = Instant::now();
         let Err(failure) = client.attempt(&request).await else {
-            lost_time = Duration::ZERO;
+            time_without_success = Duration::ZERO;
             continue;
         };
         queue.lock().push_back(PendingRequest { request, last_failure: Some(failure) });
 
-        // `lost_time` does not include this attempt yet: only one that began after the timeout shows that
-        // the store did not recover in time.
-        if lost_time >= timeout() {
+        // The time of this attempt is added only afterwards: the client gives up when an attempt fails that
+        // began after the timeout, because only that shows that the store did not recover in time.
+        if time_without_success >= timeout() {
             return;
         }
-        if last_failure.is_some() {
+        let has_failed_before = last_failure.is_some();
+        if has_failed_before {
             tokio::time::sleep(PAUSE).await;
         }
-        lost_time += began.elapsed();
+        time_without_success += began.elapsed();
     }
 }
 

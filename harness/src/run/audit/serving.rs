@@ -57,8 +57,9 @@ struct Stages {
 }
 
 impl ActiveRun<'_> {
-    /// Finds out whether the healed cluster serves again. Repeats a probe for each requirement, until it is
-    /// met or time is up.
+    /// Finds out whether the healed cluster serves again what it served in the load. Each requirement, such
+    /// as "n2 serves reads", is tested with an operation, its probe, until it is met or time is up. The
+    /// requirements come in stages, and the first stage that fails ends the probing.
     pub(super) async fn probe_serving(&self, settling: &Settling) -> anyhow::Result<Serving> {
         if let Settling::Never { .. } = settling {
             return Ok(Serving::Skipped("the cluster did not settle".to_string()));
@@ -70,12 +71,13 @@ impl ActiveRun<'_> {
             return Ok(Serving::Skipped("no operation of the load succeeded".to_string()));
         }
 
+        // If the operator's own failover may remove a node for good, only the remaining nodes must serve.
         if self.may_lose_nodes() {
             stages.keep_only(&self.running_nodes().await);
         }
 
-        // Do not probe final reads that nodes answered differently if a lost write or a divergence already
-        // explains that.
+        // `differences` repeats the final reads that nodes answered differently. If the checkers already
+        // find a lost write or a divergence, that is the explanation, and it is not reported twice.
         if !stages.differences.is_empty() && self.final_state_fails().await? {
             stages.differences.clear();
         }
@@ -88,7 +90,8 @@ impl ActiveRun<'_> {
             return Ok(failed);
         }
 
-        // A probe that succeeds when it is repeated does not make up for its earlier, wrong answer.
+        // All requirements were met in the end, but a probe may have read old data on the way. That counts
+        // if the store promises current reads, and the checkers find no violation that explains it.
         if let Some(stale) = context.stale_read.get()
             && self.expects_current_reads(&history)
             && !self.final_state_fails().await?
@@ -96,7 +99,7 @@ impl ActiveRun<'_> {
             return Ok(Serving::Stale(stale.clone()));
         }
 
-        // Only the reads were probed, which is too little to say that the cluster serves.
+        // If the audit may not write, it has probed only reads, which do not show that the cluster serves.
         if !self.may_write() {
             return Ok(Serving::Skipped("the description says `final-write: false`".to_string()));
         }
@@ -129,11 +132,13 @@ impl ActiveRun<'_> {
         ControlFlow::Continue(())
     }
 
-    /// Derives from the history what must be probed.
+    /// Derives from the history what the healed cluster must serve. That depends on the purpose of the run:
     ///
-    /// Only a test gets all stages. A canary gets no probes of keys, which its expected anomaly may block.
-    /// Neither it nor a control gets probes of single nodes, since a control may take a node out of service
-    /// to protect its data.
+    /// - In every run, some node must serve each kind of operation.
+    /// - Each key must accept writes, except in a canary, whose store is broken on purpose and may block
+    ///   keys.
+    /// - Only an ordinary test has the other requirements, above all those on single nodes. In the control
+    ///   of a canary, the store may rightly take a node out of service to protect its data.
     fn requirements(&self, history: &History) -> Stages {
         let mut stages = Stages { kinds: requirements::of_kinds(history), ..Stages::default() };
         if self.plan.purpose != Purpose::Canary {
@@ -149,11 +154,13 @@ impl ActiveRun<'_> {
             stages.add_comparisons(&FinalAnswers::from_history(history));
         }
 
-        if let Some((elements, extent)) = self.key_reads(history) {
+        // The elements of a set must be readable by their keys.
+        if let Some((elements, left_out)) = self.key_reads(history) {
             stages.elements = elements;
-            stages.key_reads = Some(extent);
+            stages.key_reads = Some(left_out);
         }
 
+        // Without a single leader, a key can be blocked at one node only.
         if !self.target.description().general.leaders.is_one() {
             stages.keys_at_nodes = requirements::of_keys_at_each_node(history, faults);
         }

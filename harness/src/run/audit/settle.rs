@@ -67,11 +67,13 @@ impl ActiveRun<'_> {
         Settling::Never { behind: behind.into_iter().collect(), why: reasons.join(", ") }
     }
 
-    /// Waits for three things in turn: all replicas are open, the cluster is ready, and every node has
-    /// applied what was committed by then.
+    /// Waits for three things in turn: each group has as many replicas as `before` the load, the cluster is
+    /// ready, and every node has applied what was committed by then. Returns how long that took, or which
+    /// nodes stayed behind. If the nodes report no log positions, the third step is left out.
     async fn await_settled(&self, before: &ClusterStatus) -> Settling {
         let convergence = convergence_timeout(self.plan, &self.target).unwrap_or_default();
         let limit = self.settle_timeout().max(Duration::from_micros(convergence.0));
+        // The same moment on two clocks: that of the run's events, and that of the status polls.
         let healed = self.clock.now();
         let began = Instant::now();
         let settled_at = |at: Micros| Settling::After(Micros(at.0.saturating_sub(healed.0)));
@@ -82,8 +84,8 @@ impl ActiveRun<'_> {
 
         let ready_since = self.await_stable(limit, |status| status.since(began).is_ready()).await;
 
-        // The goals are the commit indices of this moment. They must not move, because stores keep
-        // committing entries of their own.
+        // The nodes must reach the commit indices of this moment. They might never reach the latest ones,
+        // because stores keep committing entries of their own.
         let when_ready = status.borrow().clone();
         let goals = when_ready.commit_indices();
         let Some(ready_since) = ready_since else { return self.unsettled(&goals).await };

@@ -146,7 +146,8 @@ fn stays_inside(name: &str) -> bool {
     !name.is_empty() && components.all(|part| matches!(part, Component::Normal(_)))
 }
 
-/// Refuses duplicate parts, parts of different suites, and parts that tested different programs.
+/// Checks that these results of `run --part I/N` can be merged. Refuses duplicate parts, parts of different
+/// suites, and parts that tested different programs.
 fn check_compatible(parts: &[StoredPart]) -> Result<(), Diagnostic> {
     let first = &parts[0];
     let mut parts_by_number = BTreeMap::new();
@@ -167,8 +168,8 @@ fn check_compatible(parts: &[StoredPart]) -> Result<(), Diagnostic> {
 
         for target in part.summary.runs.iter().map(|run| &run.target) {
             let entry = programs.entry((&target.name, &target.settings));
-            let (earlier, expected) = entry.or_insert_with(|| (part, find_program(target)));
-            check_equal(earlier, expected, part, &find_program(target))?;
+            let (first_part, first_program) = entry.or_insert_with(|| (part, find_program(target)));
+            check_equal(first_part, first_program, part, &find_program(target))?;
         }
     }
     Ok(())

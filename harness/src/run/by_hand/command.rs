@@ -54,7 +54,7 @@ pub fn names() -> impl Iterator<Item = &'static str> {
 impl FromStr for Command {
     type Err = String;
 
-    /// The error says what was expected.
+    /// Parses a line that the user typed at the prompt of `cluster up`. The error says what was expected.
     fn from_str(line: &str) -> Result<Command, String> {
         let words: Vec<&str> = line.split_whitespace().collect();
         let get = |node, key, consistency| {

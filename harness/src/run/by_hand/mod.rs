@@ -58,7 +58,8 @@ pub(super) enum End {
 }
 
 impl ActiveRun<'_> {
-    /// Executes commands until `check`, `quit` or a signal.
+    /// Executes the commands that the user types in `cluster up`, in place of a load, until `check`, `quit`
+    /// or a signal. `unfinished` is kept current, so that the caller can heal the faults however this ends.
     pub(super) async fn execute_commands(
         &self,
         by_hand: &ByHand,

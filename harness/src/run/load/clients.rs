@@ -215,7 +215,8 @@ impl Worker {
         self.client.redirected_to().is_some_and(|other| other != self.node)
     }
 
-    /// Executes and records one operation.
+    /// Sends one operation to the store, records its invocation and its completion in the history, and
+    /// returns its outcome.
     pub(crate) async fn call(&mut self, op: &Op, origin: Origin) -> Outcome {
         // In a sharded store, keep the known owners of the load's keys up to date.
         let is_load = matches!(origin, Origin::Load(_));
@@ -224,7 +225,9 @@ impl Worker {
         }
 
         self.pool.recorder.invoke(self.id, self.node, origin, op);
-        let forwarded = self.forwarded_bytes();
+        // The client reaches each node through a proxy, whose byte count shows whether a request went
+        // there.
+        let bytes_before = self.forwarded_bytes();
         let began = Instant::now();
         let mut outcome = match origin {
             Origin::Final => self.client.call_final(op).await,
@@ -233,10 +236,11 @@ impl Worker {
 
         // After an unknown outcome the connection is replaced. If closing it shows that the request never
         // reached the node, the outcome becomes a definite failure.
-        let route = self.route(&forwarded, &outcome);
+        let route = self.route(&bytes_before, &outcome);
         let must_reconnect = matches!(outcome, Outcome::Info(_));
         if must_reconnect {
-            let may_have_arrived = self.disconnect(route.node, forwarded[&route.node], began).await;
+            let may_have_arrived =
+                self.disconnect(route.node, bytes_before[&route.node], began).await;
             if !may_have_arrived {
                 outcome = Outcome::Fail(Reason::new(Reason::NOT_SENT));
             }

@@ -127,8 +127,9 @@ impl Load {
     }
 }
 
-/// Runs one client. It reports when it is free, and executes one operation for each turn that it receives.
-/// A turn carries the time for which its request has waited for a free client.
+/// Runs the client with the index `slot` until the load ends. It `reports` to the dispatcher when it is
+/// free, and executes one operation for each turn that it gets back. A turn carries the time for which its
+/// request has waited for a free client.
 async fn work(
     slot: usize,
     mut worker: Worker,
@@ -144,6 +145,8 @@ async fn work(
     loop {
         report(WorkerState::Free(slot));
         let Some(waited) = turns.recv().await else { return };
+
+        // If followers refuse operations, some clients move to the leader: always, or after a failure.
         if let Some(leader) = router.destination(slot, has_failed)
             && let Err(error) = worker.move_to(leader).await
         {
@@ -170,6 +173,7 @@ async fn work(
         generator.lock().completed(id, &op, &outcome);
         router.observe(worker.node(), &op, &outcome);
 
+        // An unmet condition, such as the mismatch of a compare-and-set, is a proper answer of the node.
         has_failed = matches!(outcome, Outcome::Fail(_)) && !outcome.is_unmet_condition();
         if has_failed {
             router.back_off(slot, worker.node()).await;
@@ -204,9 +208,9 @@ impl Arrivals {
     }
 }
 
-/// Generates requests at random times, however fast the store answers, and gives each arrival to a free
-/// client. Those that wait too long for one are dropped and counted in `shed`. After the end it only drains
-/// the queue.
+/// Lets requests arrive at random times until `arrivals.end`, however fast the store answers. Each waits in
+/// a queue for a free client, or is dropped after `arrivals.queue_timeout` and counted in `shed`. Clients
+/// report in `states` when they are free, and get a request through their entry in `turns`.
 async fn open_loop(
     turns: &[mpsc::Sender<Micros>],
     states: &mut mpsc::UnboundedReceiver<WorkerState>,

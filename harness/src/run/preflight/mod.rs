@@ -59,24 +59,29 @@ impl ActiveRun<'_> {
         }
     }
 
-    /// Runs the trials that this workload needs: short scripts of operations, each with its expected
-    /// answer.
+    /// Checks before the load that the store answers the operations of this workload as expected. Each
+    /// trial is a short script of probes: operations with their expected answers. Fails if a trial never
+    /// succeeds.
     async fn try_operations(&self) -> anyhow::Result<()> {
         let target = &self.target;
         let replicas = self.replicas();
         let reads_locally = target.reads_locally() && !replicas.is_empty();
         let mut usage = Usage::for_workload(&self.plan.workload, self.plan.seed, reads_locally);
+        // A description is either shipped with the harness, or the user's own.
         usage.is_shipped = self.plan.target.own.is_none();
 
         let connect = |node| self.clients.direct(node);
-        // The runner numbers its keys from attempt 1, because attempt 0 is used below.
-        let mut runner = Runner::new(&connect, target.client_nodes(), replicas, &usage, 1);
+        // Each attempt at a trial has its own keys, named after its number. The loop below uses number 0.
+        let first_attempt = 1;
+        let mut runner =
+            Runner::new(&connect, target.client_nodes(), replicas, &usage, first_attempt);
 
         for trial in TRIALS.iter().filter(|trial| (trial.is_needed)(&usage)) {
             let probes = (trial.script)(&Scratch { usage: &usage, attempt: 0 });
             self.require_local_reads(&probes)?;
 
-            // If the workload would later see the writes of the trial, send only its reads.
+            // If the store ignores keys, as with a single counter, the workload would later see the writes
+            // of the trial. Then only its reads are sent.
             let result = if self.would_be_visible(&probes) {
                 runner.send_all(reads_of(probes), self.trial_limit()).await
             } else {
@@ -89,6 +94,7 @@ impl ActiveRun<'_> {
         if !usage.is_shipped {
             self.await_replication(&runner.local_reads).await;
         }
+        // The audit of a set needs to know which nodes can read an element by its key.
         self.try_key_reads(runner.last_write).await;
         Ok(())
     }

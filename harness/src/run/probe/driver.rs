@@ -31,8 +31,9 @@ pub struct Defect {
     pub log: String,
 }
 
-/// Starts a driver and sends it requests, for `node` or else for a closed port. Returns the lines of the
-/// report, or the driver's [`Defect`]. The outer error means that the checks could not run.
+/// Checks the driver that `command` starts: has it send operations to `node`, or without one to a closed
+/// port. Returns the lines of the report, or the driver's [`Defect`]. The outer error means that the checks
+/// could not run.
 pub fn probe(
     pool: &Pool,
     command: &[String],
@@ -53,7 +54,10 @@ pub fn probe(
             None => without_node(&driver).await,
         };
         // If the driver exited or violated the protocol, that is the defect, whatever the checks say.
-        let checks = driver.fault().map_or(checks, Err);
+        let checks = match driver.fault() {
+            Some(fault) => Err(fault),
+            None => checks,
+        };
 
         driver.stop().await;
         let log = std::fs::read_to_string(directory.path().join("driver.log")).unwrap_or_default();
@@ -125,8 +129,11 @@ async fn call_closed_port(
     }
 }
 
-/// Runs every preflight trial once, and measures the latency. A wrong answer is a defect. An error is one
-/// only if no trial passes, because a driver need not support every operation.
+/// Checks a driver against a running `node` with every trial of the preflight, a short script of operations
+/// with known answers, and measures the latency. Returns the lines of the report, or the driver's defect.
+///
+/// A wrong answer is always a defect. An error is a defect only if no trial passes, because a driver need
+/// not support every operation.
 async fn with_node(driver: &Arc<Driver>, node: SocketAddr) -> Result<Vec<String>, String> {
     let usage = Usage::unknown();
     let connect = |_| driver.client(node, TIMEOUT);

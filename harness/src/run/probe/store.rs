@@ -45,7 +45,9 @@ const STATUS_FIELDS: [(&str, &[&str]); 5] = [
 /// Each key of the description that was searched for, with its JSON pointer if it was found.
 pub type Pointers = Vec<(&'static str, Option<String>)>;
 
-/// Starts the store that `target` describes, and adds the JSON pointers that it finds to `target`.
+/// Completes the description `target` for `splitbrain init`. Starts the store, finds out where its
+/// responses have the value that was read and the fields of the status, and adds these JSON pointers to
+/// `target`. Returns what was searched for and what was found.
 pub fn probe(pool: &Pool, target: &mut Json) -> anyhow::Result<Pointers> {
     let plan = plan_without_faults(target)?;
     let targets = Targets::open(std::slice::from_ref(&plan), 1)?;
@@ -63,7 +65,8 @@ pub fn probe(pool: &Pool, target: &mut Json) -> anyhow::Result<Pointers> {
         prompt: None,
     };
 
-    // The inspection begins when the cluster is ready, and stops it afterwards, even after an error.
+    // The two futures run side by side. `cluster` sends its endpoints when it is ready, and serves until
+    // `inspection` stops it, which that does even after an error.
     let (ready, endpoints) = oneshot::channel();
     let cluster = serve(&plan, context, Box::new(|nodes| drop(ready.send(nodes.to_vec()))));
     let inspection = async {
@@ -160,8 +163,10 @@ async fn find_value_pointer(
     }
 }
 
-/// Searches the status of `node` for the [`STATUS_FIELDS`], and adds their pointers to `target`. If there
-/// are several `nodes` and all claim to lead, `target` gets `leaders: many` instead.
+/// Guesses from their names where the status of `node` has the [`STATUS_FIELDS`], such as the leader and
+/// the epoch. Adds the JSON pointers that it finds to the description `target`, and returns them.
+///
+/// If there are several `nodes` and all claim to lead, `target` gets `leaders: many` and no pointers.
 async fn inspect_status(
     client: &reqwest::Client,
     node: &Endpoint,
@@ -177,9 +182,9 @@ async fn inspect_status(
     }
 
     let mut all_lead = nodes.len() > 1;
-    for node in nodes {
-        let status = call(client, node, &target["status"], "").await.unwrap_or_default();
-        all_lead &= claims_to_lead(node, &status, &fields);
+    for member in nodes {
+        let response = call(client, member, &target["status"], "").await.unwrap_or_default();
+        all_lead &= claims_to_lead(member, &response, &fields);
     }
     if all_lead {
         target["leaders"] = json!("many");

@@ -144,7 +144,8 @@ impl<'a> Campaign<'a> {
                 return Ok(());
             }
 
-            // After the budget no run starts. Those in progress get some overtime, and are then cut short.
+            // After the budget no run starts. Those in progress get some overtime, and are then cut short,
+            // unless no run has ended yet.
             let deadline = budget.saturating_add(budget / OVERTIME_DIVISOR);
             if self.has_results() && self.elapsed() >= deadline {
                 queue.stop();
@@ -231,8 +232,9 @@ impl<'a> Campaign<'a> {
         names.find(|name| !is_used(name)).expect("the names never end")
     }
 
-    /// Lets the strategy assess a job that has ended, logs its trial, and lets the strategy react to that.
-    /// A job that was cut short is discarded instead, unless it has already shown a failure.
+    /// Handles a run that has ended: lets the strategy assess it, appends it to the log as a [`Trial`], and
+    /// returns whether the strategy wants to go on. A run that the budget or a signal has cut short is
+    /// discarded instead, unless it has already shown a failure.
     fn finish(
         &mut self,
         job: FinishedJob,
@@ -245,8 +247,9 @@ impl<'a> Campaign<'a> {
         let record = job.record?;
 
         // Even an unfinished run can prove a violation or a crash, or show that a node did not come back.
-        let has_stuck_node = record.faults.iter().any(|fault| fault.failure.is_some());
-        if is_cut_short && record.result != RunResult::Fail && !has_stuck_node {
+        let has_failed_in_fault = record.faults.iter().any(|fault| fault.failure.is_some());
+        let shows_failure = record.result == RunResult::Fail || has_failed_in_fault;
+        if is_cut_short && !shows_failure {
             self.cut_short += 1;
             job.directory.remove()?;
             return Ok(Next::Continue);

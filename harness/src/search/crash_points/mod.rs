@@ -158,19 +158,22 @@ impl<'a> Sweep<'a> {
         self.conclude(&campaign, &rows, &crashes, trials.len(), gaps)
     }
 
-    /// Writes the summary and the pages of the findings. `trials` is the number of planned trials.
+    /// Ends a sweep over crash points: writes the summary and the pages of the findings, and returns the
+    /// report. Its runs were the recordings, which found the points in `rows`, and the trials, which each
+    /// tried one of the `crashes` at one point. `gaps` is what the sweep did not cover.
     fn conclude(
         &self,
         campaign: &Campaign<'_>,
         rows: &[Row],
         crashes: &[Crash],
-        trials: usize,
+        planned_trials: usize,
         gaps: Gaps,
     ) -> anyhow::Result<SweepReport> {
         let Campaign { batch, log, .. } = campaign;
 
-        // A serious gap counts as one planned run that is missing, so that the summary cannot pass.
-        let planned = self.recordings.len() + trials + usize::from(gaps.is_serious);
+        // A summary with fewer runs than planned cannot pass, so a serious gap counts as one more planned
+        // run.
+        let planned = self.recordings.len() + planned_trials + usize::from(gaps.is_serious);
         let summary = batch.conclude(campaign.records.clone(), planned)?;
         let findings = findings::from_log(log, &batch.directory);
         findings::write_pages(&findings, &summary.runs, &batch.directory);
@@ -219,22 +222,25 @@ impl<'a> Sweep<'a> {
     }
 
     /// Returns the kinds of crash that this target allows on this machine, and notes in `gaps` why the others
-    /// are left out.
+    /// are left out. A serious gap keeps the sweep from passing.
+    ///
+    /// The crashes that lose power need a file layer under the store's data, which drops what was not
+    /// synced.
     fn crashes(&self, gaps: &mut Gaps) -> Vec<Crash> {
         let variant = &self.subject.variants[0];
         let description = &variant.description;
 
-        // A loss of power is one of these faults. They need the file layer, which can drop unsynced data.
-        let refused = ["disk-loss", "disk-torn"]
+        // A description rules out a loss of power by refusing one of the faults that simulate it.
+        let why_no_power_loss = ["disk-loss", "disk-torn"]
             .into_iter()
             .find_map(|kind| description.general.refuses.get(kind));
-        if let Some(why) = refused {
+        if let Some(why) = why_no_power_loss {
             gaps.notes.push(format!("Loss of power was not tried: {why}."));
         }
 
         let mut crashes = Vec::new();
         for crash in Crash::ALL {
-            if refused.is_some() && crash.needs_file_layer() {
+            if why_no_power_loss.is_some() && crash.needs_file_layer() {
                 continue;
             }
             let name = crash.name();
@@ -261,26 +267,32 @@ impl<'a> Sweep<'a> {
         crashes
     }
 
-    /// Returns the numbered crash points of all phases whose recording passed. If a phase does not pass
-    /// even without a crash, a trial could not tell what its crash has caused.
+    /// Returns the numbered crash points of each phase of a node's life, such as its first start or an
+    /// election. They come from the phase's recording, a run that traced the system calls.
+    ///
+    /// A phase whose recording did not pass is only noted in `gaps`: a failure there could not be
+    /// attributed to a crash point.
     fn rows(&self, campaign: &Campaign<'_>, gaps: &mut Gaps) -> anyhow::Result<Vec<Row>> {
         let recorded = self.read_passed_recordings(campaign)?;
-        let calls = |phase: &Phase| {
-            Some(phase.calls(&self.planner.traits, recorded.get(&phase.recorded_with())?))
+        let calls_of = |phase: &Phase| {
+            let events = recorded.get(&phase.recorded_with())?;
+            Some(phase.calls(&self.planner.traits, events))
         };
 
         let mut rows = Vec::new();
         for &phase in &self.phases {
-            let Some(own_calls) = calls(&phase) else {
+            let Some(own_calls) = calls_of(&phase) else {
                 gaps.notes
                     .push(format!("{} was not swept: its recording did not pass.", phase.name()));
                 continue;
             };
 
-            // Sites that belong to a phase which this one includes are not tried again.
-            let included = phase.includes().iter().filter_map(calls).flatten();
+            // A site is a kind of call on a kind of file, such as "sync of wal/*". A phase can include the
+            // sites of others, as catching up includes those of a restart. They are not tried again.
+            let included = phase.includes().iter().filter_map(calls_of).flatten();
             let known_sites = included.map(|call| call.site()).collect();
-            // In an election the candidate writes first, and then a voter. Twice the depth reaches both.
+            // The first `depth` calls of each site become points. In an election the candidate makes a call
+            // first, and then a voter, so it takes twice as many to reach both.
             let depth = self.scope.depth * if phase == Phase::Election { 2 } else { 1 };
 
             let points = sites::points(&own_calls, depth, &known_sites);
@@ -291,6 +303,7 @@ impl<'a> Sweep<'a> {
         }
 
         gaps.is_serious |= rows.is_empty();
+        // With `--part`, several machines share the points.
         if let Some(part) = self.scope.part {
             gaps.notes.push(format!("This is only part {part} of the points."));
             rows.retain(|row| row.is_in(part));

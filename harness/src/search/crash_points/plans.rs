@@ -194,8 +194,8 @@ impl<'a> Planner<'a> {
         let run = &mut suite.runs[0];
         run.faults = from_json(&json!(faults)).map_err(usage)?;
 
-        // Require every kill. Otherwise the kill that brings the phase about would be evidence enough, even
-        // if the kill at the crash point never came.
+        // A run can have two kills: one that brings its phase about, such as an election, and one at the
+        // crash point. All must take effect, or the run could pass without ever reaching its crash point.
         let kills = run.faults.iter().filter(|spec| spec.fault.kind() == "kill").count();
         let require =
             if kills > 1 { json!([{ "fault": "kill", "at_least": kills }]) } else { json!([]) };

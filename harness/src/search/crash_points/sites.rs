@@ -131,36 +131,41 @@ impl Point {
     }
 }
 
-/// Returns the crash points for every site in `calls` that is not `known`:
+/// Chooses the moments among the recorded system `calls` at which a node is to crash. The site of a call is
+/// its kind and the pattern of its files, such as "sync of wal/*". Each site that is not `known` gets:
 ///
-/// - one before each of its first `depth` calls;
-/// - one after its first call, to test the state that this call leaves. A crash can only precede a call, so
-///   this point is before the same node's next call, unless that has the same site or is a point anyway.
+/// - a point before each of its first `depth` calls;
+/// - a point after its first call, to test the state that this call leaves. A crash can only be placed
+///   before a call, so this point is before the same node's next call: "write of log after sync of wal/*".
+///   It is left out if that next call has the same site, or has a point anyway.
 pub(super) fn points(calls: &[RecordedCall], depth: u32, known: &BTreeSet<Site>) -> Vec<Point> {
     let mut points = Vec::new();
     let mut counts: BTreeMap<Site, u32> = BTreeMap::new();
-    // For each node whose last call was the first of its site: the point before that call.
-    let mut previous: BTreeMap<NodeId, Point> = BTreeMap::new();
+    // For each node that has just made the first call of a site: the point before that call. The point
+    // after it is derived from that one at the node's next call.
+    let mut first_calls: BTreeMap<NodeId, Point> = BTreeMap::new();
 
     for (index, call) in calls.iter().enumerate() {
         let site = call.site();
         let count = counts.entry(site.clone()).or_default();
         *count += 1;
-        let previous_point = previous.remove(&call.node);
+        let preceding_first_call = first_calls.remove(&call.node);
 
-        if *count <= depth && !known.contains(&site) {
+        let gets_own_point = *count <= depth && !known.contains(&site);
+        if gets_own_point {
             let is_first = *count == 1;
             let title = if is_first { site.to_string() } else { format!("{site} #{count}") };
+            // The trigger of the crash finds this call again by counting the like calls up to it.
             let events = vec![site.awaited(calls[..=index].iter())];
             let point = Point { site, events, first_title: title.clone(), title, at: call.at };
             if is_first {
-                previous.insert(call.node, point.clone());
+                first_calls.insert(call.node, point.clone());
             }
             points.push(point);
-        } else if let Some(previous_point) = previous_point
-            && previous_point.site != site
+        } else if let Some(first_call) = preceding_first_call
+            && first_call.site != site
         {
-            points.push(previous_point.followed_by(call));
+            points.push(first_call.followed_by(call));
         }
     }
     points

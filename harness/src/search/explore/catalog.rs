@@ -149,8 +149,9 @@ pub(super) struct Catalog {
 }
 
 impl Catalog {
-    /// Reads the built-in parts, and those of the user's `file`, which replace any of the same name.
-    /// Then adapts them to the store, and adds a part for each of its promises and cluster sizes.
+    /// Returns the parts from which `explore` composes plans, such as a kind of harm or a workload. Reads
+    /// the built-in ones, and those of the user's `file`, which replace any of the same name. Then adapts
+    /// them to the store, and adds a part for each of its promises and cluster sizes.
     pub(super) fn load(subject: &Subject, file: Option<&Path>) -> anyhow::Result<Catalog> {
         let mut catalog = Catalog::default();
         catalog.read("parts.yaml", include_str!("parts.yaml"))?;
@@ -166,11 +167,7 @@ impl Catalog {
             catalog.use_own_load(subject)?;
         }
         if subject.variants[0].description.launch.snapshots.is_none() {
-            // The description cannot make snapshots frequent, so no plan lasts until one is written. Without
-            // the alias `snapshots`, a state is not combined with moments that wait for a snapshot's files.
-            for part in &mut catalog.parts {
-                part.is.retain(|name| name != "snapshots");
-            }
+            catalog.expect_no_snapshots();
         }
         catalog.split_maintenance(subject);
         catalog.check_excepted_parts(subject)?;
@@ -179,6 +176,15 @@ impl Catalog {
         catalog.add_sizes(subject);
         catalog.parts.sort_by_key(|part| part.dimension);
         Ok(catalog)
+    }
+
+    /// Adapts the parts to a store whose description cannot make snapshots frequent, so that no plan lasts
+    /// until one is written. The moments that wait for a snapshot's files ask for a state that `is`
+    /// `snapshots`, so that name is taken from all parts.
+    fn expect_no_snapshots(&mut self) {
+        for part in &mut self.parts {
+            part.is.retain(|name| name != "snapshots");
+        }
     }
 
     pub(super) fn find(&self, name: &str) -> Option<&Part> {

@@ -67,8 +67,10 @@ fn traced_state(parts: &[String]) -> Option<&String> {
     parts.windows(2).find(|pair| pair[1] == TRACED).map(|pair| &pair[0])
 }
 
-/// Returns the kinds of file call that a run made while its state was undisturbed, which ends with the fault
-/// labelled [`HARM`]. If an earlier fault brought the state about, only the calls of its victims count.
+/// A plan of `explore` brings the cluster into a state, such as a follower that catches up, and then
+/// injects the fault labelled [`HARM`]. Returns the kinds of file call that the store made in that state,
+/// before the harm. If an earlier fault is the cause of the state, only the calls of its victims count.
+///
 /// Returns `None` if the run traced no calls, or did not get that far.
 pub(super) fn of_run(run: &FinishedRun) -> Option<BTreeSet<FileCall>> {
     if run.plan.traced_calls.is_empty() {
@@ -76,19 +78,21 @@ pub(super) fn of_run(run: &FinishedRun) -> Option<BTreeSet<FileCall>> {
     }
 
     let harm = run.plan.faults.iter().find(|fault| fault.label.as_deref() == Some(HARM))?;
-    let to = run.record.faults.iter().find(|fault| fault.id == harm.id)?.requested?;
+    let harm_began = run.record.faults.iter().find(|fault| fault.id == harm.id)?.requested?;
 
-    let earlier = run.record.faults.iter().filter(|fault| fault.in_force.is_some_and(|at| at < to));
-    let cause = earlier.min_by_key(|fault| fault.in_force);
-    // The calls of interest come during a task, but after any other fault, when its victims recover.
-    let from = match cause {
+    let is_before_harm = |fault: &&FaultRecord| fault.in_force.is_some_and(|at| at < harm_began);
+    let cause = run.record.faults.iter().filter(is_before_harm).min_by_key(|fault| fault.in_force);
+    // An operator's task, such as a compaction, is itself the state. After any other fault, the state is
+    // the recovery of its victims.
+    let state_began = match cause {
         Some(task) if task.is_task() => task.in_force?,
         Some(fault) => fault.healed?,
         None => run.record.load_began,
     };
 
     let mut calls = BTreeSet::new();
-    for record in run.events.iter().filter(|record| (from..to).contains(&record.us)) {
+    for record in run.events.iter().filter(|record| (state_began..harm_began).contains(&record.us))
+    {
         if let Event::FileCall { node, call, .. } = &record.event
             && cause.is_none_or(|fault: &FaultRecord| fault.victims.contains(node))
         {

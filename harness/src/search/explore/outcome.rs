@@ -91,13 +91,15 @@ fn write(
     Ok(())
 }
 
-/// Returns the report and the result of a search. `doubt` is a reason outside the log why it cannot pass.
+/// Returns the report and the result of a search, from the `log` of its runs. `doubt` is a further reason
+/// why it cannot pass, such as "the search has not ended".
 pub(super) fn report(
     log: &Log,
     directory: &SuiteDirectory,
     doubt: Option<&str>,
 ) -> (ExploreReport, RunResult) {
     let findings = findings::from_log(log, directory);
+    // The offer lists the parts from which plans are composed, and says why some could not be tried.
     let offer = with_observed_obstacles(log);
     let (result, reason) = decide(log, &offer, &findings, doubt);
 
@@ -105,11 +107,13 @@ pub(super) fn report(
     let undecided: Vec<&Trial> = log.plans().filter(is_undecided).collect();
     let is_incomplete = |trial: &&Trial| trial.result == RunResult::Pass && !trial.is_complete;
     let names = offer.parts.iter().map(|part| &part.name);
+    // `--part I/N` shares a search among N machines.
+    let (_, machines) = log.header.part;
 
     let report = ExploreReport {
         version: VERSION,
         seed: Seed(log.header.seed).to_string(),
-        part: Some(log.header.part).filter(|(_, of)| *of > 1),
+        part: (machines > 1).then_some(log.header.part),
         runs: log.plans().count(),
         undecided: undecided.len(),
         incomplete: log.plans().filter(is_incomplete).count(),
@@ -204,9 +208,11 @@ fn decide(
     }
 }
 
-/// Returns why a search that has no confirmed finding still cannot pass, or `None` if it passes.
+/// Returns why a search that has no confirmed finding still cannot pass, or `None` if it passes. `offer`
+/// lists the parts from which plans are composed, such as faults and promises, and why some could not be
+/// tried.
 fn lack_of_evidence(log: &Log, offer: &Offer, findings: &[Finding]) -> Option<&'static str> {
-    // The caller has handled confirmed findings, so these are unconfirmed.
+    // Only a missed time limit needs a confirmation, so any finding here is one.
     if !findings.is_empty() {
         return Some("a time limit was missed, and no repetition confirmed that");
     }
@@ -215,14 +221,15 @@ fn lack_of_evidence(log: &Log, offer: &Offer, findings: &[Finding]) -> Option<&'
         return Some("no plan was possible, or none ran to its end");
     }
 
-    let (passed, unproven): (Vec<&Trial>, Vec<&Trial>) =
+    // A plan is evidence only if it passed and is complete: its load and its faults happened as planned.
+    let (passed, inconclusive): (Vec<&Trial>, Vec<&Trial>) =
         log.plans().partition(|trial| trial.result == RunResult::Pass && trial.is_complete);
-    let with_known = unproven.iter().filter(|trial| !trial.known.is_empty()).count();
-    if passed.len() < with_known {
+    let due_to_known_bugs = inconclusive.iter().filter(|trial| !trial.known.is_empty()).count();
+    if due_to_known_bugs > passed.len() {
         return Some("known bugs left most plans undecided; `except` leaves out their faults");
     }
-    let has_unexplained = unproven.len() > with_known;
-    if has_unexplained && passed.len() <= unproven.len() {
+    let has_other_causes = inconclusive.len() > due_to_known_bugs;
+    if has_other_causes && inconclusive.len() >= passed.len() {
         return Some("most plans did not test enough");
     }
 
@@ -235,9 +242,11 @@ fn lack_of_evidence(log: &Log, offer: &Offer, findings: &[Finding]) -> Option<&'
         );
     }
 
-    // Some obstacles that kept a part from being tested prevent a pass, unless the user has waived them.
-    let mut needed = offer.parts.iter().filter_map(|part| part.obstacle.as_ref()?.waiver());
-    needed.find(|waiver| !offer.waived.contains(waiver)).map(|waiver| waiver.request())
+    // If this machine or the failover kept a part from being tried, the user must accept that with
+    // `--waive`.
+    let mut needed_waivers = offer.parts.iter().filter_map(|part| part.obstacle.as_ref()?.waiver());
+    let missing_waiver = needed_waivers.find(|waiver| !offer.waived.contains(waiver));
+    missing_waiver.map(|waiver| waiver.request())
 }
 
 /// A plan that measures the failover is no test. One without faults is a test only if no other shape is

@@ -76,8 +76,11 @@ pub(super) struct Planner {
 }
 
 impl Planner {
-    /// Prepares to continue the search of `log`, with the parts whose names match one of `patterns`. Unless
-    /// `failover` is given, it is taken from the runs that measure it.
+    /// Prepares to begin or continue the search of `log`. Plans are composed from the parts in `space`,
+    /// such as a kind of harm or a workload, and `patterns` select among those by name.
+    ///
+    /// The times in a plan depend on how long a failover takes. Unless `failover` says that, the search
+    /// measures it with runs of its own.
     pub(super) fn new(
         space: Space,
         log: &Log,
@@ -95,7 +98,7 @@ impl Planner {
         let (first, step) = log.header.part;
         let mut planner = Planner {
             selected: select(&space, patterns, &unsupported)?,
-            // `set_failover` computes this again once the failover is known.
+            // Once the failover is known, it may rule out further parts.
             unusable: unsupported.clone(),
             seed: Seed(log.header.seed),
             next: last_plan_number(log).map_or(first, |last| last + step),
@@ -299,8 +302,9 @@ impl Planner {
         self.compose_within(ATTEMPTS, fixed, others, calibration)
     }
 
-    /// Draws at most `attempts` combinations of the `fixed` parts with some of the `others`, and returns a
-    /// valid plan that adds much to the coverage; `None` if no combination is valid.
+    /// Composes the next plan from the `fixed` parts and some of the `others`. Draws at most `attempts`
+    /// combinations, and prefers one with a high gain: one that adds much to what earlier plans have
+    /// covered. Returns `None` if it finds no valid plan.
     fn compose_within(
         &self,
         attempts: usize,
@@ -323,9 +327,10 @@ impl Planner {
             run.seed = Some(seed);
             let Ok(mut plan) = self.space.plan(run) else { continue };
 
+            // Some parts inject their fault at a system call, such as a rename. A plan with the part
+            // `TRACED` records which of those calls the store makes, so that later plans do not wait in
+            // vain.
             if parts.iter().any(|part| part == TRACED) {
-                // Record the calls that usable moments wait for. There are none if the machine or the target
-                // does not allow tracing.
                 plan.traced_calls = self.usable().filter_map(Part::awaited_call).collect();
             }
             return Some(Proposal { plan, parts });

@@ -113,8 +113,11 @@ impl Space {
         Ok(plans.map_err(|error| error.to_string())?.remove(0))
     }
 
-    /// Builds a run from `parts`, by drawing values for the variables in their templates. `parts` must be in
-    /// the order of their dimensions. Only the fast checks are made here; [`Space::plan`] makes the others.
+    /// Builds a run from `parts`. Each part is a template from `parts.yaml` with variables, such as `rate`,
+    /// and lists the options from which their values are drawn. `parts` must be sorted by `dimension`.
+    ///
+    /// Refuses a combination that the store does not allow. Only the fast checks are made here;
+    /// [`Space::plan`] makes the others.
     pub(super) fn draft(
         &self,
         parts: &[&Part],
@@ -126,11 +129,13 @@ impl Space {
         let nodes: u16 = constant(parts, "nodes")?;
         check_parts(parts, variant, calibration)?;
 
-        // Each value is drawn at its first use, so the order of these steps decides the plan of a seed.
-        let facts = variables_of(variant, nodes, calibration);
-        let scopes = parts.iter().map(|part| &part.choose).chain([&self.catalog.defaults, &facts]);
+        // The options of a variable come from the first scope that has it.
+        let of_store = variables_of(variant, nodes, calibration);
+        let of_parts = parts.iter().map(|part| &part.choose);
+        let scopes = of_parts.chain([&self.catalog.defaults, &of_store]);
         let draw = &mut Draw::new(scopes.collect(), calibration.units(), rng);
 
+        // Each value is drawn at its first use, so the order of the steps below decides the plan of a seed.
         let workload = self.workload(variant, value(draw, "workload")?)?;
         let mut alongside = Vec::new();
         for other in value::<Vec<WorkloadSpec>>(draw, "alongside")? {
@@ -144,8 +149,8 @@ impl Space {
         let context = FaultContext { variant, nodes, has_leases, duration };
         let faults = context.draw_faults(parts, calibration, draw)?;
         let mix = context.draw_mix(draw)?;
-        let mut possible = faults.iter().chain(mix.iter().flat_map(|mix| &mix.faults));
-        let cuts_power = possible.any(|spec| spec.fault.needs().cuts_power());
+        let mut all_faults = faults.iter().chain(mix.iter().flat_map(|mix| &mix.faults));
+        let cuts_power = all_faults.any(|spec| spec.fault.needs().cuts_power());
 
         let timeout = draw_timeout(draw, calibration, duration)?;
         Ok(Run {
@@ -396,14 +401,16 @@ fn variables_of(variant: &Variant, nodes: u16, calibration: Calibration) -> Choi
     let services = processes.iter().filter(|(_, process)| process.parent.is_none());
     let services: Vec<Json> = services.map(|(node, _)| json!(node.to_string())).collect();
 
-    // An option that is listed twice is drawn twice as often.
+    // A scope says which links a network fault affects. If there are services, the scope that includes them
+    // is listed twice, so that it is drawn twice as often.
     let widest_scope = json!(if services.is_empty() { "peers" } else { "peers+services" });
     let mut scopes = vec![json!("peers")];
     if !services.is_empty() {
         scopes.extend([widest_scope.clone(), widest_scope.clone()]);
     }
 
-    // Some stores drop old log entries only at a restart. `$restart-others` is that fault in `parts.yaml`.
+    // A node that lags gets a snapshot only if the others have dropped their old log entries. Some stores
+    // do that only at a restart, so their plans need the fault `$restart-others` of `parts.yaml`.
     let snapshots = description.launch.snapshots.as_ref();
     let restarts_others = snapshots.is_some_and(|snapshots| snapshots.restart_others);
     let drop_old_entries = if restarts_others { json!("$restart-others") } else { Json::Null };

@@ -45,7 +45,11 @@ pub(in crate::search) fn diagnose(
     run.trial.why = decision.why;
 }
 
-/// Records the symptoms of a run that has not passed. If none of them is a new finding, it returns why.
+/// Examines a run that has not passed, and stores its symptoms in `run.trial.failure`, together with the
+/// unusual `lines` of its logs.
+///
+/// Stores no failure, and returns an explanation instead, if the symptoms are nothing new: nodes only
+/// refused to run on damaged files, or all symptoms are `known` bugs. A run without symptoms gets neither.
 fn record_failure(
     run: &mut FinishedRun,
     mut lines: Vec<LogLine>,
@@ -53,7 +57,9 @@ fn record_failure(
 ) -> Option<Explanation> {
     let symptoms = observations_of_all(&run.record);
     let worst = symptoms.first()?;
-    if Severity::for_symptom(&worst.symptom) >= Severity::Crash && has_refused_damage(run) {
+    let is_at_worst_a_crash =
+        matches!(Severity::for_symptom(&worst.symptom), Severity::Crash | Severity::TimeLimit);
+    if is_at_worst_a_crash && has_refused_damage(run) {
         return Some(Explanation::RefusedDamage(worst.what.clone()));
     }
 

@@ -124,15 +124,19 @@ pub(super) fn write_pages(findings: &[Finding], records: &[RunRecord], directory
     }
 }
 
-/// Turns the failures with one cause into a finding. Its example is the best of the runs whose files are
-/// kept, or else the most severe case.
+/// Turns a `group` of failures with one cause into a finding for the report. Each case in the group is one
+/// reason why a run failed. The finding shows one case as its example: the best one whose run still has its
+/// files, or else the most severe.
 fn describe(group: &Group<'_>, log: &Log, directory: &SuiteDirectory) -> Finding {
-    let mut kept = group.0.clone();
+    let Group(cases) = group;
+    let mut kept = cases.clone();
     kept.retain(|case| directory.run(&case.trial.name).path().exists());
 
     let best = kept.iter().min_by_key(|case| ExampleRank::new(case, group, log));
-    let shown = best.unwrap_or(&group.0[0]);
+    let most_severe = &cases[0];
+    let shown = best.unwrap_or(most_severe);
     let Case { trial, failure, observation, .. } = shown;
+    let first_seen = cases.iter().map(|case| case.trial.seconds).fold(f64::INFINITY, f64::min);
 
     Finding {
         kind: symptoms::name(&observation.symptom).to_string(),
@@ -140,7 +144,7 @@ fn describe(group: &Group<'_>, log: &Log, directory: &SuiteDirectory) -> Finding
         symptoms: shown.symptoms().into_iter().map(String::from).collect(),
         harms: shown.harms(),
         status: status(group, log),
-        seconds: group.0.iter().map(|case| case.trial.seconds).fold(f64::INFINITY, f64::min),
+        seconds: first_seen,
         plans: group.plans().len(),
         run: trial.name.clone(),
         parts: trial.parts.clone(),

@@ -32,7 +32,8 @@ pub(super) fn rewrite(plan: &PlannedRun, timings: &BTreeMap<FaultId, FaultTiming
             Some(FaultTiming { requested: Some(began), victims, .. }) => {
                 timed.push((*began, as_recorded(fault, *began, victims)));
             }
-            // A `drawn` fault is optional. One with a label must stay, because other faults may refer to it.
+            // The remaining faults never began. One that was drawn at random is optional, unless it has a
+            // label, to which other faults may refer.
             _ if fault.drawn && fault.label.is_none() => {
                 notes.push(format!("{skipped} and is left out"))
             }

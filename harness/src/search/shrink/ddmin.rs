@@ -60,6 +60,9 @@ impl<T: Clone + Ord> Ddmin<T> {
     /// Returns the next subset of `smallest` to try: first each chunk alone, then everything but each chunk,
     /// and then the same with twice as many chunks. Returns `None` after chunks of one element. The subset
     /// may have been tested before.
+    ///
+    /// `smallest` is the smallest list known to fail, and `granularity` the number of chunks into which it
+    /// is split. Each subset comes with the granularity to continue with if it fails too.
     fn next_subset(&mut self) -> Option<Subset<T>> {
         let length = self.smallest.len();
         // The original ddmin assumes that the empty input passes, but a run without faults can fail.

@@ -150,7 +150,9 @@ impl<'a> StallSweep<'a> {
         notes
     }
 
-    /// Writes the summary, the list of points and the pages of the findings.
+    /// Ends a sweep over stall points: writes the summary, the list of points and the pages of the
+    /// findings, and returns the report. `points` is this machine's share under `--part`, which may be
+    /// empty. `is_any_selected` is whether the whole sweep has a point.
     fn conclude(
         &self,
         campaign: &Campaign<'_>,
@@ -167,7 +169,8 @@ impl<'a> StallSweep<'a> {
         let (result, reason) = decide(log, &rows, &findings, is_any_selected, is_interrupted);
         let exit = batch.pool.signals.exit_code(ExitCode::from_result(result));
 
-        // The summary would judge only the runs whose files are kept, so it gets the result of the sweep.
+        // `records` has only the runs whose files are kept, so the result of their summary is replaced with
+        // that of the whole sweep.
         let mut summary = batch.summarize(campaign.records.clone(), 0);
         summary.result = result;
         summary.exit_code = exit as u8;

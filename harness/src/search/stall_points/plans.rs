@@ -145,9 +145,9 @@ impl<'a> Planner<'a> {
         faults: Vec<Json>,
         length: Time,
     ) -> anyhow::Result<PlannedRun> {
-        let each = length.plus(TIME_AROUND);
-        let duration =
-            faults.iter().fold(TIME_AROUND, |sum, _| sum.plus(each)).min(limits::DURATION_MAX);
+        let time_per_fault = length.plus(TIME_AROUND);
+        let time_for_all = faults.iter().fold(TIME_AROUND, |sum, _| sum.plus(time_per_fault));
+        let duration = time_for_all.min(limits::DURATION_MAX);
         let label = |number: usize| format!("{kind}-{number}");
 
         let mut scheduled = Vec::new();
@@ -163,7 +163,8 @@ impl<'a> Planner<'a> {
             fault["at_most"] = json!(duration);
             fault["for"] = json!(length);
             fault["label"] = json!(label(number));
-            // A function may never be reached. Skipping a `drawn` fault does not make the run undecided.
+            // A stall waits for a function that may never be called. `drawn` marks the fault as optional,
+            // so that skipping it does not make the run undecided.
             fault["drawn"] = json!(true);
             scheduled.push(json!({ kind: fault }));
         }

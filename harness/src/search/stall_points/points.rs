@@ -83,9 +83,12 @@ impl fmt::Display for Point {
     }
 }
 
-/// Returns a point for each selected function that ran in the recording, and each role that ran it. They are
-/// in the order in which they are tried: those about replication first, and then by role. `scope.part` is not
-/// applied here.
+/// Returns the points at which a sweep stalls the store. A point is a function of the store and a role,
+/// such as the leader, in which a node ran it in the `recorded` run. `victims` are the roles that may be
+/// stalled.
+///
+/// The points are in the order in which they are tried: functions about replication first, and then by
+/// role. The caller picks this machine's share of them (`scope.part`).
 pub(super) fn from_recording(
     recorded: &[EventRecord],
     victims: &[Victim],

@@ -36,7 +36,8 @@ pub(super) struct Stalls<'a> {
 }
 
 impl Stalls<'_> {
-    /// Returns a run with the points that were tried least often.
+    /// Proposes a run that stalls the store at several points in turn: those that were tried least often.
+    /// Returns `None` if every point that needs another attempt is in a run in progress.
     fn many_points(&self, campaign: &Campaign<'_>) -> Option<Proposal> {
         let tally = Tally::from_log(&campaign.log);
         let running = campaign.running_parts();
@@ -61,6 +62,7 @@ impl Stalls<'_> {
 
         let mut names = (1..).map(|number| format!("{PREFIX}{number}"));
         let name = names.find(|name| campaign.is_untried(name))?;
+        // The log keeps the parts of a proposal, which is how `Tally` and `running_parts` know its points.
         let parts = std::iter::once(IN_TURN.to_string()).chain(points.iter().map(Point::to_string));
         Some(Proposal { plan: self.plan(&name, &points), parts: parts.collect() })
     }

@@ -335,19 +335,20 @@ fn encode_operation(op: &Op, is_final: bool, seen: u64) -> Json {
     request
 }
 
-/// Returns the outcome that an answer to `op` reports; `None` if the answer violates the protocol. `text`
-/// is the whole answer, for messages.
+/// Returns the outcome that a driver's answer to `op` reports, such as `{"id":7,"failed":"not leader"}`;
+/// `None` if the answer violates the driver protocol. `text` is the whole answer, for messages.
 fn decode_answer(op: &Op, mut answer: Json, text: &str) -> Option<Outcome> {
-    // Remove the fields of the protocol, so that only those of an `Answer` remain.
+    // Take out the fields of the protocol, so that only the operation's own remain, such as `value`.
+    // The first three say nothing about the outcome, and are read elsewhere.
     let mut remove = |name: &str| answer.as_object_mut().and_then(|map| map.remove(name));
     remove("id");
     remove("seen");
     remove("by");
     let is_no_replica = remove("no_replica") == Some(Json::Bool(true));
-    let results = ["ok", "failed", "unknown", "malformed"].map(remove);
+    let outcome_fields = ["ok", "failed", "unknown", "malformed"].map(remove);
 
     if is_no_replica {
-        // Only a local read may be answered in this way.
+        // The node has no replica of the key. That is a valid answer only to a read of its local data.
         return if op.is_local() {
             Some(Outcome::Fail(Reason::new(Reason::NO_REPLICA)))
         } else {
@@ -357,7 +358,7 @@ fn decode_answer(op: &Op, mut answer: Json, text: &str) -> Option<Outcome> {
 
     let reason = |why: &Json| Reason::new(secret::masked(why.as_str().unwrap_or("not-told")));
     // An answer must have exactly one of `ok`, `failed`, `unknown` and `malformed`.
-    match results {
+    match outcome_fields {
         [Some(Json::Bool(true)), None, None, None] => {
             serde_json::from_value::<Answer>(answer).ok().map(|fields| fields.outcome(op, text))
         }

@@ -150,7 +150,8 @@ impl HttpClient {
             self.log_in(login, op, until).await?;
         }
 
-        // A store that compares versions needs a read first. The write then fails if the version changed.
+        // Some stores cannot compare the value of a key, but only its version. Then the request has the
+        // placeholder `{version}`, and a read must first find the version that has the expected value.
         let mut version = Json::Null;
         if let Op::CompareAndSet { key, expect, .. } = op
             && request.names().contains(&"version")
@@ -189,25 +190,21 @@ impl HttpClient {
         Ok(())
     }
 
-    /// Reads a key before a compare-and-set, and returns its version if it has the value `expect`. If the
-    /// read does not succeed, the error is the outcome of the compare-and-set.
+    /// Prepares a compare-and-set for a store that compares the version of a key instead of its value.
+    /// Reads the key, and returns its version if it has the value `expect`, or else the answer of a
+    /// compare-and-set that did not match. If the read fails, the error is the compare-and-set's outcome.
     async fn read_version(
         &mut self,
         key: &Key,
         expect: Option<Value>,
         until: Instant,
     ) -> Result<VersionRead, Outcome> {
-        let not_read = || Outcome::Fail(Reason::new("not-read"));
-        // Nothing is written yet, so even after a timeout the compare-and-set has definitely failed. Only an
-        // invalid answer keeps its outcome, because the history must show it.
-        let failed =
-            |outcome: Outcome| if outcome.as_invalid().is_some() { outcome } else { not_read() };
-
         let description = self.description.clone();
         let read = Op::Read { key: key.clone(), consistency: Consistency::Linearizable };
         let request = request_of(&description, &read).ok_or_else(not_read)?;
-        let response = self.ask(request, &read, &Json::Null, until).await.map_err(failed)?;
-        let answer = self.fields(request, &read, &response).map_err(failed)?;
+        let response =
+            self.ask(request, &read, &Json::Null, until).await.map_err(after_failed_read)?;
+        let answer = self.fields(request, &read, &response).map_err(after_failed_read)?;
 
         match answer.outcome(&read, &response.text) {
             Outcome::Ok(Reply::Read(value)) if value == expect => {
@@ -219,7 +216,7 @@ impl HttpClient {
             Outcome::Ok(_) => {
                 Ok(VersionRead::Mismatch(Box::new(Answer { done: Some(false.into()), ..answer })))
             }
-            outcome => Err(failed(outcome)),
+            outcome => Err(after_failed_read(outcome)),
         }
     }
 
@@ -232,7 +229,9 @@ impl HttpClient {
         }
     }
 
-    /// Sends a request, and follows redirects for as long as they name a node that was not asked yet.
+    /// Fills in the template `request` for `op` and sends it, with `version` as the value of `{version}`.
+    /// Follows redirects for as long as they name a node that was not asked yet, and returns the last
+    /// response. If there is none by the deadline `until`, the error is the outcome of the request.
     async fn ask(
         &mut self,
         request: &Request,
@@ -298,6 +297,19 @@ enum VersionRead {
     Expected(Json),
     /// The key has another value. This is the answer to the compare-and-set.
     Mismatch(Box<Answer>),
+}
+
+/// Returns the outcome of a compare-and-set whose preceding read has not succeeded, given that of the read.
+///
+/// Nothing is written yet, so even after a timeout the compare-and-set has definitely failed. Only an
+/// invalid answer keeps its outcome, because the history must show it.
+fn after_failed_read(read: Outcome) -> Outcome {
+    if read.as_invalid().is_some() { read } else { not_read() }
+}
+
+/// Returns the failure of a compare-and-set that was not sent, because its key could not be read.
+fn not_read() -> Outcome {
+    Outcome::Fail(Reason::new("not-read"))
 }
 
 /// Sends the built form of `request`, and reads the response.

@@ -79,8 +79,11 @@ impl HttpClient {
         }))
     }
 
-    /// Returns the value of `{consistency}`: the expanded template that the description has for the level of
-    /// a read. `None` if `op` is no read, or if there is no such template.
+    /// Returns the value of the placeholder `{consistency}`: the description's template for the level of a
+    /// read, filled in. `None` if `op` is no read, or if there is no such template.
+    ///
+    /// An example of a template is `session&after={seen}`. `seen` is the store's position in the last
+    /// answer to this client, and a session read must not return older data.
     fn consistency(&self, op: &Op) -> Option<Json> {
         let (Op::Read { consistency, .. }
         | Op::List { consistency, .. }
@@ -100,12 +103,13 @@ impl HttpClient {
             Consistency::Bounded(_) => "bounded",
         };
 
-        let values = |name: &str| match (name, consistency) {
+        let value_of = |placeholder: &str| match (placeholder, consistency) {
             ("seen", _) => self.seen.as_ref().map(|seen| json!(percent_encoded(seen))),
             ("max-staleness-ms", Consistency::Bounded(ms)) => Some(json!(ms)),
-            _ => self.constant(name),
+            _ => self.constant(placeholder),
         };
-        self.description.client.consistency.get(level).map(|form| template::json(form, &values))
+        let level_template = self.description.client.consistency.get(level)?;
+        Some(template::json(level_template, &value_of))
     }
 
     /// Returns the JSON list for `{conditions}`; `None` if the request lacks a template.

@@ -32,7 +32,15 @@ impl KeyPrefix {
         key.as_str().strip_prefix(self.add(&Key::new("")).as_str()).map(Key::new)
     }
 
-    /// Adds the prefix to every key of an operation.
+    /// Returns the number under which the store sees an idempotency key. The store may remember those of
+    /// earlier runs too, but a number cannot have a prefix. So the 32 bits of the prefix are combined with
+    /// its bits 20 to 51, by XOR, which keeps different numbers different.
+    fn add_to_idempotency_key(self, number: u64) -> u64 {
+        number ^ (u64::from(self.0) << 20)
+    }
+
+    /// Adds this run's prefix to every key of an operation, so that it does not meet the data that earlier
+    /// runs have left in the store.
     fn add_to(self, op: &mut Op) {
         match op {
             Op::Read { key, .. }
@@ -59,9 +67,7 @@ impl KeyPrefix {
             | Op::ReadGuarded { resource: key, .. } => *key = self.add(key),
             Op::Transaction(transaction) => self.add_to_transaction(transaction),
             Op::Once { request, op } => {
-                // The store may also remember the idempotency keys of earlier runs. They are numbers, so the
-                // 32 bits of the prefix are mixed into their upper part. XOR keeps different keys different.
-                request.0 ^= u64::from(self.0) << 20;
+                request.0 = self.add_to_idempotency_key(request.0);
                 self.add_to(op);
             }
         }

@@ -67,22 +67,29 @@ impl ResponseReader<'_> {
             return Ok(answer);
         }
 
-        // A refusal, such as that of a lock that is held, is a valid answer although it does not look like a
-        // success. It skips these checks, and becomes `done: false`.
-        if !self.is_refused {
-            if let Some(outcome) = self.unparsable() {
-                return Err(outcome);
-            }
-            if self.is_conflict() {
-                // A compare-and-set that found another value is a valid answer too.
-                let value = self.field(&self.request.value);
-                return Ok(Answer { done: Some(false.into()), value, ..Answer::default() });
-            }
-            if !self.success_check().accepts(self.response) {
-                return Err(Outcome::Info(self.reason()));
-            }
+        // A refusal, such as that of a lock that is held, is a valid answer although it does not look like
+        // a success.
+        if self.is_refused {
+            return self.extract_answer();
         }
 
+        if let Some(outcome) = self.unparsable() {
+            return Err(outcome);
+        }
+        if self.is_conflict() {
+            // A compare-and-set that found another value is a valid answer too.
+            let value = self.field(&self.request.value);
+            return Ok(Answer { done: Some(false.into()), value, ..Answer::default() });
+        }
+        // Any other error leaves it unknown whether the operation took effect.
+        if !self.success_check().accepts(self.response) {
+            return Err(Outcome::Info(self.reason()));
+        }
+        self.extract_answer()
+    }
+
+    /// Returns the fields of a response that is a success or a refusal.
+    fn extract_answer(&self) -> Result<Answer, Outcome> {
         match self.op {
             Op::Watch { .. } => Ok(self.watch_answer()),
             Op::Poll { .. } => Ok(self.poll_answer()),
@@ -193,16 +200,20 @@ impl ResponseReader<'_> {
         Answer { messages, ..Answer::default() }
     }
 
-    /// Returns the answer to any operation but a watch or a poll.
+    /// Extracts the answer to any operation but a watch or a poll, with the JSON pointers that the
+    /// description gives in `request`. Its `done` says whether a conditional operation, such as a
+    /// compare-and-set, took effect. The error is the outcome of a malformed response.
     fn ordinary_answer(&self) -> Result<Answer, Outcome> {
         let ResponseReader { request, response, is_refused, .. } = *self;
         let kind = self.op.kind();
-        let is_whole_body =
-            request.value.is_none() && matches!(kind, OpKind::Read | OpKind::Increment);
-        let value =
-            if is_whole_body { Some(response.find("")) } else { self.field(&request.value) };
+        let value = match (&request.value, kind) {
+            // Without a pointer, the value is the whole body.
+            (None, OpKind::Read | OpKind::Increment) => Some(response.find("")),
+            (at, _) => self.field(at),
+        };
 
-        // If the description declares how absence is reported, a missing value is malformed.
+        // An empty value normally means an absent key. But if the description says in `absent` how the
+        // store reports that, any other response to a read must have a value.
         let lacks_value = matches!(kind, OpKind::Read | OpKind::ReadGuarded)
             && request.absent.is_given()
             && value.as_ref().is_some_and(|value| template::plain(value).is_empty());

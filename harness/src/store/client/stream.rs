@@ -12,8 +12,9 @@ use super::answer::Answer;
 use super::exchange::{indefinite, location_of};
 use crate::store::description::request::{NO_CONTENT, Response};
 
-/// Sends a request, and reads its response until it ends, or for `wait` after its first document. The
-/// documents that arrived before a stream broke are a valid response.
+/// Sends the request of a watch, whose response is a possibly endless stream of JSON documents. Reads it
+/// until it ends, or for `wait` after its first document. The documents that arrived before a stream broke
+/// are a valid response.
 ///
 /// # Errors
 ///
@@ -26,8 +27,8 @@ pub(super) async fn receive(request: RequestBuilder, wait: Duration) -> Result<R
     }
 
     let mut bytes = Vec::new();
-    // The length of the complete documents at the start of `bytes`.
-    let mut complete = 0;
+    // The length of the complete documents at the start of `bytes`; 0 until the first has arrived.
+    let mut complete_length = 0;
     let mut deadline = None;
     loop {
         // Reaching the deadline counts as the end of the body, which is `Ok(None)`.
@@ -37,24 +38,23 @@ pub(super) async fn receive(request: RequestBuilder, wait: Duration) -> Result<R
         };
         match chunk {
             Ok(Some(chunk)) => bytes.extend_from_slice(&chunk),
-            Err(error) if complete == 0 => return Err(indefinite(&error)),
+            Err(error) if complete_length == 0 => return Err(indefinite(&error)),
             Ok(None) | Err(_) => break,
         }
 
-        complete += length_of_documents(&bytes[complete..]);
-        if complete > 0 {
+        complete_length += length_of_documents(&bytes[complete_length..]);
+        if complete_length > 0 {
             deadline.get_or_insert_with(|| Instant::now() + wait);
         }
     }
 
-    // Drop a last document that is cut off. A success that is empty or has only a part of a document counts
-    // as lost, because a broken connection can look like the regular end of a body.
-    let rest = serde_json::from_slice::<IgnoredAny>(&bytes[complete..]);
-    if rest.is_err_and(|error| error.is_eof()) && response.status().is_success() {
-        if complete == 0 {
+    // A broken connection can look like the regular end of a body. So a last document that is cut off is
+    // dropped, and a success without any complete document counts as lost.
+    if is_unfinished_json(&bytes[complete_length..]) && response.status().is_success() {
+        if complete_length == 0 {
             return Err(Outcome::Info(Reason::new("connection-lost")));
         }
-        bytes.truncate(complete);
+        bytes.truncate(complete_length);
     }
 
     let text = String::from_utf8_lossy(&bytes).into_owned();
@@ -71,8 +71,16 @@ fn length_of_documents(bytes: &[u8]) -> usize {
     length
 }
 
-/// Joins the events of the documents in a response, which `fields` extracts. An error document ends
-/// the watch, and is its outcome only if it comes first.
+/// Returns whether `bytes` are blank, or only the beginning of a JSON document, such as `{"a`.
+fn is_unfinished_json(bytes: &[u8]) -> bool {
+    serde_json::from_slice::<IgnoredAny>(bytes).is_err_and(|error| error.is_eof())
+}
+
+/// Returns one answer with all events of a watch, whose response can be a sequence of JSON documents.
+/// `fields` reads a single document, and fails if that reports an error or is invalid.
+///
+/// An error ends the watch, and the events before it are the answer. The whole watch fails only if the
+/// error comes first, or if the document is invalid, which the history must show.
 pub(super) fn events(
     response: &Response,
     fields: impl Fn(&Response) -> Result<Answer, Outcome>,
@@ -98,7 +106,12 @@ pub(super) fn events(
             // Without a list of events the answer is malformed, which its outcome will report.
             _ => return Ok(answer),
         }
-        compacted = answer.compacted.filter(|revision| !revision.is_null()).or(compacted);
+        // A document may name the oldest revision that can still be watched. The last such one counts.
+        if let Some(revision) = answer.compacted
+            && !revision.is_null()
+        {
+            compacted = Some(revision);
+        }
     }
     Ok(Answer { events: Some(Json::Array(events)), compacted, ..Answer::default() })
 }

@@ -111,21 +111,23 @@ struct Anchors<'a> {
 }
 
 impl Anchors<'_> {
-    /// Returns the replacement for the word at `position` of the command at the keys `path`. A word that
-    /// names a file of the user becomes its absolute path, or the path of a copy for each node. It stays as
-    /// it is if it probably means a file that the process creates.
+    /// Returns the replacement for the word at `position` of the command at the keys `path`. The command
+    /// runs in another directory, so a word that names a file of the user is treated by its likely meaning:
+    ///
+    /// - The original, such as the code `kv.py`, becomes its absolute path.
+    /// - An input, such as `nodes.conf`, does too. But a node could rewrite it, and so gets a copy.
+    /// - An output, such as `app.db`, stays as it is, because the process creates its own.
     fn rewrite(&mut self, path: &[&str], position: usize, word: &str) -> String {
         let Some(file) = file_named(word, self.directory) else { return word.to_string() };
 
         // These keys hold only arguments or values. In all others, the first word is the program.
         let has_no_program = matches!(path, ["first"] | ["env" | "vars", _]);
+        let is_program_name = position == 0 && !has_no_program;
+        let meaning = if is_program_name { Meaning::Original } else { Meaning::guess(word, &file) };
+
+        // Whether the word is passed to a process of the cluster, and not to a tool such as the driver.
         let is_for_node =
             has_no_program || matches!(path, [.., "run"] | ["spare"] | ["sidecars", _]);
-        let meaning = if position == 0 && !has_no_program {
-            Meaning::Original
-        } else {
-            Meaning::guess(word, &file)
-        };
 
         let place = format!("`{word}` in `{}`", path.join("."));
         match meaning {

@@ -20,8 +20,10 @@ use crate::store::description::{
 };
 use crate::store::template::{self, operators, shell};
 
-/// Validates a description with the target's settings. `when` patches a description for certain values of a
-/// setting, so it is validated again with each of those. `switches` are the names that `{set}` passes on.
+/// Returns the problems of a description with the target's settings, and those of each of its patches.
+///
+/// `when: { sync: { "0": PATCH } }` changes the description if the setting `sync` is 0, so it is validated
+/// again with that value. `switches` are further names of settings: those of the built-in store.
 pub(crate) fn problems(
     spec: &TargetSpec,
     description: &Description,
@@ -37,15 +39,17 @@ pub(crate) fn problems(
         for value in patches.keys() {
             let mut settings = spec.all_settings();
             settings.insert(name.clone(), value.clone());
-            let mut found = problems_with(&settings);
-            found.retain(|problem| !all.contains(problem));
+            let mut of_patch = problems_with(&settings);
+            of_patch.retain(|problem| !all.contains(problem));
             if let Some(why) = why_never_applied(description, switches, name, value) {
-                found.push(problem(&[], format!("this never applies: {why}")));
+                of_patch.push(problem(&[], format!("this never applies: {why}")));
             }
 
             // The new problems are reported inside the patch that causes them.
-            let at = config::Path::from_keys(&["when", name, value]);
-            all.extend(found.into_iter().map(|new| Problem { path: at.join(&new.path), ..new }));
+            let patch_path = config::Path::from_keys(&["when", name, value]);
+            for new in of_patch {
+                all.push(Problem { path: patch_path.join(&new.path), ..new });
+            }
         }
     }
     all

@@ -242,10 +242,11 @@ impl Scanner<'_> {
         true
     }
 
-    /// Copies shell commands from `rest` to `out`, up to and including `end`, and writes a quoted variable
-    /// for each [`MARK`]. Fails if a variable would be in a place where it is read as code.
+    /// Copies shell commands from `rest` to `out`, up to and including `end`, or else to the end of the
+    /// script. A [`MARK`] stands where a value is inserted, and becomes the next of `variables`, quoted to
+    /// suit its place. Fails if a shell would run such a value as code, as in `eval echo MARK`.
     fn copy_commands(&mut self, end: Option<char>) -> Result<(), String> {
-        // The here-documents that the current line has announced.
+        // The here-documents that the current line has announced with `<<`. Their texts follow the line.
         let mut announced = Vec::new();
         // The offset in `out` of the current simple command.
         let mut command_start = self.out.len();
@@ -258,6 +259,7 @@ impl Scanner<'_> {
                 is_evaluated = evaluates(&self.words_from(command_start), self.rest);
             }
 
+            // Copy one character, and with it the whole construct that it opens.
             let variables_before = self.variables.len();
             let Some(c) = self.copy_char(Quoting::Unquoted) else { return Ok(()) };
             match c {
@@ -271,9 +273,9 @@ impl Scanner<'_> {
                 '"' => self.copy_expanding('"')?,
                 '`' => self.copy_commands(Some('`'))?,
                 '(' => self.copy_parentheses()?,
-                // `accept` consumes what follows the first `<`. `<<<` is a here-string, whose word is
-                // ordinary code, and `<<` announces a here-document.
+                // Two more make `<<<`, a here-string, which needs no special treatment.
                 '<' if self.accept("<<") => {}
+                // One more makes `<<`, a here-document.
                 '<' if self.accept("<") => announced.push(self.parse_delimiter(command_start)),
                 '\n' => announced.drain(..).try_for_each(|next| self.copy_here_document(&next))?,
                 _ => {}

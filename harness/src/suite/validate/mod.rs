@@ -139,8 +139,9 @@ fn check_run(problems: &mut Problems, path: &Path, suite: &Suite, run: &Run, kin
     let spec = run.target.as_ref().or(suite.target.as_ref());
     let adapted = spec.map(|spec| run.adapted_to(spec, kinds));
     let run = adapted.as_ref().unwrap_or(run);
-    let key = if run.consistency.is_some() { "consistency" } else { "workload" };
-    workload::check_level(problems, path.key(key), &run.workload, level);
+    // If the level does not suit the workload, the error points to the run's own level if it has one.
+    let blamed_key = if run.consistency.is_some() { "consistency" } else { "workload" };
+    workload::check_level(problems, path.key(blamed_key), &run.workload, level);
 
     if let Some(own) = &run.target {
         target::check(problems, &path.key("target"), own, kinds);
@@ -168,7 +169,8 @@ fn check_run_on_target(
     let level = run.level(suite);
     let duration = run.load(suite).duration;
 
-    // What a target supports can depend on its settings.
+    // What a target supports can depend on its settings. `kind` is its description as written, and
+    // `configured` that with the settings applied. Both are `None` for an unknown target.
     let kind = spec.kind_in(kinds);
     let settings = spec.with_defaults(kinds).all_settings();
     let configured = kind.map(|kind| kind.with(&settings).unwrap_or_else(|_| kind.clone()));
@@ -183,9 +185,9 @@ fn check_run_on_target(
         target::check_files(problems, path, run, description);
 
         let switches = kind.general.switches.as_deref().unwrap_or_default();
-        let known = NameChecker { description, spec, switches };
-        target::check_commands(problems, path, run, &known);
-        checks::check(problems, path, suite, run, &known);
+        let placeholders = NameChecker { description, spec, switches };
+        target::check_commands(problems, path, run, &placeholders);
+        checks::check(problems, path, suite, run, &placeholders);
     }
 
     regions::check(problems, path, suite, run, spec, description);
@@ -308,14 +310,18 @@ fn obstacle_in_run(metric: Metric, run: &Run, level: Option<Level>) -> Option<Ga
     }
 
     if metric.needs_lost_writes() {
-        if !run.workload.checkers(level).iter().any(|checker| checker.name == "lost-write") {
+        let finds_lost_writes =
+            run.workload.checkers(level).iter().any(|checker| checker.name == "lost-write");
+        if !finds_lost_writes {
             return Some(GateObstacle {
                 label: format!("the workload `{}` has no checker lost-write", run.workload.name()),
                 help: "choose another workload, or remove the gate",
             });
         }
+        // Below linearizability, a lost write to a register can go unnoticed if another overwrites it.
         if matches!(run.workload, WorkloadSpec::Register(_))
-            && let Some(level) = level.filter(|level| !level.is_strongest())
+            && let Some(level) = level
+            && !level.is_strongest()
         {
             return Some(GateObstacle {
                 label: format!("under `{level}` an overwritten write may have been lost before"),
@@ -324,7 +330,9 @@ fn obstacle_in_run(metric: Metric, run: &Run, level: Option<Level>) -> Option<Ga
         }
     }
 
-    if metric == Metric::DiscardedWrites && level.is_none_or(|level| level.conflicts().is_none()) {
+    // Writes are discarded when a store resolves a conflict between them.
+    let allows_conflicts = level.is_some_and(|level| level.conflicts().is_some());
+    if metric == Metric::DiscardedWrites && !allows_conflicts {
         return Some(GateObstacle {
             label: "the level of this run allows no conflicts".to_string(),
             help: "write `consistency: eventual` or `regular`, or remove the gate",

@@ -51,32 +51,46 @@ fn find_blocker<'a>(
     None
 }
 
-/// Returns whether `first` certainly holds a node of `second` for longer than `second` can wait.
+/// Returns whether `first` certainly holds a node of `second` for longer than `second` can wait. That is
+/// certain only if both have fixed times.
 fn blocks(first: &FaultSpec, second: &FaultSpec, sidecars: &Sidecars) -> bool {
-    let Some(began) = fixed_start(first) else { return false };
-    let Some(lasts) = first.schedule.lasts else { return false };
-    let Some(begins) = fixed_start(second) else { return false };
-    let wait = began.plus(lasts).minus(begins);
+    let Some(first_start) = fixed_start(first) else { return false };
+    let Some(first_length) = first.schedule.lasts else { return false };
+    let Some(second_start) = fixed_start(second) else { return false };
 
-    let held = first.fault.needs();
+    let may_end_early = first.schedule.before.is_some() || first.fault.needs().ends_early;
+    if may_end_early {
+        return false;
+    }
+
+    let wait = first_start.plus(first_length).minus(second_start);
+    wait.duration() > MAX_WAIT && excludes(first, second, sidecars)
+}
+
+/// Returns whether `second` certainly cannot begin while `first` is active: they share a victim, and need
+/// resources of it that do not combine.
+fn excludes(first: &FaultSpec, second: &FaultSpec, sidecars: &Sidecars) -> bool {
+    let held = first.fault.needs().resource();
     let wanted = second.fault.needs();
-    let may_kill = wanted.kills && held.resource() == Resource::Scheduling;
+    if !wanted.resource().is_excluded_by(held) {
+        return false;
+    }
+
+    // As an exception, a kill may hit the very process that another fault has paused.
+    let kills_paused = wanted.kills && held == Resource::Scheduling;
     let parent = |process| sidecars.get(&process).and_then(|sidecar| sidecar.parent);
-    let must_wait = match (first.fault.selector(), second.fault.selector()) {
+    match (first.fault.selector(), second.fault.selector()) {
+        // Faults on different processes meet only if one is a sidecar of the other.
         (Some(Selector::Node(a)), Some(Selector::Node(b))) if a != b => {
             parent(a) == Some(b) || parent(b) == Some(a)
         }
+        // Both hit the same process.
         (Some(Selector::Node(_)), Some(Selector::Node(_)))
         | (Some(Selector::All), Some(_))
-        | (Some(_), Some(Selector::All)) => !may_kill,
+        | (Some(_), Some(Selector::All)) => !kills_paused,
+        // Victims such as `leader` are known only when the fault begins.
         _ => false,
-    };
-
-    let may_end_early = first.schedule.before.is_some() || held.ends_early;
-    must_wait
-        && wanted.resource().is_excluded_by(held.resource())
-        && !may_end_early
-        && wait.duration() > MAX_WAIT
+    }
 }
 
 /// Returns the start of a fault that must begin exactly once, at a fixed time.

@@ -31,7 +31,9 @@ pub(super) fn check(
         let path = run_path.key("require").index(index);
         let message = "`at_least` is out of range";
         let range = 1..=limits::FAULTS_MAX as u64;
-        if problems.range(path.key("at_least"), message, required.at_least, range).is_some() {
+        let is_out_of_range =
+            problems.range(path.key("at_least"), message, required.at_least, range).is_some();
+        if is_out_of_range {
             continue;
         }
 

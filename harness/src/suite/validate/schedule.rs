@@ -252,13 +252,16 @@ fn check_start(problems: &mut Problems, path: &Path, spec: &FaultSpec, duration:
             .help("for example `at: 2s`");
     }
 
-    // Only a rollback needs time to prepare: it copies the data at `at`, and becomes active later.
-    let prepares = spec.fault.needs().preparation;
-    if let Some(at) = schedule.at.filter(|at| at.plus(prepares) >= duration) {
-        let message = match prepares {
+    // The time from `at` until the fault is active. It is zero except for a rollback, which copies the data
+    // at `at`, and puts that copy back later.
+    let delay = spec.fault.needs().preparation;
+    if let Some(at) = schedule.at
+        && at.plus(delay) >= duration
+    {
+        let message = match delay {
             Time::ZERO => format!("this {kind} would begin at {at}, after the end of the run"),
             _ => format!(
-                "this {kind} copies the data at {at} and would put it back {prepares} later, after \
+                "this {kind} copies the data at {at} and would put it back {delay} later, after \
                  the end of the run"
             ),
         };
@@ -292,7 +295,8 @@ fn check_repetition(problems: &mut Problems, path: &Path, spec: &FaultSpec, dura
     }
 }
 
-/// Checks that a repeated fault ends before it begins again, and fits into the run at least once.
+/// Checks that a fault that is repeated at the interval `every` ends before it begins again, and fits into
+/// the run at least once. The latter is not checked beside `when`, which is already an error with `every`.
 fn check_interval(
     problems: &mut Problems,
     path: &Path,
@@ -302,20 +306,22 @@ fn check_interval(
 ) {
     let kind = spec.fault.kind();
     let schedule = &spec.schedule;
-    let span = plan::longest(schedule);
-    let busy = span.plus(schedule.jitter.unwrap_or(Time::ZERO));
+    let length = plan::longest(schedule);
+    let with_jitter = length.plus(schedule.jitter.unwrap_or(Time::ZERO));
 
-    if every <= busy {
+    if every <= with_jitter {
         problems
             .add(path.key("every"), format!("this {kind} would begin again before it has ended"))
-            .label(format!("expected more than {busy}, the length of the fault and its jitter"))
+            .label(format!(
+                "expected more than {with_jitter}, the length of the fault and its jitter"
+            ))
             .help("make `every` longer, or the fault shorter");
     } else if plan::repetitions(schedule, duration) == 0 && schedule.when.is_none() {
         let first = schedule.at.unwrap_or(limits::LEAD_IN);
         problems
             .add(path.key("every"), format!("this {kind} does not fit into the run even once"))
             .label(format!(
-                "the first one begins at {first} and takes {span}; it must end {} before the end \
+                "the first one begins at {first} and takes {length}; it must end {} before the end \
                  at {duration}",
                 limits::TAIL
             ))

@@ -19,12 +19,14 @@ use crate::suite::limits;
 
 /// Checks the target at `path`: its name, its size and its settings.
 pub(super) fn check(problems: &mut Problems, path: &Path, spec: &TargetSpec, kinds: &KnownTargets) {
-    let Some(kind) = spec.kind_in(kinds) else {
+    let Some(description) = spec.kind_in(kinds) else {
         report_unknown_target(problems, path.name(&spec.kind), &spec.kind, kinds);
         return;
     };
-    // A target with its own description has its keys at `path`, and a known target below its name.
-    let keys_path = if spec.own.is_some() { path.clone() } else { path.key(&spec.kind) };
+    // The user's own description has its keys at `path`. A known target has them below its name, as in
+    // `target: { store: { nodes: 3 } }`.
+    let has_own_description = spec.own.is_some();
+    let keys_path = if has_own_description { path.clone() } else { path.key(&spec.kind) };
     let problems_before = problems.0.len();
 
     let message = format!("a cluster of {} nodes is out of range", spec.nodes);
@@ -33,29 +35,32 @@ pub(super) fn check(problems: &mut Problems, path: &Path, spec: &TargetSpec, kin
         problem.help("each node is a process on this machine");
     }
 
-    let switches = kind.general.switches.as_deref().unwrap_or_default();
-    // Validate the user's own description, but only with a valid number of nodes.
-    if spec.own.is_some() && problems.0.len() == problems_before {
-        problems.add_under(path, problems::problems(&spec.with_defaults(kinds), kind, switches));
+    let switches = description.general.switches.as_deref().unwrap_or_default();
+    let has_valid_size = problems.0.len() == problems_before;
+    if has_own_description && has_valid_size {
+        let in_description = problems::problems(&spec.with_defaults(kinds), description, switches);
+        problems.add_under(path, in_description);
     }
 
-    let known = NameChecker { description: kind, spec, switches };
+    // The value of a setting can contain placeholders.
+    let placeholders = NameChecker { description, spec, switches };
     for (name, value) in spec.all_settings() {
-        for problem in known.unknown_in(&value, Scope::Setting) {
+        for problem in placeholders.unknown_in(&value, Scope::Setting) {
             problems
                 .add(keys_path.key(&name), problem)
                 .help("docs/reference/targets.md explains settings");
         }
     }
-    check_settings(problems, &keys_path, spec, kind);
-    check_switches(problems, &keys_path, spec, kind);
+    check_settings(problems, &keys_path, spec, description);
+    check_switches(problems, &keys_path, spec, description);
 
-    // A suite may be untrusted, so run only a `check` command that ships with the program.
-    let has_trusted_check = kind.general.check.is_some()
-        && kinds.iter().any(|shipped| shipped.general.check == kind.general.check);
+    // A description can name a `check` command that validates the settings. A suite may be untrusted, so
+    // run only a command that ships with the program.
+    let has_trusted_check = description.general.check.is_some()
+        && kinds.iter().any(|shipped| shipped.general.check == description.general.check);
     let is_valid_so_far = problems.0.len() == problems_before;
     if is_valid_so_far && has_trusted_check {
-        run_check_command(problems, &keys_path, &spec.with_defaults(kinds), kind);
+        run_check_command(problems, &keys_path, &spec.with_defaults(kinds), description);
     }
 }
 
@@ -128,7 +133,8 @@ fn meaning(name: &str, setting: &Setting) -> String {
     }
 }
 
-/// Checks that the cluster has the nodes that a setting counts or names.
+/// Checks that the cluster has the nodes that the `value` of a setting counts or names. Three nodes, for
+/// example, are too few for a quorum of `4`, and for the value `n1,n4`.
 fn check_nodes(
     problems: &mut Problems,
     path: &Path,

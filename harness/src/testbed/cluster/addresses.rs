@@ -21,7 +21,8 @@ use crate::testbed::local::namespace::Namespace;
 use crate::testbed::network::Proxies;
 use crate::testbed::placement::{Kind, Placement};
 
-/// Allocates the ports of every process, and opens the proxies between them.
+/// Allocates the ports of every process, and opens the proxies between them. Returns the topology, which
+/// has the addresses and the folder of each process. `token` is the unique name of this cluster.
 pub(super) async fn assign(
     target: &Target,
     proxies: &Proxies,
@@ -29,6 +30,7 @@ pub(super) async fn assign(
     token: String,
     placement: &Placement,
 ) -> anyhow::Result<Topology> {
+    // `root` leads to the run directory and needs no quoting. It may be a link in `link_directory`.
     let (root, link_directory) = plain_path(std::path::absolute(directory.path())?)?;
     let has_password = target.description().mentions(|name| name == "cluster.password");
     let password = if has_password { Some(password()?) } else { None };
@@ -54,9 +56,9 @@ pub(super) async fn assign(
 
     // Each peer port lists the address that each caller uses for it. Invert that, so that each process has
     // the addresses at which it reaches the others.
-    for (node, endpoints) in &mut nodes {
+    for (caller, endpoints) in &mut nodes {
         for (&acceptor, port) in &peer_ports {
-            if let Some(&address) = port.dialled_by.get(node) {
+            if let Some(&address) = port.dialled_by.get(caller) {
                 endpoints.dial.insert(acceptor, address);
             }
         }
@@ -85,7 +87,8 @@ async fn make_namespaces(
     Ok(())
 }
 
-/// Allocates the client port and the peer port of a process, and announces a node to the proxies.
+/// Allocates the client port and the peer port of the process `node`, and announces it to the proxies
+/// unless it is a sidecar. A sidecar shares the network of its parent; any other process is its own parent.
 fn allocate_endpoints(
     target: &Target,
     topology: &Topology,
@@ -95,30 +98,30 @@ fn allocate_endpoints(
     let description = target.description();
     let parent = topology.parent(node);
     let namespaces = proxies.namespaces();
-    let address = namespaces.get(&parent).map_or(proxies.address(), Namespace::address);
+    let allocator = namespaces.get(&parent).map_or(proxies.address(), Namespace::address);
 
     // The nodes of an external cluster have given addresses, of which the first is that of `n1`.
     let client = match description.external.addresses.get(usize::from(node.0) - 1) {
         Some(given) => *given,
-        None => address.port_at(description.launch.host, format!("{node} client"))?,
+        None => allocator.port_at(description.launch.host, format!("{node} client"))?,
     };
     // Sidecars and services are numbered after the nodes and spares. They have no separate peer port.
     let is_member = node.0 <= target.nodes() + target.spares();
     let peer = if is_member && description.has_peer_port() {
-        address.port_at(description.launch.host, format!("{node} peer"))?
+        allocator.port_at(description.launch.host, format!("{node} peer"))?
     } else {
         client
     };
 
-    // The links of a sidecar are those of its node.
-    if parent == node {
+    let is_sidecar = parent != node;
+    if !is_sidecar {
         proxies.add_node(node, peer, client);
     }
     Ok(Endpoints::at(client, peer))
 }
 
-/// Opens the proxies in front of a process, allocates its named ports, and enters them in `endpoints`.
-/// Returns its peer port.
+/// Opens the proxies in front of the process `node`, allocates the further ports that the description
+/// names, and enters them in `endpoints`. Returns its peer port, with the address that each caller dials.
 fn open_ports(
     target: &Target,
     topology: &Topology,
@@ -127,8 +130,9 @@ fn open_ports(
     endpoints: &mut Endpoints,
 ) -> anyhow::Result<Port> {
     let launch = &target.description().launch;
+    // A sidecar shares the links of its parent, and any other process is its own parent. So only processes
+    // with another parent call over a link. Each is listed with its parent.
     let parent = topology.parent(node);
-    // The processes that belong to other nodes, each with its node. A sidecar belongs to its parent.
     let callers: Vec<(NodeId, NodeId)> = NodeId::first(target.processes())
         .map(|caller| (caller, topology.parent(caller)))
         .filter(|(_, callers_parent)| *callers_parent != parent)
@@ -144,9 +148,9 @@ fn open_ports(
         open_port(proxies, parent, endpoints.client, &callers)?;
     }
 
-    let address = namespace.map_or(proxies.address(), Namespace::address);
+    let allocator = namespace.map_or(proxies.address(), Namespace::address);
     for name in &launch.ports {
-        let listen = address.port_at(launch.host, format!("{node} {name}"))?;
+        let listen = allocator.port_at(launch.host, format!("{node} {name}"))?;
         endpoints.ports.insert(name.clone(), open_port(proxies, parent, listen, &callers)?);
     }
     Ok(peer)

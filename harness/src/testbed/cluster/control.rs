@@ -33,8 +33,10 @@ const EXIT_GRACE: Duration = Duration::from_millis(200);
 
 #[async_trait]
 impl Testbed for Cluster {
-    /// Applies a change to a node. The lock `activity` makes a change wait while the cluster is frozen, that
-    /// is, while all nodes are paused so that their data can be copied.
+    /// Applies a change to a node.
+    ///
+    /// A *freeze* pauses all nodes to copy their data, and holds the lock `activity` for writing meanwhile.
+    /// A change that must not overlap with a freeze holds it for reading.
     async fn change(&self, node: NodeId, change: NodeChange) -> anyhow::Result<()> {
         match change {
             NodeChange::Kill => self.signal(node, Signal::Kill).await?,
@@ -59,7 +61,8 @@ impl Testbed for Cluster {
             NodeChange::Disk(orders) => self.send_disk_orders(node, orders).await?,
             NodeChange::ForbidWrites(forbid) => self.host.forbid_writes(node, forbid).await?,
             NodeChange::Clocks(skew) => self.trace(node, TraceCall::Skew(skew)).await?,
-            // A freeze cannot pause a process in which a single thread is stalled.
+            // While a stall begins or ends, one thread is stopped and the others still or already run. A
+            // freeze could not pause such a process.
             NodeChange::Stall(function, within) => {
                 let _guard = self.activity.read().await;
                 self.trace::<()>(node, TraceCall::Stall(function, within)).await?;
@@ -164,7 +167,11 @@ impl Testbed for Cluster {
         let timeout = self.timeouts().settle;
         let mut statuses = self.status();
         let mut wait = ReplicationWait::new(began);
-        let settled = statuses.wait_for(|status| wait.observe(&status.since(began).without(node)));
+        let settled = statuses.wait_for(|status| {
+            // Only the answers of the other nodes count, and only those to polls sent after `began`.
+            let others = status.since(began).without(node);
+            wait.observe(&others)
+        });
         if tokio::time::timeout(timeout, settled).await.is_ok() {
             return Ok(());
         }
@@ -332,10 +339,14 @@ impl Cluster {
         Ok(())
     }
 
-    /// Sends the stop signal, and checks that a node that has obeyed it has left no server behind.
+    /// Sends the stop signal to a node and its sidecars, and waits at most the stop timeout for their exit.
+    /// A node that keeps running is only recorded. It is an error if the node exits, but leaves a sidecar
+    /// or a process that still serves.
     async fn terminate(&self, node: NodeId) -> anyhow::Result<()> {
+        // This includes the wait.
         self.signal(node, Signal::Terminate).await?;
-        if self.exit(node).await.is_none() {
+        let has_exited = self.exit(node).await.is_some();
+        if !has_exited {
             // A kill could lose data that an orderly shutdown keeps, so the node is left alone.
             self.events.emit(Event::StopOverdue { node });
             return Ok(());
@@ -350,7 +361,7 @@ impl Cluster {
             );
         }
 
-        // A second server next to the old one would fail to start, through no fault of the store.
+        // If a child of the node still serves, the next start would fail, through no fault of the store.
         if let Some(survivor) = self.processes(node).await.first()
             && self.is_ready(node).await
         {

@@ -126,8 +126,8 @@ impl Cluster {
         steps
     }
 
-    /// Repeats a step until it succeeds, fails permanently, or times out. `unready` has the members that
-    /// are not yet known to be ready.
+    /// Repeats a step that sets up the started cluster, until it succeeds, fails permanently, or times out.
+    /// Each new result goes to `after.log`. `unready` has the members that are not yet known to be ready.
     async fn repeat_step(&self, step: &Step<'_>, unready: &mut Vec<NodeId>) -> anyhow::Result<()> {
         let title = &step.title;
         let log = self.directory.path().join("after.log");
@@ -164,9 +164,12 @@ impl Cluster {
             if Instant::now() >= deadline {
                 let message =
                     format!("{title} did not succeed within {} s: {why}", timeout.as_secs());
-                let Some(&node) = unready.last() else { bail!(Diagnostic::new(message, help)) };
-                let cause = self.why_not_ready(node).await;
-                bail!("{message}\n  {cause}");
+                // A node that is still not ready is the likely cause.
+                if let Some(&node) = unready.last() {
+                    let cause = self.why_not_ready(node).await;
+                    bail!("{message}\n  {cause}");
+                }
+                bail!(Diagnostic::new(message, help));
             }
 
             if !has_warned && began.elapsed() >= STEP_WARNING {

@@ -364,19 +364,25 @@ impl Host for ComposeHost {
     async fn start(&self, node: NodeId, program: Option<&Replacement>) -> anyhow::Result<()> {
         ensure!(program.is_none(), "the program of a container cannot be replaced");
 
-        // The time from which the output of the container belongs to this start.
-        let since = match self.latest(node) {
+        // Start the container. Its log also has the output of earlier starts, so note the time at which
+        // that of this start begins, for `docker logs --since`. "0" selects all output.
+        let output_since = match self.latest(node) {
             None => {
                 // The first call starts all services at once, so that Compose observes `depends_on`.
                 let up = async || self.compose(&["up", "--detach"], UP_TIMEOUT).await.map(drop);
                 self.is_up.get_or_try_init(up).await?;
                 "0".to_string()
             }
-            Some(_) if self.call(node, ProcessCall::Observe).await?.main.is_some() => return Ok(()),
-            Some(previous) => self.restart_container(&previous).await?,
+            Some(previous) => {
+                let is_running = self.call(node, ProcessCall::Observe).await?.main.is_some();
+                if is_running {
+                    return Ok(());
+                }
+                self.restart_container(&previous).await?
+            }
         };
 
-        // The agent looks for the new main process. The ID is 0 if that has already exited.
+        // Our agent beside the container looks for the new main process. The ID is 0 if that has exited.
         let pid = self.call(node, ProcessCall::Adopt).await?.main.map_or(0, |main| main.pid);
         let process = Arc::new(MainProcess {
             node,
@@ -391,7 +397,7 @@ impl Host for ComposeHost {
         (self.on_start)(node, pid);
         self.events.emit(Event::Process { node, pid, change: ProcessChange::Started });
         self.latest.lock().insert(node, process.clone());
-        self.follow(process, &since);
+        self.follow(process, &output_since);
         Ok(())
     }
 

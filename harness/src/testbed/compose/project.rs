@@ -156,8 +156,10 @@ impl Project {
         ports
     }
 
-    /// Returns the project of a run. It shares no name and no port with the user's own project, and
-    /// every service runs in the PID namespace of an agent.
+    /// Returns the Compose project of a run, which shares no name and no port with the user's own.
+    ///
+    /// It adds *agents*: containers that run this program, and whose PID namespaces the services join. Each
+    /// *member*, a service that faults can hit, gets one. One more runs the packet switch.
     pub(super) fn derive(&self, run: &RunProject<'_>) -> anyhow::Result<Derived> {
         for member in run.members {
             self.check_member(&member.service, run)?;
@@ -170,7 +172,7 @@ impl Project {
             self.adapt_service(&name, &mut model["services"][&name], run);
         }
 
-        // Each member gets an agent, and the switch joins the networks of all of them.
+        // The agent of a member takes over its networks, and the switch joins all of these.
         let mut agents = Vec::new();
         let mut switch = agent_service(run);
         for member in run.members {
@@ -188,7 +190,8 @@ impl Project {
     }
 
     /// Changes the run's copy of the service `name`, so that it does not collide with the user's project
-    /// and runs in the PID namespace of an agent.
+    /// and runs in the PID namespace of an agent. An agent is a container of ours that owns the namespaces
+    /// of one *member*, a service that faults can hit.
     fn adapt_service(&self, name: &str, service: &mut Json, run: &RunProject<'_>) {
         let original = &self.0["services"][name];
 
@@ -208,7 +211,7 @@ impl Project {
             service["image"] = format!("{project}-{name}").into();
         }
 
-        // The network namespace of a member belongs to its agent.
+        // `network_mode: service:db` joins the network namespace of `db`. For a member, its agent has that.
         if let Some(mode) = original["network_mode"].as_str()
             && let Some(shared) = mode.strip_prefix("service:")
             && let Some(member) = run.member(shared)
@@ -244,8 +247,8 @@ impl Project {
         Ok(agent)
     }
 
-    /// Checks that the member `name` is one container with a network of its own, and that all services
-    /// like it are members too.
+    /// Checks that the service `name` can be a *member*, a service that faults hit. It must be one
+    /// container with namespaces of its own, and all services that run the same program must be members.
     fn check_member(&self, name: &str, run: &RunProject<'_>) -> anyhow::Result<()> {
         let service = &self.0["services"][name];
         if !service.is_object() {

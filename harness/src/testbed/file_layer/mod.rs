@@ -141,11 +141,13 @@ fn mount_privately(data: &Path, fuse: &fs::File) -> Result<()> {
 /// The environment variable that marks the server as already detached from its parent.
 const DETACHED: &str = "SPLITBRAIN_DISK_DETACHED";
 
-/// Serves the file system at standard input until it is unmounted.
+/// Serves the FUSE file system whose `/dev/fuse` is standard input, until it is unmounted.
+///
+/// The server must not be a child of the node. So the first process only runs this command again and
+/// returns, and the kernel reparents the second one, which serves.
 fn serve(arguments: &DiskArgs) -> Result<()> {
-    if std::env::var_os(DETACHED).is_none() {
-        // Fork once more, so that the server is reparented to the reaper and is no child of the
-        // node.
+    let is_detached = std::env::var_os(DETACHED).is_some();
+    if !is_detached {
         let mut detached = Command::new(std::env::current_exe()?);
         detached.args(std::env::args_os().skip(1)).env(DETACHED, "1").spawn()?;
         return Ok(());
@@ -153,6 +155,7 @@ fn serve(arguments: &DiskArgs) -> Result<()> {
 
     let disk = Arc::new(open_disk(&arguments.orders, &arguments.data)?);
     let root = Arc::new(Root::new(arguments.data.clone(), !arguments.absent));
+    // The harness intercepts the system calls that FUSE lacks, and forwards them to this server.
     forwarded::serve(&arguments.orders, disk.clone(), root.clone())
         .context("cannot listen for forwarded calls")?;
     let files = FuseMT::new(PassThrough::new(disk.clone(), root), THREADS);
@@ -163,7 +166,7 @@ fn serve(arguments: &DiskArgs) -> Result<()> {
     let deadline = Instant::now() + MOUNT_TIMEOUT;
     loop {
         match session.run() {
-            // Nothing is mounted yet.
+            // The process that has started this server mounts the file system only afterwards.
             Err(error) if is_unmounted(&error) && Instant::now() < deadline => {
                 thread::sleep(RETRY_INTERVAL)
             }

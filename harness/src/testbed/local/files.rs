@@ -176,18 +176,20 @@ fn matching_files(data: &Path, pattern: Option<&FilePattern>) -> io::Result<Vec<
     Ok(files)
 }
 
-/// Lists a directory tree; `None` if `data` is no directory. Files that a running node deletes meanwhile are
-/// skipped.
+/// Lists a node's data directory and all below it; `None` if `data` is no directory. Files that a running
+/// node deletes meanwhile are skipped, and those of the harness's own file layer count only in `bytes`.
 fn list(data: &Path) -> io::Result<Option<Listing>> {
     let Some(root) = if_found(fs::metadata(data))?.filter(fs::Metadata::is_dir) else {
         return Ok(None);
     };
-    let real = data.canonicalize()?;
+    let canonical_data = data.canonicalize()?;
     let mut listing = Listing { identity: (root.ino(), root.created().ok()), ..Listing::default() };
 
+    // The directories that are still to be read, relative to `data`.
     let mut directories = vec![PathBuf::new()];
     while let Some(directory) = directories.pop() {
-        for entry in if_found(fs::read_dir(data.join(&directory)))?.into_iter().flatten() {
+        let Some(entries) = if_found(fs::read_dir(data.join(&directory)))? else { continue };
+        for entry in entries {
             let entry = entry?;
             let Some(metadata) = if_found(entry.metadata())? else { continue };
             let name = directory.join(entry.file_name());
@@ -201,7 +203,7 @@ fn list(data: &Path) -> io::Result<Option<Listing>> {
                 listing.modified = listing.modified.max(metadata.modified().ok());
                 listing.files.push(FileName(name));
             } else if metadata.is_symlink()
-                && let Some(target) = outside_target(&entry.path(), &real)
+                && let Some(target) = outside_target(&entry.path(), &canonical_data)
             {
                 listing.outside_links.push((FileName(name), target.display().to_string()));
             }

@@ -281,21 +281,22 @@ impl LocalHost {
             .with_context(|| format!("cannot intercept the system calls of {node}"))
     }
 
-    /// Builds a node's command line and environment, with the instrumentation and the namespace.
-    fn spec(&self, node: NodeId, program: Option<&Replacement>) -> anyhow::Result<ProcessSpec> {
+    /// Builds a node's command line and environment, with the instrumentation and the namespace. With a
+    /// `replacement`, the node runs that program in place of the description's, as after an upgrade.
+    fn spec(&self, node: NodeId, replacement: Option<&Replacement>) -> anyhow::Result<ProcessSpec> {
         // All paths are absolute, because the node has another working directory.
         let LocalFiles(run) = &self.files;
         let is_first_start = self.latest(node).is_none();
         let mut command = self.target.command(node, &self.topology, is_first_start)?;
         let env = self.target.environment(node, &self.topology);
-        if let Some(replacement) = program
-            && let Some(first) = command.first_mut()
+        if let Some(replacement) = replacement
+            && let Some(program) = command.first_mut()
         {
             let path = match replacement {
                 Replacement::Copy => absolute(run.copy_of_program())?,
                 Replacement::File(path) => absolute(path)?,
             };
-            *first = path.display().to_string();
+            *program = path.display().to_string();
         }
 
         let argv = self.wrap(node, command)?;
@@ -312,8 +313,9 @@ impl LocalHost {
         })
     }
 
-    /// Wraps a node's command line, from the inside out, in those of these that it needs: the tracer, the
-    /// filter for system calls, the file layer and the namespace.
+    /// Returns a node's command line inside the wrappers that it needs, each of which sets something up and
+    /// then runs the rest. From the inside out, they are for the tracer, the filter for system calls, the
+    /// file layer (a FUSE file system that injects disk faults), and the network namespace.
     fn wrap(&self, node: NodeId, mut argv: Vec<String>) -> anyhow::Result<Vec<String>> {
         let LocalFiles(run) = &self.files;
 
@@ -322,7 +324,8 @@ impl LocalHost {
             argv = tracer.wrap(argv)?;
         }
 
-        // Inside the file layer, whose own calls must not be intercepted.
+        // The filter intercepts the calls that faults wait for, and those that FUSE lacks, which are
+        // forwarded to the file layer. It is inside that layer, whose own calls must not be intercepted.
         let calls = self.intercepted(node);
         let forwards_calls = self.forwards_calls(node);
         if forwards_calls || !calls.is_empty() {
@@ -330,6 +333,7 @@ impl LocalHost {
         }
 
         if self.instruments.contains(&Instrument::Disk) && self.is_store(node) {
+            // The directory through which the harness tells the layer which faults to inject.
             let orders = absolute(run.disk(node))?;
             std::fs::create_dir_all(&orders)
                 .with_context(|| format!("cannot make {}", orders.display()))?;

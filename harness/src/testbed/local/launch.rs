@@ -40,8 +40,9 @@ pub(crate) fn main(args: Vec<OsString>) -> ExitCode {
     ExitCode::from(NOT_STARTED)
 }
 
-/// Ties this process to the life of the reaper, waits for its byte on `socket`, and execs the program.
-/// Returns only if that fails.
+/// Runs in a new child of the reaper, the process that supervises all nodes. Has the kernel kill this
+/// process when the reaper dies, waits until the reaper allows the start with a byte on `socket`, and execs
+/// the program. `args` are the reaper's ID, the program and its arguments. Returns only on failure.
 fn launch(
     socket: &mut UnixStream,
     args: Vec<OsString>,

@@ -23,7 +23,8 @@ impl Netlink {
         Netlink { socket, buffer: vec![0; REPLY_MAX] }
     }
 
-    /// Sends a request, and returns the messages of its reply. A change needs `NLM_F_ACK` to get one.
+    /// Sends a request to the kernel, and returns the messages of its reply (netlink(7)). A request that
+    /// changes something needs the flag `NLM_F_ACK`, or it gets no reply on success and this blocks.
     pub(crate) fn request<M>(&mut self, message: M, flags: u16) -> io::Result<Vec<M>>
     where
         M: NetlinkSerializable + NetlinkDeserializable,
@@ -53,8 +54,9 @@ impl Netlink {
                 }
             }
 
-            // Only the reply to a dump takes more than one read.
-            if flags & NLM_F_DUMP != NLM_F_DUMP {
+            // Only the reply to a dump, which lists a whole table, takes more than one read.
+            let is_dump = flags & NLM_F_DUMP == NLM_F_DUMP;
+            if !is_dump {
                 return Ok(messages);
             }
         }

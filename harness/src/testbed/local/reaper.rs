@@ -244,8 +244,9 @@ impl Supervisor {
         Ok(pid)
     }
 
-    /// Runs the commands that were deferred to the end, such as the `heal` of a fault, in parallel. This
-    /// comes before the nodes are killed, so that a `{pid}` in a command is still valid.
+    /// Runs the commands that were deferred to the end, such as the `heal` of a fault, in parallel. Their
+    /// processes already exist, and wait for the permission to exec. This comes before the nodes are
+    /// killed, so that a `{pid}` in a command is still valid.
     fn run_deferred(&mut self) {
         let mut deferred = Vec::new();
         let mut others = Vec::new();

@@ -109,31 +109,34 @@ pub(super) async fn server(main: Option<Process>, port: u16) -> anyhow::Result<V
     tokio::task::spawn_blocking(move || find_server(&main, port)).await?
 }
 
-/// Returns the processes in the family of `main` that run the same program as one that listens on `port`.
+/// Returns the processes of the store's server, as opposed to the scripts and helpers of a node: those in
+/// the family of its `main` process that run the same program as one that listens on `port`.
 fn find_server(main: &Process, port: u16) -> anyhow::Result<Vec<u32>> {
     let mut programs = BTreeMap::new();
-    let mut forbidden = None;
+    let mut uninspectable = None;
     for ProcessStat { pid, .. } in main.family() {
         match fs::read_link(format!("/proc/{pid}/exe")) {
             Ok(program) => drop(programs.insert(pid, program)),
-            Err(error) if error.kind() == ErrorKind::PermissionDenied => forbidden = Some(pid),
+            Err(error) if error.kind() == ErrorKind::PermissionDenied => uninspectable = Some(pid),
             Err(_) => {}
         }
     }
 
-    // Each process sees only the sockets of its own network namespace.
-    let mut in_namespaces = programs.keys().map(|pid| listening_on(port, *pid));
-    let sockets = in_namespaces.find(|found| !found.is_empty()).unwrap_or_default();
+    // `listening_on` searches the network namespace of a process. Take the first that has such sockets.
+    let mut by_namespace = programs.keys().map(|pid| listening_on(port, *pid));
+    let listening = by_namespace.find(|sockets| !sockets.is_empty()).unwrap_or_default();
+
     let mut server_programs = Vec::new();
     for (&pid, program) in &programs {
-        if process_table::sockets(pid).any(|socket| sockets.contains(&socket)) {
+        let holds_listener = process_table::sockets(pid).any(|socket| listening.contains(&socket));
+        if holds_listener {
             server_programs.push(program);
         }
     }
 
-    // A process that may not be inspected is an error only if it could be the server, because any process
-    // hides its program for a moment while it starts or exits.
-    if let Some(pid) = forbidden
+    // Any process hides its program for a moment while it starts or exits. So that is an error only if the
+    // process could be the server: the port is open, but no other process was found to listen on it.
+    if let Some(pid) = uninspectable
         && server_programs.is_empty()
         && !listening_on(port, pid).is_empty()
     {

@@ -70,11 +70,14 @@ impl Workers {
         }
     }
 
-    /// Records the current descendants as workers, and finds out which of them listen on the client port.
+    /// Records the current descendants of a node's main process as its *workers*, and finds out which of
+    /// them listen on the client port, and so could be its server. This *survey* is repeated regularly, and
+    /// the age of a worker is the number of surveys that have seen it.
     pub(super) fn survey(&mut self, descendants: impl Iterator<Item = ProcessStat>) {
         self.surveys += 1;
         // Listing the sockets that listen on the port takes milliseconds, so most surveys reuse the list.
-        let mut is_outdated = self.sockets.is_empty() || self.surveys.is_multiple_of(YOUNG / 2);
+        let mut must_list_sockets =
+            self.sockets.is_empty() || self.surveys.is_multiple_of(YOUNG / 2);
 
         for stat in descendants.filter(|stat| !stat.is_dead()) {
             let worker = self.known.entry(stat.pid).or_insert_with(|| Worker {
@@ -88,14 +91,17 @@ impl Workers {
             // Reading a worker's sockets is slow too. A server opens its port early, so a young worker is
             // checked at every survey, and an older one only now and then.
             let is_due = worker.age < YOUNG || worker.age.is_multiple_of(YOUNG);
-            if is_due && !worker.listens && !self.is_pool {
-                let held: Vec<u32> = process_table::sockets(stat.pid).collect();
-                if is_outdated && !held.is_empty() {
-                    self.sockets = listening_on(self.client_port, stat.pid);
-                    is_outdated = false;
-                }
-                worker.listens = held.iter().any(|socket| self.sockets.contains(socket));
+            let is_settled = worker.listens || self.is_pool;
+            if is_settled || !is_due {
+                continue;
             }
+
+            let held: Vec<u32> = process_table::sockets(stat.pid).collect();
+            if must_list_sockets && !held.is_empty() {
+                self.sockets = listening_on(self.client_port, stat.pid);
+                must_list_sockets = false;
+            }
+            worker.listens = held.iter().any(|socket| self.sockets.contains(socket));
         }
 
         // Several workers that listen side by side are a pool, in which none counts as the server.

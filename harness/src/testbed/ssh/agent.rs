@@ -331,7 +331,8 @@ impl Agent {
         Ok(())
     }
 
-    /// Creates the directory, the proxies and the local host, as the cluster does on one machine.
+    /// Sets up this machine's part of a run, without starting a node: the directory, the proxies, the
+    /// tunnels through which other machines reach the nodes that run here (`own`), and the local host.
     async fn prepare(self: &Arc<Self>, setup: Setup) -> anyhow::Result<Prepared> {
         let Setup { target, own, instruments, secret, forwarded, .. } = setup;
         let target = spawn_blocking(|| target.open()).await??;
@@ -345,8 +346,9 @@ impl Agent {
         let mut topology: Topology = serde_json::from_value(setup.topology)?;
         for (node, endpoints) in &mut topology.nodes {
             endpoints.folder = directory.node(*node);
-            // The links of a sidecar are those of its node.
-            if topology.sidecars.get(node).is_none_or(|sidecar| sidecar.parent.is_none()) {
+            // A sidecar has no links of its own, but uses those of its parent.
+            let parent = topology.sidecars.get(node).and_then(|sidecar| sidecar.parent);
+            if parent.is_none() {
                 proxies.add_node(*node, endpoints.peer, endpoints.client);
             }
         }

@@ -104,8 +104,11 @@ impl InvariantTracker {
         (to < from).then_some(Decrease { node: self.node, group, from, to, since: self.asked })
     }
 
-    /// Returns the updated claim of a replica that reports to lead in an epoch. A single answer may be
-    /// inconsistent, so [`Event::Led`] is added only when later answers have confirmed the claim.
+    /// Returns the state of a replica's claim to lead in an epoch, after its answer to the poll sent at
+    /// `asked`; `None` if it makes no such claim.
+    ///
+    /// A single answer may pair a role and an epoch that never held together. So a claim becomes
+    /// `Recorded`, and adds [`Event::Led`] to `events`, only when later answers have confirmed it.
     fn next_claim(
         &self,
         replica: &Replica,
@@ -120,14 +123,18 @@ impl InvariantTracker {
 
         let state = match self.claims.get(&group) {
             Some(claim) if claim.epoch == epoch => {
+                // The previous poll has no replicas if it got no answer.
                 let follows_silence = self.previous.is_empty();
                 let state = claim.repeated(asked, follows_silence);
-                if state == ClaimState::Recorded && claim.state != ClaimState::Recorded {
+                let is_newly_confirmed =
+                    state == ClaimState::Recorded && claim.state != ClaimState::Recorded;
+                if is_newly_confirmed {
                     events.push(Event::Led(Leadership { node: self.node, group, epoch }));
                 }
                 state
             }
-            // The leader of an earlier epoch may only have heard of its successor, and not yet stepped down.
+            // A leader that raises its epoch may only have heard of its successor, and not yet stepped
+            // down. Such a claim must last for `STEP_DOWN_TIME` to be confirmed.
             Some(claim) if claim.epoch < epoch => ClaimState::Raised(None),
             _ => ClaimState::New,
         };

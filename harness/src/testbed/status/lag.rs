@@ -49,7 +49,8 @@ impl LagTracker {
         LagTracker { group, ..LagTracker::default() }
     }
 
-    /// Takes in a new sample of `node`, requested at `asked`. Returns an event if its lag has changed.
+    /// Takes in the answer of `node` to the poll sent at `asked`, which `status` already has. Returns an
+    /// event if its lag behind the leader's commit index, rounded to [`RESOLUTION`], has changed.
     pub(super) fn observe(
         &mut self,
         status: &ClusterStatus,
@@ -71,7 +72,8 @@ impl LagTracker {
             self.record_commit(committed, now);
         }
 
-        // The lag is measured in log positions and in time (`behind`).
+        // The lag is measured in log positions and in time (`behind`). Only commits that were known before
+        // the poll count, so that a slow answer causes no lag.
         let last_commit = self.commits_before(asked).last()?.index;
         let positions = last_commit.saturating_sub(applied);
         let behind = self.measure_lag(node, applied, asked);
@@ -81,8 +83,8 @@ impl LagTracker {
             measured: behind.0 / RESOLUTION,
             reported: reported.map(|delay| delay.0 / RESOLUTION),
         };
-        let previous = self.emitted.insert(node, rounded);
-        if previous == Some(rounded) {
+        let last_emitted = self.emitted.insert(node, rounded);
+        if last_emitted == Some(rounded) {
             return None;
         }
         Some(Event::Lag { node, group: self.group, behind, positions, reported })

@@ -130,7 +130,8 @@ impl Owners {
         Ok(())
     }
 
-    /// Asks the nodes which group owns each key that is due, one key at a time. Never returns.
+    /// Keeps the table of a sharded store up to date: asks the nodes which group owns each key for which an
+    /// answer is wanted ("due"), one key at a time. A key stays due until a node answers. Never returns.
     pub(super) async fn poll(
         self: Arc<Self>,
         target: Arc<Target>,
@@ -145,6 +146,7 @@ impl Owners {
         loop {
             let due = self.table.lock().collect_due();
             for key in due {
+                // The nodes that answer, beginning with the one that is most likely to know.
                 let nodes = informed_first(&status.borrow(), &key);
                 let attempt = failures.remove(&key).unwrap_or(0);
                 if nodes.is_empty() {

@@ -67,7 +67,8 @@ impl StatusPoller {
         StatusPoller { polling, timeout, ..StatusPoller::default() }
     }
 
-    /// Starts polling the members and the spares.
+    /// Starts a task for each member and each spare that polls its status. For a sharded store, one more
+    /// task polls which group owns each key.
     pub(crate) async fn start(
         &self,
         target: &Arc<Target>,
@@ -96,7 +97,8 @@ impl StatusPoller {
                 lags: lags.clone(),
                 invariants: has_invariants.then(|| InvariantTracker::new(node)),
                 response_times: ResponseTimes::default(),
-                // A spare begins as silent, so that its expected silence is not reported as a change of role.
+                // A spare does not run yet. Its last role is preset to "silent", which is that of any node
+                // in an empty status, so that its silence is not reported as a change.
                 last_role: is_spare.then(|| role_event(&ClusterStatus::default(), node)),
                 last_replicas: None,
             };

@@ -429,7 +429,9 @@ impl PartitionForm {
         }
     }
 
-    /// Returns the victims, and the layout of the cut around them.
+    /// Chooses the victims of this form of partition, and returns them with the layout, which says which
+    /// links are cut. With `Split` the victims still reach each other, and with `Isolate` they do not.
+    /// Victims must be free, which means that no other fault has reserved them.
     fn layout(&self, view: &ClusterView, rng: &mut Stream) -> Result<(Vec<NodeId>, Layout), Skip> {
         let nodes = view.nodes.len();
         Ok(match self {

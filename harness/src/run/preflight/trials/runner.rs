@@ -147,9 +147,10 @@ impl<'a> Runner<'a> {
         Ok(())
     }
 
-    /// Sends an operation to one node after the other, until an outcome is as `expected`. A write goes to
-    /// each node at most once, and only while it has certainly had no effect. A read is repeated for
-    /// `patience`.
+    /// Sends an operation to one node after the other, because perhaps only the leader serves it, and
+    /// returns the first outcome that is as `expected`. Any other outcome is a rejection.
+    ///
+    /// A write goes to each node at most once. A read goes round the nodes until `patience` is over.
     async fn send_to_any(
         &mut self,
         mut op: Op,
@@ -165,18 +166,21 @@ impl<'a> Runner<'a> {
                     Ok(outcome) => return Ok(outcome),
                     Err(rejection) => rejection,
                 };
-                // `send` asks the first node of this list.
+                // Move on to the next node: `send` asks the first of this list.
                 self.nodes_for(&op).rotate_left(1);
 
-                let may_have_effect =
-                    !op.is_read() && !matches!(rejection.outcome, Outcome::Fail(_));
-                // If any error would meet the expectation, ask no further node: the refusal of a follower
-                // would hide this wrong answer.
-                let is_met_by_refusal = expected.accepts_errors();
-                if may_have_effect || is_met_by_refusal {
+                // A write that may have taken effect must not be sent again.
+                let has_certainly_failed = matches!(rejection.outcome, Outcome::Fail(_));
+                if !op.is_read() && !has_certainly_failed {
+                    return Err(rejection);
+                }
+                // If any error meets the expectation, the refusal of the next node would meet it too, and
+                // hide this wrong answer.
+                if expected.accepts_errors() {
                     return Err(rejection);
                 }
 
+                // A watch may have asked for revisions that the store no longer has.
                 skip_compacted(&mut op, &rejection.outcome);
                 rejections.push(rejection);
             }

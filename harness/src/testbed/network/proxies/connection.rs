@@ -102,8 +102,9 @@ impl End {
     }
 }
 
-/// Forwards one accepted connection until it ends or a fault ends it. Canceling the future resets both
-/// ends, and discards all pending bytes.
+/// Forwards one connection from the *dialler*, which has connected to the proxy, to the *acceptor*, the
+/// node behind it, until it ends or a fault ends it. Such a fault resets both ends, or only one to leave
+/// the connection half-open. Canceling the future resets both ends, and discards all pending bytes.
 ///
 /// # Errors
 ///
@@ -133,9 +134,10 @@ pub(super) async fn forward(
         end.stream.set_zero_linger().ok();
     }
 
-    // The injection of the fault waits until `outbound_fault` and `inbound_fault` are dropped, so the
-    // counters must be updated before that.
+    // Dropping `outbound_fault` and `inbound_fault` tells the injector that the fault has taken effect. So
+    // the counters, which are its evidence, must be updated before that.
     let Some(Disconnect::HalfOpen { by, mut healed }) = disconnect else {
+        // The fault is a reset, which happens when the return drops both ends.
         for link in links.both() {
             link.counters().connections_reset += 1;
         }
@@ -186,7 +188,9 @@ async fn forward_until_closed(
     Ok(())
 }
 
-/// Connects to the acceptor as soon as the links allow it. Returns `None` for a refusal.
+/// Connects to the acceptor, the node behind the proxy, on behalf of a dialler whose connection the proxy
+/// has accepted. Waits as long as a cut drops packets. Returns `None` if a cut rejects the connection, or
+/// if the node does not accept it.
 async fn dial(upstream: &Upstream, links: &LinkPair) -> io::Result<Option<TcpStream>> {
     // A listener that several nodes share stays open during a cut, so the connection is refused here.
     if links.rejects() {
@@ -204,7 +208,8 @@ async fn dial(upstream: &Upstream, links: &LinkPair) -> io::Result<Option<TcpStr
     match timeout(CONNECT_TIMEOUT, upstream.connect()).await {
         Ok(Ok(connected)) if !is_self_connected(&connected) => Ok(Some(connected)),
         Ok(Err(error)) if error.kind() != io::ErrorKind::ConnectionRefused => Err(error),
-        // A refusal, a timeout or a self-connection: the node does not accept.
+        // The node does not accept: it has refused, the time is up, or the socket has connected to itself,
+        // which can happen only at a closed port.
         Ok(_) | Err(_) => {
             // The proxy has already accepted this connection, which a real network would have refused.
             if let Some(Party::Node(_)) = upstream.dialler {

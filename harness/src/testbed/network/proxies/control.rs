@@ -22,6 +22,7 @@ impl Links for Proxies {
     async fn change(&self, links: &[Link], change: LinkChange) -> anyhow::Result<()> {
         let states = self.link_states(links)?;
 
+        // The links whose connections were ordered to end, each with a channel that closes when all have.
         let mut disconnects = Vec::new();
         for state in &states {
             match change {
@@ -41,6 +42,7 @@ impl Links for Proxies {
                 LinkChange::EndHalfOpen => state.half_open_ends.send_replace(()),
             }
         }
+        // Record for the report where the proxies fall short of a real network with this change.
         self.note_differences(&states, change);
 
         // A fault that ends connections returns only when all of them have ended.
@@ -49,6 +51,7 @@ impl Links for Proxies {
             ended.map_err(|_| NetworkError::ResetTimeout { link })?;
         }
 
+        // A cut also decides whether the proxies in front of both parties accept new connections.
         if let LinkChange::Cut(_) | LinkChange::Heal(_) = change {
             let ends: Vec<Party> = links.iter().flat_map(|link| [link.from, link.to]).collect();
             self.update_listeners(&ends).await?;

@@ -263,27 +263,28 @@ impl Sampler {
         let mut surveyed = Instant::now();
         let mut sleep = Duration::ZERO;
         while ended.recv_timeout(sleep) == Err(RecvTimeoutError::Timeout) {
-            // The thread sleeps `factor` times as long as a sample takes, which limits its use of the CPU.
-            let factor =
+            // After the first seconds (`EAGER`), samples and surveys become rarer by about the same ratio.
+            let sleep_factor =
                 if began.elapsed() > EAGER { LATER_SLEEP_FACTOR } else { EAGER_SLEEP_FACTOR };
-            let survey_interval = SURVEY_INTERVAL * (factor / EAGER_SLEEP_FACTOR);
+            let survey_interval = SURVEY_INTERVAL * (sleep_factor / EAGER_SLEEP_FACTOR);
             if surveyed.elapsed() > survey_interval {
                 self.survey()?;
                 surveyed = Instant::now();
             }
 
-            // Between namespaces, only Unix sockets with a name can bypass the switch.
+            // Nodes in network namespaces can bypass the packet switch only through Unix sockets with a
+            // name. If they have none, a sample could find nothing.
             let has_namespaces = !self.inside.is_empty();
-            let can_bypass = !has_namespaces || !self.unix_names.is_empty();
-            if !can_bypass {
+            if has_namespaces && self.unix_names.is_empty() {
                 sleep = SURVEY_INTERVAL;
                 continue;
             }
 
+            // Sleep for a multiple of the CPU time that a sample takes, which limits the use of the CPU.
             let before = cpu_time()?;
             self.sample()?;
             let cost = cpu_time()? - before;
-            sleep = (cost * factor).clamp(SAMPLE_INTERVAL, SURVEY_INTERVAL);
+            sleep = (cost * sleep_factor).clamp(SAMPLE_INTERVAL, SURVEY_INTERVAL);
         }
         Ok(())
     }
@@ -368,23 +369,29 @@ impl Sampler {
         }
     }
 
-    /// Finds the processes outside the run that stay connected to a node for two surveys. The proxies
-    /// miss those that connect directly, and a daemon that connected before its command exited.
+    /// Records for each node one process outside the run that talks to it, and so could carry data past a
+    /// cut. The proxies miss those that connect directly, and a daemon that connected before its command
+    /// exited. This is called regularly, and only a connection that two calls in a row have seen counts.
     fn survey_unknown_callers(&mut self) -> io::Result<()> {
-        let earlier = std::mem::take(&mut self.unattributed);
+        // A connection is unattributed as long as the process that has opened it is not known.
+        let seen_last_time = std::mem::take(&mut self.unattributed);
         let mut connections = self.unattributed_connections()?;
         self.unattributed = connections.iter().map(|connection| connection.inode).collect();
 
-        connections.retain(|connection| earlier.contains(&connection.inode));
+        connections.retain(|connection| seen_last_time.contains(&connection.inode));
         if connections.is_empty() {
             return Ok(());
         }
 
-        // The harness holds the sockets of all its clusters, so they are listed only when needed.
+        // Rule out the harness's own sockets. It has many, for all its clusters, so list them only now.
         self.identified.extend(process_table::sockets(std::process::id()));
 
         for NodeConnection { inode, local, remote, to } in connections {
-            if self.identified.contains(&inode) || self.shared.unknown_callers().contains_key(&to) {
+            if self.identified.contains(&inode) {
+                continue;
+            }
+            let is_node_reported = self.shared.unknown_callers().contains_key(&to);
+            if is_node_reported {
                 continue;
             }
 

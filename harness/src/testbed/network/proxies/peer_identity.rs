@@ -83,8 +83,9 @@ impl PeerIdentifier {
         self.open.store(true, Ordering::Relaxed);
     }
 
-    /// Finds who holds the socket from `local` to `remote`, as the source sees them. `likely` is
-    /// checked first. Blocks for some hundred microseconds, or milliseconds for an unknown process.
+    /// Finds who has opened the TCP connection from `local` to `remote`, by searching the descriptors of
+    /// processes for its socket. The party `likely` is searched first. Blocks for some hundred
+    /// microseconds, or milliseconds for an unknown process.
     pub(crate) fn identify(
         &self,
         local: SocketAddrV4,
@@ -93,9 +94,9 @@ impl PeerIdentifier {
     ) -> io::Result<PeerIdentity> {
         let Some(socket) = look_up(local, remote)? else { return Ok(PeerIdentity::Gone) };
 
+        // The roots are the processes that the harness has started for each party, and the harness itself.
         let mut roots = self.known();
-        // `false` sorts first, so the processes of `likely` come first.
-        roots.sort_by_key(|(party, _)| Some(*party) != likely);
+        roots.sort_by_key(|(party, _)| if Some(*party) == likely { 0 } else { 1 });
         if let Some((party, _)) = roots.iter().find(|(_, root)| holds(root.pid, socket.inode)) {
             return Ok(PeerIdentity::Known(*party));
         }
@@ -110,7 +111,7 @@ impl PeerIdentifier {
             return Ok(PeerIdentity::Command);
         }
 
-        // The process may have exited during the search.
+        // The search also finds nothing if the process has closed the socket or exited meanwhile.
         if look_up(local, remote)? != Some(socket) {
             return Ok(PeerIdentity::Gone);
         }
@@ -118,7 +119,7 @@ impl PeerIdentifier {
             return Ok(PeerIdentity::Known(Party::Clients));
         }
 
-        // A killed process of the run looks unknown until it has closed its sockets.
+        // A killed process of the run looks unknown until it has closed its sockets, so give it time to.
         let process = UnknownProcess::find(socket);
         std::thread::sleep(EXIT_GRACE);
         if look_up(local, remote)? != Some(socket) {

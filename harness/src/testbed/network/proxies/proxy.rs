@@ -272,10 +272,15 @@ impl Handler {
         }
     }
 
-    /// Identifies the caller of an accepted connection, and forwards it over the links between the caller
-    /// and the acceptor. Resets the connection of a caller that is not admitted.
+    /// Identifies the caller of an accepted connection, and forwards it to the acceptor, the node behind
+    /// this listener, subject to the faults of the links between them. Resets the connection of a caller
+    /// that is not admitted.
+    ///
+    /// A listener that several nodes share accepts before it knows the caller, even across a cut. A real
+    /// network would not, so `note_handshake` records that for the report.
     async fn forward(self: Arc<Self>, stream: TcpStream) {
         let acceptor = self.config.acceptor;
+        // `None` for a caller that no fault affects, such as a status request.
         let dialler = match self.admit(&stream).await {
             Some(Source::Party(dialler)) => Some(dialler),
             Some(Source::Exempt) => None,
@@ -294,7 +299,8 @@ impl Handler {
         };
         self.note_handshake(links.as_slice());
         let Some(links) = links else { return self.report("a node that has no such link".into()) };
-        // A node that has connected to itself counts among the possible callers from now on.
+
+        // Once a node has connected to itself here, a cut from all others must not close this listener.
         if dialler == Some(Party::Node(acceptor)) {
             self.is_used_by_acceptor.store(true, Ordering::Relaxed);
         }
@@ -372,8 +378,10 @@ impl Handler {
         }
     }
 
-    /// Identifies the process of a connection. Returns `None` if it belongs to another user of the machine
-    /// and the listener is at the address of a node, where other users are not admitted.
+    /// Identifies the process that has connected from `caller` to this listener at `here`.
+    ///
+    /// A listener of any kind but `Host` stands in for the real address of a node, and admits no other
+    /// users of the machine. For their processes, this returns `None`.
     async fn identify(
         &self,
         caller: SocketAddrV4,
@@ -385,6 +393,7 @@ impl Handler {
             return Ok(None);
         }
 
+        // Where the harness itself may connect, try its own sockets before the slow search of processes.
         let may_be_harness = is_at_node || likely == Some(Party::Clients);
         if may_be_harness && is_own_socket(caller, here) {
             return Ok(Some(PeerIdentity::Known(Party::Clients)));
@@ -392,8 +401,8 @@ impl Handler {
 
         let shared = Arc::clone(&self.shared);
         let search = tokio::task::spawn_blocking(move || {
-            // Commands can be checked first at an admin listener. No node connects to it, so a node's daemon
-            // cannot be mistaken for the command that has started it.
+            // A shortcut for the user's commands. It could take a node that a command has started for that
+            // command, so it is used only at an admin listener, to which no node connects.
             if kind == ListenerKind::Admin && shared.peers.is_command(caller, here) {
                 return Ok(PeerIdentity::Command);
             }

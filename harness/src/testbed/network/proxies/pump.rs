@@ -144,7 +144,9 @@ impl<'a> Pump<'a> {
         shutdown(self.sink.as_raw_fd(), Shutdown::Write).map_err(|_| FailedEnd::Sink)
     }
 
-    /// Forwards each chunk at its due time, until the queue is empty.
+    /// Forwards bytes over a slow link. Each read from the source, beginning with `first`, waits in a queue
+    /// until it is due; so does the close or the failure of the source. Returns when that is passed on, or
+    /// when the queue is empty. After a cut of the link, `hold_queue` takes over.
     async fn run_slow(&mut self, first: QueueItem) -> Result<SlowPathExit, FailedEnd> {
         let mut queue = DelayQueue::default();
         queue.push(self.state, first);
@@ -153,10 +155,10 @@ impl<'a> Pump<'a> {
         loop {
             // Wait until the first item is due and the sink has room, and keep reading meanwhile.
             let can_read = !queue.has_source_ended && queue.bytes < HOLD_LIMIT;
-            let Some(alarm) = queue.alarm() else { return Ok(SlowPathExit::QueueEmpty) };
+            let Some(first_is_due) = queue.alarm() else { return Ok(SlowPathExit::QueueEmpty) };
             tokio::select! {
                 biased;
-                _ = alarm, if !is_sink_full => {}
+                _ = first_is_due, if !is_sink_full => {}
                 ready = self.sink.writable(), if is_sink_full => {
                     ready.map_err(|_| FailedEnd::Sink)?;
                     is_sink_full = false;
@@ -170,6 +172,7 @@ impl<'a> Pump<'a> {
                 }
             }
 
+            // Pass on the first item. An earlier write may have taken only a part of its bytes.
             let unwritten = match queue.front() {
                 Some(QueueItem::Bytes(bytes)) => &bytes[queue.written..],
                 Some(QueueItem::End) => return Ok(SlowPathExit::End),

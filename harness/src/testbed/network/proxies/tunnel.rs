@@ -339,7 +339,8 @@ impl TunnelServer {
         }
     }
 
-    /// Answers [`TunnelRequest::Connect`], and then copies bytes between the caller and the node.
+    /// Answers a [`TunnelRequest::Connect`] that a proxy on another machine has sent over `stream`, on
+    /// behalf of `dialler`. If `to` is a port of a node here, connects to it and copies bytes both ways.
     async fn relay(
         &self,
         mut stream: TcpStream,
@@ -357,15 +358,15 @@ impl TunnelServer {
             }
         };
 
-        // At a cut, the dialler's proxy stops the bytes, but this socket would still acknowledge the node's
-        // packets. So it is added to the link's packet filter until the function returns.
+        // During a cut, the proxy on the other machine stops the bytes. But our socket to the node would
+        // still acknowledge its packets, so the link's filter must drop them, while `_filtered` lives.
         let socket = Arc::new(node.as_fd().try_clone_to_owned()?);
         let links = dialler.and_then(|dialler| self.shared.link_pair(dialler, acceptor));
         let _filtered = links.map(|links| links.inbound.filter.add(socket));
 
         for end in [&stream, &node] {
             end.set_nodelay(true)?;
-            // Unless both directions close in order, the failure of one end must reset the other.
+            // With a linger time of zero, closing a socket resets it. So a failure of one end resets both.
             end.set_zero_linger()?;
         }
 

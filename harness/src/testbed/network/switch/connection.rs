@@ -154,19 +154,23 @@ impl End {
 }
 
 impl Direction<'_> {
-    /// Decides whether a segment of the sender is forwarded, held until the heal, or discarded. Segments
-    /// that the switch makes up in response go to `outbox`.
+    /// Decides whether a TCP segment of the sender is forwarded, held until the heal, or discarded.
+    /// Segments that the switch makes up in response go to `outbox`.
+    ///
+    /// On a stalled link, the switch holds the sender's bytes, and acknowledges them in the name of the
+    /// receiver, so that the sender's TCP notices nothing.
     pub(super) fn receive(
         &mut self,
         segment: &Segment<'_>,
         is_stalled: bool,
         outbox: &mut Outbox,
     ) -> Outcome {
+        // Nothing is forwarded once a fault has reset the sender (`Reset`) or only its peer (`HalfOpen`).
         match self.sender.state {
             EndState::HalfOpen => return Outcome::Dropped,
             EndState::Reset if segment.control == Some(Control::Rst) => return Outcome::Reset,
-            // The sender has survived our reset, which TCP ignores unless its sequence number is exact
-            // (RFC 5961). This segment tells the exact number.
+            // The sender still talks: TCP ignores a reset unless its sequence number is exact (RFC 5961).
+            // This segment tells the exact number, so reset the sender again.
             EndState::Reset => {
                 outbox.push((self.receiver.route, segment.reset().frame()));
                 return Outcome::Reset;
@@ -174,15 +178,19 @@ impl Direction<'_> {
             EndState::Open | EndState::Closed => {}
         }
 
-        // A reset in answer to a SYN refuses the connection, and passes even a stalled link.
+        // A reset from an end that has acknowledged nothing yet answers a SYN. It refuses the connection,
+        // and passes even a stalled link.
         let is_refusal = self.sender.ack.is_none() && segment.control == Some(Control::Rst);
         self.note_acknowledgement(segment, outbox);
         if is_stalled && segment.has_content() && !is_refusal {
             return self.hold(segment, outbox);
         }
 
-        // Keepalives and window probes repeat an old sequence number, and expect an answer.
-        if self.sender.held.as_ref().is_some_and(|held| is_before(segment.sequence, held.end())) {
+        // Keepalives and window probes repeat an old sequence number, and expect an acknowledgement. While
+        // bytes are held, only the switch can give one that covers them.
+        if let Some(held) = &self.sender.held
+            && is_before(segment.sequence, held.end())
+        {
             self.sender.acknowledge_held(self.receiver, outbox);
         }
 
@@ -190,12 +198,13 @@ impl Direction<'_> {
         Outcome::Forward
     }
 
-    /// Records what a segment acknowledges, and the window of its sender.
+    /// Records what a TCP segment acknowledges, and the window of its sender. The switch needs both to make
+    /// up segments in the name of that end. `next` is the sequence number that an end will send next.
     fn note_acknowledgement(&mut self, segment: &Segment<'_>, outbox: &mut Outbox) {
-        let previous = self.sender.ack;
+        let previous_ack = self.sender.ack;
         if let Some(Control::Syn { window_scale }) = segment.control {
-            // Only the first SYN counts, not its repetitions. The window in a SYN is never scaled.
-            if previous.is_none() {
+            // A late repetition of a SYN must not undo what is known. The window in a SYN is never scaled.
+            if previous_ack.is_none() {
                 self.sender.next = segment.end();
                 self.sender.ack = segment.ack;
                 self.sender.window = segment.window.into();
@@ -205,7 +214,8 @@ impl Direction<'_> {
         }
 
         let Some(ack) = segment.ack else { return };
-        if previous.is_some_and(|previous| is_before(ack, previous)) {
+        let is_outdated = previous_ack.is_some_and(|previous| is_before(ack, previous));
+        if is_outdated {
             return;
         }
 
@@ -216,16 +226,22 @@ impl Direction<'_> {
             self.receiver.next = ack;
         }
 
-        // The held bytes of the other direction are needed only until they are acknowledged.
-        if previous != Some(ack) {
-            if let Some(held) = &mut self.receiver.held {
-                let is_anything_left = held.acknowledge(ack);
-                if !is_anything_left {
-                    self.receiver.held = None;
-                }
-            }
-            self.receiver.acknowledge_held(self.sender, outbox);
+        let acknowledges_more = previous_ack != Some(ack);
+        if acknowledges_more {
+            self.trim_held_of_receiver(ack, outbox);
         }
+    }
+
+    /// Handles a new acknowledgement `ack` for the bytes that the switch holds in the other direction. It
+    /// forgets those that have now arrived, and may acknowledge the rest to the end that has sent them.
+    fn trim_held_of_receiver(&mut self, ack: u32, outbox: &mut Outbox) {
+        if let Some(held) = &mut self.receiver.held {
+            let is_anything_left = held.acknowledge(ack);
+            if !is_anything_left {
+                self.receiver.held = None;
+            }
+        }
+        self.receiver.acknowledge_held(self.sender, outbox);
     }
 
     fn note_forwarded(&mut self, segment: &Segment<'_>) {

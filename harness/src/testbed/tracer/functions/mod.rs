@@ -59,8 +59,8 @@ pub(super) struct Located {
     pub functions: Vec<(u64, String)>,
 }
 
-/// Returns the functions of a process that `pattern` selects, or all apart from those of runtimes. A process
-/// that has exited has none.
+/// Returns the addresses and names of the functions of a process that `pattern` selects, for breakpoints.
+/// Without a pattern, these are all but those of the language's runtime. An exited process has none.
 ///
 /// # Errors
 ///
@@ -77,6 +77,8 @@ pub(super) fn locate(pid: u32, pattern: Option<&FunctionPattern>) -> anyhow::Res
         bail!(Diagnostic::new(message, "`pause` and `slow` stop all of its threads"));
     }
 
+    // Read the table of functions of each file that is mapped as code. If no file can be opened, the
+    // process counts as exited.
     let mut tables = Vec::new();
     for CodeMapping { path, map } in &code {
         if runtimes::is_system_library(path) {
@@ -90,6 +92,7 @@ pub(super) fn locate(pid: u32, pattern: Option<&FunctionPattern>) -> anyhow::Res
         return Ok(gone);
     }
 
+    // A table has offsets in its file, which `mapped` converts to addresses in the process.
     let all: Vec<_> = tables.iter().flat_map(|(map, table)| mapped(map, table)).collect();
     let functions = select(&all, pattern);
     if functions.is_empty() {

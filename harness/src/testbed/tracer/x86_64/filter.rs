@@ -67,52 +67,66 @@ pub(super) fn program() -> Vec<sock_filter> {
     program
 }
 
-/// Returns BPF instructions that let the system call pass if the condition is false, and otherwise fall
-/// through to the instructions after them.
+/// Returns BPF instructions that let the system call pass if the condition is false. Otherwise they fall
+/// through to the instructions after them, which stop the call for the tracer.
 fn allow_unless(condition: &Condition) -> Vec<sock_filter> {
-    // The last two arguments of `skip_if` are the instructions to skip if the test holds, and if it does not.
-    let allow_if = |test, value| vec![skip_if(test, value, 0, 1), answer(libc::SECCOMP_RET_ALLOW)];
-    // The offset of the low 32 bits of an argument. Each argument takes 8 bytes.
-    let low_half = |argument: usize| offset_of!(seccomp_data, args) + 8 * argument;
-
     match *condition {
         Condition::Always => Vec::new(),
-        Condition::NotNull(argument) => {
-            // BPF words have 32 bits, so the pointer is null if the OR of its halves is 0.
-            let both_halves = vec![
-                load(low_half(argument)),
-                instruction(libc::BPF_MISC | libc::BPF_TAX, 0),
-                load(low_half(argument) + 4),
-                instruction(libc::BPF_ALU | libc::BPF_OR | libc::BPF_X, 0),
-            ];
-            [both_halves, allow_if(libc::BPF_JEQ, 0)].concat()
+        Condition::NotNull(argument) => allow_if_null(argument),
+        Condition::Positive(argument) => {
+            [vec![load(low_half(argument))], allow_if_equal(0), allow_if_negative()].concat()
         }
-        Condition::Positive(argument) => [
-            vec![load(low_half(argument))],
-            allow_if(libc::BPF_JEQ, 0),
-            allow_if(libc::BPF_JSET, SIGN),
-        ]
-        .concat(),
-        Condition::FutexWait => {
-            // The arguments of futex(2) at the positions 1 and 3 are the operation and the timeout.
-            let other_commands = vec![
-                load(low_half(1)),
-                instruction(libc::BPF_ALU | libc::BPF_AND | libc::BPF_K, FUTEX_COMMAND),
-                skip_if(libc::BPF_JEQ, libc::FUTEX_WAIT as u32, 2, 0),
-                skip_if(libc::BPF_JEQ, libc::FUTEX_WAIT_BITSET as u32, 1, 0),
-                answer(libc::SECCOMP_RET_ALLOW),
-            ];
-            [other_commands, allow_unless(&Condition::NotNull(3))].concat()
-        }
-        // The clocks of other processes and threads have negative IDs.
+        // The argument of futex(2) at position 3 is the timeout.
+        Condition::FutexWait => [allow_unless_futex_waits(), allow_if_null(3)].concat(),
         Condition::NoCpuClock => [
             vec![load(low_half(0))],
-            allow_if(libc::BPF_JEQ, libc::CLOCK_PROCESS_CPUTIME_ID as u32),
-            allow_if(libc::BPF_JEQ, libc::CLOCK_THREAD_CPUTIME_ID as u32),
-            allow_if(libc::BPF_JSET, SIGN),
+            allow_if_equal(libc::CLOCK_PROCESS_CPUTIME_ID as u32),
+            allow_if_equal(libc::CLOCK_THREAD_CPUTIME_ID as u32),
+            // The CPU clocks of other processes and threads have negative IDs.
+            allow_if_negative(),
         ]
         .concat(),
     }
+}
+
+/// Returns instructions that let the call pass if the pointer at this position of its arguments is null.
+fn allow_if_null(argument: usize) -> Vec<sock_filter> {
+    // BPF words have 32 bits, so the pointer is null if the OR of its halves is 0. `BPF_TAX` keeps the low
+    // half in the register X.
+    let or_of_halves = vec![
+        load(low_half(argument)),
+        instruction(libc::BPF_MISC | libc::BPF_TAX, 0),
+        load(low_half(argument) + 4),
+        instruction(libc::BPF_ALU | libc::BPF_OR | libc::BPF_X, 0),
+    ];
+    [or_of_halves, allow_if_equal(0)].concat()
+}
+
+/// Returns instructions that let futex(2) pass unless its operation, at position 1, is one of the waits.
+fn allow_unless_futex_waits() -> Vec<sock_filter> {
+    vec![
+        load(low_half(1)),
+        instruction(libc::BPF_ALU | libc::BPF_AND | libc::BPF_K, FUTEX_COMMAND),
+        // Both waits jump past the answer.
+        skip_if(libc::BPF_JEQ, libc::FUTEX_WAIT as u32, 2, 0),
+        skip_if(libc::BPF_JEQ, libc::FUTEX_WAIT_BITSET as u32, 1, 0),
+        answer(libc::SECCOMP_RET_ALLOW),
+    ]
+}
+
+/// Returns instructions that let the call pass if the loaded word is `value`.
+fn allow_if_equal(value: u32) -> Vec<sock_filter> {
+    vec![skip_if(libc::BPF_JEQ, value, 0, 1), answer(libc::SECCOMP_RET_ALLOW)]
+}
+
+/// Returns instructions that let the call pass if the loaded word has its sign bit set.
+fn allow_if_negative() -> Vec<sock_filter> {
+    vec![skip_if(libc::BPF_JSET, SIGN, 0, 1), answer(libc::SECCOMP_RET_ALLOW)]
+}
+
+/// Returns the offset in `seccomp_data` of the low 32 bits of an argument. Each argument takes 8 bytes.
+fn low_half(argument: usize) -> usize {
+    offset_of!(seccomp_data, args) + 8 * argument
 }
 
 fn instruction(code: u32, k: u32) -> sock_filter {

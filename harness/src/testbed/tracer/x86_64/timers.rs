@@ -30,8 +30,9 @@ const VALUE_OFFSET: u64 = 16;
 pub(super) struct Timers(HashSet<(Tid, RawFd)>);
 
 impl Timers {
-    /// Translates a call that sets a timer from the node's false time to real time. Returns the registers of
-    /// the changed call, or `None` if it can stay as it is.
+    /// Translates a call of timerfd_settime(2) or timer_settime(2). The node gives times by its *false*
+    /// clocks, which a fault may shift or run at another speed, but the kernel counts real time. Returns
+    /// the registers of the changed call; `None` for any other call, or if it can stay as it is.
     pub(super) fn translate(
         &mut self,
         process: Tid,
@@ -49,24 +50,26 @@ impl Timers {
         }
 
         // `setting` points to an `itimerspec`: the interval, then the first expiry, where 0 disarms the timer.
-        let value_address = setting.saturating_add(VALUE_OFFSET);
+        let expiry_address = setting.saturating_add(VALUE_OFFSET);
         let Some(interval) = Timespec.read(memory, setting) else { return Ok(None) };
-        let Some(value @ 1..) = Timespec.read(memory, value_address) else { return Ok(None) };
+        let Some(expiry @ 1..) = Timespec.read(memory, expiry_address) else { return Ok(None) };
 
-        // Only a timerfd follows the speed of the false clock.
+        // Only a timerfd follows the speed of the false clock. Other timers cannot be set again at the
+        // heal, so a slow one would outlast its fault.
         let steady = clocks.get(ClockKind::Steady);
         let real_span = |span: Nanos| if is_timerfd { steady.real_span(span) } else { span };
         let is_absolute = flags as i32 & libc::TIMER_ABSTIME != 0;
-        if !is_absolute && real_span(value) == value {
+        if !is_absolute && real_span(expiry) == expiry {
             return Ok(None);
         }
 
-        // The call does not name the clock of the timer, so the size of an absolute time must tell.
-        let clock = if value >= WALL_TIME_MIN { ClockKind::Wall } else { ClockKind::Steady };
-        let left = if is_absolute { value - clocks.now(clock) } else { value };
-        let real_setting = armed_setting(real_span(interval), real_span(left));
+        // The call does not name the clock of the timer. But only the wall clock has reached such a time.
+        let clock = if expiry >= WALL_TIME_MIN { ClockKind::Wall } else { ClockKind::Steady };
+        let time_left = if is_absolute { expiry - clocks.now(clock) } else { expiry };
+        let real_setting = armed_setting(real_span(interval), real_span(time_left));
 
-        // Replace `flags` and `setting`. The new setting is relative, so the call gets no flags.
+        // The new setting is relative, so `flags` (1) becomes 0. `setting` (2) points to the place on the
+        // thread's stack at which `change_call` writes it.
         let mut arguments = call.arguments();
         arguments[1] = 0;
         arguments[2] = vdso::timeout_address(call);

@@ -112,7 +112,8 @@ impl Tracees {
             _ => None,
         };
 
-        // Advance the state machine that shows the false clocks to this thread.
+        // A fault can give the node false clocks. Do what they need at this stop, such as translating the
+        // timeout of a system call.
         let thread = self.threads.get_mut(&id).expect("it is registered");
         let mut stopped = Stopped {
             thread: id,
@@ -126,7 +127,9 @@ impl Tracees {
         };
         thread.false_time = std::mem::take(&mut thread.false_time).step(&mut stopped)?;
 
+        // Note how the thread will go on. It stays `Held` only if a fault stalls it or its whole process.
         let resume = match status {
+            // A signal has stopped the process, which must stay so until SIGCONT.
             Status::GroupStop => Resume::Listen,
             _ if thread.false_time.needs_syscall_stop() => Resume::UntilSyscall(signal),
             _ => Resume::Continue(signal),

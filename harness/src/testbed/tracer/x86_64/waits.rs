@@ -143,7 +143,11 @@ enum Stage {
 }
 
 impl Wait {
-    /// Notes a call that is about to begin; `None` if it is no wait. `previous` is the thread's latest wait.
+    /// Returns the wait for a system call that is about to begin; `None` if it has no timeout to wait for.
+    /// `previous` is the thread's latest wait.
+    ///
+    /// The program means its timeout by the node's *false* clock, which a fault may shift or run at another
+    /// speed. `deadline` is the end by that clock, and `real_deadline` the same moment by the real one.
     pub(super) fn begin(
         call: &Registers,
         previous: Option<Wait>,
@@ -151,25 +155,30 @@ impl Wait {
         clocks: &Clocks,
     ) -> Option<Wait> {
         let timeout = Timeout::from_call(call)?;
-        let clock = clocks.get(timeout.clock());
+        let false_clock = clocks.get(timeout.clock());
         let now = real_now(timeout.clock());
 
-        // A repeated call keeps its first deadline, and so gets only the rest of the time.
+        // An interrupted call that is now repeated keeps its deadline, and gets only the rest of the time.
         let restarted =
             previous.filter(|wait| wait.stage == Stage::Restarting && wait.call.is_at(call));
         let deadline = match (restarted, timeout.absolute) {
             (Some(wait), _) => wait.deadline,
             (None, Some(_)) => timeout.read(call, memory)?,
-            (None, None) => clock.at(now) + timeout.read(call, memory).filter(|time| *time > 0)?,
+            (None, None) => {
+                let duration = timeout.read(call, memory).filter(|duration| *duration > 0)?;
+                false_clock.at(now) + duration
+            }
         };
 
-        // The program's own timeout can stay only if it also ends at the right moment by the real clock.
-        let has_right_timeout = match timeout.absolute {
-            Some(kind) => clock.is_right() && on_real_clock(call, kind) == call.arguments(),
-            None => clock.has_right_rate() && restarted.is_none(),
+        // The kernel can be given the program's own timeout only if that ends at `real_deadline`.
+        let can_keep_timeout = match timeout.absolute {
+            // The false clock must show the real time, and the call must name the real clock behind it.
+            Some(kind) => false_clock.is_right() && on_real_clock(call, kind) == call.arguments(),
+            // A duration must pass at the real speed, and none of it must have passed yet.
+            None => false_clock.has_right_rate() && restarted.is_none(),
         };
-        let stage = if has_right_timeout { Stage::Unchanged } else { Stage::Changed };
-        let real_deadline = clock.reaches(deadline, now);
+        let stage = if can_keep_timeout { Stage::Unchanged } else { Stage::Changed };
+        let real_deadline = false_clock.reaches(deadline, now);
         Some(Wait { call: *call, timeout, deadline, real_deadline, stage })
     }
 
