@@ -139,6 +139,7 @@ impl Rollback {
     fn undo(&mut self, undo: &Undo, journal: &Journal) -> io::Result<()> {
         match undo {
             Undo::Bytes(bytes) => self.undo_write(bytes)?,
+            // The file has grown from `length`.
             Undo::Length { inode, length } => {
                 if !self.survives(FilePart::Length { inode: *inode })
                     && let Some(file) = self.files.get(inode)
@@ -147,6 +148,7 @@ impl Rollback {
                     file.set_len(*length)?;
                 }
             }
+            // The file was truncated from `length` to `to`, which removed the bytes `tail`.
             Undo::Cut { inode, length, to, tail } => {
                 if !self.survives(FilePart::Length { inode: *inode })
                     && let Some(file) = self.files.get(inode)
@@ -157,10 +159,12 @@ impl Rollback {
                     self.changed.insert(*inode);
                 }
             }
+            // A file was created, removed or renamed. Such changes are visited newest first, and the oldest
+            // `names_on_disk` of them survive.
             Undo::Names(change) => {
-                // Changes are visited newest first, and the oldest `names_on_disk` of them survive.
                 self.names_left -= 1;
-                if self.names_left >= self.names_on_disk {
+                let survives = self.names_left < self.names_on_disk;
+                if !survives {
                     self.loss.names += 1;
                     undo_directory_change(change, journal)?;
                 }

@@ -160,7 +160,9 @@ impl Engine {
         }
     }
 
-    /// Handles an answer of the read phase. The one that completes the quorum ends that phase.
+    /// Handles a node's answer in the read phase of the request `round`: its record of the key. The answer
+    /// that completes the quorum ends that phase. Then a read is answered from the merged records, and a
+    /// write begins on top of them.
     pub(super) fn on_found(&mut self, from: Place, round: Round, record: Option<Arc<Record>>) {
         // This removes the request from `self.pending`; `wait_or_end` puts it back if necessary.
         let Some(mut pending) = self.take_answered(round, from) else { return };
@@ -181,7 +183,8 @@ impl Engine {
             }
         };
 
-        // With blocking repair, a read returns a record only when `w` nodes hold it.
+        // With blocking repair, a read returns a record only when `w` nodes hold it. If fewer do, it is
+        // stored at the others first.
         let quorums = pending.request.quorums;
         if quorums.read_repair == ReadRepair::Blocking
             && holders.len() < usize::from(quorums.w)

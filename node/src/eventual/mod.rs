@@ -159,8 +159,8 @@ impl Engine {
             || self.placement.replicas(key).contains(self.me)
     }
 
-    /// Merges a record into the store and the log. Returns the change that must be on disk before
-    /// the record counts as stored, or `None` if the result would be too large.
+    /// Merges a record into the store and the log. Returns the sequence number of the change that must
+    /// be on disk before the record counts as stored, or `None` if the result would be too large.
     ///
     /// `hints` are the replicas to which this node must deliver the record. `source` is the process
     /// that has sent it, and so need not get it back.

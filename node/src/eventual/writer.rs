@@ -82,7 +82,8 @@ impl Engine {
         let merged = Record::merge_optional(own, read, self.settings.bugs);
         let base = merged.as_deref();
 
-        // The writer id for keys of other nodes changes whenever this node drops such a key.
+        // A writer must know all its earlier writes to a key. This node may drop the keys that it holds
+        // only for other nodes, so it writes them under a second id, which it replaces when it drops one.
         let id = if self.is_replica(key) { self.writer.own } else { self.writer.fallback };
         let min_timestamp = read.map(|record| record.timestamp().next()).unwrap_or_default();
 
@@ -148,8 +149,8 @@ impl Engine {
     }
 }
 
-/// Adds a version to the siblings of `base`. It replaces those in `context`; without one, all of
-/// them.
+/// Adds a version to the siblings of `base`, the concurrent versions of a key. It replaces those that the
+/// client has read, which its `context` covers; without a context, all of them.
 fn replace_siblings(
     base: Option<&Record>,
     mut version: Version,
@@ -167,8 +168,9 @@ fn replace_siblings(
         versions.clear();
     }
 
-    // The dot (writer and counter) that identifies the new version must not count as seen, but a
-    // client can invent a context that covers it.
+    // A version is identified by its dot: a writer and a counter. `seen` has the highest counter of each
+    // writer, and the new one must be above that, even if a client has invented a context with a higher
+    // one.
     let first_unseen = seen.get(version.dot.writer).saturating_add(1);
     version.dot.counter = version.dot.counter.max(first_unseen);
     seen.add(version.dot);

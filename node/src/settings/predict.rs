@@ -71,9 +71,11 @@ pub fn predict(settings: &Settings, nodes: u16) -> Vec<Prediction> {
 
 /// Writes that are lost when another node becomes the leader.
 fn predict_failovers(settings: &Settings, nodes: u16, found: &mut Vec<Prediction>) {
-    // A write is safe only if its holders overlap the nodes whose entries the next leader has.
+    // An acknowledged write is on at least `holders` nodes, and the winner of an election has the entries
+    // of at least `covered` nodes. The write is safe only if these two sets must have a node in common.
     let holders = holders(settings, nodes);
-    let must_overlap = holders.saturating_add(compared(settings, nodes)) > nodes;
+    let covered = compared(settings, nodes);
+    let must_overlap = holders.saturating_add(covered) > nodes;
     if !must_overlap {
         let why = format!(
             "an acknowledged write is certain to be on only {holders} of {nodes} nodes; a node \

@@ -76,11 +76,11 @@ impl Settings {
         self.check_quorum_overlap(before, after.len())
     }
 
-    /// Checks that the nodes that acknowledge a write overlap every majority, while the number of
-    /// voters changes from `before` to `count`.
-    fn check_quorum_overlap(&self, before: usize, count: usize) -> Result<(), ConfigError> {
-        // A majority of the next configuration intersects every majority of this one, but not every
-        // smaller set. Settings that already allow lost writes need no check.
+    /// Checks that a change from `before` to `after` voters cannot lose an acknowledged write. A write must
+    /// be on a majority, because a smaller set need not include any of the nodes that elect the next
+    /// leader.
+    fn check_quorum_overlap(&self, before: usize, after: usize) -> Result<(), ConfigError> {
+        // The switch that decides how many nodes hold an acknowledged write, and that number.
         let (switch, acknowledging) = match self.replication {
             Replication::Isr if !self.unclean_election => {
                 ("min-in-sync", usize::from(self.min_in_sync))
@@ -90,18 +90,19 @@ impl Settings {
             }
             Replication::Sync => match &self.standbys {
                 Standbys::Named(named) => ("standbys", named.len()),
-                Standbys::All => ("standbys", count),
+                Standbys::All => ("standbys", after),
             },
+            // The other settings either wait for a majority, or allow lost writes anyway.
             _ => return Ok(()),
         };
 
-        let majority = before.max(count) / 2 + 1;
+        let majority = before.max(after) / 2 + 1;
         if acknowledging < majority {
             return Err(ConfigError::Cluster {
                 what: self.assignment(switch),
                 expected: format!(
                     "at least {majority} nodes, leader included, must acknowledge every write: \
-                     {before} voters become {count}, and the next leader could otherwise lack it"
+                     {before} voters become {after}, and the next leader could otherwise lack it"
                 ),
                 help: "raise it, or set replication=quorum",
             });

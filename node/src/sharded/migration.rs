@@ -18,7 +18,9 @@ use crate::settings::Bug;
 use crate::state::{Answer, Chunk, GroupId, Move, MoveStage, Range, Refusal, ShardCommand};
 use crate::types::Now;
 
-/// An operator's request: moves each part of a range from its owner, and waits until `to` has all.
+/// Handles an operator's request to move a range of keys to the group `to`. Several groups may own parts of
+/// the range, and the parts are moved one after the other. The command `Move` is repeated until the group
+/// answers with the owner of the part, so the same command starts a move and waits for its end.
 pub(super) async fn request(task: &Task, mut range: Range, to: GroupId, deadline: Now) -> Outcome {
     if let Err(why) = check_move(task, &range, to) {
         return Outcome::Failed(Failure::definite(FailureKind::BadRequest, why));

@@ -14,7 +14,8 @@ use crate::settings::{Bug, Demote};
 use crate::types::LeaderId;
 
 impl Core {
-    /// Returns whether this node obeys a leader that it has heard, and becomes its follower if it is new.
+    /// Decides whether this node follows a leader from which it has got a message, and becomes its follower
+    /// if it is not yet. Returns false if the message must be ignored.
     pub(crate) fn recognize_leader(&mut self, leader_id: LeaderId) -> bool {
         let cx = &mut self.cx;
         if cx.rejects_second_leader(leader_id) {
@@ -37,7 +38,8 @@ impl Core {
         let keeps_role = match &mut self.role {
             Role::Follower(follower) if follower.leader_id == leader_id => return true,
             Role::Leader(leader) => leader.defies(cx, leader_id),
-            // With `resume`, this node leads as soon as its epoch is on disk, even beside another leader.
+            // This node leads as soon as its epoch is on disk. With the switch `resume` it goes on to do
+            // so, unless the switch `demote` would make it step down at once.
             Role::Candidate(Candidate::Persisting(_)) => {
                 cx.settings.resume && cx.settings.demote != Demote::OnContact
             }

@@ -42,14 +42,17 @@ struct Repetitions<'a> {
     runs: Vec<&'a RunRecord>,
 }
 
-/// Renders the table of all runs of real stores that have a verdict. If the built-in store imitated a run,
-/// its result is in the same row.
+/// Renders a Markdown table with a row for each run of a real store that has a verdict. The repetitions of
+/// a run share its row.
+///
+/// The built-in store *imitates* a run if it has one of the same name and purpose, in a suite that is named
+/// after the real store. The result of the imitation is in the same row.
 pub fn table(suites: &[SuiteRecord]) -> String {
     let mut real: BTreeMap<RowKey<'_>, Repetitions<'_>> = BTreeMap::new();
-    // By the names of the suite and the run. The suite is named after the store that it imitates.
+    // By the names of the imitated store and the run.
     let mut built_in: BTreeMap<(&str, &str), Repetitions<'_>> = BTreeMap::new();
 
-    // `has_answer` marks a suite that ran with `--set`, so with other settings than those that it describes.
+    // A suite has an answer if it ran with `--set`. It is left out, because the settings were the user's.
     for suite in suites.iter().filter(|suite| !suite.has_answer) {
         for run in suite.runs.iter().filter(|run| is_listed(run)) {
             let empty = || Repetitions { settings: settings(suite, run), runs: Vec::new() };

@@ -133,7 +133,8 @@ fn why_missed_by_writes(run: &Facts<'_>, fault: &FaultRecord) -> Option<String> 
         .then(|| format!("no acknowledged write until fault {id} had ended"))
 }
 
-/// Requires that every group kept its replicas, and that at least two of each key were compared.
+/// Requires that every group kept its replicas, and that at least two replicas of each key were compared.
+/// A replica is compared if it answered one of the `local_reads`, the final reads of a node's own data.
 fn replicas(run: &Facts<'_>, written: &BTreeSet<Key>, local_reads: &[Op]) -> EvidenceCheck {
     const NAME: &str = REPLICAS_EVIDENCE;
     const RULE: &str = "as many as before, and >= 2 of each key compared";
@@ -152,35 +153,40 @@ fn replicas(run: &Facts<'_>, written: &BTreeSet<Key>, local_reads: &[Op]) -> Evi
         );
     }
 
-    // Find the key of which the fewest replicas were compared. A group of one node has nothing to compare.
+    let compared = compared_replicas(run.history);
+    let fewest = least_compared_key(&compared, &groups);
+
+    let is_control = matches!(run.setup.purpose, Purpose::Control { .. });
+    match fewest {
+        // A control may avoid the anomaly of its canary by not replicating.
+        Some((_, count)) if count < 2 && is_control => {
+            EvidenceCheck::not_measured(NAME, RULE, "the control keeps only one")
+        }
+        Some((key, count)) if count < 2 => {
+            EvidenceCheck::new(NAME, RULE, format!("only 1 of {key}"), false).with_help(
+                "a store that keeps one copy by design needs a description without local reads",
+            )
+        }
+        Some((_, count)) => EvidenceCheck::new(NAME, RULE, format!("{count} of each key"), true),
+        None if compared.is_empty() => EvidenceCheck::new(NAME, RULE, "none", false),
+        None => EvidenceCheck::not_measured(NAME, RULE, "each group has only one"),
+    }
+}
+
+/// Returns the key of which the fewest replicas were `compared`, and their number. The keys of a group with
+/// only one node are left out, because they have nothing to be compared with.
+fn least_compared_key<'k>(
+    compared: &BTreeMap<&'k Key, BTreeSet<NodeId>>,
+    groups: &Groups,
+) -> Option<(&'k Key, usize)> {
     let members = groups.members(END);
     let is_unreplicated = |key: &Key| {
         let replicas = groups.owner(key, END).and_then(|owner| members.get(&owner));
         replicas.is_some_and(|nodes| nodes.len() == 1)
     };
-    let compared = compared_replicas(run.history);
-    let fewest = compared
-        .iter()
-        .filter(|(key, _)| !is_unreplicated(key))
-        .min_by_key(|(_, nodes)| nodes.len());
 
-    let is_control = matches!(run.setup.purpose, Purpose::Control { .. });
-    match fewest {
-        // A control may avoid the anomaly of its canary by not replicating.
-        Some((_, nodes)) if nodes.len() < 2 && is_control => {
-            EvidenceCheck::not_measured(NAME, RULE, "the control keeps only one")
-        }
-        Some((key, nodes)) if nodes.len() < 2 => {
-            EvidenceCheck::new(NAME, RULE, format!("only 1 of {key}"), false).with_help(
-                "a store that keeps one copy by design needs a description without local reads",
-            )
-        }
-        Some((_, nodes)) => {
-            EvidenceCheck::new(NAME, RULE, format!("{} of each key", nodes.len()), true)
-        }
-        None if compared.is_empty() => EvidenceCheck::new(NAME, RULE, "none", false),
-        None => EvidenceCheck::not_measured(NAME, RULE, "each group has only one"),
-    }
+    let counts = compared.iter().map(|(key, nodes)| (*key, nodes.len()));
+    counts.filter(|(key, _)| !is_unreplicated(key)).min_by_key(|(_, count)| *count)
 }
 
 /// Describes the first group that ends with fewer replicas than it had at `load_began`. A group may be

@@ -97,7 +97,8 @@ impl EvidenceCheck {
     }
 }
 
-/// Checks every requirement that applies to the run. `hits` are the faults that took effect.
+/// Checks whether the load and the faults tested enough for the run to pass. Returns one check for each
+/// requirement that applies. `hits` are the faults that took effect.
 pub(super) fn check(run: &Facts<'_>, hits: &[Hit]) -> Vec<EvidenceCheck> {
     let Facts { setup, history, faults, .. } = run;
     let coverage = Coverage::from_history(history);
@@ -211,7 +212,7 @@ fn undeclared_refusal(history: &History, node: NodeId) -> Option<String> {
 }
 
 /// Requires of a sharded store that every group which got requests served one, and that no replica
-/// evaded the comparison of the final local reads.
+/// evaded the comparison of the final local reads. Returns `None` if the store is not sharded.
 fn groups(history: &History, groups: &Groups, faults: &[FaultRecord]) -> Option<EvidenceCheck> {
     if !groups.is_sharded() {
         return None;
@@ -229,11 +230,10 @@ fn groups(history: &History, groups: &Groups, faults: &[FaultRecord]) -> Option<
     }
 
     problems.extend(denied_replica(history, groups));
-    // A node that has lost all its replicas is neither awaited nor compared. Only an operator's task has a
-    // reason to drain a node.
-    if !faults.iter().any(FaultRecord::is_task)
-        && let Some(node) = drained_node(history, groups)
-    {
+    // The audit does not compare a node that has left all its groups, so its data goes unchecked. That is
+    // accepted only in a run with an operator's task, which may move replicas on purpose.
+    let has_task = faults.iter().any(FaultRecord::is_task);
+    if !has_task && let Some(node) = drained_node(history, groups) {
         problems.push(format!("{node} has no replica any more"));
     }
 
@@ -379,40 +379,48 @@ struct Successes {
     when: &'static str,
 }
 
-/// Counts the successes up to the heal of a fault and those since its start, and returns the lower count.
-/// The first period begins `margin` before the fault. `last_sent` is the last invocation of the load.
-/// Returns `None` if the fault was never active.
+/// Counts the successful operations in two periods around a fault, and returns the lower count:
+///
+/// - from `margin` before the fault until its heal;
+/// - from the start of the fault until the end of the run, if the store must serve after the fault.
+///
+/// `last_sent` is the last invocation of the load. Returns `None` if the fault was never active.
 fn successes_around(
     fault: &FaultRecord,
     run: &Facts<'_>,
     margin: Micros,
     last_sent: Micros,
 ) -> Option<Successes> {
-    let in_force = fault.in_force?;
+    let began = start_with_earlier_faults(fault.in_force?, &run.faults, margin);
+    let requested = fault.requested.unwrap_or(began).min(began);
     let healed = fault.healed.unwrap_or(last_sent);
     let first_sent = run.history.operations.first()?.invoked.at;
 
-    // A store may still be blocked by the faults just before this one, so count from those.
-    let may_block = |other: &&FaultRecord| other.healed.is_none_or(|at| at + margin >= in_force);
-    let starts = run.faults.iter().filter(may_block).filter_map(|other| other.in_force);
-    let began = starts.fold(in_force, Micros::min);
-
-    let requested = fault.requested.unwrap_or(began).min(began);
+    // Nothing can succeed before a fault at the very start of the load, so the period includes at least
+    // the first `margin` of the load.
     let from = requested.saturating_sub(margin);
-    // Nothing can succeed before a fault at the very start of the load, so the period then ends later.
     let to = healed.max(first_sent + margin);
-    let before = coverage::succeeded_in(run.history, Window { from, to });
+    let until_heal = coverage::succeeded_in(run.history, Window { from, to });
 
-    // Successes after the fault are required only if the load outlasted it, and never of a control, which
-    // may stop serving to protect its data.
+    // A control need not serve after the fault, because it may stop serving to protect its data.
     let is_control = matches!(run.setup.purpose, Purpose::Control { .. });
-    if last_sent >= healed + margin && !is_control {
-        let after = coverage::succeeded_in(run.history, Window { from: began, to: END });
-        if after < before {
-            return Some(Successes { count: after, fault: fault.id, when: "since the start of" });
+    let load_outlasted_fault = last_sent >= healed + margin;
+    if load_outlasted_fault && !is_control {
+        let since_start = coverage::succeeded_in(run.history, Window { from: began, to: END });
+        if since_start < until_heal {
+            let when = "since the start of";
+            return Some(Successes { count: since_start, fault: fault.id, when });
         }
     }
-    Some(Successes { count: before, fault: fault.id, when: "just before and during" })
+    Some(Successes { count: until_heal, fault: fault.id, when: "just before and during" })
+}
+
+/// Returns the start of a fault that became active at `in_force`, or the earliest start of the `faults`
+/// that may still have blocked the store then: those that were active, or healed at most `margin` before.
+fn start_with_earlier_faults(in_force: Micros, faults: &[FaultRecord], margin: Micros) -> Micros {
+    let may_block = |other: &&FaultRecord| other.healed.is_none_or(|at| at + margin >= in_force);
+    let starts = faults.iter().filter(may_block).filter_map(|other| other.in_force);
+    starts.fold(in_force, Micros::min)
 }
 
 fn covered(required: &Requirement, hits: &[Hit]) -> EvidenceCheck {

@@ -113,15 +113,19 @@ pub(super) fn built_in(run: &Facts<'_>, measures: &RunMeasures) -> Vec<GateRecor
     gates
 }
 
-/// Requires that the nodes converge at all, unless the suite has a limit of its own or knows that they do
-/// not. The checkers cannot see that nodes agreed only at the moment of the final reads.
+/// Evaluates the built-in gate that all nodes hold the same data within a timeout after the heal. The
+/// checkers cannot judge that, because they see only the final reads.
+///
+/// Returns `None` if the suite has its own gate on convergence or lists divergence as a known bug, or if
+/// the store has one leader and convergence was not measured.
 fn converged(run: &Facts<'_>, measures: &RunMeasures) -> Option<GateRecord> {
-    let has_gate = run.setup.gates.iter().any(|gate| gate.metric == Metric::Convergence);
-    let is_known = run.setup.known.iter().any(|bug| bug.anomaly == AnomalyKind::Divergence);
     let convergence = measures.convergence.as_ref();
-    // With one leader, the gate is listed only if convergence was measured.
-    let is_omitted = convergence.is_none() && run.setup.leaders.is_one();
-    if has_gate || is_known || is_omitted {
+    let has_own_gate = run.setup.gates.iter().any(|gate| gate.metric == Metric::Convergence);
+    let is_known_bug = run.setup.known.iter().any(|bug| bug.anomaly == AnomalyKind::Divergence);
+    if has_own_gate || is_known_bug {
+        return None;
+    }
+    if run.setup.leaders.is_one() && convergence.is_none() {
         return None;
     }
 
@@ -139,7 +143,8 @@ fn converged(run: &Facts<'_>, measures: &RunMeasures) -> Option<GateRecord> {
     let rule =
         format!("all nodes hold the same data <= {} after the heal", units::duration(timeout));
     let record = implicit(Metric::Convergence.name(), &rule, Quantity::Micros(timeout), reading);
-    // A run can pass without measuring an implicit gate. If the nodes can be compared, it must not.
+    // An implicit gate that is not measured still lets the run pass. That is allowed only if the run has no
+    // final comparison of the nodes, and not if a node failed to answer it.
     let record = GateRecord { is_implicit: convergence.is_none(), ..record };
 
     let starved = run.starved_until(|event| matches!(event, Event::Compared(_)));
@@ -232,7 +237,8 @@ pub(super) fn listed_by_suite(
     records
 }
 
-/// Builds the record of a gate that the suite lists, without regard to starvation.
+/// Compares `value` with the bound of a gate that the suite lists, and returns the record for the report.
+/// If the run was stopped early (`stop`), the gate is not measured. Starvation is left to the caller.
 fn evaluate(gate: &Gate, value: &MetricValue, stop: Option<&StopRecord>) -> GateRecord {
     let mut reading = match stop {
         Some(stop) => stopped_early(stop),
@@ -268,8 +274,8 @@ fn fraction(hundredths: u16) -> f64 {
     f64::from(hundredths) / 10_000.0
 }
 
-/// Returns for how long the nodes were starved of processor time, if the gate might not have been broken
-/// without that.
+/// Decides whether a busy machine can explain that `value` breaks a gate. If so, returns for how long the
+/// harness or the nodes were starved of processor time.
 fn excuse(
     gate: &Gate,
     value: &MetricValue,
@@ -284,6 +290,7 @@ fn excuse(
     let is_not_broken = |value: MetricValue| compare(gate, &value).outcome != Broken;
     match value {
         MetricValue::Time(time) | MetricValue::AtLeast(time, _) | MetricValue::Between(time, _) => {
+            // Subtract the most starvation that any interval of this length had.
             let starved = starvation.at_most_in(*time);
             let unstarved = MetricValue::Time(*time - starved);
             (starved.0 > 0 && is_not_broken(unstarved)).then_some(starved)
@@ -295,9 +302,11 @@ fn excuse(
             let unstarved = MetricValue::Share((share + starved_share).min(1.0));
             (starved.0 > 0 && is_not_broken(unstarved)).then_some(starved)
         }
-        // No time can be subtracted from these. They are excused if starvation could have caused an election.
+        // No time can be subtracted from a number of leader changes or from a service level. They are
+        // excused if the starvation within some second could have caused an election.
         MetricValue::Count(_) | MetricValue::Service(_) => {
-            let starved = starvation.at_most_in(Micros(1_000_000));
+            let one_second = Micros(1_000_000);
+            let starved = starvation.at_most_in(one_second);
             (starved >= ELECTION_TIMEOUT).then_some(starved)
         }
         MetricValue::Missing(_) => None,

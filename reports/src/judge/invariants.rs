@@ -11,8 +11,8 @@ use splitbrain_workloads::operation::NodeId;
 use super::facts::Facts;
 use super::gates::{Reading, implicit, not_measured};
 use crate::record::{
-    Decrease, Event, EventRecord, FaultRecord, GateOutcome, GateRecord, Invariant, Leadership,
-    OnData, ProcessChange, Quantity,
+    Decrease, Event, EventRecord, FaultId, FaultRecord, GateOutcome, GateRecord, Invariant,
+    Leadership, OnData, ProcessChange, Quantity,
 };
 use crate::units;
 
@@ -27,15 +27,13 @@ struct Violation {
 
 /// Returns a gate for each of the target's invariants that is violated, or was checked only in part.
 pub(super) fn gates(run: &Facts<'_>) -> Vec<GateRecord> {
-    // Consensus assumes that synced data is never lost, so nothing is checked after such a fault.
-    let destructive =
-        run.faults.iter().filter(|fault| fault.on_data.is_some_and(OnData::is_destructive));
-    let first_destructive =
-        destructive.filter_map(|fault| Some((fault.requested?, fault.id))).min();
-    let is_checked =
-        |record: &&EventRecord| first_destructive.is_none_or(|(end, _)| record.us < end);
-    let checked = run.events.iter().take_while(is_checked).count();
-    let events = &run.events[..checked];
+    // Consensus assumes that synced data is never lost, so nothing is checked after a fault that may
+    // destroy such data.
+    let first_destructive = first_destructive_fault(&run.faults);
+    let events = match first_destructive {
+        Some((requested, _)) => events_before(run.events, requested),
+        None => run.events,
+    };
 
     let mut gates = Vec::new();
     for invariant in Invariant::ALL {
@@ -54,6 +52,18 @@ pub(super) fn gates(run: &Facts<'_>) -> Vec<GateRecord> {
         gates.push(implicit(invariant.name(), rule(invariant), Quantity::Count(0), reading));
     }
     gates
+}
+
+/// Returns the time of the request and the id of the first fault that may destroy synced data.
+fn first_destructive_fault(faults: &[FaultRecord]) -> Option<(Micros, FaultId)> {
+    let destructive =
+        faults.iter().filter(|fault| fault.on_data.is_some_and(OnData::is_destructive));
+    destructive.filter_map(|fault| Some((fault.requested?, fault.id))).min()
+}
+
+fn events_before(events: &[EventRecord], end: Micros) -> &[EventRecord] {
+    let count = events.iter().take_while(|record| record.us < end).count();
+    &events[..count]
 }
 
 /// Returns the rule of an invariant's gate, for people.

@@ -144,27 +144,28 @@ fn starved_in_stalls(run: &Facts<'_>, stalls: &[Stall], bound: Micros) -> Option
     longest
 }
 
-/// Turns the waits and stalls of a run into the reading of the gate `progress`. `accepts_writes` says
-/// whether the writes of the final audit succeeded.
+/// Decides the gate `progress`: while the store has to accept writes, none may wait longer than a bound.
+/// A longer wait is a *stall*. `accepts_writes` says whether the writes of the final audit succeeded.
 fn progress_reading(
     progress: &Progress,
     groups: &Groups,
     setup: &RunSetup,
     accepts_writes: GateOutcome,
 ) -> Reading {
-    let is_explicit = setup.liveness.is_some();
+    let suite_sets_bound = setup.liveness.is_some();
     let measured = progress.longest.map(Quantity::Micros);
 
     if !progress.stalls.is_empty() {
-        return Reading::new(Broken, describe_stalls(&progress.stalls, is_explicit), measured);
+        return Reading::new(Broken, describe_stalls(&progress.stalls, suite_sets_bound), measured);
     }
     if accepts_writes == Broken {
         return Reading::new(Broken, "no write succeeded after the load".to_string(), None);
     }
 
-    // The bound was tested if writes were demanded for longer than it, which `windows` counts. Unless the
-    // suite set the bound, a write of the final audit is enough too: it ends a wait that was still open.
-    let is_tested = progress.windows > 0 || (!is_explicit && accepts_writes == Held);
+    // That there was no stall means something only if the store had to accept writes for longer than the
+    // bound. For the default bound, it is also enough that the store accepted writes in the end.
+    let had_long_window = progress.windows > 0;
+    let is_tested = had_long_window || (!suite_sets_bound && accepts_writes == Held);
     match progress.longest {
         Some(longest) if is_tested => {
             Reading::new(Held, describe_waits(longest, progress, groups), measured)

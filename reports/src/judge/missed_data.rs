@@ -41,23 +41,25 @@ pub(super) fn add_client_evidence(run: &mut Facts<'_>) {
     }
 }
 
-/// Returns why a fault on data did not meet the data of the load; `None` if it did, or is no such fault.
+/// Returns why a fault that acts on stored data, such as a power cut or a move of keys, did not reach the
+/// data that the load wrote. Returns `None` if it did, or if it is another kind of fault.
 fn why_missed(fault: &FaultRecord, run: &Facts<'_>) -> Option<String> {
     let effect = fault.on_data?;
-    let mut has_changed = false;
+    let mut data_directory_changed = false;
     for record in run.events {
         match &record.event {
             Event::KeysOutsideData { file } if effect.is_in_data_directory() => {
                 return Some(format!("the keys of the load are in {file}; {KEEP_IN_DATA}"));
             }
-            Event::DataChanged { .. } => has_changed = true,
+            Event::DataChanged { .. } => data_directory_changed = true,
             _ => {}
         }
     }
 
     match effect {
-        // A node that does not come back has shown the effect, and may have prevented the load.
-        OnData::UnsyncedLost if !has_changed && fault.failure.is_none() => {
+        // A power cut can lose nothing if no file changed. But if a node did not come back from it
+        // (`failure`), it had an effect anyway, and may be the reason why nothing was written.
+        OnData::UnsyncedLost if !data_directory_changed && fault.failure.is_none() => {
             Some(format!("the load changed no file that a power cut reaches; {KEEP_IN_DATA}"))
         }
         OnData::Moved if moved_no_key(fault, run) => Some(

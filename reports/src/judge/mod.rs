@@ -78,7 +78,8 @@ pub struct Evaluation {
 #[error("the events do not begin with the setup of a run")]
 pub struct MissingSetup;
 
-/// Judges a run: combines the verdict of the checkers, the gates and the evidence into its result.
+/// Judges a run. Its result combines the *verdict* of the checkers on the history, the *gates*, which are
+/// limits on what was measured, and the *evidence* that the run tested enough.
 pub fn evaluate(events: &[EventRecord], history: &History) -> Result<Evaluation, MissingSetup> {
     let mut run = Facts::collect(events, history).ok_or(MissingSetup)?;
     let setup = run.setup;
@@ -89,9 +90,9 @@ pub fn evaluate(events: &[EventRecord], history: &History) -> Result<Evaluation,
         verdict = audit::withdraw_failures(&mut judgements);
     }
 
+    // Decide which faults took effect. A fault on stored data has none if it missed the data of the load.
+    // That is not checked if the history has an anomaly, which shows that the data was reached.
     missed_data::add_client_evidence(&mut run);
-    // A fault that missed the data of the load counts as without effect. But an anomaly shows that the
-    // faults reached the data, wherever that is.
     if verdict != Verdict::Fail {
         missed_data::withdraw_effects(&mut run);
     }
@@ -101,13 +102,13 @@ pub fn evaluate(events: &[EventRecord], history: &History) -> Result<Evaluation,
     let hits = fault_coverage::hits(setup.target.nodes, events, &run.faults);
 
     let suite_gates = evaluate_suite_gates(&run, &judgements, &measures)?;
-    let checks = checks::gates(&run);
+    let user_checks = checks::gates(&run);
     let gates = [
         invariants::gates(&run),
         gates::built_in(&run, &measures),
         suite_gates.clone(),
         liveness::gates(&run, &judgements),
-        checks.clone(),
+        user_checks.clone(),
     ]
     .concat();
 
@@ -120,11 +121,12 @@ pub fn evaluate(events: &[EventRecord], history: &History) -> Result<Evaluation,
         judgements: &judgements,
         gates: &gates,
         suite_gates: &suite_gates,
-        checks: &checks,
+        checks: &user_checks,
         evidence: &evidence,
     });
 
-    // A second, brute-force checker judges the minimal history of the anomaly that the report shows.
+    // The anomaly that the report shows is reduced to the few operations that prove it (`minimal`), and a
+    // second, brute-force checker judges those again.
     let shown = main_anomaly(&judgements, setup.expectation.anomaly());
     let (recheck, minimal) = shown.map(|shown| recheck(history, shown)).unzip();
     if let Some(Recheck { opinion: Opinion::Contradicted, how, .. }) = &recheck {

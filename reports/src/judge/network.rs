@@ -54,14 +54,19 @@ fn with_switch_note(run: &Facts<'_>, decision: Decision) -> Decision {
     decision
 }
 
-/// Names the differences from a real network. A run cannot pass if one may have let traffic evade a fault.
+/// Reports how the network between the nodes differed from a real one; `None` if it did not. The check
+/// fails only if traffic may have evaded a fault. Other differences are listed, but let the run pass.
 pub(super) fn evidence(
     findings: &[NetworkFinding],
     faults: &[FaultRecord],
 ) -> Option<EvidenceCheck> {
     const NAME: &str = "network";
+    if findings.is_empty() {
+        return None;
+    }
 
     for finding in findings {
+        // These two are ways to a node on which no fault applies.
         let (node, help) = match finding {
             NetworkFinding::UnproxiedPort { node, .. } => (
                 node,
@@ -81,8 +86,7 @@ pub(super) fn evidence(
     }
 
     let found: Vec<String> = findings.iter().map(ToString::to_string).collect();
-    (!found.is_empty())
-        .then(|| EvidenceCheck::not_measured(NAME, "it behaves like a real one", &found.join("; ")))
+    Some(EvidenceCheck::not_measured(NAME, "it behaves like a real one", &found.join("; ")))
 }
 
 fn has_faulty_peer_link(node: NodeId, faults: &[FaultRecord]) -> bool {

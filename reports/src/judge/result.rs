@@ -11,8 +11,8 @@ use super::facts::Facts;
 use super::{violation, wording};
 use crate::record::RunResult::{Environment, Fail, HarnessBug, Pass, Undecided};
 use crate::record::{
-    Backup, Effect, Event, Expectation, GateOutcome, GateRecord, KnownBug, Metric, RunResult,
-    StopRecord, check_gate,
+    Backup, Effect, Event, Expectation, FaultRecord, GateOutcome, GateRecord, KnownBug, Metric,
+    RunResult, StopRecord, check_gate,
 };
 use crate::units;
 
@@ -54,7 +54,8 @@ pub(super) fn decide(findings: &Findings<'_>) -> Decision {
     super::network::excuse(findings, decide_as_observed(findings))
 }
 
-/// Decides one run as if its network had been a real one.
+/// Compares a run with what the suite expects of it, and then lets problems outside the store override the
+/// result. Nodes that could not talk over the harness's network are left to the caller.
 fn decide_as_observed(findings: &Findings<'_>) -> Decision {
     let run = findings.run;
     let mut decision = findings.against_expectation();
@@ -77,12 +78,26 @@ fn decide_as_observed(findings: &Findings<'_>) -> Decision {
         return Decision::new(HarnessBug, format!("Splitbrain {message}"));
     }
 
-    let disturbance = match run.error {
-        Some(error) if failed_to_start => Some(Decision::new(Environment, error.to_string())),
-        _ => findings.disturbance(decision.result),
-    };
+    if failed_to_start && let Some(error) = run.error {
+        decision = Decision::new(Environment, error.to_string());
+    } else if let Some(overriding) = findings.disturbance(decision.result) {
+        decision = overriding;
+    }
     // If traffic bypassed the proxies, a pass becomes undecided.
-    run.unproxied.correct(disturbance.unwrap_or(decision))
+    run.unproxied.correct(decision)
+}
+
+/// Quotes the evidence of each fault that promoted a node to leader, each after a semicolon. Such a fault
+/// takes effect even if the wrong node becomes leader, which may explain why an expected anomaly is
+/// missing.
+fn describe_promotions(faults: &[FaultRecord]) -> String {
+    let mut text = String::new();
+    for fault in faults.iter().filter(|fault| fault.promotes) {
+        if let Effect::Seen(evidence) = &fault.effect {
+            text.push_str(&format!("; fault {} ({}): {evidence}", fault.id.0, fault.kind));
+        }
+    }
+    text
 }
 
 impl Findings<'_> {
@@ -107,7 +122,8 @@ impl Findings<'_> {
         decision
     }
 
-    /// Returns the problem outside the store that overrides `result`, if there is one.
+    /// Looks for a problem outside the store that makes `result` meaningless. Returns the decision that
+    /// replaces it, or `None` if it stands.
     fn disturbance(&self, result: RunResult) -> Option<Decision> {
         let run = self.run;
         if let Some((node, status)) = run.external_kill {
@@ -118,7 +134,8 @@ impl Findings<'_> {
             return Some(Decision::new(Environment, error.to_string()));
         }
 
-        // A failed backup can explain why an expected anomaly is missing, but not a broken gate.
+        // A failed backup overrides every result except a failure with a broken gate, which it cannot
+        // explain.
         let fails_by_gate = result == Fail && find(self.gates, GateOutcome::Broken).is_some();
         if let Some(Backup::Failed(error)) = run.backup
             && !fails_by_gate
@@ -303,7 +320,8 @@ impl Findings<'_> {
         }
     }
 
-    /// Decides a canary, a run that is expected to show the anomaly `kind`, if that was not found.
+    /// Decides a run that was expected to show the anomaly `kind`, but did not. It fails, unless it tested
+    /// too little to say that the anomaly does not occur.
     fn anomaly_missing(&self, kind: AnomalyKind) -> Decision {
         let faults = &self.run.faults;
         match self.verdict {
@@ -341,15 +359,7 @@ impl Findings<'_> {
             );
         }
 
-        // A fault that promotes a node also takes effect if the wrong node becomes leader. That may explain
-        // why the anomaly is missing, so the message quotes the evidence of such faults.
-        let promotions = faults.iter().filter_map(|fault| match &fault.effect {
-            Effect::Seen(evidence) if fault.promotes => {
-                Some(format!("; fault {} ({}): {evidence}", fault.id.0, fault.kind))
-            }
-            _ => None,
-        });
-        let promotions: String = promotions.collect();
+        let promotions = describe_promotions(faults);
         Decision::new(
             Fail,
             format!("no {kind} was found although every fault took effect{promotions}"),

@@ -14,17 +14,20 @@ use crate::record::{
 };
 use crate::units;
 
-/// Judges the probes of the final audit.
+/// Evaluates the gate `serving`. After the last heal, the audit sends *probes*: operations that test
+/// whether the cluster serves what it served before the faults. They must succeed within a bound.
 pub(super) fn gate(run: &Facts<'_>, judgements: &[Judgement]) -> GateRecord {
     let bound = run.setup.liveness.unwrap_or(run.setup.settle_bound);
     let rule = format!("the same service as before the faults within {}", units::duration(bound));
     let record = |reading| implicit(SERVING_GATE, &rule, Quantity::Micros(bound), reading);
+    // `record(not_measured(..))` still lets the run pass. This does not.
     let undecided = |why: String| GateRecord { is_implicit: false, ..record(not_measured(why)) };
 
     match run.serving {
+        None => undecided(gates::ENDED_BEFORE.to_string()),
         Some(Serving::Served(probed)) => record(Reading::new(Held, describe_probed(*probed), None)),
         Some(Serving::Skipped(why)) => record(not_measured(why)),
-        // A broken gate would make one bug look like two.
+        // The checkers already report stale reads, and a broken gate would make one bug look like two.
         Some(Serving::Stale(_)) if has_stale_reads(judgements) => {
             record(not_measured("reads were stale, as during the load"))
         }
@@ -35,21 +38,25 @@ pub(super) fn gate(run: &Facts<'_>, judgements: &[Judgement]) -> GateRecord {
             let rule = "current reads".to_string();
             GateRecord { rule, ..record(Reading::new(Broken, observed, None)) }
         }
-        None => undecided(gates::ENDED_BEFORE.to_string()),
         Some(Serving::Failed { from, to, failures }) => {
             let wait = Window { from: *from, to: *to };
             let observed = describe_failures(failures, wait);
-            if !failures.iter().any(is_certain) {
+            if !failures.iter().any(counts_against_store) {
                 return undecided(observed);
             }
 
-            // The audit waits longer on a starved machine, so the store may have had its time anyway.
-            let starved = run.starvation().explains(wait);
-            let had_too_little = |starved: &Micros| wait.length() - *starved < bound;
             let broken = record(Reading::new(Broken, observed, None));
-            unless_starved(broken, starved.filter(had_too_little))
+            unless_starved(broken, starved_in_wait(run, wait, bound))
         }
     }
+}
+
+/// Returns the time for which the machine was starved during the `wait` for the probes, if that excuses
+/// their failure. The audit waits longer on a starved machine, so it is no excuse if the rest of the wait
+/// still reached `bound`.
+fn starved_in_wait(run: &Facts<'_>, wait: Window, bound: Micros) -> Option<Micros> {
+    let starved = run.starvation().explains(wait)?;
+    (wait.length() - starved < bound).then_some(starved)
 }
 
 fn has_stale_reads(judgements: &[Judgement]) -> bool {
@@ -75,7 +82,7 @@ pub(super) fn accepts_writes(run: &Facts<'_>, gate: &GateRecord) -> GateOutcome 
 }
 
 /// Returns whether a failed probe counts against the store, and cannot be an error in its description.
-fn is_certain(unserved: &Unserved) -> bool {
+fn counts_against_store(unserved: &Unserved) -> bool {
     matches!(
         unserved.failure,
         ProbeFailure::Error(_)
@@ -99,7 +106,7 @@ fn describe_probed(Probed { kinds, nodes, keys, .. }: Probed) -> String {
 
 /// Describes one failed probe, preferably a certain one.
 fn describe_failures(failures: &[Unserved], wait: Window) -> String {
-    let certain = failures.iter().find(|failure| is_certain(failure));
+    let certain = failures.iter().find(|failure| counts_against_store(failure));
     let Some(shown) = certain.or(failures.first()) else {
         return "the events name no failed probe".to_string();
     };

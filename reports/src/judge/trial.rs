@@ -35,7 +35,9 @@ pub enum Explanation {
     KnownBugs(Vec<String>),
 }
 
-/// Returns the result of a trial whose run was judged as `record` says.
+/// Returns the result of a trial, a run that a search has planned. `record` has the result by the rules for
+/// suites, which is adjusted here: `requirement` says what the search asks of the faults, and `explanation`
+/// why a failure is no new finding.
 pub fn decide(
     record: &RunRecord,
     requirement: &Requirement,
@@ -47,17 +49,21 @@ pub fn decide(
             Decision::new(Undecided, why)
         }
         Some(Explanation::KnownBugs(issues)) => {
+            // Known bugs do not fail a trial, but it must still have tested enough. That is not asked if a
+            // node never came back from its crash, because no repetition would test more.
             let passes = record.workloads().all(is_decided) || is_outage(record, requirement);
             let why = format!("only known bugs: {}", issues.join(", "));
             Decision::new(if passes { Pass } else { Undecided }, why)
         }
+        // Random faults need not all take effect.
         None if *requirement == Requirement::AnyFault && passes_apart_from_faults(record) => {
             Decision::new(Pass, record.why.clone())
         }
         None => Decision::new(record.result, record.why.clone()),
     };
 
-    // A trial that did not crash at its point never passes.
+    // If a node was to crash at a certain file operation and did not, the trial never passes. `missed` says
+    // what happened instead.
     let Requirement::CrashPoint { missed: Some(missed) } = requirement else { return decision };
     match decision.result {
         Pass | Undecided => Decision::new(Undecided, missed.clone()),

@@ -49,7 +49,8 @@ pub fn describe(
     format!("{text}, sent at {}, {}{held}", times.when(), times.attribution(faults, &cluster))
 }
 
-/// Describes the violation in labeled lines for the head of a report: what, when, fault and leader.
+/// Describes the violation for the head of a report, as pairs of a label and a text: `what`, `when` and
+/// `fault`, and further ones where they apply. Returns `None` if no anomalous operation is known.
 pub(crate) fn answers(
     run: &RunRecord,
     history: &History,
@@ -79,33 +80,43 @@ pub(crate) fn answers(
     Some(answers)
 }
 
-/// Says when the anomalous operations were sent, in the time of the run and by the wall clock.
+/// Says when the anomalous operations were sent. If `times` has only the lost writes, any other anomalies
+/// get a line of their own:
+///
+/// ```text
+/// lost writes: sent at 2.996 s of the run, which was 09:51:52.100 by the clock
+/// other anomalies: from 3.871 s
+/// ```
 fn answer_when(times: &AnomalyTimes<'_>, run: &RunRecord, history: &History) -> String {
-    // If the times are only those of lost writes, the other anomalies get a line of their own.
-    let others_began =
-        if times.are_lost { first_of_others(history, &run.judgements) } else { None };
-    let subject = match others_began {
-        Some(_) => "lost writes: ",
-        None if times.are_unreplicated => "the writes on which the nodes differ were ",
-        None => "",
+    let sent = sent_at(times, run);
+    let mut text = if times.are_lost
+        && let Some(first_other) = first_of_others(history, &run.judgements)
+    {
+        format!("lost writes: {sent}\nother anomalies: from {}", units::moment(first_other))
+    } else if times.are_unreplicated {
+        format!("the writes on which the nodes differ were {sent}")
+    } else {
+        sent
     };
-    let mut when = format!("{subject}sent at {} of the run", times.when());
 
+    if let Some(end) = end_of_watches(history, &run.judgements) {
+        let end = units::moment(end);
+        text.push_str(&format!("\nwatches: open until {end}, so a later fault can be the cause"));
+    }
+    text
+}
+
+/// Formats the times of the operations: `sent at 2.996 s of the run, which was 09:51:52.100 by the clock`.
+/// The wall clock is left out if the start of the run is unknown.
+fn sent_at(times: &AnomalyTimes<'_>, run: &RunRecord) -> String {
+    let mut text = format!("sent at {} of the run", times.when());
     if let Some(first) = units::time_of_day(&run.began, times.first())
         && let Some(last) = units::time_of_day(&run.began, times.last())
     {
         let span = if first == last { first } else { format!("{first} – {last}") };
-        when.push_str(&format!(", which was {span} by the clock"));
+        text.push_str(&format!(", which was {span} by the clock"));
     }
-
-    if let Some(began) = others_began {
-        when.push_str(&format!("\nother anomalies: from {}", units::moment(began)));
-    }
-    if let Some(end) = end_of_watches(history, &run.judgements) {
-        let end = units::moment(end);
-        when.push_str(&format!("\nwatches: open until {end}, so a later fault can be the cause"));
-    }
-    when
+    text
 }
 
 /// Names the faults behind the anomalies. If one fault explains them all, also says when it was active.
@@ -236,20 +247,10 @@ fn found(judgements: &[Judgement]) -> String {
 }
 
 /// Formats a number of `lost-write` anomalies, in relation to the acknowledged writes if a checker counted
-/// those.
+/// those: `57 of 1 204 acknowledged writes lost`, or else `57 lost writes`.
 fn describe_lost_writes(number: u64, judgements: &[Judgement]) -> String {
-    // The checker of sums finds one anomaly for each counter, however many adds that lacks. So `number`
-    // counts counters here.
-    let totals = judgements
-        .iter()
-        .find(|judgement| judgement.checker == sums::NAME && judgement.verdict == Verdict::Fail);
-    if let Some(totals) = totals
-        && let Some(&lost) = totals.counts.get("lost")
-        && let Some(&acknowledged) = totals.counts.get("acknowledged")
-    {
-        let all = units::counted(acknowledged, "acknowledged add");
-        let counters = units::counted(number, "counter");
-        return format!("at least {} of {all} lost in {counters}", units::count(lost));
+    if let Some(text) = describe_lost_adds(number, judgements) {
+        return text;
     }
 
     // Only the checker `lost-write` knows which lost writes were acknowledged, and only if it could
@@ -272,6 +273,21 @@ fn describe_lost_writes(number: u64, judgements: &[Judgement]) -> String {
     }
 
     wording::anomalies(number, AnomalyKind::LostWrite)
+}
+
+/// Formats the losses of counters: `at least 7 of 300 acknowledged adds lost in 2 counters`. The checker of
+/// sums reports one anomaly for each of these `counters`, however many adds it lacks. Returns `None` unless
+/// that checker failed and counted the adds.
+fn describe_lost_adds(counters: u64, judgements: &[Judgement]) -> Option<String> {
+    let judgement = judgements
+        .iter()
+        .find(|judgement| judgement.checker == sums::NAME && judgement.verdict == Verdict::Fail)?;
+    let lost = *judgement.counts.get("lost")?;
+    let acknowledged = *judgement.counts.get("acknowledged")?;
+
+    let all = units::counted(acknowledged, "acknowledged add");
+    let counters = units::counted(counters, "counter");
+    Some(format!("at least {} of {all} lost in {counters}", units::count(lost)))
 }
 
 /// The anomalous operations; only the lost writes, if the counterexample
@@ -338,7 +354,8 @@ impl<'h> AnomalyTimes<'h> {
         loss::unexplained(&self.sorted, faults, cluster, self.are_lost)
     }
 
-    /// Names the faults, ordered by the number of operations that are attributed to each.
+    /// Says when the anomalous operations were sent relative to the faults, beginning with the fault to
+    /// which most are attributed: `2 of 3 before any fault; during fault 1 (partition of the leader n3)`.
     fn attribution(&self, faults: &[FaultRecord], cluster: &ClusterHistory) -> String {
         let mut blamed = self.blamed(faults, cluster);
         blamed.sort_by_key(|blame| Reverse(blame.count));
@@ -367,7 +384,9 @@ impl<'h> AnomalyTimes<'h> {
     }
 
     /// Lists the leaders from the first anomaly until its faults were healed, with the times at which they
-    /// changed. `end` is the end of the run. All operations must be in one group.
+    /// changed: `n1 until 3.004 s, n2 from 3.410 s`. Returns `None` if no node led.
+    ///
+    /// `end` is the time of the run's last invocation. All operations must be in one group.
     fn leaders(
         &self,
         faults: &[FaultRecord],
@@ -384,8 +403,9 @@ impl<'h> AnomalyTimes<'h> {
             let mut text = node.to_string();
             let began_after_anomaly = led.from > self.first();
             let lasted_to_end = led.to >= end;
-            // Among several leaders, each gets at least one time.
-            if began_after_anomaly || (lasted_to_end && terms.len() > 1) {
+            // Among several leaders, each is shown with a time. One that lasted has only its start.
+            let needs_start = lasted_to_end && terms.len() > 1;
+            if began_after_anomaly || needs_start {
                 text.push_str(&format!(" from {}", units::moment(led.from)));
             }
             if !lasted_to_end {

@@ -92,36 +92,44 @@ pub fn lost_writes(judgements: &[Judgement]) -> Option<Vec<OperationId>> {
 /// Counts the lost writes that each node still returns in its last local read. They are lost even
 /// so, because a client of another node does not see them.
 pub fn still_held(history: &History, lost: &[OperationId]) -> BTreeMap<NodeId, u64> {
-    let written = lost.iter().filter_map(|id| match &history.operations.get(id.0 as usize)?.op {
+    let lost_values = written_values(history, lost);
+
+    let mut held: BTreeMap<NodeId, BTreeSet<Value>> = BTreeMap::new();
+    for read in last_local_reads(history) {
+        let Some(node) = read.node else { continue };
+        let values = match read.reply() {
+            Some(Reply::Listed(values)) => &values[..],
+            Some(Reply::Read(Some(value))) => std::slice::from_ref(value),
+            _ => &[],
+        };
+        held.entry(node)
+            .or_default()
+            .extend(values.iter().filter(|value| lost_values.contains(value)));
+    }
+
+    let counted = held.into_iter().map(|(node, values)| (node, values.len() as u64));
+    counted.filter(|(_, number)| *number > 0).collect()
+}
+
+/// Returns the values of the writes and appends among these operations.
+fn written_values(history: &History, ids: &[OperationId]) -> BTreeSet<Value> {
+    let values = ids.iter().filter_map(|id| match &history.operations.get(id.0 as usize)?.op {
         Op::Write { value, .. } | Op::Append { value, .. } => Some(*value),
         _ => None,
     });
-    let written: BTreeSet<Value> = written.collect();
+    values.collect()
+}
 
-    // The audit repeats its reads, and a node can drop a write between two of them. So a later answer of a
-    // node to the same read replaces the earlier one.
+/// Returns each node's last answer to each final local read. The audit repeats its reads, and a node can
+/// drop a write between two of them.
+fn last_local_reads(history: &History) -> Vec<&Operation> {
     let mut last_reads = BTreeMap::new();
     for read in history.operations.iter().filter(|read| read.is_final && read.op.is_local()) {
         if read.reply().is_some() {
             last_reads.insert((read.node, read.op.to_string()), read);
         }
     }
-
-    let mut held: BTreeMap<NodeId, BTreeSet<Value>> = BTreeMap::new();
-    for read in last_reads.into_values() {
-        let values = match read.reply() {
-            Some(Reply::Listed(values)) => &values[..],
-            Some(Reply::Read(Some(value))) => std::slice::from_ref(value),
-            _ => &[],
-        };
-        if let Some(node) = read.node {
-            held.entry(node)
-                .or_default()
-                .extend(values.iter().filter(|value| written.contains(value)));
-        }
-    }
-    let counted = held.into_iter().map(|(node, values)| (node, values.len() as u64));
-    counted.filter(|(_, number)| *number > 0).collect()
+    last_reads.into_values().collect()
 }
 
 /// Summarizes the `lost` writes. Returns `None` if there are none.
@@ -164,7 +172,7 @@ fn recovery_point(
     let mut spans: BTreeMap<FaultId, (Micros, Micros)> = BTreeMap::new();
     for write in writes {
         let acknowledged = acknowledged_at(write);
-        for fault in culprits(write, faults, cluster, true) {
+        for fault in blamed_faults(write, faults, cluster, true) {
             let struck = fault.in_force.unwrap_or(acknowledged);
             let (from, to) = spans.entry(fault.id).or_insert((write.invoked.at, struck));
             *from = write.invoked.at.min(*from);
@@ -199,7 +207,7 @@ pub fn unexplained(
 ) -> usize {
     operations
         .iter()
-        .filter(|operation| culprits(operation, faults, cluster, is_loss).is_empty())
+        .filter(|operation| blamed_faults(operation, faults, cluster, is_loss).is_empty())
         .count()
 }
 
@@ -213,7 +221,7 @@ pub fn blamed(
 ) -> Vec<Blame> {
     let mut blamed: BTreeMap<FaultId, Blame> = BTreeMap::new();
     for operation in operations {
-        for fault in culprits(operation, faults, cluster, is_loss) {
+        for fault in blamed_faults(operation, faults, cluster, is_loss) {
             let blame = blamed.entry(fault.id).or_insert(Blame::new(fault.id));
             blame.add(operation.invoked.at, fault);
         }
@@ -222,27 +230,28 @@ pub fn blamed(
 }
 
 /// Returns the faults that an anomalous operation is attributed to: those that were active when it was
-/// invoked, or else the nearest one in time. `is_loss` says whether it is a lost write.
-fn culprits<'a>(
+/// invoked, or else the nearest one in time. A later fault counts only for a lost write (`is_loss`),
+/// because it can destroy what was written before it.
+fn blamed_faults<'a>(
     operation: &Operation,
     faults: &'a [FaultRecord],
     cluster: &ClusterHistory,
     is_loss: bool,
 ) -> Vec<&'a FaultRecord> {
     let group = cluster.group_of(operation);
-    let roles = cluster.of_group(group);
+    let group_history = cluster.of_group(group);
 
-    // An operation during a split brain counts as invoked when that began.
+    // While several nodes lead, the cause is the fault that began this split brain, even if it has been
+    // healed since. So the operation counts as invoked at that beginning.
     let invoked = operation.invoked.at;
-    let split_brain = roles.split_brains().iter().find(|split| split.contains(invoked));
+    let split_brain = group_history.split_brains().iter().find(|split| split.contains(invoked));
     let at = split_brain.map_or(invoked, |split| split.from);
 
     let mut candidates: Vec<(&FaultRecord, Window)> = Vec::new();
     for fault in faults {
-        if group.is_some() && is_aimed_at_another_group(fault, roles) {
+        if group.is_some() && is_aimed_at_another_group(fault, group_history) {
             continue;
         }
-        // Only a lost write can be caused by a later fault.
         if let Some(window) = Window::from_fault(fault)
             && (is_loss || window.from <= at)
         {

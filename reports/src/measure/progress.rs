@@ -85,7 +85,11 @@ pub fn demanded(
     windows(load, events, faults, |at| servers(nodes, at, events, faults))
 }
 
-/// Returns the intervals of the load in which each group of a sharded store had to accept writes.
+/// Returns the intervals of the load in which each group of a sharded store had to accept writes. They are
+/// those in which the cluster had a connected majority, with a majority of that group in it.
+///
+/// A group may depend on other groups, and on nodes without data. So nothing is demanded while too few
+/// groups can serve, or while such a node is outside the majority.
 pub fn demanded_of_groups(
     history: &History,
     groups: &Groups,
@@ -97,20 +101,21 @@ pub fn demanded_of_groups(
     let nodes = history.header.nodes;
 
     let mut all = Vec::new();
-    for cluster in demanded(nodes, load, events, faults) {
-        let members = groups.members(cluster.window.from);
-        let serving: Vec<MajorityWindow> = members
+    for majority in demanded(nodes, load, events, faults) {
+        let members = groups.members(majority.window.from);
+        let able_to_serve: Vec<MajorityWindow> = members
             .iter()
-            .filter_map(|(group, replicas)| majority_of_group(*group, replicas, &cluster))
+            .filter_map(|(group, replicas)| majority_of_group(*group, replicas, &majority))
             .collect();
+        // An operation that spans groups may need any of them.
+        let groups_needed = if spans_groups { members.len() } else { members.len() / 2 + 1 };
 
-        // A group may depend on other groups, and on nodes without data. So writes are demanded only if all
-        // those nodes are in the majority and most groups can serve; all, if an operation spans groups.
-        let needed = if spans_groups { members.len() } else { members.len() / 2 + 1 };
         let is_replica = |node: &NodeId| members.values().any(|replicas| replicas.contains(node));
         let mut without_data = NodeId::first(nodes).filter(|node| !is_replica(node));
-        if serving.len() >= needed && without_data.all(|node| cluster.nodes.contains(&node)) {
-            all.extend(serving);
+        if able_to_serve.len() >= groups_needed
+            && without_data.all(|node| majority.nodes.contains(&node))
+        {
+            all.extend(able_to_serve);
         }
     }
     all
@@ -174,14 +179,15 @@ fn active(faults: &[FaultRecord], at: Micros) -> impl Iterator<Item = &FaultReco
     })
 }
 
-/// Cuts the load into the intervals in which `servers` returns the same nodes and reachable nodes.
+/// Cuts the load into the longest intervals in which the same nodes must accept writes. `servers` returns
+/// those nodes at a moment, or `None` if there are none; such times are left out.
 fn windows(
     load: Window,
     events: &[EventRecord],
     faults: &[FaultRecord],
     servers: impl Fn(Micros) -> Option<Servers>,
 ) -> Vec<MajorityWindow> {
-    // The servers can change only at these moments.
+    // The servers can change only when a process does, or when a fault begins or ends.
     let mut moments = BTreeSet::from([load.from, load.to]);
     moments.extend(events.iter().filter(|record| is_process(record)).map(|record| record.us));
     for fault in faults {
@@ -213,7 +219,8 @@ fn windows(
     windows
 }
 
-/// Measures the waits in these windows. A wait longer than `bound` is a stall.
+/// Measures how long clients waited for any write to be acknowledged, within the `demanded` windows, in
+/// which the store had to accept writes. A wait longer than `bound` is a stall.
 pub fn progress(
     history: &History,
     groups: &Groups,
@@ -227,7 +234,8 @@ pub fn progress(
     let mut progress = Progress::default();
     for demand in demanded {
         let Some(operations) = operations.get(&demand.group) else { continue };
-        progress.windows += u64::from(demand.window.length() > bound);
+        let is_long_enough_for_stall = demand.window.length() > bound;
+        progress.windows += u64::from(is_long_enough_for_stall);
         progress.demanded.0 += demand.window.length().0;
 
         for wait in waits(operations, demand) {

@@ -28,21 +28,22 @@ pub struct ServiceLevel {
     pub share: f64,
 }
 
-/// Returns the service level after the last heal, or the reason why there is nothing to compare. It is
-/// sampled in overlapping windows of one second, one every `STEP`, until the load ends.
+/// Returns the service level after the last heal, or the reason why there is nothing to compare. The level
+/// is the throughput or the speed (1 / median latency), whichever is worse, as a share of that before the
+/// first fault. It is sampled in overlapping windows of one second, one every `STEP`, until the load ends.
 pub fn restored(
     history: &History,
     load: Window,
     faults: &[FaultRecord],
 ) -> Result<Vec<ServiceLevel>, &'static str> {
-    let windows: Vec<Window> = faults.iter().filter_map(Window::from_fault).collect();
-    let first = windows.iter().map(|window| window.from).min().ok_or("no fault was active")?;
-    let last_heal = windows.iter().map(|window| window.to).max().unwrap_or(first);
-    // The store can recover only when TCP has stopped backing off.
+    let active: Vec<Window> = faults.iter().filter_map(Window::from_fault).collect();
+    let first_fault = active.iter().map(|window| window.from).min().ok_or("no fault was active")?;
+    let last_heal = active.iter().map(|window| window.to).max().unwrap_or(first_fault);
+    // After a heal, TCP may still wait to retransmit. `ended` includes that backoff.
     let healed = faults.iter().filter_map(FaultRecord::ended).fold(last_heal, Micros::max);
 
     let successes = collect_successes(history);
-    let baseline = Window { from: load.from, to: first };
+    let baseline = Window { from: load.from, to: first_fault };
     let before = completed_in(&successes, baseline);
     if baseline.length().0 < SECOND || before.len() < OPERATIONS_MIN {
         return Err("the first fault began before the service could be measured");
@@ -51,20 +52,19 @@ pub fn restored(
     let latency_before = median_latency(before);
 
     let starts = (0..).map(|step| Micros(healed.0.saturating_add(step * STEP)));
-    let mut seconds = Vec::new();
+    let mut levels = Vec::new();
     for from in starts.take_while(|from| from.0.saturating_add(SECOND) <= load.to.0) {
-        let now = completed_in(&successes, Window { from, to: Micros(from.0 + SECOND) });
-        // Both are ratios to the time before the first fault, and the worse one counts.
-        let throughput = now.len() as f64 / SECOND as f64 / rate_before;
+        let sample = completed_in(&successes, Window { from, to: Micros(from.0 + SECOND) });
+        let throughput = sample.len() as f64 / SECOND as f64 / rate_before;
         let speed =
-            if now.is_empty() { 0.0 } else { latency_before / median_latency(now).max(1.0) };
-        seconds.push(ServiceLevel { after: from - healed, share: throughput.min(speed) });
+            if sample.is_empty() { 0.0 } else { latency_before / median_latency(sample).max(1.0) };
+        levels.push(ServiceLevel { after: from - healed, share: throughput.min(speed) });
     }
 
-    if seconds.is_empty() {
+    if levels.is_empty() {
         return Err("the load ended with the last fault, or with the backoff of TCP after it");
     }
-    Ok(seconds)
+    Ok(levels)
 }
 
 /// A successful operation of the load.

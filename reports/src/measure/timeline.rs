@@ -170,11 +170,12 @@ impl Timeline {
         }
     }
 
-    /// Computes the client statistics of each column.
+    /// Fills each column, a slice of the run's time, with the number and the latencies of the operations
+    /// that succeeded in it.
     fn fill_columns(&mut self, operations: &[Operation]) {
         let mut latencies = vec![Latencies::new(); self.columns.len()];
         for operation in operations.iter().filter(|operation| !operation.is_final) {
-            // An operation without a completion counts only in the column of its invocation.
+            // An operation that did not complete within the timeline has only the column of its invocation.
             let from = operation.invoked.at;
             let to = operation.completed.map_or(from, |stamp| stamp.at);
             let Some(first) = self.column_of(from) else { continue };
@@ -182,7 +183,8 @@ impl Timeline {
 
             // A column in which an operation was pending has data, even if nothing succeeded in it, so
             // its count of successes changes from `None` to zero.
-            for column in &mut self.columns[first..=last.unwrap_or(first).max(first)] {
+            let last_pending = last.unwrap_or(first).max(first);
+            for column in &mut self.columns[first..=last_pending] {
                 column.ok.get_or_insert(0);
             }
 

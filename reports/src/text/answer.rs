@@ -121,8 +121,8 @@ fn untested(kind: &str, runs: &[&RunRecord]) -> Option<String> {
     (has_leader && spared_leader).then(|| format!("{} of leader", fault_name(kind)))
 }
 
-/// Names the store with its changed settings, and with the `given` ones even if they change nothing:
-/// `redis with appendonly no (the default)`.
+/// Names the store with the settings that differ from its defaults. Those that the user has `given` with
+/// `--set` are named in any case: `redis with appendonly no (the default)`.
 fn store_with_settings(target: &TargetRecord, given: &[String]) -> String {
     let is_given = |name: &str| given.iter().any(|given| given == name);
     let mut settings = Vec::new();

@@ -40,7 +40,8 @@ pub(super) struct RunData<'a> {
     pub(super) recheck: Option<&'a Recheck>,
 }
 
-/// Draws the first of the anomalies and names some of the others.
+/// Draws the first of the anomalies and names some of the others. `total` is the number that were found,
+/// of which `anomalies` may be only a part.
 pub(super) fn section(anomalies: &[&Anomaly], total: u64, run: RunData<'_>) -> Vec<String> {
     let Some(first) = anomalies.first() else { return Vec::new() };
     let proof = proof(first, run.history);
@@ -129,7 +130,9 @@ fn select_rows<'a>(anomaly: &Anomaly, operations: &[&'a Operation]) -> Vec<&'a O
     drawn
 }
 
-/// Draws the axis, the faults and leaders along it, and a row for each operation.
+/// Draws the diagram of an anomaly: a time axis, the faults and leaders along it, and a row for each
+/// operation, with a bar from its invocation to its completion. The *culprit*, the operation that the
+/// checker blames, is marked.
 fn draw(anomaly: &Anomaly, operations: &[&Operation], run: RunData<'_>) -> Vec<String> {
     let labels = LabelColumns::measure(operations);
     let cluster = ClusterHistory::reconstruct(run.history.header.nodes, run.events, run.faults);
@@ -152,9 +155,9 @@ fn draw(anomaly: &Anomaly, operations: &[&Operation], run: RunData<'_>) -> Vec<S
         }
     }
 
-    let element = culprit_value(anomaly, run.history);
+    let written = culprit_value(anomaly, run.history);
     for operation in operations {
-        let bar_and_answer = format!("{}  {}", axis.bar(operation), answered(operation, element));
+        let bar_and_answer = format!("{}  {}", axis.bar(operation), answered(operation, written));
         let mut line = labels.row(&caller(operation), &asked(operation), &bar_and_answer);
         if operation.id == anomaly.culprit {
             // Mark the culprit in the left margin, and name its anomaly at the right.
@@ -371,7 +374,8 @@ fn step_result(result: &StepReply) -> Option<String> {
     }
 }
 
-/// Describes the faults and leaders at the invocation of the culprit.
+/// Describes the faults and leaders at the invocation of the culprit, the operation that the checker blames
+/// for the anomaly. Empty for a history that was recorded elsewhere, which comes without events and faults.
 fn circumstances(anomaly: &Anomaly, run: RunData<'_>) -> Vec<String> {
     let Some(culprit) = run.history.operations.get(anomaly.culprit.0 as usize) else {
         return Vec::new();
@@ -462,7 +466,8 @@ fn next_leader_change(roles: &ClusterHistory, history: &History, at: Micros) -> 
     events.into_iter().map(|(_, sentence)| sentence).collect()
 }
 
-/// Counts the anomalies after the first, and names a few of them.
+/// Counts the anomalies after the first, which is drawn, and names a few of them. `total` is the number
+/// that were found, of which `anomalies` may be only a part.
 fn others(anomalies: &[&Anomaly], total: u64, history: &History) -> Vec<String> {
     if total <= 1 {
         return Vec::new();

@@ -132,18 +132,19 @@ impl Row {
     }
 }
 
-/// Formats the cell "settings" of a canary's row: those in which it differs from its control, and then
-/// its other changed settings, unless the title of the table names them already.
+/// Formats the cell "settings" in the row of a canary, a run that is expected to show an anomaly. First
+/// come the settings in which it differs from its `control`, the run that must pass. Then come its other
+/// non-default settings, unless the title of the table names them already.
 ///
-/// `common` is the store and the settings in that title. It is `None` if the table has several stores,
-/// and each row then names its own.
+/// `title` is the store and the settings in that title. It is `None` if the table has several stores, and
+/// each row then names its own.
 fn settings(
     canary: &TargetRecord,
     control: Option<&TargetRecord>,
-    common: Option<&TargetRecord>,
+    title: Option<&TargetRecord>,
 ) -> String {
     let mut named = Vec::new();
-    if common.is_none() {
+    if title.is_none() {
         named.push(canary.name.clone());
     }
     if let Some(control) = control {
@@ -151,17 +152,21 @@ fn settings(
     }
 
     for (name, value) in canary.changed() {
-        let is_in_title = common.is_some_and(|common| common.settings.get(name) == Some(value));
-        let is_in_contrast =
+        let is_in_title = title.is_some_and(|title| title.settings.get(name) == Some(value));
+        let differs_from_control =
             control.is_some_and(|control| control.settings.get(name) != Some(value));
-        if !is_in_title && !is_in_contrast {
+        if !is_in_title && !differs_from_control {
             named.push(format!("{name} {value}"));
         }
     }
 
-    let nodes_are_named = common.is_some_and(|common| common.nodes == canary.nodes)
-        || control.is_some_and(|control| control.nodes != canary.nodes);
-    if !nodes_are_named && let Some(nodes) = canary.unusual_nodes() {
+    // The number of nodes is treated like a setting.
+    let is_in_title = title.is_some_and(|title| title.nodes == canary.nodes);
+    let differs_from_control = control.is_some_and(|control| control.nodes != canary.nodes);
+    if let Some(nodes) = canary.unusual_nodes()
+        && !is_in_title
+        && !differs_from_control
+    {
         named.push(units::counted(nodes.into(), "node"));
     }
     named.join(", ")

@@ -124,7 +124,8 @@ pub fn unfinished(
 }
 
 /// Renders the report of a suite: the verdict, the overview tables, and a block for each run. An
-/// `unfinished` suite gets its state so far instead of a verdict, and no exit code.
+/// `unfinished` suite gets its state so far instead of a verdict, and no exit code. `detail` loads the
+/// history and the events of a run.
 fn full_report(
     suite: &SuiteRecord,
     unfinished: Option<&UnfinishedSuite>,
@@ -132,6 +133,8 @@ fn full_report(
     style: &Style,
 ) -> String {
     let mut lines = summary::head(suite);
+    // With `--set`, the report begins with the answer to the user's question: what these settings lose.
+    // Runs that only tried alternatives to them do not count for the verdict.
     if unfinished.is_none() {
         lines.extend(answer::section(suite, detail));
     }

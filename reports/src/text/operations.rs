@@ -35,7 +35,9 @@ pub(super) fn section(run: &RunRecord) -> Vec<String> {
     }
 
     let header = ["kind", "ok", "failed", "unknown", "ok rate", "p50", "p99", "max"];
-    lines.extend(table::blank(&header, &rows, &[1, 2, 3, 4, 5, 6, 7], 0));
+    let right_aligned = [1, 2, 3, 4, 5, 6, 7];
+    let truncated_column = 0;
+    lines.extend(table::blank(&header, &rows, &right_aligned, truncated_column));
     lines.extend(reasons(run));
     if let Some(percent) = run.ok_outside_faults {
         lines.push(format!("  ok outside faults: {percent} %"));

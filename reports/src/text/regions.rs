@@ -6,7 +6,8 @@ use crate::measure::regions::{at_least, writes};
 use crate::record::{DistanceRecord, RunRecord};
 use crate::units;
 
-/// Renders one row for each pair of leader region and receiving region. Empty without regions.
+/// Renders the section REGIONS: the latency of writes, by the region of the leader and that of the node
+/// that received them, beside the least latency that the distances allow. Empty without regions.
 pub(super) fn section(run: &RunRecord, detail: &RunDetail) -> Vec<String> {
     let Some(regions) = &run.regions else { return Vec::new() };
     let cluster = ClusterHistory::reconstruct(run.target.nodes, &detail.events, &run.faults);
@@ -27,7 +28,10 @@ pub(super) fn section(run: &RunRecord, detail: &RunDetail) -> Vec<String> {
 
     let title = "REGIONS  what a write paid for the way to the leader and to a majority";
     let header = ["leader in", "asked in", "distance", "writes", "median", "99 %"];
-    let mut lines = table::titled(title, table::blank(&header, &rows, &[2, 3, 4, 5], 0));
+    let right_aligned = [2, 3, 4, 5];
+    let truncated_column = 0;
+    let table_lines = table::blank(&header, &rows, &right_aligned, truncated_column);
+    let mut lines = table::titled(title, table_lines);
 
     if let Some(clients) = &regions.clients {
         lines.push(format!("  clients: all in {clients}; the distance begins and ends there"));

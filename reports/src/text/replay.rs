@@ -108,7 +108,8 @@ fn offset(fault: &ReplayedFault) -> Option<Micros> {
     Some(Micros(fault.now.requested?.0.abs_diff(fault.then.requested?.0)))
 }
 
-/// Describes how close the faults with a fixed time were to their recorded times.
+/// Describes how close the faults of a replay began to their times in the recorded run. Faults that wait
+/// for a condition instead of a fixed time are only counted.
 fn times(faults: &[ReplayedFault]) -> String {
     let waited = match faults.iter().filter(|fault| fault.on_condition).count() as u64 {
         0 => String::new(),

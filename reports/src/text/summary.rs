@@ -367,7 +367,7 @@ fn with_result(suite: &SuiteRecord, result: RunResult) -> Vec<&RunRecord> {
     suite.runs.iter().filter(|run| run.result == result).collect()
 }
 
-/// Returns the sentences of the verdict.
+/// Returns the sentences that explain the result of a suite, such as `1 of 4 runs failed.`
 fn sentences(suite: &SuiteRecord) -> Vec<String> {
     if words::was_stopped(suite) {
         return vec![suite.exit_reason.clone()];
@@ -441,16 +441,11 @@ fn proven(suite: &SuiteRecord) -> Vec<String> {
     }
 }
 
-/// Summarizes the tests of a suite that passed, with the amount of evidence.
+/// Summarizes the tests of a suite that passed, with the amount of evidence:
+/// `etcd passed 2 runs: 4 810 successful operations under 6 faults.` Further lines say what was checked.
 fn tests_passed(tests: &[&RunRecord]) -> String {
     let successes: u64 = tests.iter().map(|run| words::successes(run)).sum();
-    let faults = match tests.iter().map(|run| words::faults_seen(run).0).sum() {
-        0 if tests.iter().all(|run| run.faults.is_empty()) => {
-            ", but no fault was planned, so the store was not tested under faults".to_string()
-        }
-        0 => ", but no fault took effect, so the store was not tested under faults".to_string(),
-        faults => format!(" under {}", units::counted(faults, "fault")),
-    };
+    let faults = under_faults(tests);
 
     // A run that passes with an anomaly lists it as a known bug.
     let with_known_bugs = tests.iter().filter(|run| !words::found(&run.judgements).is_empty());
@@ -470,4 +465,16 @@ fn tests_passed(tests: &[&RunRecord]) -> String {
     )];
     lines.extend(checked::lines(tests));
     lines.join("\n")
+}
+
+/// Returns the end of a sentence on these tests: ` under 6 faults`, or a warning if none took effect.
+fn under_faults(tests: &[&RunRecord]) -> String {
+    let effective: u64 = tests.iter().map(|run| words::faults_seen(run).0).sum();
+    if effective > 0 {
+        format!(" under {}", units::counted(effective, "fault"))
+    } else if tests.iter().all(|run| run.faults.is_empty()) {
+        ", but no fault was planned, so the store was not tested under faults".to_string()
+    } else {
+        ", but no fault took effect, so the store was not tested under faults".to_string()
+    }
 }

@@ -105,14 +105,19 @@ impl Follower {
         Some(self.extend_match(cx, last))
     }
 
-    /// Confirms, relays and commits the entries up to `matched`.
+    /// Acts on a log that matches the leader's up to index `matched`: confirms these entries, relays them
+    /// to the next follower of a chain, and commits them up to `committed`, the leader's commit index.
+    ///
+    /// The leader is told when the entries are on disk. Depending on the switch `level`, it is also told
+    /// when they are received, or applied.
     fn on_stored(&self, cx: &mut Context, round: u64, matched: u64, committed: u64) {
         let leader_id = self.leader_id;
         if let Some(upto) = cx.log.id_at(matched) {
             if cx.settings.level == Level::Received {
                 self.respond(cx, Message::Received { leader_id, upto });
             }
-            // Both steps wait for the disk. If too much waits already, a later heartbeat makes up for them.
+            // Both steps wait in the barrier for the next sync. If it is full, they are skipped, and a
+            // later heartbeat makes up for them.
             if !cx.barrier.is_full() {
                 cx.mark_durable_after_sync(cx.log.last());
                 self.send_matched(cx, round, upto);

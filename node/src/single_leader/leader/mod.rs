@@ -208,14 +208,12 @@ impl Leader {
             return Err("steps down for a later leader");
         }
 
-        // If this process was paused, the responses of its followers wait in its sockets. The
-        // pause must not count as their silence.
+        // A heartbeat that is long overdue shows that this process was paused. The responses of its
+        // followers then wait in its sockets, so the pause must not count toward any timeout on them.
         let grace = 2 * cx.settings.heartbeat;
         let was_paused = now.saturating_sub(self.heartbeat_at) > grace;
-        // Nor does it count toward the timeout after which replication falls back to asynchronous.
-        if was_paused && let Some(since) = &mut self.waiting_since {
-            let pause = now.saturating_sub(self.heartbeat_at.max(*since));
-            *since += pause;
+        if was_paused {
+            self.postpone_fallback(now);
         }
         self.check_fallback(cx);
 
@@ -228,13 +226,7 @@ impl Leader {
             return Ok(());
         }
         if was_paused {
-            // With these times, both timeouts expire `grace` from now at the earliest. Until then no
-            // follower counts as silent or as lagging.
-            let heard = (now + grace).saturating_sub(cx.settings.election_timeout_max());
-            let caught_up = now.saturating_sub(cx.settings.replica_lag.saturating_sub(grace));
-            for progress in self.followers.values_mut() {
-                progress.excuse_silence(heard, caught_up);
-            }
+            self.excuse_followers(cx, grace);
         }
 
         if self.has_lost_majority(cx) {
@@ -243,6 +235,25 @@ impl Leader {
         self.shrink_in_sync_set(cx);
         self.heartbeat(cx);
         Ok(())
+    }
+
+    /// Takes a pause of this process, from the overdue heartbeat until `now`, out of the timeout after
+    /// which replication falls back to asynchronous.
+    fn postpone_fallback(&mut self, now: Now) {
+        if let Some(since) = &mut self.waiting_since {
+            let pause = now.saturating_sub(self.heartbeat_at.max(*since));
+            *since += pause;
+        }
+    }
+
+    /// Gives the followers `grace` from now before they count as silent or as lagging. For that, each is
+    /// treated as heard and caught up so recently that those timeouts cannot expire sooner.
+    fn excuse_followers(&mut self, cx: &Context, grace: Duration) {
+        let heard = (cx.now + grace).saturating_sub(cx.settings.election_timeout_max());
+        let caught_up = cx.now.saturating_sub(cx.settings.replica_lag.saturating_sub(grace));
+        for progress in self.followers.values_mut() {
+            progress.excuse_silence(heard, caught_up);
+        }
     }
 
     /// Check-quorum (Raft thesis, section 6.2).

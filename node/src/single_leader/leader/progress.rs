@@ -221,9 +221,12 @@ impl Progress {
         self.applied = self.applied.max(index);
     }
 
-    /// Handles a follower that lacks the entry at `prev`, by choosing where to probe next. `hint` is its
-    /// last entry that the leader may have too; a hint at or after `prev` means that it has compacted all
-    /// earlier entries. Returns `None` if the response is outdated.
+    /// Handles a follower that has refused entries, because it lacks the one before them, at index `prev`.
+    /// Chooses the index from which the leader tries again, and returns whether a snapshot is needed
+    /// instead. Returns `None` if the response is outdated.
+    ///
+    /// `round` is the heartbeat that the follower answers. `hint` is its last entry that the leader may
+    /// have too; a hint at or after `prev` means that it has compacted all earlier entries.
     pub(crate) fn on_mismatch(
         &mut self,
         log: &Log,
@@ -261,16 +264,17 @@ impl Progress {
         self.received = self.matched;
         self.mode = Mode::Probe;
 
-        // Probing cannot go back into the compacted part of a log, so a snapshot is needed in two cases.
-        // Either the follower has compacted an entry that differs from the leader's.
-        let base = log.base().index;
-        if follower_has_compacted && guess.index >= base && !log.contains(guess) {
+        // A compacted entry cannot be replaced. If the follower has one that differs from the leader's, it
+        // needs a snapshot.
+        let leader_compacted_upto = log.base().index;
+        let differs_from_leader = guess.index >= leader_compacted_upto && !log.contains(guess);
+        if follower_has_compacted && differs_from_leader {
             return Some(Rewind { lost, diverged: Some(guess), needs_snapshot: true });
         }
 
         self.next = guess.index.max(self.matched) + 1;
-        // Or it lacks an entry that the leader has compacted.
-        let needs_snapshot = !follower_has_compacted && prev <= base;
+        // It also needs one if it lacks an entry that the leader has compacted.
+        let needs_snapshot = !follower_has_compacted && prev <= leader_compacted_upto;
         Some(Rewind { lost, diverged: None, needs_snapshot })
     }
 

@@ -132,23 +132,12 @@ impl Snapshots {
 }
 
 impl Context {
-    /// Takes a snapshot and starts to save it, if one is due.
+    /// Takes a snapshot and starts to save it, if one is due or has been requested.
     pub(crate) fn maybe_snapshot(&mut self) {
-        let applied = self.state.applied();
-        let saved = self.snapshots.newest.last.index;
-        // A snapshot must not be ahead of the log on disk: recovery requires that the log reaches it.
-        let is_busy = self.snapshots.is_saving() || self.snapshots.is_decoding();
-        if is_busy || applied > self.durable || applied <= saved {
+        if !self.can_take_snapshot() {
             return;
         }
-
-        // The interval grows with the state, so that a large one is not saved all the time.
-        let entries_max = self.settings.snapshot_entries.max(self.state.len() as u64);
-        let bytes_max = SNAPSHOT_AFTER_BYTES.max(2 * self.snapshots.bytes);
-        let bytes = self.log.bytes_upto(applied) - self.log.bytes_upto(saved);
-        let is_due =
-            applied - saved >= entries_max || bytes >= bytes_max || self.is_log_nearly_full();
-        if !is_due {
+        if !self.is_snapshot_due() {
             if !self.snapshots.is_requested {
                 return;
             }
@@ -163,6 +152,29 @@ impl Context {
             snapshot.state = self.state_without_last_entry();
         }
         self.save_own(Arc::new(snapshot));
+    }
+
+    /// Whether a snapshot would hold new entries, and could be saved now.
+    fn can_take_snapshot(&self) -> bool {
+        let applied = self.state.applied();
+        let has_new_entries = applied > self.snapshots.newest.last.index;
+        let is_busy = self.snapshots.is_saving() || self.snapshots.is_decoding();
+        // A snapshot must not be ahead of the log on disk: recovery requires that the log reaches it.
+        let is_durable = applied <= self.durable;
+        has_new_entries && is_durable && !is_busy
+    }
+
+    /// Whether enough was applied since the newest snapshot to take the next one. Requires
+    /// [`Self::can_take_snapshot`].
+    fn is_snapshot_due(&self) -> bool {
+        let applied = self.state.applied();
+        let saved = self.snapshots.newest.last.index;
+
+        // The interval grows with the state, so that a large one is not saved all the time.
+        let entries_max = self.settings.snapshot_entries.max(self.state.len() as u64);
+        let bytes_max = SNAPSHOT_AFTER_BYTES.max(2 * self.snapshots.bytes);
+        let bytes = self.log.bytes_upto(applied) - self.log.bytes_upto(saved);
+        applied - saved >= entries_max || bytes >= bytes_max || self.is_log_nearly_full()
     }
 
     /// Compacts the log up to the newest snapshot, as a restart does, and takes the next one soon.

@@ -78,8 +78,9 @@ impl Shard {
         self.frozen().is_some_and(|frozen| frozen.overlaps(range))
     }
 
-    /// Applies [`ShardCommand::Move`](super::ShardCommand::Move), the entry at index `number`. The
-    /// operator repeats that command while the answer is `BUSY`, which it is until the move has ended.
+    /// Applies [`ShardCommand::Move`](super::ShardCommand::Move), the entry at index `number`: starts to
+    /// move `range` from this group to the group `to`. The operator repeats that command while the answer
+    /// is `BUSY`. Once this group has nothing to move, the answer is the owner of the range's start.
     pub(super) fn start_move(
         &mut self,
         number: u64,
@@ -93,14 +94,16 @@ impl Shard {
             return FULL;
         }
 
-        // No move is needed here if the range starts at another group, or already at its target.
+        // Nothing is to be moved if another group owns the start of the range, or if this one is the
+        // target. But a move that is still under way here must end first.
         let placement = self.map.placement(&range.start);
         let is_leaving = self.moving.as_ref().is_some_and(|moving| moving.range.overlaps(&range));
-        if !is_leaving && (placement.group != self.group || to == self.group) {
+        let has_nothing_to_move = placement.group != self.group || to == self.group;
+        if has_nothing_to_move && !is_leaving {
             return self.owner_of(&range.start);
         }
 
-        // A group moves one range at a time. During another move, this one waits for a repetition.
+        // A group moves one range at a time. During another move, a later repetition starts this one.
         if self.moving.is_none() {
             // The move stops where this group's range ends; `None` is after every position.
             range.end = [range.end, placement.range.end].into_iter().flatten().min();
@@ -163,6 +166,8 @@ impl Shard {
 
     /// Stores a chunk at the target of a move. With the last chunk, this group becomes the range's owner.
     /// `is_full` says whether the group has reached its quota.
+    ///
+    /// The moves from one source have increasing numbers, and `self.ended` has the last one that has ended.
     pub(super) fn install(
         &mut self,
         values: &mut Values,

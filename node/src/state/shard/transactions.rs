@@ -54,7 +54,8 @@ impl Shard {
         self.scopes().flat_map(|scope| &scope.writes).any(|key| key.starts_with(prefix))
     }
 
-    /// Locks the keys of a transaction and returns their values, or refuses without locking any.
+    /// Phase 1 of two-phase commit, the entry at `index`: locks the keys that a transaction reads or writes
+    /// (its scope) and returns their values, or refuses without locking any.
     pub(super) fn prepare(
         &mut self,
         values: &Values,
@@ -70,9 +71,9 @@ impl Shard {
         }
 
         let is_full = self.prepared.len() + self.decisions.len() >= TRANSACTIONS_MAX;
-        let meets_writer =
+        let lists_locked_key =
             scope.listing.iter().any(|listing| self.is_prefix_locked(&listing.prefix));
-        if is_full || meets_writer || self.must_yield(scope) {
+        if is_full || lists_locked_key || self.must_yield(scope) {
             return BUSY;
         }
 

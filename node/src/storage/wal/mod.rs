@@ -428,7 +428,8 @@ impl Log {
         self.active.write(&self.frame, self.end).map_err(|error| self.fail("write", error))?;
 
         self.unsynced = true;
-        // If the next frame is written before a sync has reached the disk, it is marked as loose.
+        // Unless a sync reaches the disk first, the next frame is marked as loose. That tells recovery that
+        // the frames before it may be missing without any corruption.
         self.is_loose = true;
         self.sequence += 1;
         self.records += std::mem::take(&mut self.framed);

@@ -193,10 +193,11 @@ struct TornTail {
 }
 
 impl Scan {
-    /// Adds the records of the next segment, and notes a torn tail behind them. `bytes` is the whole file.
+    /// Adds the records of the next segment, of which `bytes` is the whole file. Notes a *torn tail* behind
+    /// them, the remains of a write that a crash interrupted. Fails if synced data is damaged.
     fn read_segment(&mut self, segment: Segment, bytes: &[u8]) -> Result<(), LogError> {
+        // Segments are filled with zeros in advance, and their first page is the header.
         let used = used_bytes(bytes);
-        // The first page is the header.
         if used <= PAGE_BYTES as usize {
             self.add_blank(segment);
             return Ok(());

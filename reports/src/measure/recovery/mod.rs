@@ -277,9 +277,11 @@ fn last_write(history: &History) -> Micros {
     last.map_or(Micros(0), |write| write.invoked.at)
 }
 
-/// Replaces the outage of a group by a lower and an upper bound if, during it, no write to the group was
-/// pending for more than [`PAUSE_MAX`]: the group may have been able to serve in that pause. `last_write`
-/// is when the last write of the load was sent.
+/// Replaces the outage of a group by a lower and an upper bound if it contains a *pause*: a time longer
+/// than [`PAUSE_MAX`] in which no write to the group was pending. The group may have been able to serve
+/// then, so only the longest stretch without a pause is certain.
+///
+/// `operations` are those of the group, and `last_write` is when the last write of the load was sent.
 fn bounded(service: Service, operations: &[&Operation], last_write: Micros) -> Service {
     let (from, until) = match service {
         Service::Lost { from, until } => (from, until),
@@ -294,7 +296,7 @@ fn bounded(service: Service, operations: &[&Operation], last_write: Micros) -> S
     // An empty interval at the end reveals a pause after the last write.
     let end = Window { from: until, to: until };
 
-    // Find the longest stretch in which writes were pending without a pause.
+    // `stretch` grows with each write, and begins anew after a pause.
     let mut stretch = Window { from, to: from };
     let mut at_least = Micros(0);
     for write in pending.chain([end]) {
@@ -314,40 +316,45 @@ fn bounded(service: Service, operations: &[&Operation], last_write: Micros) -> S
 }
 
 /// Measures the outage that a fault caused among some operations: the longest gap between successful
-/// writes in which a write failed or was slow.
+/// writes in which a write failed or was slow. If the writes end in such a gap, its length is only known
+/// to have a lower bound.
 fn service_of(operations: &[&Operation], fault: &FaultRecord) -> Service {
     let Some(in_force) = fault.in_force else { return Service::NoFault };
     let healed = fault.ended().unwrap_or(Micros(u64::MAX));
+    // A gap that begins later than this no longer belongs to the fault.
+    let last_gap_start = Micros(healed.0.saturating_add(HEALING.0));
 
     let writes: Vec<&Operation> =
         operations.iter().copied().filter(|op| !op.is_final && !op.op.is_read()).collect();
-    let mut served: Vec<Micros> = writes.iter().filter_map(|write| succeeded_at(write)).collect();
-    served.sort_unstable();
+    let mut successes: Vec<Micros> =
+        writes.iter().filter_map(|write| succeeded_at(write)).collect();
+    successes.sort_unstable();
 
-    // Examine each gap between successful writes, until one ends well after the heal.
-    let mut from = in_force;
+    let mut gap_start = in_force;
     let mut longest: Option<Window> = None;
-    for until in served.into_iter().filter(|at| *at >= in_force) {
-        let gap = Window { from, to: until };
+    for success in successes.into_iter().filter(|at| *at >= in_force) {
+        let gap = Window { from: gap_start, to: success };
         let is_longest = longest.is_none_or(|longest| longest.length() < gap.length());
         if gap.length() >= STRETCH_MIN && is_longest && has_unserved_write(&writes, gap) {
             longest = Some(gap);
         }
-        if until.0 > healed.0.saturating_add(HEALING.0) {
+
+        gap_start = success;
+        if gap_start > last_gap_start {
             return outage(longest);
         }
-        from = until;
     }
 
-    // No write succeeded after `from`. That is an outage only if clients were still sending writes.
+    // No success ends the last gap. It is an outage only if clients were still sending writes.
     let last_sent = writes.iter().map(|write| write.invoked.at).max();
     if let Some(last) = last_sent
-        && last >= from + STRETCH_MIN
+        && last >= gap_start + STRETCH_MIN
     {
-        let at_least = Window { from, to: last }.length();
+        let at_least = Window { from: gap_start, to: last }.length();
         if last >= healed {
-            return Service::NotRestored { from, at_least };
+            return Service::NotRestored { from: gap_start, at_least };
         }
+        // The clients stopped before the heal, so it is unknown whether that ended the outage.
         return Service::NotObserved { last_sent, at_least: Some(at_least) };
     }
     // All writes had ended before the fault, so none could show an outage.
@@ -357,7 +364,9 @@ fn service_of(operations: &[&Operation], fault: &FaultRecord) -> Service {
     outage(longest)
 }
 
-/// Measures the recovery of all nodes after `fault`, which is one of `faults`.
+/// Measures how long the nodes took to recover after the heal of `fault`, which is one of `faults`. A node
+/// has recovered when it has answered a client and has *caught up*: it has applied everything that was
+/// committed at the heal.
 pub fn recovery(
     history: &History,
     events: &[EventRecord],
@@ -369,41 +378,52 @@ pub fn recovery(
     let nodes = history.header.nodes;
     let load = until_end_of_load(history, events);
     let caught_up = catch_up_times(events, fault);
-    let end = events.iter().map(|record| record.us).max().unwrap_or(healed);
+    let end_of_run = events.iter().map(|record| record.us).max().unwrap_or(healed);
     let others: Vec<&FaultRecord> = faults.iter().filter(|other| other.id != fault.id).collect();
 
-    // The time to recover counts from when TCP has stopped backing off from this fault and earlier ones.
-    let earlier = faults.iter().filter(|other| other.healed <= fault.healed).chain([fault]);
-    let ended = earlier.filter_map(FaultRecord::ended).fold(healed, Micros::max);
-    let mut tally = RecoveryTally::new(ended);
-
+    let mut tally = RecoveryTally::new(end_of_backoff(faults, fault, healed));
     for node in NodeId::first(nodes) {
         let catch_up = match caught_up.get(&node) {
             Some(at) => CatchUp::At(*at),
             None if caught_up.is_empty() => CatchUp::NotReported,
-            None => CatchUp::NotUntil(end),
+            None => CatchUp::NotUntil(end_of_run),
         };
         let Some(seen) = node_recovery(load, node, healed, catch_up) else {
             return Recovery::NotObserved;
         };
 
-        // A node that another fault keeps away is counted only until that fault began.
+        // If another fault kept the node from recovering, the time from its start is not charged to this
+        // fault: the node counts as recovered then.
         let blocking = others.iter().filter(|other| can_block(other, node, nodes));
         let kept_away = blocking.filter_map(|other| kept_away_since(other, healed, seen)).min();
-        match kept_away.map_or(seen, NodeRecovery::Recovered) {
-            NodeRecovery::Recovered(at) => tally.add_recovered(at),
-            NodeRecovery::Missing(until) => tally.add_missing(&[node], until),
+        match (kept_away, seen) {
+            (Some(other_began), _) => tally.add_recovered(other_began),
+            (None, NodeRecovery::Recovered(at)) => tally.add_recovered(at),
+            (None, NodeRecovery::Missing(until)) => tally.add_missing(&[node], until),
         }
     }
 
-    // The groups of a sharded store must recover too. What they do during a later fault belongs to that one.
-    let later = others.iter().filter(|other| other.healed.is_none_or(|to| to > healed));
-    let next = later.filter_map(|other| other.requested).min().unwrap_or(Micros(u64::MAX));
-    tally.add_groups(history, &Groups::from_events(events), Window { from: healed, to: next });
+    // The groups of a sharded store must recover too.
+    tally.add_groups(history, &Groups::from_events(events), until_next_fault(&others, healed));
 
     // A single node has nothing to catch up with.
     let is_catch_up_known = !caught_up.is_empty() || nodes <= 1;
     tally.finish(is_catch_up_known)
+}
+
+/// Returns when TCP had stopped backing off from `fault`, which was `healed` then, and from the faults that
+/// were healed before it. The store cannot be expected to recover sooner.
+fn end_of_backoff(faults: &[FaultRecord], fault: &FaultRecord, healed: Micros) -> Micros {
+    let earlier = faults.iter().filter(|other| other.healed <= fault.healed).chain([fault]);
+    earlier.filter_map(FaultRecord::ended).fold(healed, Micros::max)
+}
+
+/// Returns the time from a heal until the first request of the `others` that were not yet healed. What
+/// happens after that belongs to those faults. The window contains nothing if one had already begun.
+fn until_next_fault(others: &[&FaultRecord], healed: Micros) -> Window {
+    let unhealed = others.iter().filter(|other| other.healed.is_none_or(|to| to > healed));
+    let next = unhealed.filter_map(|other| other.requested).min();
+    Window { from: healed, to: next.unwrap_or(Micros(u64::MAX)) }
 }
 
 /// Combines the recoveries of the nodes and groups after one heal.
@@ -515,8 +535,9 @@ enum NodeRecovery {
     Missing(Micros),
 }
 
-/// Determines when a node had both answered a client and caught up. Returns `None` if the node was not
-/// observed after the heal.
+/// Determines when, after the heal, a node had both answered a client and caught up with the committed
+/// data. If the target does not report the latter, the answer is enough. Returns `None` if nothing is
+/// known: there is no such report, and no client asked the node.
 fn node_recovery(
     load: &[Operation],
     node: NodeId,
@@ -529,9 +550,10 @@ fn node_recovery(
     let last_sent = asked.clone().map(|op| op.invoked.at).max().filter(|at| *at >= healed);
 
     match catch_up {
-        CatchUp::NotReported => {
-            served.map(NodeRecovery::Recovered).or(last_sent.map(NodeRecovery::Missing))
-        }
+        CatchUp::NotReported => match served {
+            Some(at) => Some(NodeRecovery::Recovered(at)),
+            None => last_sent.map(NodeRecovery::Missing),
+        },
         CatchUp::NotUntil(end) => Some(NodeRecovery::Missing(end)),
         CatchUp::At(caught_up) => {
             // Once a node has caught up, a refusal counts too: the followers of some stores always refuse.
@@ -540,7 +562,7 @@ fn node_recovery(
             Some(match (answered, last_sent) {
                 (Some(at), _) => NodeRecovery::Recovered(at.max(caught_up)),
                 (None, Some(last)) if last >= caught_up => NodeRecovery::Missing(last),
-                // The clients ended before it came back, so only its data tells.
+                // No client asked the node after it had caught up, so that alone counts as its recovery.
                 (None, _) => NodeRecovery::Recovered(caught_up),
             })
         }
