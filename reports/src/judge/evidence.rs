@@ -50,6 +50,7 @@ const MARGIN: Micros = Micros(2_000_000);
 pub(super) const END: Micros = Micros(u64::MAX);
 
 /// The result of checking one requirement.
+#[derive(Clone)]
 pub(super) struct EvidenceCheck {
     pub record: EvidenceRecord,
     /// If the requirement is not met, the reason to give for the undecided run.

@@ -115,7 +115,7 @@ pub fn evaluate(events: &[EventRecord], history: &History) -> Result<Evaluation,
     let mut evidence = evidence::check(&run, &hits);
     evidence.extend(audit::evidence(&run, &judgements));
 
-    let mut decision = result::decide(&Findings {
+    let findings = Findings {
         run: &run,
         verdict,
         judgements: &judgements,
@@ -123,7 +123,10 @@ pub fn evaluate(events: &[EventRecord], history: &History) -> Result<Evaluation,
         suite_gates: &suite_gates,
         checks: &user_checks,
         evidence: &evidence,
-    });
+    };
+    let mut decision = result::decide(&findings);
+    let lacks_only_faults =
+        decision.result == RunResult::Undecided && trial::lacks_only_faults(&findings);
 
     // The anomaly that the report shows is reduced to the few operations that prove it (`minimal`), and a
     // second, brute-force checker judges those again.
@@ -143,6 +146,7 @@ pub fn evaluate(events: &[EventRecord], history: &History) -> Result<Evaluation,
         levels,
         gates,
         evidence: evidence.into_iter().map(|check| check.record).collect(),
+        lacks_only_faults,
         recheck,
         ..record_measurements(run, measures, &hits, decision)
     };

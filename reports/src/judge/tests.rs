@@ -169,6 +169,21 @@ fn a_trial_passes_only_with_a_fault_that_took_effect_and_at_its_crash_point() {
 }
 
 #[test]
+fn a_fault_without_effect_does_not_hide_other_doubts_about_a_trial() {
+    let without_effect = r#"{"fault-ended":{"id":2,"kind":"pause","description":"n3","victims":[],"leaders":[],"links":[],"planned":4000000,"effect":{"skipped":"the load had ended"}}}"#;
+    let as_trial = |added: &[&str]| {
+        let record = judge_case("pass", &[], added);
+        assert_eq!(record.result, RunResult::Undecided, "{}", record.why);
+        trial::decide(&record, &trial::Requirement::AnyFault, None).result
+    };
+
+    assert_eq!(as_trial(&[without_effect]), RunResult::Pass);
+    for doubt in [r#"{"stop-overdue":{"node":"n1"}}"#, r#""interrupted""#] {
+        assert_eq!(as_trial(&[without_effect, doubt]), RunResult::Undecided, "{doubt}");
+    }
+}
+
+#[test]
 fn a_stale_probe_breaks_a_gate_unless_the_checkers_found_stale_reads() {
     let stale = r#"{"serving":{"stale":{"operation":"read r0","node":"n1","answer":"1","expected":"a delete was acknowledged"}}}"#;
 

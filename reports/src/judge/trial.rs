@@ -5,10 +5,10 @@
 
 use splitbrain_workloads::verdict::Verdict;
 
-use super::result::Decision;
+use super::result::{self, Decision, Findings};
 use super::{FAULTS_TOOK_EFFECT, WAITS_MET};
 use crate::record::RunResult::{Fail, Pass, Undecided};
-use crate::record::{FaultRecord, GateRecord, RunRecord};
+use crate::record::{FaultRecord, RunRecord};
 
 /// The evidence that a correct store may lack because of the faults that were drawn.
 const ABOUT_FAULTS: [&str; 4] =
@@ -89,16 +89,18 @@ fn is_outage(record: &RunRecord, requirement: &Requirement) -> bool {
 
 /// Returns whether a run is undecided, although each workload has passed or [`lacks_only_faults`].
 fn passes_apart_from_faults(record: &RunRecord) -> bool {
-    let is_enough = |workload: &RunRecord| workload.result == Pass || lacks_only_faults(workload);
+    let is_enough = |workload: &RunRecord| workload.result == Pass || workload.lacks_only_faults;
     record.result == Undecided && record.workloads().all(is_enough)
 }
 
-/// Returns whether a run is undecided only because some of its faults did too little.
-fn lacks_only_faults(record: &RunRecord) -> bool {
-    let mut missed = record.evidence.iter().filter(|evidence| evidence.is_missed()).peekable();
-    record.verdict == Verdict::Pass
-        && record.faults.iter().any(FaultRecord::took_effect)
-        && !record.gates.iter().any(GateRecord::is_missed)
-        && missed.peek().is_some()
-        && missed.all(|missed| ABOUT_FAULTS.contains(&missed.name.as_str()))
+/// Returns whether an undecided run would pass if it were enough that one of its faults took effect.
+///
+/// The run is decided again without that evidence, so every other reason for doubt still counts.
+pub(super) fn lacks_only_faults(findings: &Findings<'_>) -> bool {
+    let mut evidence = findings.evidence.to_vec();
+    evidence.retain(|check| !ABOUT_FAULTS.contains(&check.record.name.as_str()));
+
+    findings.verdict == Verdict::Pass
+        && findings.run.faults.iter().any(FaultRecord::took_effect)
+        && result::decide(&Findings { evidence: &evidence, ..*findings }).result == Pass
 }

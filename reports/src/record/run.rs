@@ -64,6 +64,9 @@ pub struct RunRecord {
     pub checks: Vec<CheckRecord>,
     /// Every requirement on the evidence, and whether it is met.
     pub evidence: Vec<EvidenceRecord>,
+    /// Whether the run is undecided only because some of its faults did too little. A search accepts that.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub lacks_only_faults: bool,
     /// The operations by kind.
     pub operations: Vec<OperationStats>,
     /// The latency over all kinds of operation.
@@ -134,6 +137,7 @@ impl RunRecord {
             gates: Vec::new(),
             checks: Vec::new(),
             evidence: Vec::new(),
+            lacks_only_faults: false,
             operations: Vec::new(),
             latency: LatencyRecord::default(),
             shed: 0,

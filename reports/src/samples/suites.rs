@@ -251,17 +251,7 @@ fn run(
         name: spec.name.into(),
         purpose: spec.purpose,
         began: "2026-11-21T09:51:49.104+00:00".into(),
-        target: TargetRecord {
-            name: "store".into(),
-            nodes: 3,
-            settings: BTreeMap::from([("profile".into(), spec.profile.into())]),
-            defaults: [].into(),
-            sidecars: BTreeMap::new(),
-            version: "0.1.0".into(),
-            binary: "9f2c".repeat(16),
-            hosts: Vec::new(),
-            network: Some(crate::record::NetworkPath::Switch),
-        },
+        target: target(spec.profile),
         workload: spec.workload.into(),
         clients: 6,
         rate: Some(25),
@@ -276,6 +266,7 @@ fn run(
         levels: levels.map(|levels| levels.to_string()),
         gates,
         evidence: evidence(&faults, &history),
+        lacks_only_faults: false,
         recovery: measures.recovery().exact(),
         unavailability: measures.unavailability(&faults).exact(),
         operations: measures.operations,
@@ -295,6 +286,20 @@ fn run(
         alongside: Vec::new(),
     };
     (record, RunDetail { history, events })
+}
+
+fn target(profile: &str) -> TargetRecord {
+    TargetRecord {
+        name: "store".into(),
+        nodes: 3,
+        settings: BTreeMap::from([("profile".into(), profile.into())]),
+        defaults: [].into(),
+        sidecars: BTreeMap::new(),
+        version: "0.1.0".into(),
+        binary: "9f2c".repeat(16),
+        hosts: Vec::new(),
+        network: Some(crate::record::NetworkPath::Switch),
+    }
 }
 
 fn gates(ok: u64, asked: u64) -> Vec<GateRecord> {
