@@ -18,7 +18,7 @@
 //! every group that failed a write after the heal has accepted one. A group may get few writes: if
 //! it got none for [`PAUSE_MAX`] within an outage, only bounds of that outage are known.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use splitbrain_workloads::history::{History, Micros, Operation};
 use splitbrain_workloads::operation::{NodeId, Outcome};
@@ -404,7 +404,7 @@ pub fn recovery(
     }
 
     // The groups of a sharded store must recover too.
-    tally.add_groups(history, &Groups::from_events(events), until_next_fault(&others, healed));
+    tally.add_groups(history, &Groups::from_events(events), &others, healed);
 
     // A single node has nothing to catch up with.
     let is_catch_up_known = !caught_up.is_empty() || nodes <= 1;
@@ -418,12 +418,26 @@ fn end_of_backoff(faults: &[FaultRecord], fault: &FaultRecord, healed: Micros) -
     earlier.filter_map(FaultRecord::ended).fold(healed, Micros::max)
 }
 
-/// Returns the time from a heal until the first request of the `others` that were not yet healed. What
-/// happens after that belongs to those faults. The window contains nothing if one had already begun.
-fn until_next_fault(others: &[&FaultRecord], healed: Micros) -> Window {
-    let unhealed = others.iter().filter(|other| other.healed.is_none_or(|to| to > healed));
-    let next = unhealed.filter_map(|other| other.requested).min();
-    Window { from: healed, to: next.unwrap_or(Micros(u64::MAX)) }
+/// Returns the time from a heal until the `others` can keep the group of these `members` from serving.
+/// What happens after that belongs to those faults. The window contains nothing if they already can.
+///
+/// A group must go on serving while they hit only followers, and fewer than half of its members.
+fn until_group_is_blocked(others: &[&FaultRecord], members: &[NodeId], healed: Micros) -> Window {
+    let mut unhealed = others.to_vec();
+    unhealed.retain(|other| other.healed.is_none_or(|to| to > healed));
+    unhealed.sort_by_key(|other| other.requested);
+
+    let mut hit: BTreeSet<NodeId> = BTreeSet::new();
+    for other in unhealed {
+        let Some(requested) = other.requested else { continue };
+        hit.extend(other.victims.iter().filter(|victim| members.contains(victim)));
+
+        let hits_only_followers = !other.victims.is_empty() && other.leaders.is_empty();
+        if !hits_only_followers || hit.len() * 2 >= members.len() {
+            return Window { from: healed, to: requested };
+        }
+    }
+    Window { from: healed, to: Micros(u64::MAX) }
 }
 
 /// Combines the recoveries of the nodes and groups after one heal.
@@ -454,9 +468,20 @@ impl RecoveryTally {
         self.missing_for = self.missing_for.max(Window { from: self.since, to: until }.length());
     }
 
-    /// Adds each group of a sharded store that failed a write in `window`.
-    fn add_groups(&mut self, history: &History, groups: &Groups, window: Window) {
+    /// Adds each group of a sharded store that failed a write after the heal at `healed`, and before the
+    /// `others` could keep it from serving.
+    fn add_groups(
+        &mut self,
+        history: &History,
+        groups: &Groups,
+        others: &[&FaultRecord],
+        healed: Micros,
+    ) {
+        let mut members_at_heal = groups.members(healed);
         for (group, operations) in groups.operations(history) {
+            let members = members_at_heal.remove(&group).unwrap_or_default();
+            let window = until_group_is_blocked(others, &members, healed);
+
             match group_recovery(&operations, window, last_write(history)) {
                 Some(NodeRecovery::Recovered(at)) => self.add_recovered(at),
                 Some(NodeRecovery::Missing(until)) => {

@@ -53,6 +53,24 @@ fn a_node_that_another_fault_keeps_away_counts_until_that_fault_began() {
     assert_eq!(of_first(&later), Recovery::Served(Micros(4_000_000)), "n3 was away before");
 }
 
+#[test]
+fn faults_on_a_minority_of_followers_do_not_excuse_a_group() {
+    let of_follower = |id, node, from| FaultRecord {
+        leaders: Vec::new(),
+        ..fault(id, "pause", &[node], from, 20_000_000)
+    };
+    let first = of_follower(2, 2, 1_000_000);
+    let second = of_follower(3, 3, 8_000_000);
+    let of_leader = FaultRecord { leaders: vec![NodeId(1)], ..of_follower(4, 1, 6_000_000) };
+
+    let members = Vec::from_iter(NodeId::first(3));
+    let end =
+        |others: &[&FaultRecord]| until_group_is_blocked(others, &members, Micros(5_000_000)).to;
+    assert_eq!(end(&[&first]), Micros(u64::MAX));
+    assert_eq!(Some(end(&[&second, &first])), second.requested);
+    assert_eq!(Some(end(&[&of_leader])), of_leader.requested);
+}
+
 /// A write at every node every 20 ms. It times out if `silent(node, time)`.
 fn steady(nodes: u16, until: u64, silent: impl Fn(u16, u64) -> bool) -> HistoryBuilder {
     let mut builder = HistoryBuilder::new("register", nodes);
