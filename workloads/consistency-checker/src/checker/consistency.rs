@@ -14,7 +14,7 @@ use super::staleness::{bounded, k_atomicity};
 use super::support::elements;
 use super::transactions::{Analysis, Holds, STRICT, forbidden_by, forbids, may_miss_rows};
 use super::truncated;
-use super::{bank, counter, guarded, queue, rw_register, sessions};
+use super::{bank, counter, guarded, linearizable, queue, rw_register, sessions};
 use crate::history::level::{self, Bound, LEVELS, Level, LevelSpec, Rule, RwEdges, Scope};
 use crate::history::{History, Kind};
 use crate::operation::{Key, Op, Outcome, Reason};
@@ -173,6 +173,11 @@ fn has_only_writes(history: &History) -> bool {
 
 /// Checks a set by translating each element to a register.
 fn judge_set_as_registers(history: &History, level: Level, budget: Budget<'_>) -> Judgement {
+    // A register cannot hold its element twice, so the translation would hide a duplicate.
+    if let Some(duplicates) = linearizable::find_duplicates(history) {
+        return named_after(level, duplicates);
+    }
+
     let registers = match elements::as_registers(history, |_| true) {
         Ok(registers) => registers,
         Err(why) => return Judgement::unknown(level.name(), why),

@@ -35,6 +35,7 @@ use crate::verdict::{AnomalyKind, Judgement, Verdict};
 
 pub use fast_path::{FastPath, ObservationCheck};
 pub(super) use proof::{VersionAccess, proof_closure};
+pub(super) use set::find_duplicates;
 pub use set::{check_set, witness_set};
 
 use blocks::Blocks;

@@ -65,6 +65,20 @@ pub fn check_set(history: &History) -> Judgement {
         .with_counts(&[("operations", history.client_operations() as u64), ("lists", lists)])
 }
 
+/// Returns a failure if a list holds an element twice, which no level of consistency allows.
+pub(in crate::checker) fn find_duplicates(history: &History) -> Option<Judgement> {
+    let mut findings = Findings::new();
+    for set in SetHistory::all(history).ok()? {
+        set.lists_by_element(&mut findings);
+    }
+
+    findings.retain(|candidate| candidate.kind == AnomalyKind::Duplicate);
+    if findings.is_empty() {
+        return None;
+    }
+    Some(findings.judge(NAME, Verdict::Fail, String::new(), |found| anomaly(history, found)))
+}
+
 /// Returns a linearization of all sets, one after the other, for
 /// [`crate::checker::recheck::replay`] to verify. Fails if the history has none.
 pub fn witness_set(history: &History) -> Result<Vec<OperationId>, String> {
