@@ -171,7 +171,7 @@ fn check_each_list(
         }
     }
 
-    // A pass, unless a list has no read or an anomaly. The caller writes the summary of a pass.
+    // A pass, unless a list is undecided or has an anomaly. The caller writes the summary of a pass.
     let mut judgement = Judgement { verdict: Verdict::Pass, ..Judgement::unknown(NAME, "") };
     let mut anomalies = Vec::new();
     for (list, mut indices) in lists {
@@ -182,11 +182,21 @@ fn check_each_list(
         let ids: Vec<OperationId> = indices.iter().map(|index| original_ids[*index]).collect();
 
         // Without a read, the checker would report a job that ran again as done twice.
-        if of_list.iter().any(|operation| matches!(operation.what, Action::Read(_))) {
-            anomalies.extend(restore_ids(super::check(&of_list), &ids).anomalies);
-        } else {
+        if !of_list.iter().any(|operation| matches!(operation.what, Action::Read(_))) {
             judgement = Judgement::unknown(NAME, format!("no final read of {list} was answered"));
+            continue;
         }
+
+        // A list without an acknowledged run leaves the checker undecided too, but nothing must be in it.
+        let checked = restore_ids(super::check(&of_list), &ids);
+        if checked.verdict == Verdict::Unknown && of_list.iter().any(is_acknowledged_run) {
+            judgement = Judgement::unknown(NAME, checked.summary);
+        }
+        anomalies.extend(checked.anomalies);
     }
     with_anomalies(judgement, anomalies)
+}
+
+fn is_acknowledged_run(operation: &Operation) -> bool {
+    matches!(operation.what, Action::Run(_)) && operation.is_done()
 }
