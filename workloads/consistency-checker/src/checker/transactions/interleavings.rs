@@ -81,6 +81,14 @@ impl RegisterCall {
         self.accesses.iter().any(|access| !matches!(access, Access::Write(_)))
     }
 
+    /// Whether a search may put the call off until a read can see what it writes. That loses no order if its
+    /// outcome is unknown and it has one register. With two, it may have to precede a write of the second
+    /// long before the first is read.
+    fn can_wait_for_a_reader(&self) -> bool {
+        self.is_optional
+            && self.accesses.windows(2).all(|pair| pair[0].register() == pair[1].register())
+    }
+
     /// Whether a write can explain one of its reads.
     fn can_see(&self, write: Assignment) -> bool {
         self.accesses.iter().any(|access| match access {
@@ -381,8 +389,8 @@ impl<'c> ClientCalls<'c> {
             if !candidate.call.has_write() {
                 continue;
             }
-            // An optional call, whose outcome is unknown, is put off until a read can see what it writes.
-            if candidate.call.is_optional && !candidate.call.can_be_seen_by(next_calls) {
+            if candidate.call.can_wait_for_a_reader() && !candidate.call.can_be_seen_by(next_calls)
+            {
                 continue;
             }
             if successors == width {
@@ -465,7 +473,8 @@ impl Search<'_> {
             let mut reached: FxHashSet<SearchState> = FxHashSet::default();
             for state in &states {
                 let mut next_calls: Vec<NextCall<'_>> = clients.next_calls(state).collect();
-                // Calls of unknown outcome need not take effect, so the order is complete without them.
+                // A call of unknown outcome is the last of its session and need not take effect, so the
+                // order is complete without such calls.
                 if next_calls.iter().all(|next| next.call.is_optional) {
                     return Attempt::Found;
                 }
