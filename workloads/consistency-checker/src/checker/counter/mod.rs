@@ -165,7 +165,7 @@ impl CounterHistory {
 
             // If 5 follows 2, then 3 and 4 need an increment, and so does 5 if it was only read.
             let has_increment = observations.iter().any(|observation| !observation.is_read);
-            let missing = sum - previous_sum - i64::from(has_increment);
+            let missing = sum.saturating_sub(previous_sum).saturating_sub(has_increment.into());
             for assigned in 0..missing {
                 if is_broken {
                     break;

@@ -279,11 +279,7 @@ fn why_overwritten(
     again: VersionAccess,
     new: &str,
 ) -> String {
-    // If `again` is a successful compare-and-set, it found the value that it expected.
-    let old_version = match versions.versions[again.version].parent {
-        Parent::From(expected) if again.is_write(versions) => expected,
-        _ => again.version,
-    };
+    let old_version = version_found_by(versions, again);
     let old = value_of(versions, old_version);
 
     let Some(seen) = old_seen else {
@@ -328,7 +324,7 @@ fn explain_flip_flop(
     let Reappearance { old_seen, new_began, new_seen, again } = reappearance;
     let clause = |access: VersionAccess| describe(versions, access);
 
-    let old = value_of(versions, again.version);
+    let old = value_of(versions, version_found_by(versions, again));
     let conclusion = match kind {
         AnomalyKind::FlipFlop => {
             "each value was written once, but reads continue to alternate, so more than one of \
@@ -351,6 +347,15 @@ fn explain_flip_flop(
             format!("{}; after that {}.", clause(old_seen), clause(new_began)),
             format!("But {}; after that {}: {conclusion}.", clause(new_seen), clause(again)),
         ],
+    }
+}
+
+/// Returns the version that an access found. For a successful compare-and-set that is the one that it
+/// expected, and not the one that it wrote.
+fn version_found_by(versions: &Versions<'_>, access: VersionAccess) -> VersionId {
+    match versions.versions[access.version].parent {
+        Parent::From(expected) if access.is_write(versions) => expected,
+        _ => access.version,
     }
 }
 
