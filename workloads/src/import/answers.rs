@@ -353,9 +353,12 @@ fn interpret_status(raw: &mut RawOperation<'_>) {
         return;
     }
 
-    // A write of a boolean keeps its map, because plain `false` would be mistaken for the written value.
+    // For a write of a boolean, plain `false` would be mistaken for the written value.
     let writes_value = !matches!(raw.function, "acquire" | "release" | "delete");
     if writes_value && matches!(argument, Edn::Bool(_)) {
+        if has_success_flag(entries, false) {
+            raw.end = Completion::Info;
+        }
         return;
     }
 

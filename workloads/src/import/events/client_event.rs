@@ -9,8 +9,8 @@ use crate::history::{HistoryError, Timestamp};
 use crate::import::edn::Edn;
 use crate::import::forms::{Event, Position};
 
-/// The client functions of all models.
-const FUNCTIONS: [&str; 26] = [
+/// The client functions of all models, except the `crash` of a consumer, which more often names a fault.
+const FUNCTIONS: [&str; 32] = [
     "read",
     "write",
     "cas",
@@ -37,6 +37,12 @@ const FUNCTIONS: [&str; 26] = [
     "insert",
     "delete",
     "broadcast",
+    "final-read",
+    "inc",
+    "subscribe",
+    "submit",
+    "run",
+    "final-watch",
 ];
 
 /// The `:process` of an event.
@@ -101,7 +107,7 @@ impl<'a> ClientEvent<'_, 'a> {
     }
 
     pub(super) fn is_final(&self) -> bool {
-        self.fields.is_final == Some(Edn::Bool(true))
+        self.fields.is_final == Some(Edn::Bool(true)) || self.function == "final-read"
     }
 
     /// Returns the outcome that a completion reports. Fails if its `:type` is unknown.

@@ -66,13 +66,24 @@ pub(super) fn history(raw: &[RawOperation<'_>]) -> Result<History, HistoryError>
     Ok(initial::prepend([initial::writes(initial_writes)], history))
 }
 
-/// Returns the rows that the `:init` operations create.
+/// Returns the rows that the `:init` operations create. One that failed creates none. One of unknown
+/// outcome is an error, unless an acknowledged one creates the same rows.
 fn initial_rows<'t>(inits: &[RawOperation<'t>]) -> Result<BTreeMap<Key, Row<'t>>, HistoryError> {
     let mut rows: BTreeMap<Key, Row<'t>> = BTreeMap::new();
-    for init in inits {
+    for init in inits.iter().filter(|init| init.end != Completion::Fail) {
         let Edn::Map(entries) = init.argument else {
             return Err(init.malformed("rows such as {:x 0}", &init.argument));
         };
+
+        let is_acknowledged =
+            inits.iter().any(|other| other.is_ok() && other.argument == init.argument);
+        if !is_acknowledged {
+            let what =
+                "the outcome of this :init is unknown, so the first values of its rows are too";
+            let help = "if it took effect, change its completion to :ok, and otherwise to :fail";
+            return Err(init.position.malformed(what.to_string()).with_help(help));
+        }
+
         for (key, value) in entries {
             rows.entry(text_key(key)).or_default().initial = Some(*value);
         }
