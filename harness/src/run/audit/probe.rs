@@ -141,10 +141,11 @@ impl<'a> Prober<'a> {
             Op::Watch { prefix, from, .. } => self.probe_watch(node, prefix, *from).await,
             _ => {
                 self.make_effective(node, &mut op, requirement.scope()).await?;
+                let is_local = op.is_local();
                 match self.send(node, op).await {
                     Ok(_) => Ok(()),
-                    // A node that has no replica of the key is right to say so.
-                    Err(miss) if miss.outcome.is_no_replica() => Ok(()),
+                    // A node that has no replica of the key cannot serve a local read.
+                    Err(miss) if is_local && miss.outcome.is_no_replica() => Ok(()),
                     Err(miss) => Err(miss),
                 }
             }
@@ -217,7 +218,7 @@ impl<'a> Prober<'a> {
         let unserved = |miss: Miss| miss.into_record(requirement);
         let answer = match self.send(node, read.clone()).await {
             Err(miss) if requirement.refusals.allow(&miss.outcome) => return Ok(()),
-            Err(miss) if miss.outcome.is_no_replica() => return Ok(()),
+            Err(miss) if read.is_local() && miss.outcome.is_no_replica() => return Ok(()),
             other => other.map_err(unserved)?,
         };
 

@@ -450,7 +450,8 @@ fn is_strong_read(op: &Op) -> bool {
 /// An unmet condition, and a local read at a node without a replica, are valid answers too.
 fn is_served(operation: &Operation) -> bool {
     let outcome = &operation.outcome;
-    operation.reply().is_some() || outcome.is_unmet_condition() || outcome.is_no_replica()
+    let lacks_replica = operation.op.is_local() && outcome.is_no_replica();
+    operation.reply().is_some() || outcome.is_unmet_condition() || lacks_replica
 }
 
 /// Returns whether an operation was not served. One for which the description has no request was never

@@ -283,7 +283,9 @@ impl ActiveRun<'_> {
 impl Stages {
     /// Removes the requirements of all other nodes.
     fn keep_only(&mut self, nodes: &[NodeId]) {
-        for stage in [&mut self.differences, &mut self.nodes, &mut self.last_failures] {
+        let Stages { differences, nodes: of_nodes, last_failures, elements, keys_at_nodes, .. } =
+            self;
+        for stage in [differences, of_nodes, last_failures, elements, keys_at_nodes] {
             stage.retain(|requirement| match requirement.scope() {
                 ProbeScope::Node(node) => nodes.contains(&node),
                 ProbeScope::Kind | ProbeScope::Key => true,
