@@ -277,13 +277,16 @@ impl Scanner<'_> {
                 '<' if self.accept("<<") => {}
                 // One more makes `<<`, a here-document.
                 '<' if self.accept("<") => announced.push(self.parse_delimiter(command_start)),
+                // In a redirection such as `2>&1`, the next character does not end the command.
+                '<' | '>' => _ = self.accept("&") || self.accept("|"),
                 '\n' => announced.drain(..).try_for_each(|next| self.copy_here_document(&next))?,
                 _ => {}
             }
 
             // Copying a mark removes its variable from the queue.
             let has_copied_variable = self.variables.len() < variables_before;
-            let ends_command = ";&|)\n".contains(c);
+            let is_redirection = c == '&' && self.rest.starts_with('>');
+            let ends_command = ";&|)\n".contains(c) && !is_redirection;
             if ends_command {
                 command_start = self.out.len();
             } else if is_evaluated && has_copied_variable {
@@ -387,11 +390,23 @@ impl Scanner<'_> {
 
 /// Returns whether the next argument of a command is evaluated as shell code.
 fn evaluates(command: &[String], next: &str) -> bool {
-    const BEFORE_A_COMMAND: [&str; 11] =
-        ["!", "{", "if", "then", "else", "elif", "while", "until", "do", "exec", "sudo"];
-    let program = command.iter().find(|word| !BEFORE_A_COMMAND.contains(&word.as_str()));
-    program.is_some_and(|word| is_one_of(word, &["eval", "trap", "ssh"]))
-        || is_script_after(command, next)
+    const KEYWORDS: [&str; 9] = ["!", "{", "if", "then", "else", "elif", "while", "until", "do"];
+    const EVALUATORS: [&str; 3] = ["eval", "trap", "ssh"];
+    /// Programs that run one of their arguments as a command.
+    const WRAPPERS: [&str; 9] =
+        ["command", "env", "exec", "nice", "nohup", "setsid", "sudo", "time", "timeout"];
+
+    let is_assignment = |word: &str| word.contains('=');
+    let mut words =
+        command.iter().skip_while(|word| KEYWORDS.contains(&word.as_str()) || is_assignment(word));
+    let is_evaluator = match words.next() {
+        Some(program) if is_one_of(program, &WRAPPERS) => {
+            words.any(|word| is_one_of(word, &EVALUATORS))
+        }
+        Some(program) => is_one_of(program, &EVALUATORS),
+        None => false,
+    };
+    is_evaluator || is_script_after(command, next)
 }
 
 fn ends_word(c: char) -> bool {
@@ -453,6 +468,10 @@ mod tests {
         assert!(filled("cat <<'END'\n@\nEND", "a\nEND\ntouch x").is_err());
         let nested = [
             "eval echo @",
+            "eval echo 2>&1 @",
+            "eval echo &>log @",
+            "X=1 eval echo @",
+            "timeout 5 ssh host echo @",
             "if :; then trap 'rm @' EXIT; fi",
             "x=$(sh -c \"echo @\")",
             "bash <<END\necho @\nEND",
