@@ -3,13 +3,12 @@
 use std::io::{self, Read as _};
 use std::path::{Path, PathBuf};
 
-use sha2::{Digest, Sha256};
 use splitbrain_reports::Diagnostic;
 use splitbrain_reports::judge::ExitCode;
 use splitbrain_workloads::seed::Seed;
 
 use crate::config::FILE_MAX;
-use crate::results::hash::hexadecimal;
+use crate::results::hash::{hexadecimal, sha256};
 use crate::store;
 use crate::suite::plan::{self, PlannedRun};
 use crate::suite::{self, Suite};
@@ -100,7 +99,7 @@ pub(super) fn load_valid(paths: &[PathBuf]) -> Result<LoadedSuites, Failure> {
     for SuiteText { name, text } in texts {
         match suite::parse(&name, &text, &kinds) {
             Ok(suite) => {
-                let sha256 = hexadecimal(&Sha256::digest(&text));
+                let sha256 = hexadecimal(&sha256(&text));
                 loaded.valid.push(HashedSuite { suite, sha256 });
             }
             Err(error) => loaded.errors.push(error.render(style::stderr_color())),

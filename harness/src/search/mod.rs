@@ -14,11 +14,10 @@ pub mod shrink;
 pub mod stall_points;
 pub mod subject;
 
-use sha2::{Digest as _, Sha256};
 use splitbrain_workloads::seed::Seed;
 
 use crate::config::usage::usage;
-use crate::results::hash::hexadecimal;
+use crate::results::hash::{hexadecimal, sha256};
 use crate::store::KnownTargets;
 use crate::suite::plan::{self, PlannedRun};
 use crate::suite::{self};
@@ -26,7 +25,7 @@ use crate::suite::{self};
 /// Returns a short hash of plain data.
 fn fingerprint(data: &impl serde::Serialize) -> String {
     let json = serde_json::to_vec(data).expect("this is plain data");
-    hexadecimal(&Sha256::digest(json)[..6])
+    hexadecimal(&sha256(json)[..6])
 }
 
 /// Serializes a plan as a suite with one run.

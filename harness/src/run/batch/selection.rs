@@ -8,13 +8,12 @@ use std::path::Path;
 use std::str::FromStr;
 
 use anyhow::Context as _;
-use sha2::{Digest, Sha256};
 use splitbrain_reports::Diagnostic;
 use splitbrain_reports::record::PartRecord;
 use splitbrain_workloads::seed::Seed;
 
 use crate::config::usage::usage;
-use crate::results::hash::{hash, hexadecimal};
+use crate::results::hash::{hash, hexadecimal, sha256};
 use crate::store::KnownTargets;
 use crate::store::loading::spec::TargetSpec;
 use crate::suite::plan::{self, PlannedRun};
@@ -49,7 +48,7 @@ impl Part {
     /// Returns whether the item with this name belongs to the part. That does not depend on the other
     /// items, which may differ between machines.
     pub fn has_name(self, name: &str) -> bool {
-        let hash = Sha256::digest(name);
+        let hash = sha256(name);
         usize::from(u16::from_be_bytes([hash[0], hash[1]])) % self.of + 1 == self.number
     }
 
@@ -76,12 +75,12 @@ impl Part {
     pub fn record(self, planned: &[PlannedRun]) -> anyhow::Result<PartRecord> {
         // A description inside the suite contains paths, which differ between machines.
         let portable = |target: &TargetSpec| TargetSpec { own: None, ..target.clone() };
-        let mut plans = Sha256::new();
+        let mut plans = String::new();
         for run in planned {
             let target = portable(&run.target);
             let control = run.control.as_ref().map(portable);
             let run = PlannedRun { target, control, ..run.clone() };
-            plans.update(suite::write(&run.to_suite(&run.name), &[]));
+            plans.push_str(&suite::write(&run.to_suite(&run.name), &[]));
         }
 
         let build = hash(Path::new("/proc/self/exe"));
@@ -89,7 +88,7 @@ impl Part {
             number: self.number as u32,
             of: self.of as u32,
             suite_runs: planned.iter().map(|run| run.name.clone()).collect(),
-            plans: hexadecimal(&plans.finalize()),
+            plans: hexadecimal(&sha256(plans)),
             build: build.context("cannot read the program of splitbrain")?,
         })
     }

@@ -3,10 +3,10 @@
 use std::cmp::Reverse;
 use std::collections::{HashMap, HashSet};
 
-use sha2::{Digest as _, Sha256};
 use splitbrain_workloads::operation::NodeId;
 
 use crate::results::directory::RunDirectory;
+use crate::results::hash::sha256;
 use crate::results::secret;
 use crate::search::campaign::log::Log;
 use crate::search::campaign::trial::{LinePattern, LogLine};
@@ -30,7 +30,7 @@ pub(super) fn pattern(line: &str) -> LinePattern {
     let words = line.as_bytes().split(is_separator);
     let constant = words.filter(|word| !word.is_empty() && !word.iter().any(varies));
 
-    let digest = Sha256::digest(constant.take(WORDS).collect::<Vec<_>>().concat());
+    let digest = sha256(constant.take(WORDS).collect::<Vec<_>>().concat());
     LinePattern(u64::from_le_bytes(digest[..8].try_into().expect("these are eight bytes")))
 }
 

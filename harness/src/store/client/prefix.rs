@@ -4,11 +4,11 @@
 //! and the history does not show it.
 
 use async_trait::async_trait;
-use sha2::{Digest as _, Sha256};
 use splitbrain_workloads::operation::{
     Condition, Key, NodeId, Op, Outcome, Reply, Step, Transaction,
 };
 
+use crate::results::hash::sha256;
 use crate::store::Client;
 
 /// The prefix of one run, such as `sb0123abcd-`. It is short, because stores limit the length of keys.
@@ -18,7 +18,7 @@ pub struct KeyPrefix(u32);
 impl KeyPrefix {
     /// Returns the prefix of the run with this `{cluster}`.
     pub(crate) fn for_cluster(token: &str) -> KeyPrefix {
-        let hash = Sha256::digest(token);
+        let hash = sha256(token);
         KeyPrefix(u32::from_be_bytes([hash[0], hash[1], hash[2], hash[3]]))
     }
 
