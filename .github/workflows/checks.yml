@@ -12,7 +12,7 @@ concurrency:
 jobs:
   checks:
     runs-on: ubuntu-24.04
-    timeout-minutes: 75
+    timeout-minutes: 90
     # The stores come from Debian 12. Namespaces, FUSE, ptrace and the tests of Compose need the privileges.
     container:
       image: rust:1-bookworm
@@ -25,7 +25,7 @@ jobs:
         with: { init-shell: none }
       - run: rustup component add clippy rustfmt
       - run: apt-get update -qq && apt-get install -y -qq cmake fuse3
-      - run: .ci/run
-      # With all random cases, `.ci/run` would keep a pull request waiting for more than 45 minutes.
+      - if: github.event_name == 'pull_request'
+        run: .ci/run
       - if: github.event_name == 'push'
-        run: SPLITBRAIN_LONG_TESTS=1 cargo test --workspace --lib --locked
+        run: .ci/run --all
