@@ -11,7 +11,7 @@ from pathlib import Path
 
 ROOT = Path(__file__).resolve().parents[2]
 LINES_MIN = 26
-NOT_PRODUCTION = re.compile(r"^scripts/|/(tests|testing|samples|examples)(/|\.rs$)")
+NOT_PRODUCTION = re.compile(r"^scripts/|/(tests|testing|samples|examples)(/|\.rs$)|_tests\.rs$")
 # rustfmt puts the closing brace of a function at the indentation of its first line.
 FUNCTION = re.compile(
     r"^(?: *(?:///|#\[).*\n)*(?P<code>(?P<indent> *)(?:pub\S* )?(?:const |async )*fn [^;{]*\{\n(?:.*\n)*?(?P=indent)\})$",

@@ -109,6 +109,9 @@ impl Selector {
             Selector::OtherFollower => {
                 let mut others = view.followers.clone();
                 others.retain(|node| Some(*node) != view.source);
+                if others.is_empty() {
+                    return Err(Skip::wait("no other node follows"));
+                }
                 one_free(&others, view, rng)
             }
             Selector::GroupOf(key) => match view.group.and_then(|group| view.groups.get(&group)) {

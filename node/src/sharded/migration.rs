@@ -19,8 +19,11 @@ use crate::state::{Answer, Chunk, GroupId, Move, MoveStage, Range, Refusal, Shar
 use crate::types::Now;
 
 /// Handles an operator's request to move a range of keys to the group `to`. Several groups may own parts of
-/// the range, and the parts are moved one after the other. The command `Move` is repeated until the group
-/// answers with the owner of the part, so the same command starts a move and waits for its end.
+/// the range, and the parts are moved one after the other.
+///
+/// The same command `Move` starts a move and waits for its end. The source answers `Owner` once it has
+/// handed the part over. That updates this node's map, so the next `Move` goes to the target, whose own
+/// `Owner` confirms the arrival.
 pub(super) async fn request(task: &Task, mut range: Range, to: GroupId, deadline: Now) -> Outcome {
     if let Err(why) = check_move(task, &range, to) {
         return Outcome::Failed(Failure::definite(FailureKind::BadRequest, why));

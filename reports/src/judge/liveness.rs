@@ -144,8 +144,9 @@ fn starved_in_stalls(run: &Facts<'_>, stalls: &[Stall], bound: Micros) -> Option
     longest
 }
 
-/// Decides the gate `progress`: while the store has to accept writes, none may wait longer than a bound.
-/// A longer wait is a *stall*. `accepts_writes` says whether the writes of the final audit succeeded.
+/// Decides the gate `progress`: while the store has to accept writes, clients must not wait longer than a
+/// bound for some write to be acknowledged. A longer wait is a *stall*. `accepts_writes` says whether the
+/// writes of the final audit succeeded.
 fn progress_reading(
     progress: &Progress,
     groups: &Groups,

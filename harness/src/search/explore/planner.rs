@@ -70,9 +70,9 @@ pub(super) struct Planner {
     selected: BTreeMap<Dimension, BTreeSet<String>>,
     failover: Option<Failover>,
     /// The parts that are in no possible plan, whatever the failover is like.
-    unsupported: BTreeMap<String, Refusal>,
-    /// The same with the failover that was measured.
-    unusable: BTreeMap<String, Refusal>,
+    never_usable: BTreeMap<String, Refusal>,
+    /// The parts that are in no possible plan with the failover that was measured.
+    unusable_now: BTreeMap<String, Refusal>,
 }
 
 impl Planner {
@@ -87,8 +87,8 @@ impl Planner {
         patterns: &[String],
         failover: Option<Failover>,
     ) -> anyhow::Result<Planner> {
-        let unsupported = survey::unusable(&space, Calibration::ASSUMED);
-        for (name, refusal) in &unsupported {
+        let never_usable = survey::unusable(&space, Calibration::ASSUMED);
+        for (name, refusal) in &never_usable {
             if let Refusal::Malformed(why) = refusal {
                 return Err(usage(format!("a plan with the part {name} is wrong: {why}")));
             }
@@ -97,16 +97,16 @@ impl Planner {
         // If the search is split among machines, share i of n has the plans i, i + n, i + 2n and so on.
         let (first, step) = log.header.part;
         let mut planner = Planner {
-            selected: select(&space, patterns, &unsupported)?,
+            selected: select(&space, patterns, &never_usable)?,
             // Once the failover is known, it may rule out further parts.
-            unusable: unsupported.clone(),
+            unusable_now: never_usable.clone(),
             seed: Seed(log.header.seed),
             next: last_plan_number(log).map_or(first, |last| last + step),
             failover: None,
             space,
             coverage: Coverage::from_log(log),
             step,
-            unsupported,
+            never_usable,
         };
 
         if !planner.usable().any(|part| part.dimension == Dimension::Load) {
@@ -132,7 +132,7 @@ impl Planner {
 
     fn set_failover(&mut self, failover: Failover) {
         self.failover = Some(failover);
-        self.unusable = survey::unusable(
+        self.unusable_now = survey::unusable(
             &self.space,
             Calibration { failover: Some(failover), ..Calibration::ASSUMED },
         );
@@ -169,7 +169,7 @@ impl Planner {
     fn causes(&self) -> Vec<Cause> {
         Cause::ALL
             .into_iter()
-            .filter(|cause| !self.unsupported.contains_key(cause.shape()))
+            .filter(|cause| !self.never_usable.contains_key(cause.shape()))
             .collect()
     }
 
@@ -357,7 +357,7 @@ impl Planner {
     }
 
     fn usable(&self) -> impl Iterator<Item = &Part> {
-        self.space.catalog.parts.iter().filter(|part| !self.unusable.contains_key(&part.name))
+        self.space.catalog.parts.iter().filter(|part| !self.unusable_now.contains_key(&part.name))
     }
 
     fn selectable(&self) -> Vec<&Part> {
@@ -419,11 +419,11 @@ impl Planner {
             ));
         }
 
-        let why = match self.unusable.get(&part.name)? {
+        let why = match self.unusable_now.get(&part.name)? {
             Refusal::Machine(why) => return Some(Obstacle::Machine(why.clone())),
             Refusal::Unsupported(why) | Refusal::Malformed(why) => why.clone(),
         };
-        if self.unsupported.contains_key(&part.name) {
+        if self.never_usable.contains_key(&part.name) {
             return Some(Obstacle::Target(why));
         }
 
@@ -470,11 +470,11 @@ fn is_behind_its_share(shape: &Part, log: &Log) -> bool {
 fn select(
     space: &Space,
     patterns: &[String],
-    unsupported: &BTreeMap<String, Refusal>,
+    never_usable: &BTreeMap<String, Refusal>,
 ) -> anyhow::Result<BTreeMap<Dimension, BTreeSet<String>>> {
     let mut selected: BTreeMap<Dimension, BTreeSet<String>> = BTreeMap::new();
     for text in patterns.iter().filter(|text| *text != "*") {
-        for part in matching_parts(&space.catalog.parts, text, unsupported)? {
+        for part in matching_parts(&space.catalog.parts, text, never_usable)? {
             selected.entry(part.dimension).or_default().insert(part.name.clone());
         }
     }
@@ -485,12 +485,12 @@ fn select(
 fn matching_parts<'a>(
     parts: &'a [Part],
     text: &str,
-    unsupported: &BTreeMap<String, Refusal>,
+    never_usable: &BTreeMap<String, Refusal>,
 ) -> anyhow::Result<Vec<&'a Part>> {
     let pattern = Pattern::new(text).unwrap_or_default();
     let matches: Vec<&Part> =
         parts.iter().filter(|part| part.names().any(|name| pattern.matches(name))).collect();
-    if matches.iter().any(|part| !unsupported.contains_key(&part.name)) {
+    if matches.iter().any(|part| !never_usable.contains_key(&part.name)) {
         return Ok(matches);
     }
 
@@ -498,7 +498,7 @@ fn matching_parts<'a>(
         let names: Vec<&str> = parts.iter().map(|part| part.name.as_str()).collect();
         return Err(usage(format!("--shape: expected one of {}, got `{text}`", names.join(", "))));
     };
-    Err(match &unsupported[&first.name] {
+    Err(match &never_usable[&first.name] {
         Refusal::Machine(why) => anyhow::anyhow!("this machine cannot run {}: {why}", first.name),
         Refusal::Unsupported(why) | Refusal::Malformed(why) => {
             usage(format!("the target does not support {}: {why}", first.name))

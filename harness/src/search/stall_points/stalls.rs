@@ -62,7 +62,7 @@ impl Stalls<'_> {
 
         let mut names = (1..).map(|number| format!("{PREFIX}{number}"));
         let name = names.find(|name| campaign.is_untried(name))?;
-        // The log keeps the parts of a proposal, which is how `Tally` and `running_parts` know its points.
+        // `Tally` and `running_parts` know the points of a run from the parts of its proposal.
         let parts = std::iter::once(IN_TURN.to_string()).chain(points.iter().map(Point::to_string));
         Some(Proposal { plan: self.plan(&name, &points), parts: parts.collect() })
     }

@@ -49,7 +49,7 @@ pub(super) async fn receive(request: RequestBuilder, wait: Duration) -> Result<R
     }
 
     // A broken connection can look like the regular end of a body. So a last document that is cut off is
-    // dropped, and a success without any complete document counts as lost.
+    // dropped, and a success that is empty or has only part of a document counts as lost.
     if is_unfinished_json(&bytes[complete_length..]) && response.status().is_success() {
         if complete_length == 0 {
             return Err(Outcome::Info(Reason::new("connection-lost")));

@@ -169,22 +169,22 @@ fn check_run_on_target(
     let level = run.level(suite);
     let duration = run.load(suite).duration;
 
-    // What a target supports can depend on its settings. `kind` is its description as written, and
-    // `configured` that with the settings applied. Both are `None` for an unknown target.
-    let kind = spec.kind_in(kinds);
+    // What a target supports can depend on its settings. Settings that cannot be applied are reported
+    // with the target.
+    let as_written = spec.kind_in(kinds);
     let settings = spec.with_defaults(kinds).all_settings();
-    let configured = kind.map(|kind| kind.with(&settings).unwrap_or_else(|_| kind.clone()));
+    let configured = as_written.map(|kind| kind.with(&settings).unwrap_or_else(|_| kind.clone()));
     let empty = Description::default();
     let description = configured.as_ref().unwrap_or(&empty);
 
-    if let Some(kind) = kind {
+    if let Some(as_written) = as_written {
         workload::check_needs(problems, &path.key("workload"), &run.workload, spec, description);
         workload::check_alongside(problems, path, run, spec, description, level);
         target::check_faults(problems, path, run, description);
         target::check_spares(problems, path, run, spec);
         target::check_files(problems, path, run, description);
 
-        let switches = kind.general.switches.as_deref().unwrap_or_default();
+        let switches = as_written.general.switches.as_deref().unwrap_or_default();
         let placeholders = NameChecker { description, spec, switches };
         target::check_commands(problems, path, run, &placeholders);
         checks::check(problems, path, suite, run, &placeholders);

@@ -38,7 +38,7 @@ pub(crate) const NAME: &str = "k-atomicity";
 const SHOWN_MAX: usize = 3;
 
 /// Judges whether each read returned one of the last `versions_allowed` writes. A read that missed that
-/// many writes or more is stale.
+/// many writes or more is a violation. The counts of the judgement include the stale reads that are allowed.
 pub(crate) fn check(history: &History, versions_allowed: u32, budget: Budget<'_>) -> Judgement {
     if let Some(why) = beyond_registers(history) {
         return Judgement::unknown(NAME, why);
@@ -51,20 +51,21 @@ pub(crate) fn check(history: &History, versions_allowed: u32, budget: Budget<'_>
         match Versions::build(history, key.clone(), &operations) {
             Ok(versions) => keys.push(versions),
             Err(why) => {
-                undecided.get_or_insert(format!("{key} cannot be checked: {why:?}"));
+                undecided.get_or_insert(format!("{key} cannot be checked: {why}"));
             }
         }
     }
 
     let mut findings = Findings::new();
     let mut statistics = LagStatistics::default();
-    for (key, versions) in keys.iter().enumerate() {
-        report_invalid_reads(versions, key, &mut findings);
+    for (index, versions) in keys.iter().enumerate() {
+        report_invalid_reads(versions, index, &mut findings);
         for lag in read_lags(versions) {
             statistics.record(lag);
             if lag.missed >= u64::from(versions_allowed) {
+                // The proof is a read, its write and a later one. Those that missed least are listed first.
                 let rank = Rank { operations: 3, span: lag.missed };
-                let proof = KeyedLag { key, lag: Some(lag) };
+                let proof = KeyedLag { key: index, lag: Some(lag) };
                 findings.add(AnomalyKind::StaleRead, lag.id, rank, proof);
             }
         }

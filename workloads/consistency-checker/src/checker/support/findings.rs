@@ -155,13 +155,14 @@ fn judge(
     explain: &mut dyn FnMut(&Candidate<usize>) -> Anomaly,
 ) -> Judgement {
     let mut judgement = Judgement::unknown(checker, summary);
+    // In this order, `count` only appends to its sorted lists.
     candidates.sort_unstable_by_key(|candidate| candidate.culprit);
     for candidate in &candidates {
         judgement.count(candidate.kind, candidate.culprit);
     }
 
     candidates.sort_by_key(listing_order);
-    limit(&mut candidates, |candidate| candidate.kind);
+    truncate_keeping_each_kind(&mut candidates, |candidate| candidate.kind);
     let mut anomalies: Vec<Anomaly> = candidates.iter().map(explain).collect();
 
     // Sort again by the real size: the rank only estimated how many compare-and-sets (`swaps`) a proof
@@ -203,7 +204,7 @@ fn limit_swaps(anomalies: &mut Vec<Anomaly>) {
 
 /// Keeps the first anomaly of each kind, and then the first others up to
 /// [`Judgement::ANOMALIES_MAX`].
-fn limit<T>(found: &mut Vec<T>, kind: impl Fn(&T) -> AnomalyKind) {
+fn truncate_keeping_each_kind<T>(found: &mut Vec<T>, kind: impl Fn(&T) -> AnomalyKind) {
     let mut kinds: BTreeSet<AnomalyKind> = found.iter().map(&kind).collect();
     let mut room = Judgement::ANOMALIES_MAX - kinds.len();
     found.retain(|anomaly| {
@@ -229,7 +230,7 @@ pub(crate) fn with_anomalies(mut judgement: Judgement, anomalies: Vec<Anomaly>) 
         judgement.count(anomaly.kind, anomaly.culprit);
         judgement.anomalies.push(anomaly);
     }
-    limit(&mut judgement.anomalies, |anomaly| anomaly.kind);
+    truncate_keeping_each_kind(&mut judgement.anomalies, |anomaly| anomaly.kind);
     judgement.verdict = Verdict::Fail;
     judgement.summary = summarize(&judgement.found);
     judgement

@@ -79,13 +79,13 @@ pub(crate) struct Versions<'h> {
 }
 
 /// The reason why values do not identify the versions of a key.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub(crate) enum UnsupportedKey {
-    /// Some value was written more than once.
+    #[error("a value was written more than once")]
     RepeatedValues,
-    /// The key was deleted, so absence is not a unique value.
+    #[error("it was deleted, so its absence is not a unique value")]
     Deletes,
-    /// The key has operations that a register does not have.
+    #[error("it has operations that a register does not have")]
     BeyondRegisters,
 }
 

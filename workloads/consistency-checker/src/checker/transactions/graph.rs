@@ -433,6 +433,12 @@ impl<'t, 'h> Graph<'t, 'h> {
     }
 }
 
+/// The state in which every edge but an anti-dependency enters a transaction of an [`ExpandedGraph`].
+const PLAIN: u32 = 0;
+
+/// The state in which an anti-dependency enters it, if two of them must not be adjacent.
+const AFTER_RW: u32 = 1;
+
 /// A plain graph for the search for components, with explicit edges for session order or real time.
 ///
 /// To forbid adjacent anti-dependencies, each transaction has a second state that an rw edge enters
@@ -470,10 +476,10 @@ impl<'g, 't, 'h> ExpandedGraph<'g, 't, 'h> {
                 match (edge.kind(), cycles.rw_edges) {
                     (WR, _) if !cycles.reads => {}
                     (WW | WR, _) | (RW, RwEdges::Any) => {
-                        self.add_from_every_state(from, self.vertex(edge.to, 0));
+                        self.add_from_every_state(from, self.vertex(edge.to, PLAIN));
                     }
                     (RW, RwEdges::Apart) if !is_seeded(Bug::AllowsLongFork) => {
-                        self.edges.push((self.vertex(from, 0), self.vertex(edge.to, 1)));
+                        self.edges.push((self.vertex(from, PLAIN), self.vertex(edge.to, AFTER_RW)));
                     }
                     _ => {}
                 }
@@ -485,7 +491,7 @@ impl<'g, 't, 'h> ExpandedGraph<'g, 't, 'h> {
         let graph = self.graph;
         for session in graph.sessions.values() {
             for pair in session.windows(2) {
-                self.add_from_every_state(pair[0], self.vertex(pair[1], 0));
+                self.add_from_every_state(pair[0], self.vertex(pair[1], PLAIN));
             }
         }
     }
@@ -494,7 +500,8 @@ impl<'g, 't, 'h> ExpandedGraph<'g, 't, 'h> {
     ///
     /// Direct edges would need quadratic space, so each completion gets a vertex of its own. It has an edge
     /// from its transaction, one to the next completion, and one to each transaction that was invoked
-    /// between these two completions.
+    /// between these two completions. A transaction can have two vertices, one for each of its states in
+    /// [`ExpandedGraph`]; real time leaves from both.
     fn add_real_time(&mut self) {
         let graph = self.graph;
         let Transactions { begins, ends, .. } = graph.transactions;
@@ -520,8 +527,7 @@ impl<'g, 't, 'h> ExpandedGraph<'g, 't, 'h> {
             let is_before_next =
                 |node: &Node| next_end.is_none_or(|end| begins[*node as usize] < end);
             while let Some(later) = invoked.next_if(is_before_next) {
-                // Every edge but an anti-dependency enters a transaction at its state 0.
-                self.edges.push((completion, self.vertex(later, 0)));
+                self.edges.push((completion, self.vertex(later, PLAIN)));
             }
         }
         self.vertex_count += completed.len() as u32;

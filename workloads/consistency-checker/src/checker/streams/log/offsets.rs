@@ -17,7 +17,7 @@ pub(super) struct OffsetIndex {
     firsts: Vec<u32>,
     sends: FxHashMap<(LogId, Value), Sends>,
     /// For each operation, whether a poll of one of its messages proves that it was committed.
-    proven: Vec<bool>,
+    is_proven_committed: Vec<bool>,
 }
 
 /// A known offset and its message.
@@ -64,7 +64,7 @@ impl OffsetIndex {
             slots: Vec::new(),
             firsts: Vec::with_capacity(history.logs.len() + 1),
             sends: sends(history),
-            proven: vec![false; history.operations.len()],
+            is_proven_committed: vec![false; history.operations.len()],
         };
 
         // The polls come first, because an unanswered send counts as committed once `mark_read` has
@@ -91,8 +91,8 @@ impl OffsetIndex {
             offsets.record_offset(same_offset, history.allows_duplicates, findings);
         }
 
-        // `firsts` has the index in `slots` at which each log begins, and then the number of all slots. So
-        // far it reaches only to the last log with a claim.
+        // `firsts` has the index in `slots` at which each log begins, and then the number of all slots.
+        // `record_offset` has filled it only up to the last log with a claim.
         offsets.firsts.resize(history.logs.len() + 1, offsets.slots.len() as u32);
         offsets
     }
@@ -101,7 +101,7 @@ impl OffsetIndex {
     fn mark_read(&mut self, log: LogId, value: Value) {
         if let Some(sends) = self.sends.get_mut(&(log, value)) {
             sends.is_read = true;
-            self.proven[sends.by.0 as usize] |= sends.possible == 1;
+            self.is_proven_committed[sends.by.0 as usize] |= sends.possible == 1;
         }
     }
 
@@ -163,7 +163,7 @@ impl OffsetIndex {
     /// polled.
     pub(super) fn is_committed(&self, history: &History, id: OperationId) -> bool {
         let operation = &history.operations[id.0 as usize];
-        operation.is_done() || operation.is_unknown() && self.proven[id.0 as usize]
+        operation.is_done() || operation.is_unknown() && self.is_proven_committed[id.0 as usize]
     }
 
     /// Counts the messages that have more offsets than sends.
