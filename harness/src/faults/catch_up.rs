@@ -15,7 +15,8 @@ use crate::testbed::status::{ClusterStatus, CommitIndices};
 
 /// Spawns a task that emits [`Event::CaughtUp`] once for each node, when it has applied what was committed
 /// when `fault` was healed, which is now. The task ends when all have, or the cluster stops. `before` is
-/// the status before the fault.
+/// the status before the fault: a node that reports a lag instead of an index has caught up when its lag is
+/// no larger than it was then.
 pub(super) fn report(
     fault: FaultId,
     before: ClusterStatus,

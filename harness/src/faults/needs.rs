@@ -222,7 +222,8 @@ impl Needs {
 }
 
 impl Feature {
-    /// Returns why `target` lacks this feature, if it does.
+    /// Returns why `target` lacks this feature, if it does. Its nodes are of one of three sorts: processes
+    /// that splitbrain starts, containers of a Compose file, or external, which means started by others.
     fn missing_from(self, target: &Description) -> Option<String> {
         match self {
             Feature::OwnProcesses | Feature::FileLayer if target.containers.compose.is_some() => {
@@ -238,9 +239,11 @@ impl Feature {
             Feature::Packets if target.has_own_processes() => target
                 .needs_shared_network()
                 .map(|why| format!("this fault needs the packet switch, but {why}")),
+            // Containers can use the packet switch too, and external nodes cannot.
             Feature::Packets => Feature::Supervision.missing_from(target),
             Feature::Kill => missing_for_kill(target),
             Feature::Pause => missing_for_pause(target),
+            // These need a tracer, which follows only processes that splitbrain starts, not containers.
             Feature::FalseClocks | Feature::Stalls => Feature::OwnProcesses.missing_from(target),
             Feature::Leader | Feature::Promote | Feature::Membership | Feature::SpareNode
                 if !target.general.leaders.is_one() =>

@@ -268,6 +268,7 @@ impl Awaited {
             let message = "`nth` is zero";
             problems.push(Problem::at(&["nth"], message).with_help("the first event is `nth: 1`"));
         }
+        // Only the `delay` of a system call is limited, because it blocks a thread of the node.
         if event.call().is_some() && self.delay.is_some_and(|delay| delay > DELAY_MAX) {
             let message = format!("`delay` is out of range: 0s to {DELAY_MAX}");
             problems.push(Problem::at(&["delay"], message).with_help("make it shorter"));

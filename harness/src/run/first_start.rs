@@ -50,6 +50,7 @@ impl ActiveRun<'_> {
         let Launch { mut faults, readiness } = self.launch_under_faults().await?;
 
         let serve = async {
+            // False if the launch has not seen the cluster ready since the last fault ended.
             let is_ready = readiness?;
             if !is_ready {
                 self.await_ready().await?;

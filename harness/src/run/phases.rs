@@ -78,6 +78,7 @@ impl ActiveRun<'_> {
             self.cluster.read_functions().await?;
         }
 
+        // If the run is to stop at an anomaly, the live check looks for it in the growing history.
         let wanted = self.plan.stop.trigger(&self.plan.expect);
         let live_check = LiveCheck::start(self.directory.history(), wanted, self.events.clone());
         let before_load = self.cluster.status().borrow().clone();
@@ -90,6 +91,7 @@ impl ActiveRun<'_> {
             }
         }
 
+        // Close before the heal, so that no request that a fault has held back can still arrive.
         self.events.emit(Event::Phase(Phase::CloseClients));
         for workload in self.workloads() {
             workload.clients.close_connections().await?;
@@ -225,6 +227,8 @@ impl ActiveRun<'_> {
         self.events.emit(Event::Phase(Phase::Load));
         let cpu_before = CpuTime::now();
         let injection = self.inject();
+        // With `stop: after-faults`, this future ends the load early: when the store has recovered from
+        // all faults, has had its time for that, or has failed.
         let outcome_is_certain = self.outcome_is_certain(injection.ended(), injection.failed());
         *unfinished = CleanupState { injection: Some(injection), is_under_load: true };
 
@@ -247,6 +251,7 @@ impl ActiveRun<'_> {
         outcome_is_certain: impl Future<Output = ()>,
     ) -> anyhow::Result<Vec<u64>> {
         let plan = self.plan;
+        // A run with a backup does not stop after its faults, because the backup must be made under load.
         let stops_after_faults = plan.stop == Stop::AfterFaults && plan.backup.is_none();
         let routers: Vec<Arc<Router>> = loads.iter().map(|load| load.router.clone()).collect();
 

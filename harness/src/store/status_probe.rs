@@ -28,6 +28,7 @@ impl Target {
         let request = request.cloned().unwrap_or_default();
 
         let answer = self.ask(&request, topology, node, None, limit).await.ok()?;
+        // A node such as a router has no replicas. Its answer shows only that it is up.
         if !self.holds_data(node) {
             return Some(NodeStatus { replicas: Vec::new() });
         }
@@ -40,6 +41,7 @@ impl Target {
             topology.learn(template::plain(&id), node);
         }
 
+        // A node of a sharded store reports one replica for each of its groups.
         let items = self.replicas_in(&answer);
         let replicas =
             items.iter().filter_map(|item| ReplicaReader { pointers, item }.read(topology, node));

@@ -398,7 +398,9 @@ impl Target {
         is_wanted.then(|| KeyPrefix::for_cluster(&topology.token))
     }
 
-    /// Like [`Target::client`], but the client sends keys without a prefix.
+    /// Creates a client that sends requests to `address`, through the driver if there is one and else over
+    /// HTTP. Unlike [`Target::client`], it adds no prefix to keys. `routes` has the address at which it
+    /// reaches each node, for following redirects.
     fn plain_client(
         &self,
         topology: &Arc<Topology>,
@@ -407,6 +409,8 @@ impl Target {
         limit: Duration,
     ) -> Box<dyn Client> {
         if let Some(driver) = topology.driver.clone() {
+            // A driver follows redirects itself if it gets the table of nodes, so only `redirect` allows
+            // that.
             let redirect = self.description.client.redirect.as_ref();
             let nodes = redirect.map(|_| DriverNode::table(topology, routes));
             return Box::new(DriverClient::new(driver, address, nodes, limit));

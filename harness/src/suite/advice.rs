@@ -38,16 +38,19 @@ const WRONG_KEY: [(&str, &str, &str); 2] = [
 /// of error at this path.
 pub(super) fn refine(failure: &Failure<'_>, advice: &mut Advice) {
     let key = failure.key();
+    // `None` keeps the general help.
     let help = match (failure.kind, &failure.path[..]) {
         (ErrorKind::UnknownKey(word, known) | ErrorKind::UnknownVariant(word, known), _) => {
             unknown(failure, word, known, advice)
         }
         (ErrorKind::MissingKey(missing), _) => missing_key(failure, missing),
+        // One item of a list has two names, as when the `- ` before the second fault is missing.
         (ErrorKind::SecondKey(second), _) => {
             is_fault(second).then(|| format!("write `- {second}` for another fault"))
         }
         // As in `expect: fail`. Only names under `expect` and `stop` need a value, which is an anomaly.
         (ErrorKind::MissingValue(name), _) => Some(missing_anomaly(key, name, advice)),
+        // The pattern leaves out the empty path, the whole suite, for which `WRONG_TYPE` has the help.
         (ErrorKind::WrongType(Expected::Map), [_, ..]) => not_a_map(failure, advice),
         (ErrorKind::WrongType(Expected::List), _) => None,
         (ErrorKind::WrongType(_), [.., Step::Index(_)]) if key == "faults" => {

@@ -54,10 +54,12 @@ pub struct Alternatives(pub(super) BTreeMap<String, Vec<Prediction>>);
 
 impl Alternatives {
     /// Returns copies of a `run` that has failed with the user's settings, each with other settings that
-    /// may pass. A prediction is the suite's statement that certain "safe" settings pass this run.
+    /// may pass. They come from *predictions*: the suite's statements that certain "safe" settings pass
+    /// this run, such as those of a canary's control.
     ///
-    /// The copies come in the order in which to try them: first the user's settings with only the one
-    /// protection by which a canary's control differs from it, then the safe settings as a whole.
+    /// The copies come in the order in which to try them. First come the user's settings plus the
+    /// *protection*, which is what the safe settings change in the run as the suite wrote it. Then come the
+    /// safe settings as a whole.
     pub fn for_run(&self, run: &PlannedRun, kinds: &KnownTargets) -> Vec<PlannedRun> {
         let predictions = self.predictions_for(&run.name);
         let with_protection =
@@ -66,6 +68,7 @@ impl Alternatives {
             .iter()
             .map(|prediction| TargetSpec { nodes: run.target.nodes, ..prediction.safe.clone() });
 
+        // No settings are tried twice, and the user's own have already failed.
         let mut tried = vec![nonempty_settings(&run.target)];
         let mut runs = Vec::new();
         for target in with_protection.chain(wholly_safe) {

@@ -31,12 +31,13 @@ pub fn schema(kinds: &KnownTargets) -> Schema {
     Schema(schema)
 }
 
-/// Returns the schema of the settings of a named target.
+/// Returns the JSON Schema of the settings of a named target, as in `store: { nodes: 3 }`.
 fn settings(kind: &Description) -> Json {
     let mut keys = json!({ "nodes": { "type": "integer", "description": "The number of nodes." } });
     for (name, setting) in &kind.general.set {
         keys[name] = json!({ "description": setting.about });
         if !setting.values.is_empty() {
+            // The allowed values are stored as strings, but a suite may write `1` as well as `"1"`.
             let numbers = setting.values.iter().filter_map(|value| value.parse::<u64>().ok());
             let strings = setting.values.iter().map(|value| json!(value));
             keys[name]["enum"] = strings.chain(numbers.map(Json::from)).collect();

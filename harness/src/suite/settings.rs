@@ -70,6 +70,8 @@ pub fn apply(
     }
 
     let change = combine(assignments).map_err(|error| error.to_string())?;
+    // Sidecars and services are numbered after the nodes, so `n4` may be a sidecar in a cluster of three
+    // but a node in one of five. `change.nodes` is 0 if the size stays as it is.
     if let Some(run) = suite.runs.iter().find(|run| is_renumbered(&suite, run, change.nodes)) {
         let message = format!(
             "--set: the run `{}` names a sidecar or a service by a number that depends on `nodes`",

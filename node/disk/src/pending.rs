@@ -170,16 +170,19 @@ impl Pending {
 
             // Syncs of one file.
             Event::Synced { inode, upto } => self.sync_file(inode, upto),
+            // As in Linux, the unwritten pages then count as clean, so the next sync skips them.
             Event::SyncFailed { inode } => self.mark_clean(inode),
 
             // Syncs that include directory changes. Only they can make a kept file unreachable.
             Event::NamesSynced { dir, upto } => {
                 return self.sync_names(|number, change| number < upto && change.is_in(&dir));
             }
+            // The file system has committed its own journal, which holds metadata but no file contents.
             Event::JournalSynced { upto } => {
                 self.sync_truncations(upto);
                 return self.sync_names(|number, _| number < upto);
             }
+            // The kernel has also written the dirty pages of all files.
             Event::WrittenBack { upto } => {
                 self.write_back(upto);
                 return self.sync_names(|number, _| number < upto);

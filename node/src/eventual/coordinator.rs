@@ -75,7 +75,8 @@ impl CoordinatedRequest {
 }
 
 impl Engine {
-    /// Starts the first phase of a request, or refuses it if too few nodes are up.
+    /// Starts the first phase of a request, or refuses it if too few nodes are up. A write can have a
+    /// read phase too: with `read-before-write`, or to find the siblings that it replaces.
     pub(super) fn coordinate(
         &mut self,
         quorums: Leaderless,
@@ -166,6 +167,7 @@ impl Engine {
     pub(super) fn on_found(&mut self, from: Place, round: Round, record: Option<Arc<Record>>) {
         // This removes the request from `self.pending`; `wait_or_end` puts it back if necessary.
         let Some(mut pending) = self.take_answered(round, from) else { return };
+        // Each phase has its own round, so only a faulty peer sends this answer in another phase.
         let Phase::Read { then, found } = &mut pending.phase else { return self.end(pending) };
         found.push((from, record));
 

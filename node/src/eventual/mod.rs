@@ -193,6 +193,7 @@ impl Engine {
 
         // If the merge has added something, the sender must get the record back.
         let source = if record == *incoming { source } else { None };
+        // `insert` replaces the 0 with the next sequence number.
         let entry = Entry { record, hints, sequence: 0, source };
         self.disk.write(&key, &entry);
         self.store.insert(key, entry);

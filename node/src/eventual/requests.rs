@@ -168,9 +168,12 @@ fn to_operation(request: Request, is_multi_leader: bool) -> Result<(Arc<str>, Op
 
     Ok(match request {
         Request::Read(Query::Get { key }) => (key, Operation::Read(View::Value)),
+        // The `key` of a `Change` is an idempotency key, which this model does not offer.
         Request::Write(Change { command, key: None }) => match command {
             Command::Put { key, value } => (key, put(Some(value))),
             Command::Delete { key } => (key, put(None)),
+            // An increment generates the next number of a sequence. A merge keeps the highest number, so
+            // a sequence can only grow. A counter that can also shrink uses `Add`.
             Command::Increment { key, by } if is_multi_leader && by > 0 => {
                 (key, Operation::Write(Update::Increment(by)))
             }

@@ -71,7 +71,8 @@ impl Writer {
 impl Engine {
     /// Returns the record that results from an update at this node; the caller stores it.
     ///
-    /// `read` is what a quorum held before the write. The update is ordered after it.
+    /// `read` is what a quorum held, if the write has read first. The update builds on it and on this
+    /// node's own record, and a new value gets a later timestamp than `read`.
     pub(super) fn write(
         &mut self,
         key: &str,
@@ -91,13 +92,19 @@ impl Engine {
             Update::Put { value, context } => {
                 self.put(id, base, value.clone(), context.as_ref(), min_timestamp)?
             }
+            // `Add` changes a counter. As a CRDT, it has one share per writer, and its value is their
+            // sum, so concurrent additions all count.
             Update::Add(by) if self.settings.counters == Counters::Crdt => {
                 add_to_share(id, base, *by)?
             }
+            // Otherwise the counter is a plain value, and concurrent additions conflict like any puts.
             Update::Add(by) => {
                 let sum = add_to_value(base, *by)?;
                 self.put(id, base, Some(sum.to_string().into()), None, min_timestamp)?
             }
+            // `Increment` generates the next number of a sequence, like SQL's auto-increment. The record
+            // is only the highest number so far, and a merge keeps the greater one, so it needs no writer
+            // or timestamp. If two nodes both go from 5 to 6, the merge is 6; a CRDT counter would be 7.
             Update::Increment(by) => self.increment(base, *by)?,
         };
 

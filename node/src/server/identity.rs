@@ -83,6 +83,7 @@ impl NodeIdentity {
             self.model
         );
 
+        // The initial members may differ only if the switch `members-check` is off.
         if !checks_members(model) || self.members == stored.members {
             return Ok(());
         }

@@ -341,8 +341,9 @@ impl Node {
         self.replica.step(now, input);
     }
 
-    /// Carries out an effect of the replica, without blocking. Adds the receipts of frames that
-    /// were dropped to `unsent`.
+    /// Carries out an effect of the replica, without blocking. A *receipt* is a number on a frame with
+    /// which the replica asks to be told if the frame is dropped unsent. Such receipts are added to
+    /// `unsent`.
     fn carry_out(&mut self, effect: Effect, unsent: &mut Vec<u64>) {
         match effect {
             Effect::Send { to, payload, replaceable, receipt } => {

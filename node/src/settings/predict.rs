@@ -86,6 +86,7 @@ fn predict_failovers(settings: &Settings, nodes: u16, found: &mut Vec<Prediction
     }
 
     // Without fencing, a deposed leader can still get a write confirmed, unless it needs all nodes.
+    // With `majority=off`, `covered` is 1, so the prediction above already includes that case.
     if !settings.fencing && settings.majority && holders < nodes {
         found.push(Prediction::with_faults(
             Anomaly::LostWrite,
@@ -228,6 +229,7 @@ fn predict_other_reads(settings: &Settings, nodes: u16, found: &mut Vec<Predicti
         ));
     }
 
+    // With more nodes, `reads=any` is stale even without a fault; `predict_without_faults` lists that.
     if settings.reads == Reads::Any && nodes == 1 {
         found.push(Prediction::with_faults(
             Anomaly::StaleRead,

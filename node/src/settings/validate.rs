@@ -89,6 +89,7 @@ impl Settings {
                 ("replicas", usize::from(self.replicas) + 1)
             }
             Replication::Sync => match &self.standbys {
+                // Nothing is added for the leader, because it may be one of the named nodes.
                 Standbys::Named(named) => ("standbys", named.len()),
                 Standbys::All => ("standbys", after),
             },

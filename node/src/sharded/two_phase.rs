@@ -102,8 +102,8 @@ fn is_busy(outcome: &Outcome) -> bool {
     outcome.answer() == BUSY.answer()
 }
 
-/// One attempt of two-phase commit. `evaluate` gets the values under the locks, and returns the
-/// answer and the writes.
+/// One attempt of two-phase commit. `scopes` has the participating groups, each with the keys that it
+/// must lock. `evaluate` gets the values under the locks, and returns the answer and the writes.
 pub(super) async fn coordinate(
     task: &Task,
     scopes: Scopes,

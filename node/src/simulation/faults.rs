@@ -101,6 +101,7 @@ impl<S: Simulated, E> World<S, E> {
         } else {
             self.ids().collect()
         };
+        // `SERVICE` is the lock service outside the cluster, which `election=lease` uses.
         if self.conditions.has_service && self.chance(50) {
             peers.push(SERVICE);
         }

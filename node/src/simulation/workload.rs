@@ -101,6 +101,7 @@ pub(crate) fn run<S: Simulated>(
     if run.setup.faults != Cause::Concurrency {
         run.after_paced(50_000..200_000, Event::Fault);
     }
+    // The first request of an operator, if `extension` supplies any. `OPERATOR` is its id.
     run.after_paced(50_000..200_000, Event::Operate(OPERATOR));
     run.run_until(run.setup.phase());
 

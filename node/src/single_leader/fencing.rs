@@ -18,6 +18,7 @@ impl Core {
     /// if it is not yet. Returns false if the message must be ignored.
     pub(crate) fn recognize_leader(&mut self, leader_id: LeaderId) -> bool {
         let cx = &mut self.cx;
+        // This node knows another leader of the same epoch, although the settings promise only one.
         if cx.rejects_second_leader(leader_id) {
             return false;
         }
@@ -28,6 +29,7 @@ impl Core {
         // even if this node knows no leader of its own epoch yet.
         let is_fenced = cx.settings.fencing && leader_id.epoch < epoch;
         let is_outdated = is_fenced || leader_id < known;
+        // A bug seeded for tests, off otherwise: an outdated leader is followed too.
         if is_outdated && !cx.has_bug(Bug::AcceptLowerEpoch) {
             if cx.settings.fencing {
                 cx.send(leader_id.node, Message::Refused { epoch, leader_id: known });
@@ -37,6 +39,7 @@ impl Core {
 
         let keeps_role = match &mut self.role {
             Role::Follower(follower) if follower.leader_id == leader_id => return true,
+            // The switch `demote` can keep a leader in its role although it has heard a later one.
             Role::Leader(leader) => leader.defies(cx, leader_id),
             // This node leads as soon as its epoch is on disk. With the switch `resume` it goes on to do
             // so, unless the switch `demote` would make it step down at once.

@@ -87,7 +87,7 @@ impl Core {
         now: Now,
     ) -> Self {
         // Forwarded requests are numbered from a random start, so that a response to an earlier process
-        // matches none of them.
+        // matches none of them. Both `Bug`s in this function are seeded for tests, and off otherwise.
         let first_forward = if settings.bugs.has(Bug::ReuseRequestNumber) { 0 } else { seed };
         let disk = recovered.disk.clone();
         // Only a node without data that is not waiting to be added can help to found the cluster.
@@ -107,6 +107,7 @@ impl Core {
             core.cx.apply_log_uncounted();
         }
         core.load_disk_identity(disk, may_bootstrap);
+        // Only with the switch `resume`: a node that led before its restart leads again, without votes.
         core.resume_leadership();
         core
     }
@@ -126,12 +127,15 @@ impl Core {
                 }
             }
             Input::Saved { number, bytes } => {
+                // A snapshot from the leader is installed only once it is on disk. An own one gives
+                // `None`.
                 if let Some(received) = self.cx.on_saved(number, bytes) {
                     self.install_snapshot(received);
                 }
             }
             Input::Computed { number } => self.on_computed(number),
             Input::Lock { number, response } => self.on_lock_response(number, response),
+            // These two concern the requests of clients that this node has forwarded to the leader.
             Input::Unsent(forward) => self.on_forward_unsent(forward),
             Input::LinkLost(peer) => self.fail_forwards(Some(peer)),
             Input::Closed(peer) => self.on_connection_closed(peer),
@@ -253,6 +257,8 @@ impl Core {
                     self.pass_to_follower(from, leader_id, message);
                 }
             }
+            // With `topology=chain`. These count only if this node already follows that leader, and not
+            // as heartbeats: relayed entries come from another follower.
             Message::ChainPosition { leader_id, .. } | Message::Relayed { leader_id, .. } => {
                 self.pass_to_follower(from, leader_id, message);
             }

@@ -59,6 +59,7 @@ impl Message {
                 check_entries(*leader_id, *prev, entries)?;
                 leader_id.epoch
             }
+            // A follower passes these entries on, so the sender is not the leader.
             Message::Relayed { leader_id, prev, entries, .. } => {
                 check_entries(*leader_id, *prev, entries)?;
                 leader_id.epoch

@@ -143,6 +143,8 @@ impl State {
         command: Command,
         context: &mut ApplyContext<'_>,
     ) -> Answer {
+        // Only a group of a sharded store has a `shard`. It refuses keys that are locked, frozen for a
+        // move, or owned by another group.
         let refusal = self.shard.as_mut().and_then(|shard| shard.refuse_command(index, &command));
         if let Some(refusal) = refusal {
             return refusal;
@@ -162,6 +164,7 @@ impl State {
             }
             Command::Shard(command) => match &mut self.shard {
                 Some(shard) => shard.carry_out(&mut self.values, index, *command, is_full),
+                // A store without shards takes no part in moves or in two-phase commit.
                 None => Answer::Refused(Refusal::NotPrepared),
             },
             command => carry_out(&mut self.values, command, context),

@@ -35,10 +35,13 @@ pub(super) fn carry_out(
         Command::Transaction(transaction) => {
             transact(values, transaction).unwrap_or_else(Answer::Refused)
         }
+        // Each node evaluates a statement such as `set k = now()` with its own clock and random numbers.
+        // The result is called a row.
         Command::Statement(statement) => {
             let row = statement.row(context);
             write_row(values, statement.key, row)
         }
+        // The leader has evaluated the statement, so all nodes write the same.
         Command::Row { statement, row } => write_row(values, statement.key, row),
         // `State::carry_out` passes these to other parts of the state.
         Command::Lock(_) | Command::Resource(_) | Command::Configuration(_) | Command::Shard(_) => {

@@ -77,6 +77,7 @@ pub(crate) async fn listen(
                 continue;
             }
         };
+        // At the limit, an idle connection is evicted. If none is idle, the new one is closed.
         if !make_room(&mut connections) {
             warn!("refused a connection: expected at most {CONNECTIONS_MAX} at a time");
             continue;

@@ -52,7 +52,7 @@ pub fn table(suites: &[SuiteRecord]) -> String {
     // By the names of the imitated store and the run.
     let mut built_in: BTreeMap<(&str, &str), Repetitions<'_>> = BTreeMap::new();
 
-    // A suite has an answer if it ran with `--set`. It is left out, because the settings were the user's.
+    // A suite that ran with `--set` (`has_answer`) is left out, because its settings were the user's.
     for suite in suites.iter().filter(|suite| !suite.has_answer) {
         for run in suite.runs.iter().filter(|run| is_listed(run)) {
             let empty = || Repetitions { settings: settings(suite, run), runs: Vec::new() };

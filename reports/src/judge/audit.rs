@@ -154,11 +154,13 @@ fn replicas(run: &Facts<'_>, written: &BTreeSet<Key>, local_reads: &[Op]) -> Evi
     }
 
     let compared = compared_replicas(run.history);
+    // Keys whose group has a single node are left out, so this is `None` if there are only such keys.
     let fewest = least_compared_key(&compared, &groups);
 
     let is_control = matches!(run.setup.purpose, Purpose::Control { .. });
     match fewest {
-        // A control may avoid the anomaly of its canary by not replicating.
+        // A control repeats a run with settings that prevent its anomaly, and may do so by not replicating.
+        // "Not measured" lets it pass.
         Some((_, count)) if count < 2 && is_control => {
             EvidenceCheck::not_measured(NAME, RULE, "the control keeps only one")
         }

@@ -225,11 +225,12 @@ fn groups(history: &History, groups: &Groups, faults: &[FaultRecord]) -> Option<
         if operations.iter().any(|op| op.reply().is_some()) {
             serving += 1;
         } else if operations.len() as u64 >= OF_EACH_KIND {
-            // A group with fewer requests is not required to have served one.
+            // With fewer requests than this minimum, a group is not required to have served one.
             problems.push(format!("{group} never served"));
         }
     }
 
+    // A member of a group also evades the comparison if it answers that it has no replica of a key.
     problems.extend(denied_replica(history, groups));
     // The audit does not compare a node that has left all its groups, so its data goes unchecked. That is
     // accepted only in a run with an operator's task, which may move replicas on purpose.
@@ -392,7 +393,10 @@ fn successes_around(
     margin: Micros,
     last_sent: Micros,
 ) -> Option<Successes> {
+    // An earlier fault that was still active, or healed at most `margin` before, may already have stopped
+    // the store. This fault then counts as having begun with that one.
     let began = start_with_earlier_faults(fault.in_force?, &run.faults, margin);
+    // The injection may disturb the store from its start (`requested`), before it is confirmed.
     let requested = fault.requested.unwrap_or(began).min(began);
     let healed = fault.healed.unwrap_or(last_sent);
     let first_sent = run.history.operations.first()?.invoked.at;

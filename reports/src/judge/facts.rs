@@ -122,8 +122,9 @@ impl<'a> Facts<'a> {
 
             Event::Regions(regions) => self.regions = Some(regions),
             Event::Bypass(bypass) => self.unproxied.bypasses.push(bypass),
-            // Only the packet switch can be to blame for missing replication. With proxies, peers connect
-            // from 127.0.0.1, so the finding is ignored.
+            // This finding blames the harness's network for writes that reach no second node: a store may
+            // admit only peers at 127.0.0.1, and on the packet switch each node has its own address.
+            // Without the switch, that is no excuse, so the finding is dropped.
             Event::Network(NetworkFinding::NoReplication)
                 if self.setup.target.network != Some(NetworkPath::Switch) => {}
             Event::Network(finding) => self.network.push(*finding),

@@ -116,8 +116,9 @@ pub(super) fn built_in(run: &Facts<'_>, measures: &RunMeasures) -> Vec<GateRecor
 /// Evaluates the built-in gate that all nodes hold the same data within a timeout after the heal. The
 /// checkers cannot judge that, because they see only the final reads.
 ///
-/// Returns `None` if the suite has its own gate on convergence or lists divergence as a known bug, or if
-/// the store has one leader and convergence was not measured.
+/// Returns `None` if the suite has its own gate on convergence or lists divergence as a known bug. It also
+/// does if convergence was not measured and the store has one leader, whose followers the gate `settled`
+/// checks.
 fn converged(run: &Facts<'_>, measures: &RunMeasures) -> Option<GateRecord> {
     let convergence = measures.convergence.as_ref();
     let has_own_gate = run.setup.gates.iter().any(|gate| gate.metric == Metric::Convergence);
@@ -143,10 +144,11 @@ fn converged(run: &Facts<'_>, measures: &RunMeasures) -> Option<GateRecord> {
     let rule =
         format!("all nodes hold the same data <= {} after the heal", units::duration(timeout));
     let record = implicit(Metric::Convergence.name(), &rule, Quantity::Micros(timeout), reading);
-    // An implicit gate that is not measured still lets the run pass. That is allowed only if the run has no
-    // final comparison of the nodes, and not if a node failed to answer it.
+    // `is_implicit` lets the run pass although the gate is not measured. That is allowed if the run has no
+    // final comparison of the nodes (`None`), but not if a node failed to answer it (`Unknown`).
     let record = GateRecord { is_implicit: convergence.is_none(), ..record };
 
+    // A broken gate becomes unmeasured if a lack of processor time until the last comparison explains it.
     let starved = run.starved_until(|event| matches!(event, Event::Compared(_)));
     Some(unless_starved(record, starved))
 }
@@ -259,6 +261,8 @@ fn evaluate(gate: &Gate, value: &MetricValue, stop: Option<&StopRecord>) -> Gate
     };
     let rule = format!("{} {bound}", gate.comparison);
 
+    // `implicit` only fills in the other fields. The suite asked for this gate, so the run cannot pass
+    // unless it is measured. `is_close` marks a value that is near its bound.
     GateRecord {
         is_close: reading.outcome == Held && is_close(gate, value),
         is_implicit: false,
@@ -290,7 +294,8 @@ fn excuse(
     let is_not_broken = |value: MetricValue| compare(gate, &value).outcome != Broken;
     match value {
         MetricValue::Time(time) | MetricValue::AtLeast(time, _) | MetricValue::Between(time, _) => {
-            // Subtract the most starvation that any interval of this length had.
+            // `time` is the duration or its lower bound. It does not say when it was measured, so subtract
+            // the most starvation that any interval of this length had.
             let starved = starvation.at_most_in(*time);
             let unstarved = MetricValue::Time(*time - starved);
             (starved.0 > 0 && is_not_broken(unstarved)).then_some(starved)

@@ -54,8 +54,8 @@ impl Demand {
         let Facts { setup, history, events, faults, .. } = run;
         let nodes = setup.target.nodes;
         let load = run.load();
-        // The default is `settle_bound`. It is lowered to half of the load, so that a short run can break it
-        // too, but not to less than `BOUND_MIN`.
+        // The default is the time that a healed cluster has to settle. It is lowered to half of the load,
+        // so that a short run can break it too, but not below `BOUND_MIN`, the time for several elections.
         let majority_bound = Micros(load.length().0 / 2).max(BOUND_MIN).min(setup.settle_bound);
 
         if groups.is_sharded() {
@@ -67,6 +67,7 @@ impl Demand {
         } else if setup.leaders == Leaders::Many {
             Demand {
                 windows: progress::demanded_of_each_node(nodes, load, events, faults),
+                // Many leaders hold no elections, so this depends only on the clients' `timeout`.
                 default_bound: BOUND_OF_EACH.max(Micros(setup.timeout.0 * 2)),
                 condition: "at any running node, even if it is cut off",
             }
@@ -167,10 +168,12 @@ fn progress_reading(
     // bound. For the default bound, it is also enough that the store accepted writes in the end.
     let had_long_window = progress.windows > 0;
     let is_tested = had_long_window || (!suite_sets_bound && accepts_writes == Held);
+    // `longest` is `None` if no write was sent while the store had to accept one.
     match progress.longest {
         Some(longest) if is_tested => {
             Reading::new(Held, describe_waits(longest, progress, groups), measured)
         }
+        // With many leaders, each node must accept writes on its own, so the reason names no majority.
         _ if setup.leaders == Leaders::Many => not_measured("no node got writes for that long"),
         Some(_) => not_measured("no majority was up and connected for that long"),
         None => not_measured("no write was sent to a connected majority"),

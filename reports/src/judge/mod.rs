@@ -85,7 +85,8 @@ pub fn evaluate(events: &[EventRecord], history: &History) -> Result<Evaluation,
     let setup = run.setup;
 
     let Assessment { mut verdict, mut judgements, .. } = judge(history, Options::default());
-    // The last reads of an interrupted audit may come from replicas that still had time to converge.
+    // The last reads of an interrupted audit may come from replicas that still had time to converge. So the
+    // failures of checkers that rely on those reads become unknown; other failures stand.
     if run.is_interrupted && verdict == Verdict::Fail {
         verdict = audit::withdraw_failures(&mut judgements);
     }
@@ -125,6 +126,8 @@ pub fn evaluate(events: &[EventRecord], history: &History) -> Result<Evaluation,
         evidence: &evidence,
     };
     let mut decision = result::decide(&findings);
+    // A search draws its faults at random. It accepts a run that is undecided only for lack of evidence
+    // about them, if at least one took effect.
     let lacks_only_faults =
         decision.result == RunResult::Undecided && trial::lacks_only_faults(&findings);
 

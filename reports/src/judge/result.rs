@@ -59,6 +59,7 @@ pub(super) fn decide(findings: &Findings<'_>) -> Decision {
 fn decide_as_observed(findings: &Findings<'_>) -> Decision {
     let run = findings.run;
     let mut decision = findings.against_expectation();
+    // The live check stops a run at a violation, which the checkers must then find in the whole history.
     if let Some(stop) = run.stopped() {
         decision = findings.after_stop(decision, stop);
     }
@@ -134,8 +135,8 @@ impl Findings<'_> {
             return Some(Decision::new(Environment, error.to_string()));
         }
 
-        // A failed backup overrides every result except a failure with a broken gate, which it cannot
-        // explain.
+        // If the backup or its restore failed, the run did not take place as planned. But that does not
+        // explain a broken gate, so such a failure stands.
         let fails_by_gate = result == Fail && find(self.gates, GateOutcome::Broken).is_some();
         if let Some(Backup::Failed(error)) = run.backup
             && !fails_by_gate
@@ -292,7 +293,10 @@ impl Findings<'_> {
         }
     }
 
-    /// Decides a run in which a user's check is expected to fail.
+    /// Decides a run in which the user's check `name` is expected to fail.
+    ///
+    /// If the run has faults, one that took effect is enough to confirm the prediction. To refute it, all
+    /// must have taken effect, because the missing one might have made the check fail.
     fn as_canary_of_check(&self, name: &str) -> Decision {
         let faults = &self.run.faults;
         let effective = faults.iter().filter(|fault| fault.took_effect()).count();
@@ -320,8 +324,8 @@ impl Findings<'_> {
         }
     }
 
-    /// Decides a run that was expected to show the anomaly `kind`, but did not. It fails, unless it tested
-    /// too little to say that the anomaly does not occur.
+    /// Decides a run that was expected to show the anomaly `kind`, but did not. It fails, unless the
+    /// checkers could not decide, or it has faults and tested too little to rule the anomaly out.
     fn anomaly_missing(&self, kind: AnomalyKind) -> Decision {
         let faults = &self.run.faults;
         match self.verdict {
@@ -359,6 +363,8 @@ impl Findings<'_> {
             );
         }
 
+        // A fault that promotes a node takes effect even if the wrong node becomes leader. That may be why
+        // the anomaly is missing, so the reason quotes the evidence of such faults.
         let promotions = describe_promotions(faults);
         Decision::new(
             Fail,

@@ -20,7 +20,7 @@ pub(super) fn gate(run: &Facts<'_>, judgements: &[Judgement]) -> GateRecord {
     let bound = run.setup.liveness.unwrap_or(run.setup.settle_bound);
     let rule = format!("the same service as before the faults within {}", units::duration(bound));
     let record = |reading| implicit(SERVING_GATE, &rule, Quantity::Micros(bound), reading);
-    // `record(not_measured(..))` still lets the run pass. This does not.
+    // An unmeasured gate lets the run pass if it is built by `record`, but not if by `undecided`.
     let undecided = |why: String| GateRecord { is_implicit: false, ..record(not_measured(why)) };
 
     match run.serving {
@@ -41,6 +41,8 @@ pub(super) fn gate(run: &Facts<'_>, judgements: &[Judgement]) -> GateRecord {
         Some(Serving::Failed { from, to, failures }) => {
             let wait = Window { from: *from, to: *to };
             let observed = describe_failures(failures, wait);
+            // An invalid answer, or a refusal with a new reason, may be an error in the description of
+            // the store, and so proves nothing.
             if !failures.iter().any(counts_against_store) {
                 return undecided(observed);
             }

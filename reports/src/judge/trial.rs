@@ -44,13 +44,14 @@ pub fn decide(
     explanation: Option<&Explanation>,
 ) -> Decision {
     let decision = match explanation {
+        // To stop is a correct reaction to damaged files, so it is no failure. Nor does it show a pass.
         Some(Explanation::RefusedDamage(what)) => {
             let why = format!("a node stopped on its damaged or missing data, as it may: {what}");
             Decision::new(Undecided, why)
         }
         Some(Explanation::KnownBugs(issues)) => {
-            // Known bugs do not fail a trial, but it must still have tested enough. That is not asked if a
-            // node never came back from its crash, because no repetition would test more.
+            // Known bugs do not fail a trial, but it must still have tested enough (`is_decided`), unless
+            // a node never came back from a planned crash (`is_outage`): no repetition would test more.
             let passes = record.workloads().all(is_decided) || is_outage(record, requirement);
             let why = format!("only known bugs: {}", issues.join(", "));
             Decision::new(if passes { Pass } else { Undecided }, why)

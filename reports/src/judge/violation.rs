@@ -175,7 +175,8 @@ fn answer_leader(
     (!lines.is_empty()).then(|| lines.join("\n"))
 }
 
-/// Says whether and when the nodes came to hold the same data.
+/// Says whether and when the nodes came to hold the same data. If the anomalies are lost writes
+/// (`times.are_lost`), it adds how long the nodes were compared, since the writes might only be late.
 fn answer_nodes(
     times: &AnomalyTimes<'_>,
     convergence: &Convergence,
@@ -200,6 +201,7 @@ fn answer_nodes(
                 "did not converge: {waited} after the heal, {difference}\nif the store is only slow, raise `convergence-timeout` in its description"
             )
         }
+        // Names the nodes that did not answer. The second argument matters only for `None`.
         Convergence::Unknown { .. } => wording::convergence(Some(convergence), true),
     }
 }
@@ -249,6 +251,7 @@ fn found(judgements: &[Judgement]) -> String {
 /// Formats a number of `lost-write` anomalies, in relation to the acknowledged writes if a checker counted
 /// those: `57 of 1 204 acknowledged writes lost`, or else `57 lost writes`.
 fn describe_lost_writes(number: u64, judgements: &[Judgement]) -> String {
+    // In a workload of counters, `number` counts the counters that lack adds, which needs other words.
     if let Some(text) = describe_lost_adds(number, judgements) {
         return text;
     }
@@ -266,6 +269,7 @@ fn describe_lost_writes(number: u64, judgements: &[Judgement]) -> String {
             let writes = units::counted(number, "unacknowledged write");
             return format!("{writes} read and then lost");
         }
+        // `number` may include writes that were merely read, and "60 of 57" would make no sense.
         if acknowledged >= number {
             let writes = units::counted(acknowledged, "acknowledged write");
             return format!("{} of {writes} lost", units::count(number));

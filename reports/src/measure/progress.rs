@@ -107,7 +107,8 @@ pub fn demanded_of_groups(
             .iter()
             .filter_map(|(group, replicas)| majority_of_group(*group, replicas, &majority))
             .collect();
-        // An operation that spans groups may need any of them.
+        // An operation that spans groups may need any of them. Otherwise it is unknown which groups depend
+        // on which, and more than half of them must be able to serve.
         let groups_needed = if spans_groups { members.len() } else { members.len() / 2 + 1 };
 
         let is_replica = |node: &NodeId| members.values().any(|replicas| replicas.contains(node));
@@ -180,7 +181,8 @@ fn active(faults: &[FaultRecord], at: Micros) -> impl Iterator<Item = &FaultReco
 }
 
 /// Cuts the load into the longest intervals in which the same nodes must accept writes. `servers` returns
-/// those nodes at a moment, or `None` if there are none; such times are left out.
+/// those nodes at a moment, and which of them clients can reach. Times for which it returns `None` are left
+/// out. Every interval gets the default group, which a caller replaces for a sharded store.
 fn windows(
     load: Window,
     events: &[EventRecord],
@@ -242,6 +244,8 @@ pub fn progress(
             progress.groups.insert(demand.group);
             progress.longest = progress.longest.max(Some(wait.length()));
             if wait.length() > bound {
+                // A write that was sent after the bound and did not succeed proves that the store was still
+                // down. Without one, the clients may only have been waiting for earlier requests.
                 let overdue = Window { from: wait.from + bound, to: wait.to };
                 progress.stalls.push(Stall {
                     group: demand.group,

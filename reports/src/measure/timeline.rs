@@ -94,7 +94,9 @@ pub struct Span {
 }
 
 impl Timeline {
-    /// Cuts the window of a run into at most `columns_max` columns of a round length.
+    /// Cuts the window of a run into at most `columns_max` columns of a round length, such as 500 ms, and
+    /// notes what happened in each. `differences` says how far the nodes' data differed, and `moves` when
+    /// keys of a sharded store moved to another group.
     pub fn new(
         history: &History,
         events: &[EventRecord],

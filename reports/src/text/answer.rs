@@ -370,7 +370,8 @@ pub(crate) fn is_clean(run: &RunRecord) -> bool {
     run.result == RunResult::Pass && run.verdict == Verdict::Pass
 }
 
-/// Renders all anomalies of a run, and what other settings did under the same faults.
+/// Renders all anomalies of a run, and the results of its *alternatives*: the runs that repeated it with
+/// other settings, under the same faults.
 fn prevention(
     suite: &SuiteRecord,
     run: &RunRecord,
@@ -386,6 +387,8 @@ fn prevention(
     for other in &alternatives {
         lines.extend(table::wrapped("    ", &alternative_result(run, other)));
         if is_clean(other) {
+            // These settings prevent every anomaly of this run. Warn if a suite that ships with the store
+            // shows one of them to be unsafe, and say what they cost.
             lines.extend(scenarios::objections(&suite.scenarios, &run.target, &other.target));
             lines.extend(table::wrapped("      ", &cost(run, other, detail)));
         }

@@ -151,6 +151,7 @@ fn settings(
         named.push(words::contrast(canary, control));
     }
 
+    // A setting that differs from the control is skipped, because `contrast` has just named it.
     for (name, value) in canary.changed() {
         let is_in_title = title.is_some_and(|title| title.settings.get(name) == Some(value));
         let differs_from_control =

@@ -144,6 +144,8 @@ fn full_report(
         None => summary::verdict(&answer::without_alternatives(suite), detail),
     };
     let passed = unfinished.is_none() && words::passed(suite);
+    // The findings are the anomalies of the canaries. They are shown only if they are the main result: the
+    // suite has no ordinary test, or a canary shows what the store does with its default settings.
     if passed && findings::come_first(suite) {
         lines.extend(findings::section(suite, detail));
     }

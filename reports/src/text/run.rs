@@ -30,8 +30,10 @@ enum Depth {
     Support,
 }
 
-/// Renders the part of the report about one run. A run that did not pass is shown whole; how much is
-/// shown of the others depends on their [`Depth`]. `detail` loads the history and the events of a run.
+/// Renders the part of the report about one run. `detail` loads the history and the events of a run.
+///
+/// A run is shown `Whole` if it did not pass, or is the only one. Otherwise its purpose sets the [`Depth`]:
+/// `Test`, `Canary`, or `Support` for the control and the fault-free run that accompany a canary.
 pub(super) fn block(
     suite: &SuiteRecord,
     run: &RunRecord,

@@ -369,15 +369,18 @@ fn with_result(suite: &SuiteRecord, result: RunResult) -> Vec<&RunRecord> {
 
 /// Returns the sentences that explain the result of a suite, such as `1 of 4 runs failed.`
 fn sentences(suite: &SuiteRecord) -> Vec<String> {
+    // An interrupted suite must not read as a pass, even if all its finished runs passed.
     if words::was_stopped(suite) {
         return vec![suite.exit_reason.clone()];
     }
 
+    // The runs whose result is that of the suite, which is the worst one. It need not be `Fail`.
     let failing = failing(suite);
     let share = format!("{} of {}", failing.len(), units::counted(suite.runs.len() as u64, "run"));
     let headline = match suite.result {
         RunResult::Pass => return proven(suite),
         RunResult::Fail => {
+            // `without_verdict` names the other runs that were undecided or could not take place.
             return [vec![format!("{share} failed.")], without_verdict(suite)].concat();
         }
         _ if failing.is_empty() => return vec![suite.exit_reason.clone()],

@@ -433,8 +433,9 @@ async fn serve_client<S: Store>(
     }
 }
 
-/// Executes an operation at `address`, and then at each node that it is redirected to.
-/// `connections` has the client's connection to each address, if it is open.
+/// Executes an operation at `address`, and then at each node that it is redirected to. A redirect after
+/// `REDIRECTS_MAX` others is returned as the error. `connections` has the client's connection to each
+/// address, if it is open.
 async fn execute_with_redirects<S: Store>(
     store: &S,
     connections: &mut HashMap<String, Option<S::Connection>>,
@@ -455,7 +456,8 @@ async fn execute_with_redirects<S: Store>(
 
         match outcome {
             Err(OpError::Redirect { to, reason }) if redirects < REDIRECTS_MAX => {
-                // A redirect to an unknown node cannot be followed, and counts as a refusal.
+                // The client reaches each node through a proxy, whose address `visit` returns. A redirect
+                // to an unknown node cannot be followed, and counts as a refusal.
                 let Some(proxy) = route.visit(&to) else { return Err(OpError::Failed(reason)) };
                 address = proxy;
                 redirect_reason = Some(reason);

@@ -74,9 +74,12 @@ impl ResponseSummary {
         choices: &Choices<'_>,
         arena: &'a Bump,
     ) -> Result<(), HistoryError> {
+        // First the function's name, as `:final-read` to `:read`. Then the outcome of an `:ok` whose value
+        // is a map such as `{:error "timeout"}`, or a boolean.
         resolve_alias(raw);
         interpret_status(raw);
         interpret_success_flag(raw, choices);
+        // An update of unknown outcome that names no value may have written any.
         self.record_unknown_effect(raw);
 
         match (raw.function, raw.end) {
@@ -182,6 +185,7 @@ impl ResponseSummary {
         expect_same_key(raw, seen)?;
 
         // The argument is a copy of the result if the invocation is missing, or was filled in afterwards.
+        // Restore what the client asked for: `[7 nil]` for the result `[7 [1 2]]`, and nil for `3`.
         if raw.argument == seen && seen != Edn::Nil {
             raw.repeats_result = true;
             raw.argument = request_for(seen, arena);
@@ -338,7 +342,8 @@ fn resolve_alias(raw: &mut RawOperation<'_>) {
 }
 
 /// Corrects the outcome of an update that is `:ok` with a status map as its value. `{:error "timeout"}`
-/// makes the outcome unknown, and `{:ok false}` becomes plain `false`.
+/// makes the outcome unknown. `{:ok false}` becomes plain `false`, which `interpret_success_flag` handles
+/// next.
 fn interpret_status(raw: &mut RawOperation<'_>) {
     let Some(answer) = raw.answer() else { return };
     let (argument, answer) = without_common_key(raw.argument, answer);
@@ -353,7 +358,8 @@ fn interpret_status(raw: &mut RawOperation<'_>) {
         return;
     }
 
-    // For a write of a boolean, plain `false` would be mistaken for the written value.
+    // For a write of a boolean, plain `false` would be mistaken for the written value. So make the outcome
+    // unknown here, as `interpret_success_flag` does for other writes that return `false`.
     let writes_value = !matches!(raw.function, "acquire" | "release" | "delete");
     if writes_value && matches!(argument, Edn::Bool(_)) {
         if has_success_flag(entries, false) {
@@ -365,8 +371,8 @@ fn interpret_status(raw: &mut RawOperation<'_>) {
     if has_success_flag(entries, false) {
         raw.end = Completion::Ok(Edn::Bool(false));
     } else if has_success_flag(entries, true) && raw.function == "cas" {
-        // Other updates may keep a map that reports success, but a compare-and-set would be rejected for
-        // it.
+        // Other updates may keep a map that reports success. As the answer to a compare-and-set,
+        // `expect_confirmed_swap` would report a map as malformed.
         raw.end = Completion::Ok(Edn::Bool(true));
     }
 }
@@ -499,8 +505,9 @@ fn written_value<'a>(
         return argument;
     }
 
-    // The values conflict. `get` and `ask` both return the value of `--written`, but if the flag is not
-    // given, `ask` also reports the line as ambiguous.
+    // The values conflict. `get` and `ask` both return the value of `--written`, by default the invocation.
+    // Without the flag, `ask` also reports the line as ambiguous. That is not needed for an answer that is
+    // evidently no value, such as the row count 1 or `{:ok 1}`.
     let trusted_event: Written = if is_row_count_or_status(&answer, &argument) {
         choices.get()
     } else {

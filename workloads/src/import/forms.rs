@@ -146,6 +146,8 @@ impl<'a> Event<'a> {
             b"process" => &mut self.process,
             b"type" => &mut self.kind,
             b"f" => &mut self.function,
+            // For the value and the key, the text is kept too: an invocation stores only that, and parses
+            // it again when its operation completes.
             b"value" => {
                 self.value_text = text;
                 &mut self.value
@@ -153,12 +155,14 @@ impl<'a> Event<'a> {
             b"time" => &mut self.time,
             b"index" => &mut self.index,
             b"error" => &mut self.error,
+            // A key of nil counts as no key.
             b"key" | b"k" if form == Edn::Nil => return Ok(()),
             b"key" | b"k" => {
                 self.key_text = text;
                 &mut self.key
             }
             b"final?" | b"final" => &mut self.is_final,
+            // These two fields are from the consumers in Jepsen's Kafka workload.
             b"rebalance-log" => &mut self.consumer.rebalances,
             b"seek-to-beginning?" => {
                 self.consumer.from_beginning = form == Edn::Bool(true);

@@ -222,6 +222,7 @@ fn translate<'a>(
 
     Ok(match (&operation.op, operation.reply()) {
         (Op::Read { .. }, Some(Reply::Read(seen))) => JepsenOperation::read(form(*seen)),
+        // A read without an answer. In this format, nil means "unknown".
         (Op::Read { .. }, _) => JepsenOperation::read(Edn::Nil),
         (Op::Write { value, .. }, _) => JepsenOperation::update("write", form(Some(*value))),
         (Op::Delete { .. }, _) => JepsenOperation::update("write", form(None)),
@@ -236,6 +237,7 @@ fn translate<'a>(
             Some(Reply::Compared { swapped: false, observed }) => {
                 JepsenOperation::read(form(*observed))
             }
+            // It swapped, or it has no reply because it failed or its outcome is unknown.
             _ => {
                 let values = [form(*expect), form(Some(*value))];
                 JepsenOperation::update("cas", Edn::Sequence(arena.alloc(values)))

@@ -165,6 +165,7 @@ impl TransactionCollector {
             Ok(client) if client != ClientId::INITIAL => client,
             _ => return Err("a session from 0 to 4294967294".to_string()),
         };
+        // `None` is for a read of an aborted transaction, which is ignored.
         let Some(index) = self.find_or_begin(line, client, number)? else { return Ok(()) };
 
         let transaction = &mut self.transactions[index];

@@ -156,8 +156,8 @@ fn judge_weaker<M: Searchable>(
         return failed(history, level.name(), &summary, AnomalyKind::Phantom, proof);
     }
 
-    // The checker of `eventual` needs final reads for any verdict but a failure. Unanswered ones count, and
-    // `final_doubt` says that there are some.
+    // Without final reads, the checker of `eventual` can only refute the level, so any other verdict is
+    // left to the steps below. Unanswered final reads count too; `final_doubt` is set if there are any.
     let has_final_reads = !history.finals.is_empty() || history.final_doubt.is_some();
     if level.name() == Level::EVENTUAL.name()
         && let Some(judgement) = judge_convergence(history)

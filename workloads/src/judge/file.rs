@@ -43,7 +43,9 @@ pub fn file(
     let mut reported = judge_interpretation(file, options, level, budget)?;
     let verdict = reported.assessment.verdict;
 
-    // Each pending interpretation differs in one option from one that was already judged.
+    // Each pending interpretation differs in one option from one that was already judged. `reason` is the
+    // reason for the verdict of that one. `ambiguity.taken` is its flag, such as `--nil-read absent`, and
+    // `ambiguity.other` the flag of the pending one.
     let mut pending = alternatives(&reported, verdict, level);
     let mut tried = Vec::new();
     while let Some(Alternative { ambiguity, reason }) = pending.pop() {
@@ -274,10 +276,13 @@ fn expect_level_applies(file: &ParsedFile, level: Level) -> Result<(), HistoryEr
     let is_imported = file.format != Format::Jsonl;
     let applies = match model {
         ModelName::Jobs | ModelName::Watch => false,
-        // These two levels say whether consumers may get the messages of uncommitted transactions.
+        // These two levels say whether consumers may get the messages of uncommitted transactions. The
+        // workload `log` of Splitbrain has no transactions.
         ModelName::Log => {
             is_imported && [Level::READ_COMMITTED, Level::READ_UNCOMMITTED].contains(&level)
         }
+        // Splitbrain's workload takes its IDs from a counter, whose operations have an order. Imported IDs
+        // need only differ.
         ModelName::UniqueIds => !is_imported,
         _ => true,
     };

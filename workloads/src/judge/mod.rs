@@ -160,7 +160,8 @@ fn dispatch(subject: Subject<'_>, options: Options<'_>) -> Assessment {
             Assessment::new(imported::judge_level(history, level, budget), None)
         }
         (ParsedHistory::Operations(history), None) => {
-            // `--model register` also applies to the histories of other workloads on registers.
+            // `Register` is also the model of every kind of history that has none of its own, such as
+            // `sessions`. With `--model register`, these get the checkers of registers, not their own.
             let is_register = model == ModelName::Register;
             let kind = if is_register { &Kind::Register } else { &history.header.kind };
             let (judgements, levels) = imported::judge(history, kind, summarize_levels, budget);

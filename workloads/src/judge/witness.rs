@@ -85,11 +85,13 @@ impl Witness {
     pub fn find(parsed: &ParsedHistory, budget: Budget<'_>) -> Result<Witness, NoWitness> {
         // The number of orders, and the operations in them, one order after the other.
         let (orders, placed) = match parsed {
+            // Its transactions span several registers, so they are ordered as calls on all of them.
             ParsedHistory::Operations(history) if history.header.kind == Kind::RwRegister => {
                 let calls = rw_register::calls(history).map_err(NoWitness::NoOrder)?;
                 let calls: Vec<_> = calls.into_iter().map(|(_, call)| call).collect();
                 linearize_calls(&rw_register::model(), &calls, budget)?
             }
+            // This model allows stale reads, so a history can pass without a linearization.
             ParsedHistory::Operations(_) if parsed.model() == ModelName::InsertionOrder => {
                 return Err(without_order(parsed));
             }

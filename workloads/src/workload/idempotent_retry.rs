@@ -198,6 +198,7 @@ impl Generator for RetryGenerator {
             return;
         }
 
+        // `self.attempts` counts the sendings of a request, and keeps it only if it will be sent again.
         let attempts = self.attempts.remove(request).unwrap_or(0) + 1;
         // After a lost response, retry at once, as a real client would.
         let is_lost = matches!(outcome, Outcome::Info(_));

@@ -246,6 +246,8 @@ impl Generator for LockGenerator {
     /// the release, and whether the holder is *late*: whether it sleeps past the time to live before the
     /// last write.
     fn completed(&mut self, client: ClientId, op: &Op, outcome: &Outcome) {
+        // Note which resources were written, and under which tokens. One that has accepted a greater token
+        // than its first can later be tested with a write under the first, which it must refuse.
         self.resources.completed(op, outcome);
         if let Op::WriteGuarded { resource, token, .. } = op
             && matches!(outcome, Outcome::Ok(Reply::Written))
@@ -268,6 +270,7 @@ impl Generator for LockGenerator {
             | (_, Outcome::Info(_)) => {
                 self.holders.remove(&client);
             }
+            // One write fewer remains before the release. Without `spec.fencing`, it is a plain `Write`.
             (Op::WriteGuarded { .. } | Op::Write { .. }, Outcome::Ok(_)) => {
                 if let Some(holder) = self.holders.get_mut(&client) {
                     holder.writes = holder.writes.saturating_sub(1);

@@ -136,7 +136,8 @@ impl Generator for SessionsGenerator {
 
         let is_write = self.random.random_range(0..100) >= self.spec.reads;
         if is_write && let Some(session) = self.sessions.get_mut(&client) {
-            // Session `n` owns the keys `2n` and `2n + 1`, and writes them in turn.
+            // Session `n` owns the key slots `2n` and `2n + 1`, and writes them in turn. `self.keys` maps a
+            // slot to a key, and changes that at times, so that later writes do not hide a fault's damage.
             let key = self.keys.for_write(2 * session.number + session.writes % 2);
             let value = Value(self.next_value);
             session.writes += 1;

@@ -56,8 +56,9 @@ pub fn level(model: Model) -> Option<Level> {
     Some(name.parse().expect("the level exists"))
 }
 
-/// Returns the workload, adapted to a model and a flaw. The error says why the cell is excluded: the model
-/// cannot run the workload, or the flaw breaks no promise that is tested.
+/// Returns the workload, adapted to a replication model of the test store and to a flaw, a bug planted in
+/// that store. The error says why this cell of the matrix is excluded: the model cannot run the workload,
+/// or the flaw breaks no promise that is tested.
 pub fn applicable(
     workload: &WorkloadSpec,
     model: Model,
@@ -65,6 +66,7 @@ pub fn applicable(
 ) -> Result<WorkloadSpec, Exclusion> {
     let capabilities = capabilities(model);
     let mut workload = workload.adapted(&capabilities);
+    // Only a leader can decide a compare-and-set, and `groups` counts the groups that have one.
     let supports_compare_and_set = model.groups() > 0;
     if let WorkloadSpec::Register(register) = &mut workload
         && !supports_compare_and_set
@@ -85,6 +87,7 @@ pub fn applicable(
     if !workload.needs().iter().all(|need| capabilities.contains(need)) {
         return Err("the test store lacks an operation of the workload in this model");
     }
+    // A model without a `level` promises the strongest one.
     if level(model).is_some_and(|level| !workload.supports(level)) {
         return Err("the workload is not defined for the model's level of consistency");
     }
@@ -110,7 +113,12 @@ fn harmless_in(model: Model, flaw: Flaw) -> Option<Exclusion> {
 
 const STALE_IS_ALLOWED: Exclusion = "the promise allows stale reads";
 
-/// Returns why a flaw breaks no promise that a workload tests, if that is so.
+/// Returns why a flaw, a bug planted in the test store, breaks no promise that a workload tests; `None` if
+/// the workload must find it.
+///
+/// Four flaws can be harmless. After a restart, a node executes each write again (`AppliesTwice`), refuses
+/// to change the keys of its last entry (`KeyStaysOut`), does not apply the entries that it has missed
+/// (`SkipsEntries`), or answers reads with old data (`StaleReads`).
 fn harmless_for(workload: &WorkloadSpec, flaw: Flaw) -> Option<Exclusion> {
     use Flaw::{AppliesTwice, KeyStaysOut, SkipsEntries, StaleReads};
     use WorkloadSpec::*;
@@ -140,7 +148,8 @@ fn harmless_for(workload: &WorkloadSpec, flaw: Flaw) -> Option<Exclusion> {
     harmless.iter().find(|(harmless, _)| *harmless == flaw).map(|(_, why)| *why)
 }
 
-/// Returns the run of a cell, with the fault that brings out its flaw.
+/// Returns the run of one cell of the matrix, with the fault that brings out its flaw, a bug planted in the
+/// test store. The error says why the cell is excluded.
 fn run_with_fault(
     workload: &WorkloadSpec,
     model: Model,
@@ -150,6 +159,7 @@ fn run_with_fault(
 
     // Each fault ends long before the load, so the harness must find damage that later writes could hide.
     let fault = match flaw {
+        // Only one node restarts, and the others go on meanwhile.
         Some(Flaw::SkipsEntries | Flaw::NodeStaysOut) => {
             json!({ "kill": { "node": "n3", "at": "1s", "for": "1s" } })
         }
@@ -159,6 +169,7 @@ fn run_with_fault(
         Some(Flaw::NeverSyncs) => {
             json!({ "disk-loss": { "node": "all", "at": "1s", "for": "200ms" } })
         }
+        // The other flaws need only a restart. The correct store (`None`) gets this fault too.
         _ => json!({ "kill": { "node": "all", "at": "1s", "for": "200ms" } }),
     };
 

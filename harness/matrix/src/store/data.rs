@@ -74,6 +74,8 @@ impl Execution<'_> {
     /// Executes any operation but a watch. An operation on a queue must already be encoded as a
     /// transaction.
     pub(super) fn execute(&mut self, op: &Op) -> Reply {
+        // A row is the content of one key: no value if it is absent, one for a register, and any number for
+        // a list or a log.
         let key = op.key();
         let row = self.row(key);
 
@@ -99,7 +101,8 @@ impl Execution<'_> {
             }
             Op::Transaction(transaction) => self.transact(transaction),
             Op::Once { request, op } => {
-                // A key of its own records that this request was executed.
+                // A key of its own records that this request was executed, so that a retry changes nothing.
+                // The reply is fixed, because workloads send only appends in this way.
                 let marker = Key::new(format!("request-{request}"));
                 if self.row(&marker).values.is_empty() {
                     self.change(&marker, Change::Add(1));
@@ -197,7 +200,8 @@ impl Execution<'_> {
     }
 }
 
-/// Returns what a write of one key changes, and its reply.
+/// Returns the change that a write makes to a key whose content is `row`, and its reply. The change is
+/// `None` if the write is refused.
 fn effect_of(write: &Op, row: &Row) -> (Option<Change>, Reply) {
     match *write {
         Op::Write { value, .. } => (Some(put(Some(value))), Reply::Written),
@@ -206,20 +210,24 @@ fn effect_of(write: &Op, row: &Row) -> (Option<Change>, Reply) {
             let swapped = row.value() == expect;
             (swapped.then(|| put(Some(value))), Reply::Compared { swapped, observed: row.value() })
         }
+        // `Add` and `Increment` make the same change, but only `Increment` returns the new sum.
         Op::Add { by, .. } => (Some(Change::Add(by)), Reply::Written),
         Op::Increment { by, .. } => {
             let sum = row.value().map_or(0, |sum| sum.0) + by;
             (Some(Change::Add(by)), Reply::Incremented(Value(sum)))
         }
+        // `Append` is for a list, and `Send` for a log, which also returns the offset of the value.
         Op::Append { value, .. } => (Some(append(value)), Reply::Appended),
         Op::Send { value, .. } => {
             (Some(append(value)), Reply::Sent { offset: row.values.len() as u64 })
         }
         Op::WriteSiblings { value, ref seen, .. } => {
-            // A blind write has an empty context.
+            // The context lists the values that the client has read, which this write replaces. That of a
+            // blind write is empty and does not parse, so it replaces none.
             let replaces = serde_json::from_str(&seen.context).unwrap_or_default();
             (Some(Change::Append { value, replaces }), Reply::Written)
         }
+        // `row.token` is the highest fencing token that this key has seen.
         Op::WriteGuarded { token, .. } if token.0 < row.token => (None, Reply::StaleToken),
         Op::WriteGuarded { value, token, .. } => (
             Some(Change::Put(Row { token: token.0, ..Row::from_value(Some(value)) })),

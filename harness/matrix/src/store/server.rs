@@ -58,7 +58,8 @@ struct DurableReplica {
     file: LogFile,
 }
 
-/// Runs a node until SIGTERM.
+/// Runs a node of the test store until SIGTERM. Its *variant* is a harmless habit, for which the harness
+/// must not blame it.
 ///
 /// # Errors
 ///
@@ -69,6 +70,7 @@ pub fn main(args: Args) -> anyhow::Result<ExitCode> {
     let signals = SigSet::from_iter([Signal::SIGTERM, Signal::SIGCHLD]);
     signals.thread_block()?;
     let variant = args.settings.variant;
+    // In this variant, the first process only starts and restarts a worker, which is the real node.
     if variant == Some(Variant::Supervised) && !args.worker {
         return supervise(signals);
     }
@@ -82,6 +84,7 @@ pub fn main(args: Args) -> anyhow::Result<ExitCode> {
             }
         });
     }
+    // Replication: keep fetching the entries of each other node that accepts writes.
     for peer in server.other_writers() {
         thread::spawn(move || server.follow(peer));
     }

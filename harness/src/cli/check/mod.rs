@@ -274,6 +274,7 @@ fn report_operations(
     };
 
     let mut rows = written.lines.clone();
+    // A read of a value that no operation wrote may only mean that the data did not begin empty.
     if is_foreign && may_lack_initial_value(args, judgements, written) {
         let help =
             "none was given; help: if something was there at first, say so with --initial VALUE";

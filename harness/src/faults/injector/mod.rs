@@ -88,7 +88,8 @@ impl Injector {
         let mut previous = None;
         for fault in plan.faults.iter().cloned() {
             let mut turn = Turn::default();
-            // A condition may hold at any time or never, so only faults with a fixed time take turns.
+            // Faults with a fixed time start in the order of the plan: each waits until the previous one
+            // has `passed` the turn on. A fault with a condition does not, as that may never hold.
             if matches!(fault.start, Start::At(_)) {
                 turn.previous = previous.replace(turn.passed.subscribe());
             }
@@ -175,7 +176,9 @@ struct SharedState {
 }
 
 impl SharedState {
-    /// Returns the latest state of the cluster, with the roles in `group` and without any faults.
+    /// Returns the latest state of the cluster, from which a fault chooses its victims. `leader` and
+    /// `followers` are those of `group`, and empty without one. The caller fills in `faulted`, the nodes
+    /// under other faults, and `source`, the node at which the fault's trigger fired.
     fn view(&self, group: Option<GroupId>) -> ClusterView {
         let status = self.injector.status.borrow();
         let nodes: Vec<NodeId> = status.nodes().collect();
@@ -391,6 +394,7 @@ impl FaultTask {
             }
 
             let evidence = action.evidence(&ctx).await;
+            // If this fault paused its victims, others may have killed some. The evidence then says so.
             let kills = ctx.reservation.map(Reservation::kills).unwrap_or_default();
             effects.push(evidence.map(|seen| with_kills(seen, &kills)));
             record.killed_by.extend(kills);
@@ -558,6 +562,7 @@ impl FaultTask {
             result = &mut sustain => (EndReason::Over, Some(result)),
             () = until_met(wait.as_mut()) => (EndReason::Over, None),
             () = self.time_up(deadline) => (EndReason::Over, None),
+            // This fault had paused its victims, and other faults have now killed them all.
             () = ctx.await_kill_of_victims() => (EndReason::Over, None),
             () = self.await_other_leader(ctx.victims) => (EndReason::LeaderChanged, None),
         };

@@ -155,7 +155,7 @@ impl FaultTask {
             }
             first_reason.get_or_insert(reason);
 
-            // Later faults may overtake this one while it waits.
+            // Later faults may overtake this one while it waits, except with `in_order`, as in a replay.
             if !self.shared.in_order {
                 self.turn.pass();
             }
@@ -213,7 +213,8 @@ impl FaultTask {
     }
 }
 
-/// Chooses the victims of a fault, given the nodes that other faults hold.
+/// Chooses the victims of a fault, given the nodes that other faults hold. The `faulted` nodes are under
+/// another fault. The `reserved` ones are those of them that this fault cannot share with the other.
 fn choose_victims(
     planned: &PlannedFault,
     view: ClusterView,
@@ -228,7 +229,8 @@ fn choose_victims(
     let avoiding_faulted = ClusterView { faulted: faulted.clone(), ..view.clone() };
     let mut attempt = planned.fault.resolve(&avoiding_faulted, rng);
 
-    // Instead of waiting, share a node with a compatible fault, or else use the `otherwise` node.
+    // Instead of waiting, share a node with a compatible fault. Failing that, let the plan's `otherwise`
+    // node stand in for the selected role; in a replay, that is the recorded victim.
     let avoiding_reserved = ClusterView { faulted: reserved.clone(), ..view };
     if must_wait(&attempt) && faulted != reserved {
         attempt = planned.fault.resolve(&avoiding_reserved, rng);

@@ -163,6 +163,7 @@ impl UpgradeAction {
         }
 
         ctx.change(node, NodeChange::Install(Some(self.fault.replacement()))).await?;
+        // The node stays down for `down`, or until the fault ends. It is restarted in both cases.
         period.continues_after(self.fault.down.duration()).await;
         ctx.change(node, NodeChange::Restart).await?;
         if let Some(upgrade) = self.upgrades.last_mut() {

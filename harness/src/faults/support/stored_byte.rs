@@ -102,7 +102,7 @@ impl StoredByte {
 
         let mut fullest: Option<DataFile> = None;
         for name in names.into_iter().filter(|name| name.matches(pattern)) {
-            // The file may be gone since the listing, if the node has survived the kill before the damage.
+            // The node was killed for the damage. If it still runs, it may have deleted the file by now.
             let Some(contents) = ctx.read_data(node, DataDir::Live, &name).await? else {
                 continue;
             };

@@ -138,8 +138,10 @@ impl ActiveRun<'_> {
             clients,
             replicas: Replicas::new(&nodes, reads),
             rounds: Vec::new(),
+            // To measure convergence, an agreement must last, and the rounds are emitted for the judge.
             is_converging: measures_convergence,
             has_events: measures_convergence,
+            // Replicas may differ for `timeout`, and a node may fail to answer for `silence_timeout`.
             timeout,
             silence_timeout: timeout.max(self.settle_timeout()),
             clock: self.clock,

@@ -123,7 +123,8 @@ impl ActiveRun<'_> {
                 left_out.limit = Some(limit);
             }
 
-            // Where a refusal also meets the requirement, the elements may never be read.
+            // A place is a certain node, or any node. It may refuse as healthy nodes did in the preflight.
+            // That meets the requirement although nothing was read, so the report must mention it.
             let places = self.where_to_read(&list, readers);
             let may_be_refused = places.iter().any(|(_, refusals)| !refusals.are_excluded());
             left_out.is_unsupported |= may_be_refused;

@@ -91,6 +91,7 @@ impl ActiveRun<'_> {
 
         self.events.emit_own(Event::Phase(Phase::FinalReads));
         let reads = self.reads_of_all_data(Consistency::Linearizable);
+        // A follower can hold the right data and still answer wrongly, so followers get the reads too.
         if !matches!(settling, Settling::Never { .. }) {
             self.read_at_followers(&reads).await?;
         }

@@ -179,6 +179,7 @@ impl<'a> Prober<'a> {
                     _ => {}
                 }
             }
+            // Such a write replaces only the values in `seen`, so these must be the current ones.
             Op::WriteSiblings { key, seen, .. } => {
                 let read = Op::ReadSiblings { key: key.clone(), consistency };
                 if let Reply::Siblings(held) = self.prepare(node, read).await? {
@@ -186,6 +187,8 @@ impl<'a> Prober<'a> {
                 }
             }
             Op::Delete { key } => self.ensure_value(node, key).await?,
+            // A transaction with conditions is a transfer between accounts. The new one expects their
+            // current balances, so that its conditions hold, and moves no money.
             Op::Transaction(transfer) if !transfer.conditions.is_empty() => {
                 **transfer = self.empty_transfer(node, transfer).await?;
             }
@@ -326,12 +329,14 @@ impl<'a> Prober<'a> {
         self.send(node, Op::Release { lock, holder, token }).await.map(drop)
     }
 
-    /// Tries once whether `node` notifies an open watch: opens one on `prefix`, and makes a write while it
-    /// is open. The load would not notice a store that fails to, because its next watch finds the change
-    /// anyway.
+    /// Tries once whether `node` notifies an open watch. The load would not notice a store that fails to,
+    /// because its next watch finds the change anyway.
     ///
-    /// The first attempt watches from the revision `from`. If the watch returns older events instead of the
-    /// write, the attempt fails, and the caller's next one begins after them.
+    /// Opens a watch on `prefix`. If it is still open after half of its time, writes a new key there, which
+    /// the watch must return. If it ends sooner, no write is made: the attempt then passes if the watch
+    /// returned nothing new, and fails if it returned older events.
+    ///
+    /// The first attempt watches from the revision `from`, and a later one from where the last has ended.
     async fn probe_watch(&mut self, node: NodeId, prefix: &Key, from: u64) -> Result<(), Miss> {
         let wait_ms = self.watch_ms;
         let from = self.next_revisions.get(&node).copied().unwrap_or(from);
@@ -343,10 +348,12 @@ impl<'a> Prober<'a> {
         let Outcome::Ok(reply @ Reply::Watched(watched)) = &outcome else {
             return Err(Miss { op, node, outcome });
         };
+        // `continuation` is the watch that begins after the returned events, or after the revisions that
+        // the store reports as compacted. It is `None` if the reply did not get beyond `from`.
         if let Some(Op::Watch { from: next_revision, .. }) = op.continuation(reply) {
             self.next_revisions.insert(node, next_revision);
         } else if !is_written {
-            // The watch returned nothing new, and ended before the write. A store need not keep it open.
+            // A store need not keep a watch open, and then there is no notification to test.
             return Ok(());
         }
 

@@ -204,10 +204,13 @@ impl WrittenKey {
             | Op::WriteGuarded { value, .. }
             | Op::Append { value, .. }
             | Op::Enqueue { value, .. } => Some(Effect::AtLeast(*value)),
+            // Both add to a counter; only `Increment` also returns the total. `sum` is the value of the
+            // final read plus the additions that were acknowledged since.
             Op::Increment { by, .. } | Op::Add { by, .. } => {
                 self.sum = self.sum.saturating_add(*by);
                 Some(Effect::AtLeast(Value(self.sum)))
             }
+            // A read must no longer show the value of the final read, nor one that the audit wrote.
             Op::Delete { .. } => Some(Effect::Deleted { final_value: self.final_value }),
             Op::Transaction(transaction) => match transaction.then[..] {
                 [Step::Append(_, value)] => Some(Effect::AtLeast(value)),

@@ -54,7 +54,8 @@ impl Replicas {
     /// repeat only some of the reads; for the others, the earlier answers are compared.
     ///
     /// `round` has the answers of each node, in the order of the nodes. A node with fewer than `reads_sent`
-    /// answers counts as silent.
+    /// answers counts as silent. The result also says whether any node has `changed` an earlier answer,
+    /// which shows that it is still catching up.
     pub(super) fn update(
         &mut self,
         round: Vec<Answers>,

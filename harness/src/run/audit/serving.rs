@@ -150,6 +150,7 @@ impl ActiveRun<'_> {
 
         let faults = self.time_of_faults_or_end(history);
         stages.last_failures = requirements::of_last_failures(history, faults);
+        // Nodes that answered a final read differently must now agree, if the promise requires that.
         if self.must_answer_alike(history) {
             stages.add_comparisons(&FinalAnswers::from_history(history));
         }

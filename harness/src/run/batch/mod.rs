@@ -129,8 +129,9 @@ impl Batch<'_> {
         self.run_after(Vec::new(), plans, progress)
     }
 
-    /// Executes `plans`, and saves the summary after each run. The summary begins with the `earlier` runs,
-    /// none of which may be a canary.
+    /// Executes `plans`, and saves the summary after each run. The summary begins with the `earlier` runs
+    /// of this batch, if `plans` repeat some of those with other settings. None of the earlier runs may be
+    /// a canary; only `--set` causes such repetitions, and it turns canaries into ordinary runs.
     pub fn run_after(
         &self,
         earlier: Vec<RunRecord>,

@@ -84,6 +84,7 @@ impl ActiveRun<'_> {
         faults.save_plan()?;
         self.events.emit_own(Event::LoadEnded { shed: 0, background_cpu: None });
         unfinished.is_under_load = false;
+        // After `quit` there is no audit, so the run is recorded as interrupted, and cannot pass.
         if end == End::Quit {
             self.events.emit(Event::Interrupted);
         }

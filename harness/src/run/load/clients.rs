@@ -230,12 +230,14 @@ impl Worker {
         let bytes_before = self.forwarded_bytes();
         let began = Instant::now();
         let mut outcome = match origin {
+            // A final read asks for the newest value, even if the target is configured for stale reads.
             Origin::Final => self.client.call_final(op).await,
             Origin::Load(_) | Origin::Probe => self.client.call(op).await,
         };
 
-        // After an unknown outcome the connection is replaced. If closing it shows that the request never
-        // reached the node, the outcome becomes a definite failure.
+        // `route.node` is where the request went in the end, after any redirect. After an unknown outcome
+        // (`Info`) the connection is replaced. If closing it shows that the request never reached that
+        // node, the outcome becomes a definite failure.
         let route = self.route(&bytes_before, &outcome);
         let must_reconnect = matches!(outcome, Outcome::Info(_));
         if must_reconnect {

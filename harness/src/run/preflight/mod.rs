@@ -33,6 +33,7 @@ impl ActiveRun<'_> {
     pub(super) async fn preflight(&self) -> anyhow::Result<()> {
         let topology = self.cluster.topology();
         let limit = self.target.description().timeouts().settle;
+        // The start has not timed out, so there is a diagnosis only if the status cannot be read.
         let is_late = false;
         if let Some(diagnosis) = self.target.diagnose_status(&topology, is_late, limit).await {
             bail!(Diagnostic::new(
@@ -41,6 +42,7 @@ impl ActiveRun<'_> {
             ));
         }
 
+        // For an external cluster, the user's command `process` must find the process of each node.
         self.try_process_command().await?;
         for workload in self.workloads() {
             workload.await_owners().await?;
@@ -78,6 +80,7 @@ impl ActiveRun<'_> {
 
         for trial in TRIALS.iter().filter(|trial| (trial.is_needed)(&usage)) {
             let probes = (trial.script)(&Scratch { usage: &usage, attempt: 0 });
+            // Fails if the description would send a local read exactly like an ordinary one.
             self.require_local_reads(&probes)?;
 
             // If the store ignores keys, as with a single counter, the workload would later see the writes

@@ -249,6 +249,7 @@ fn pointer_to(key: &str) -> String {
 }
 
 /// Returns a suite for `target` with a run without faults, one with kills and two with a partition.
+/// The runs use no compare-and-set, because `splitbrain init` asks only how to read and write a key.
 pub fn first_suite(target: &Json) -> String {
     // A few random victims can all be followers, whose loss tests little.
     let has_leader = !target["leader"].is_null() && target["leaders"] != "many";

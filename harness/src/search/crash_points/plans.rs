@@ -185,6 +185,7 @@ impl<'a> Planner<'a> {
             workload: self.workload(phase),
             clients: CLIENTS,
             rate: RATE,
+            // A suite is invalid if its load is shorter than the timeout of an operation.
             duration: duration.max(self.base.timeout),
             stop: Stop::AfterFaults,
             ..self.base.clone()

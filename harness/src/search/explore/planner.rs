@@ -87,6 +87,8 @@ impl Planner {
         patterns: &[String],
         failover: Option<Failover>,
     ) -> anyhow::Result<Planner> {
+        // Find the parts that fit in no plan, whatever the failover turns out to be. That is an error only
+        // if the template of a part is malformed.
         let never_usable = survey::unusable(&space, Calibration::ASSUMED);
         for (name, refusal) in &never_usable {
             if let Refusal::Malformed(why) = refusal {

@@ -115,6 +115,7 @@ impl Space {
 
     /// Builds a run from `parts`. Each part is a template from `parts.yaml` with variables, such as `rate`,
     /// and lists the options from which their values are drawn. `parts` must be sorted by `dimension`.
+    /// The times in the run are scaled to `calibration`: the store's failover time and latency.
     ///
     /// Refuses a combination that the store does not allow. Only the fast checks are made here;
     /// [`Space::plan`] makes the others.
@@ -124,6 +125,7 @@ impl Space {
         calibration: Calibration,
         rng: &mut Stream,
     ) -> Result<Run, Refusal> {
+        // The parts fix the promise to test and the size of the cluster, so these two are not drawn.
         let variant_index: usize = constant(parts, "promise")?;
         let variant = &self.subject.variants[variant_index];
         let nodes: u16 = constant(parts, "nodes")?;

@@ -67,6 +67,8 @@ fn record_failure(
     let mut failure = Failure {
         symptoms: symptoms.into_iter().flat_map(|symptom| split_crashes(symptom, run)).collect(),
         harms: harms(run),
+        // Unanswered final reads count as unreadable data, unless nodes have crashed and no
+        // restart has failed: their data may then be fine.
         is_unreadable: is_unreadable(&run.record) && has_tried_to_recover(run),
         lines,
         suite: to_yaml(&run.plan),

@@ -16,8 +16,9 @@ use crate::config::units::Time;
 use crate::suite::plan::{PlannedFault, PlannedRun, Start};
 use crate::testbed::clock::micros;
 
-/// Returns `plan` with its faults at their recorded times, and renumbered in that order. If no fault is known
-/// to have begun, the plan stays unchanged.
+/// Returns the plan for a replay: `plan` with its faults at the times in `timings`, which are those of the
+/// recorded run, and renumbered in that order. A fault on a role, such as `leader`, keeps the role; its
+/// recorded victim is only the fallback. If no fault is known to have begun, the plan stays unchanged.
 pub(super) fn rewrite(plan: &PlannedRun, timings: &BTreeMap<FaultId, FaultTiming>) -> ReplayPlan {
     if timings.values().all(|timing| timing.requested.is_none()) {
         return ReplayPlan::unchanged(plan);

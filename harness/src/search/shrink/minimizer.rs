@@ -110,7 +110,8 @@ impl Minimizer {
         }
     }
 
-    /// Returns the next smaller plan to try in the current pass; `None` if that pass has no more.
+    /// Returns the next smaller plan to try in the current pass; `None` if that pass has no more. Each pass
+    /// reduces one property of `best`, the smallest plan that is known to fail.
     fn next_candidate(&mut self) -> Option<Candidate> {
         let best = &self.best;
         match &mut self.pass {
@@ -118,8 +119,11 @@ impl Minimizer {
                 let plan = untried.pop_front()?;
                 Some(Candidate { change: format!("only {}", plan.workload.name()), plan })
             }
+            // End the load soon after the last fault.
             Pass::Tail => self.without_tail(),
+            // Keep only the faults that are suspected because of their timing in the recorded run.
             Pass::Hints => self.next_hint(),
+            // Shorten the gaps between the faults, once before and once after the pass `Faults`.
             Pass::CloserBefore | Pass::CloserAfter => self.closer(),
             Pass::Faults(ddmin) => {
                 let faults = ddmin.propose()?;

@@ -223,6 +223,7 @@ impl Shrinker<'_> {
         } else if confirmed.is_some() {
             "a smaller plan also fails"
         } else if end == End::Minimal {
+            // The search ran to its end, and no smaller plan fails as often.
             end.describe()
         } else {
             "no smaller plan was found in time"

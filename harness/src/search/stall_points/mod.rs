@@ -170,7 +170,7 @@ impl<'a> StallSweep<'a> {
         let exit = batch.pool.signals.exit_code(ExitCode::from_result(result));
 
         // `records` has only the runs whose files are kept, so the result of their summary is replaced with
-        // that of the whole sweep.
+        // that of the whole sweep. With 0 planned runs, the summary reports none as missing.
         let mut summary = batch.summarize(campaign.records.clone(), 0);
         summary.result = result;
         summary.exit_code = exit as u8;

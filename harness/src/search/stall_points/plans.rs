@@ -83,7 +83,8 @@ impl<'a> Planner<'a> {
             return Err(usage(format!("--stall-points: {}", planner.left_out.join(" "))));
         };
 
-        // Planning one stall now reports an invalid plan early. The name of the function does not matter.
+        // Planning one stall now reports an invalid plan early. Any function will do, and the length is
+        // the default for a store that shows no failover.
         let point = Point { victim, function: "main".to_string() };
         planner.example = planner.stalls("example", &[point], WITHOUT_FAILOVER)?;
         Ok(planner)

@@ -56,13 +56,15 @@ impl Stalls<'_> {
 
         points.sort_by_cached_key(|point| {
             let attempts = tally.attempts_at(point);
+            // An attempt has missed if no thread reached the point in its turn.
             attempts.stalled + attempts.missed
         });
         points.truncate(POINTS_OF_RUN);
 
         let mut names = (1..).map(|number| format!("{PREFIX}{number}"));
         let name = names.find(|name| campaign.is_untried(name))?;
-        // `Tally` and `running_parts` know the points of a run from the parts of its proposal.
+        // The parts of a proposal are labels that go into the log: here `IN_TURN`, which marks a run with
+        // several points, and then the points. `Tally` and `running_parts` read them back.
         let parts = std::iter::once(IN_TURN.to_string()).chain(points.iter().map(Point::to_string));
         Some(Proposal { plan: self.plan(&name, &points), parts: parts.collect() })
     }

@@ -112,6 +112,7 @@ impl Answer {
             Op::List { .. } | Op::ReadList { .. } => {
                 Reply::Listed(elements(required(&self.values)?)?)
             }
+            // `Increment` returns the new sum. `Add` makes the same change, but returns nothing.
             Op::Increment { .. } => Reply::Incremented(number(required(&self.value)?)?),
             Op::Append { .. } => Reply::Appended,
             Op::Add { .. } | Op::WriteSiblings { .. } => Reply::Written,
@@ -124,6 +125,7 @@ impl Answer {
             Op::Poll { .. } => {
                 Reply::Polled(items(&self.messages)?.iter().map(message).collect::<Result<_, _>>()?)
             }
+            // An idempotency key does not change the answer to the write that it wraps.
             Op::Once { op, .. } => self.reply(op)?,
             Op::Enqueue { .. } | Op::Dequeue { .. } | Op::ReadQueue { .. } => {
                 // The store got this operation as a transaction or a list, so its answer is to that.

@@ -362,10 +362,11 @@ fn decode_answer(op: &Op, mut answer: Json, text: &str) -> Option<Outcome> {
         [Some(Json::Bool(true)), None, None, None] => {
             serde_json::from_value::<Answer>(answer).ok().map(|fields| fields.outcome(op, text))
         }
-        // This does not say that the operation failed, so it may have taken effect.
+        // `"failed":false` gives no outcome. As a failure, it could hide a write that took effect.
         [None, Some(Json::Bool(false)), None, None] => None,
         [None, Some(why), None, None] => Some(Outcome::Fail(reason(&why))),
         [None, None, Some(why), None] => Some(Outcome::Info(reason(&why))),
+        // The store has reported success, but with this text, which the driver could not parse.
         [None, None, None, Some(Json::String(quoted))] => Some(malformed(&quoted)),
         _ => None,
     }

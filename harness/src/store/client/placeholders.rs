@@ -18,6 +18,7 @@ impl HttpClient {
         version: &Json,
         until: Instant,
     ) -> Option<Json> {
+        // `Once` wraps a write with an idempotency key. That key goes into a header, not a placeholder.
         let op = if let Op::Once { op, .. } = op { op } else { op };
         let text = |text: &dyn ToString| Some(Json::String(text.to_string()));
 
@@ -32,13 +33,16 @@ impl HttpClient {
                 | Op::WriteSiblings { value, .. }
                 | Op::WriteGuarded { value, .. },
             ) => text(value),
+            // The end of the range of keys with this prefix: `k0` for `k/`.
             ("after", Op::List { prefix, .. } | Op::Watch { prefix, .. }) => {
                 text(&range_end(prefix))
             }
+            // The key is expected to be absent.
             ("expect", Op::CompareAndSet { expect: None, .. }) => Some(Json::Null),
             ("expect", Op::CompareAndSet { expect: Some(expect), .. }) => text(expect),
             ("version", _) => Some(version.clone()),
             ("by", Op::Increment { by, .. } | Op::Add { by, .. }) => text(by),
+            // The causal context of an earlier read; empty for a blind write.
             ("context", Op::WriteSiblings { seen, .. }) => match seen.context.as_str() {
                 "" => Some(Json::Null),
                 context => text(&context),
@@ -62,6 +66,7 @@ impl HttpClient {
             ("then", Op::Transaction(transaction)) => self.steps(op, &transaction.then),
             ("else", Op::Transaction(transaction)) => self.steps(op, &transaction.otherwise),
             ("consistency", op) => self.consistency(op),
+            // The token from this client's login, and the store's position in its answers so far.
             ("login", _) => self.login.clone(),
             ("seen", _) => self.seen.as_ref().and_then(|seen| text(seen)),
             ("timeout-ms", _) => text(&time_left(until).as_millis().max(1)),

@@ -60,19 +60,21 @@ impl ResponseReader<'_> {
     /// Returns the fields of the answer, or else the outcome of an operation that failed, may have failed, or
     /// got a malformed response.
     fn read(&self) -> Result<Answer, Outcome> {
+        // The response proves a failure, as the description defines it, or leaves a delete uncertain.
         if let Some(outcome) = self.failure() {
             return Err(outcome);
         }
+        // An absent key or an empty collection is a valid answer, even with a status such as 404.
         if let Some(answer) = self.empty_answer() {
             return Ok(answer);
         }
 
-        // A refusal, such as that of a lock that is held, is a valid answer although it does not look like
-        // a success.
+        // So is a response that matches the request's `refused`, such as that for a lock that is held.
         if self.is_refused {
             return self.extract_answer();
         }
 
+        // The status is 2xx, but the body is not the JSON that it should be.
         if let Some(outcome) = self.unparsable() {
             return Err(outcome);
         }

@@ -41,6 +41,9 @@ fn is_sent(key: &str) -> bool {
 
 /// Returns the scope of the string at a path of keys in a description, which decides the placeholders that
 /// it can have. In the patterns, `_` is a name or a position in a list, and `key` is a key of a request.
+///
+/// `Prose` is not expanded, `Constant` is expanded once with the settings, `Node` for each node, and
+/// `Client` for each operation. A list such as `["folder"]` has further placeholders that are allowed.
 pub(crate) fn scope(path: &[&str]) -> Scope {
     match path {
         ["name" | "like" | "about" | "install" | "include" | "refuses" | "when", ..]
@@ -54,6 +57,7 @@ pub(crate) fn scope(path: &[&str]) -> Scope {
         | ["tasks", _, "steps", _]
         | ["tasks", _, "observe"]
         | ["services" | "kinds", _, "run"] => Scope::Node(&[]),
+        // The commands of faults: like `Node`, with `{pid}` in addition.
         ["start" | "kill" | "pause" | "resume" | "logs"] => FAULT,
         ["process" | "paused"] => Scope::Node(&[]),
         ["add" | "promote-learner" | "remove", key, ..] => {

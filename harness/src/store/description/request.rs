@@ -355,8 +355,8 @@ impl Request {
         names
     }
 
-    /// Builds the HTTP request from a node's base URL and the headers of all requests; `None` if this is
-    /// another kind of request.
+    /// Builds the HTTP request from a node's base URL and the headers of all requests, with `values` for
+    /// its placeholders. `None` if this is no HTTP request, but for example a command.
     pub(crate) fn build(
         &self,
         client: &Client,
@@ -372,6 +372,7 @@ impl Request {
 
         for (name, value) in headers.iter().chain(&self.headers) {
             let value = template::text(value, values);
+            // A header is left out if it expands to nothing, as a placeholder without a value does.
             if !value.is_empty() {
                 request = request.header(name, value);
             }

@@ -135,8 +135,9 @@ impl PlannedRun {
 #[error(transparent)]
 pub struct NoMatchingRun(Diagnostic);
 
-/// Plans the runs of a suite, in the order of execution. `only` is a glob pattern on their names; a
-/// selected canary brings its control and its fault-free run along.
+/// Plans the runs of a suite, in the order of execution. `only` is a glob pattern on their names. A
+/// selected *canary*, a run that is expected to fail, brings its supporting runs along: its control, which
+/// has safe settings, and if needed a run without faults.
 ///
 /// The suite must come from [`parse`](super::parse) with the same kinds of target.
 pub fn expand(
@@ -153,6 +154,7 @@ pub fn expand(
         // Validation ensures that every run has a target.
         let Some(target) = run.target.as_ref().or(suite.target.as_ref()) else { continue };
         let main = plan(suite, run, target.with_defaults(kinds), kinds, seed);
+        // Canaries can share a run without faults, so this looks for one among those already planned.
         let supporting = supporting_runs(&main, &planned);
         planned.push(main);
         planned.extend(supporting);
@@ -372,8 +374,11 @@ pub(super) fn repetitions(schedule: &Schedule, duration: Time) -> usize {
 }
 
 impl PlannedRun {
-    /// Returns a suite that plans to this same run; it is the content of `plan.yaml`. A canary
-    /// keeps its control. A control or a fault-free run becomes an ordinary run.
+    /// Returns a suite that plans to this same run; it is the content of `plan.yaml`. A canary keeps its
+    /// control. A control or a fault-free run becomes an ordinary run.
+    ///
+    /// The keys that are `None` lose nothing: the plan has merged the suite's defaults into the run,
+    /// `conflicts` into `consistency`, and the faults drawn from `mix` into `faults`.
     pub fn to_suite(&self, suite: &str) -> Suite {
         Suite {
             version: FORMAT_VERSION,
@@ -444,8 +449,8 @@ impl PlannedFault {
         }
     }
 
-    /// Converts the fault back to its form in a suite. A suite has one `at_most` for both
-    /// conditions; if the plan has two, that of the end wins.
+    /// Converts the fault back to its form in a suite. A suite has one time limit, `at_most`, for the
+    /// conditions of both start and end; if the plan has two, that of the end wins.
     fn to_spec(&self) -> FaultSpec {
         let PlannedFault { before, keep, follow, otherwise, drawn, .. } = *self;
         let mut schedule = Schedule {
@@ -462,6 +467,7 @@ impl PlannedFault {
             Start::At(at) => schedule.at = Some(*at),
             Start::When { condition, from, at_most } => {
                 schedule.at = Some(*from);
+                // The plan keeps a suite's `trigger` as a condition that has nothing else.
                 match &condition.trigger {
                     Some(trigger) => schedule.trigger = Some(trigger.clone()),
                     None => schedule.when = Some(condition.clone()),

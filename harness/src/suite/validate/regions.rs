@@ -23,6 +23,7 @@ pub(super) fn check(
             Some(_) => run_path.key("regions"),
             None => Path::root().key("regions"),
         };
+        // Each node needs a region. Spares and services, which are numbered after the nodes, may have one.
         let members = target.nodes + target.spares();
         let with_services = members + description.service_names().count() as u16;
         problems.add_under(&path, regions.problems(target.nodes, with_services));

@@ -103,7 +103,8 @@ fn check_roles(
     false
 }
 
-/// Checks that the run has enough faults to meet a requirement.
+/// Checks that the run has enough faults to meet a requirement, which demands that `at_least` so many
+/// faults hit a certain kind of node, possibly `while` the cluster is in a certain state.
 fn check_counts(
     problems: &mut Problems,
     path: &Path,
@@ -113,6 +114,7 @@ fn check_counts(
 ) {
     let message = format!("`{required}` can never be reached");
 
+    // An upper bound: all repetitions and draws of the faults that could hit such a node.
     let fitting = count_fitting_faults(run, required, duration);
     if fitting < required.at_least {
         let problem = problems.add(path.key("at_least"), message.as_str());
@@ -127,6 +129,7 @@ fn check_counts(
         }
     }
 
+    // In these two states, another fault is active, or the cluster still recovers from one.
     let needs_another =
         matches!(required.cluster, Some(ClusterState::OtherFault | ClusterState::Recovering));
     if needs_another && schedule::count_faults(run, duration) < 2 {

@@ -24,6 +24,7 @@ pub(super) fn check(
 ) {
     for (index, spec) in run.faults.iter().enumerate() {
         let path = run_path.key("faults").index(index).key(spec.fault.kind());
+        // Some faults may also name a sidecar or a service, whose numbers follow those of the nodes.
         check_parameters(problems, &path, spec, last_selectable(spec, target, description));
         check_before(problems, &path, spec);
         check_labels(problems, &path, spec, run);
@@ -401,12 +402,14 @@ fn check_time_limit(problems: &mut Problems, path: &Path, schedule: &Schedule) {
     }
 }
 
-/// Checks `when` and `until`.
+/// Checks the conditions on which a fault begins (`when`) and ends (`until`).
 pub(super) fn check_conditions(problems: &mut Problems, path: &Path, spec: &FaultSpec, nodes: u16) {
     if let Some(when) = &spec.schedule.when {
         let path = path.key("when");
         check_condition(problems, &path, when, nodes);
 
+        // These refer to the fault's victims, or to the time since it began. A `trigger` that begins a
+        // fault is written beside `when`, as a key of the fault itself.
         let only_for_until = [
             ("acknowledged_by_victim", when.acknowledged_by_victim.is_some()),
             ("other_leader", when.other_leader),
@@ -444,8 +447,10 @@ fn check_condition(problems: &mut Problems, path: &Path, condition: &Condition, 
             .help("say what must become true, or remove the condition");
     }
 
+    // Only `until` may have a trigger. The caller reports one in `when`.
     if let Some(trigger) = &condition.trigger {
         problems.add_under(&path.key("trigger"), trigger.problems(nodes));
+        // An event such as `file-sync` stands for a system call, and can only begin a fault.
         if trigger.event.call().is_some() {
             problems
                 .add(path.key("trigger"), "a system call cannot end a fault")

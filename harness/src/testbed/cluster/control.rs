@@ -47,14 +47,18 @@ impl Testbed for Cluster {
                 let _guard = self.activity.read().await;
                 self.signal(node, Signal::Resume).await?;
             }
+            // `Start` does not wait until the node is ready. `Restart` is `Start` and then `AwaitReady`.
             NodeChange::Start => self.start_node(node).await?,
             NodeChange::AwaitReady => self.await_restart(node).await?,
             NodeChange::Restart => self.restart(node).await?,
+            // Get a spare or a removed member ready to be added to the cluster.
             NodeChange::Join => self.join(node).await?,
+            // Until `Revive`, an exit of the node is blamed on the fault, and does not count as a crash.
             NodeChange::ExpectExit => {
                 let pid = self.process(node).await.map(|process| process.pid);
                 self.exits.expected().begin(node, pid);
             }
+            // Start the node if it has exited, and wait until it is ready.
             NodeChange::Revive => self.revive(node).await?,
             NodeChange::Install(program) => self.install(node, program),
             NodeChange::Data(change) => self.change_data(node, change).await?,
@@ -343,7 +347,7 @@ impl Cluster {
     /// A node that keeps running is only recorded. It is an error if the node exits, but leaves a sidecar
     /// or a process that still serves.
     async fn terminate(&self, node: NodeId) -> anyhow::Result<()> {
-        // This includes the wait.
+        // This also waits for the exits, at most for the stop timeout.
         self.signal(node, Signal::Terminate).await?;
         let has_exited = self.exit(node).await.is_some();
         if !has_exited {
@@ -353,6 +357,7 @@ impl Cluster {
         }
 
         let signal = self.target.description().launch.stop.as_deref().unwrap_or("SIGTERM");
+        // The list begins with the node itself, which has exited and so passes.
         for sidecar in self.with_sidecars(node) {
             ensure!(
                 self.exit(sidecar).await.is_some(),

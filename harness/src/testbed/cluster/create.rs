@@ -155,6 +155,8 @@ impl Parts {
         }
 
         let topology = self.with_driver(topology).await?;
+        // A proxy must listen only while the port behind it is open, so that a dead node refuses
+        // connections.
         let ports: Vec<_> =
             topology.nodes.keys().flat_map(|node| topology.ports_of(*node)).collect();
         self.proxies.follow_ports(&ports)?;

@@ -131,7 +131,9 @@ impl Agent {
         })
     }
 
-    /// Carries out a call, and returns the processes of the node as they were before it.
+    /// Carries out a call of the harness on the processes in a node's container, and returns them as they
+    /// were before it. `Observe` only asks for them. `Adopt` follows each start of the container, and first
+    /// takes its new main process as the node's.
     fn control_processes(&mut self, call: ProcessCall) -> anyhow::Result<NodeProcesses> {
         let table = ProcessTable::read();
         if let ProcessCall::Adopt = call {
@@ -146,6 +148,7 @@ impl Agent {
                     send_signal(process.pid, number)?;
                 }
             }
+            // `sample` selects a part of the processes, by their IDs.
             ProcessCall::PauseSome(sample) => {
                 for process in processes.all.iter().filter(|process| sample.contains(process.pid)) {
                     send_signal(process.pid, Signal::SIGSTOP as i32)?;

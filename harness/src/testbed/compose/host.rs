@@ -119,7 +119,8 @@ async fn value_of<T: Clone>(channel: &watch::Sender<Option<T>>, within: Duration
 }
 
 impl ComposeHost {
-    /// Derives the project and starts its agents. The first [`Host::start`] starts all services.
+    /// Derives the run's own Compose project from the user's, and starts its *agents*: containers that run
+    /// this program beside the services. The services start only with the first [`Host::start`].
     pub(crate) async fn create(
         target: Arc<Target>,
         topology: Arc<Topology>,
@@ -135,6 +136,7 @@ impl ComposeHost {
         // Other users must not read the derived Compose file, which may contain secrets.
         let mode = std::fs::Permissions::from_mode(0o700);
         let private = tempfile::Builder::new().prefix("splitbrain-").permissions(mode).tempdir()?;
+        // A process that removes the project and this directory at `finish`, or when the harness is killed.
         let cleanup = Cleanup::start(&plan.creator, private.path())?;
 
         let StartedProject { agents, others } = match plan.start(private.path(), &topology).await {

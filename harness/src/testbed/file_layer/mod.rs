@@ -154,11 +154,14 @@ fn serve(arguments: &DiskArgs) -> Result<()> {
     }
 
     let disk = Arc::new(open_disk(&arguments.orders, &arguments.data)?);
+    // With `absent`, the data directory seems not to exist until the store creates it, because a store may
+    // take an existing one for initialized.
     let root = Arc::new(Root::new(arguments.data.clone(), !arguments.absent));
     // The harness intercepts the system calls that FUSE lacks, and forwards them to this server.
     forwarded::serve(&arguments.orders, disk.clone(), root.clone())
         .context("cannot listen for forwarded calls")?;
     let files = FuseMT::new(PassThrough::new(disk.clone(), root), THREADS);
+    // Make old unsynced changes durable from time to time, as the kernel's writeback does.
     thread::spawn(move || write_back(&disk));
 
     let fuse = io::stdin().as_fd().try_clone_to_owned()?;

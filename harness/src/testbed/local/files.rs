@@ -104,9 +104,11 @@ impl LocalFiles {
         }
     }
 
-    /// Changes a node's data directory, or one of its copies.
+    /// Changes a node's data directory (`Live`), or one of its copies. `Older` is the copy that a rollback
+    /// restores, and `Undamaged` the one from just before a fault damaged the data.
     fn apply(&self, node: NodeId, change: DataChange) -> anyhow::Result<()> {
         let live = self.data(node, DataDir::Live);
+        // These are the changes of the live data, and the copy that precedes damage to it.
         if change.needs_node_down() {
             // This fails if `data` is a symbolic link, through which the change could hit other files.
             if let Err(error) = if_found(self.0.open_node(node).and_then(|dir| dir.dir("data"))) {

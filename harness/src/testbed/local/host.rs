@@ -293,6 +293,7 @@ impl LocalHost {
             && let Some(program) = command.first_mut()
         {
             let path = match replacement {
+                // The description's own program again, but from its copy in the run directory.
                 Replacement::Copy => absolute(run.copy_of_program())?,
                 Replacement::File(path) => absolute(path)?,
             };

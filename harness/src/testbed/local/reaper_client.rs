@@ -114,7 +114,8 @@ impl Connection {
 impl Observer<ReaperCall> for Arc<Reported> {
     type Report = Report;
 
-    /// Updates the known state of the processes from a report of the reaper.
+    /// Updates the known state of the processes from a report of the reaper, the process that starts and
+    /// supervises them.
     fn report(
         &mut self,
         _: &Arc<Channel<ReaperCall>>,
@@ -129,18 +130,22 @@ impl Observer<ReaperCall> for Arc<Reported> {
             Report::Stopped { pid } => self.update(pid, |state| state.stopped = true),
             Report::Continued { pid } => self.update(pid, |state| state.stopped = false),
             Report::Exited { pid, status, asked } => {
-                // A process that the reaper has started leads its own process group.
+                // A process that the reaper has started leads its own process group, so `pid` names both.
+                // `asked` means that a signal from the reaper explains the status.
                 self.announce_exit(pid, pid, status, exit_cause(status, asked));
                 self.update(pid, |state| state.exit = Some(status));
             }
+            // Another process of the group has crashed after its parent had exited.
             Report::Crashed { pid: group, member, status } => {
                 self.announce_exit(group, member, status, ExitCause::Crash)
             }
+            // Unlike `Exited`, this means that the whole process group has exited.
             Report::Gone { pid } => {
                 if let Some(process) = self.processes.lock().remove(&pid) {
                     process.state.send_modify(|state| state.gone = true);
                 }
             }
+            // No child is left, and the reaper exits.
             Report::Empty => self.is_empty.store(true, Ordering::SeqCst),
         }
         Ok(())

@@ -91,6 +91,7 @@ impl Workers {
             // Reading a worker's sockets is slow too. A server opens its port early, so a young worker is
             // checked at every survey, and an older one only now and then.
             let is_due = worker.age < YOUNG || worker.age.is_multiple_of(YOUNG);
+            // No check is needed of a known listener, or once the workers are a pool (see below).
             let is_settled = worker.listens || self.is_pool;
             if is_settled || !is_due {
                 continue;
@@ -104,7 +105,8 @@ impl Workers {
             worker.listens = held.iter().any(|socket| self.sockets.contains(socket));
         }
 
-        // Several workers that listen side by side are a pool, in which none counts as the server.
+        // Several workers that listen side by side are a pool, in which none counts as the server. A
+        // listener with a listening child does not count: it may be a supervisor that passed on its socket.
         self.is_pool |= self.innermost_listeners().len() > 1;
     }
 

@@ -254,8 +254,8 @@ impl Agent {
         }
     }
 
-    /// Executes a call. `bytes` carries the contents of a file beside the JSON: first those that came with
-    /// the call, and afterwards those that go with the answer.
+    /// Executes a call of the harness on this machine. `bytes` carries the contents of a file beside the
+    /// JSON: first those that came with the call, and afterwards those that go with the answer.
     async fn execute(self: &Arc<Self>, call: SshCall, bytes: &mut Vec<u8>) -> anyhow::Result<Json> {
         match call {
             // The run as a whole.
@@ -298,6 +298,7 @@ impl Agent {
             SshCall::Configure { node, name, is_private } => {
                 json(self.run()?.configure(node, &name, is_private, &std::mem::take(bytes)).await?)
             }
+            // The answer says whether the file exists.
             SshCall::Read(node, name) => {
                 let Some(contents) = self.run()?.read_file(node, &name)? else {
                     return json(false);
@@ -314,11 +315,12 @@ impl Agent {
             }
             SshCall::CopyLogs => json(self.run()?.copier.send_logs()?),
 
-            // Held system calls.
+            // System calls of nodes that are held at a breakpoint, each known by a number.
             SshCall::IsWaiting(number) => json(self.held_call(number)?.waiting.is_waiting()),
             SshCall::Fail(number, errno) => {
                 json(self.held_call(number)?.waiting.fail(Errno::from_raw(errno)))
             }
+            // Dropping a held call lets it continue.
             SshCall::Release(number) => json(self.held.lock().remove(&number).is_some()),
         }
     }

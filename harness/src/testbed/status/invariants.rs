@@ -123,7 +123,8 @@ impl InvariantTracker {
 
         let state = match self.claims.get(&group) {
             Some(claim) if claim.epoch == epoch => {
-                // The previous poll has no replicas if it got no answer.
+                // The same claim again. That confirms a `New` one at once, and a `Raised` one after a time
+                // that restarts if a poll gets no answer. Such a poll leaves `previous` empty.
                 let follows_silence = self.previous.is_empty();
                 let state = claim.repeated(asked, follows_silence);
                 let is_newly_confirmed =
@@ -134,7 +135,7 @@ impl InvariantTracker {
                 state
             }
             // A leader that raises its epoch may only have heard of its successor, and not yet stepped
-            // down. Such a claim must last for `STEP_DOWN_TIME` to be confirmed.
+            // down. Such a claim must last for `STEP_DOWN_TIME`; `None` says that this has not begun.
             Some(claim) if claim.epoch < epoch => ClaimState::Raised(None),
             _ => ClaimState::New,
         };

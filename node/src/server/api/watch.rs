@@ -61,7 +61,8 @@ pub(super) async fn watch(
         let (answer, source) = submit(&shared, &headers, request).await?;
 
         let answer = match answer {
-            // The node no longer has all changes from this revision on.
+            // The node no longer has all changes from this revision on. A bug seeded for tests, off
+            // otherwise, hides that from the client.
             Answer::Changes { oldest, .. }
                 if from < oldest && !shared.model.bugs().has(Bug::WatchIgnoresCompaction) =>
             {

@@ -34,7 +34,8 @@ impl Predictions {
 }
 
 impl EventualSettings {
-    /// The anomalies that a cluster of this size may show, compared with a linearizable store.
+    /// The anomalies that a cluster of this size may show, compared with a linearizable store. Each comes
+    /// with the kind of fault that it needs; `Cause::Concurrency` means none.
     pub fn predict(&self, nodes: u16) -> Vec<(Cause, Prediction)> {
         let mut found = Predictions::default();
         self.predict_conflicts(&mut found);
@@ -49,7 +50,8 @@ impl EventualSettings {
         }
 
         if let Some(grace) = self.tombstone_grace {
-            // In a ring, a delete passes through every node.
+            // How long a delete can take to reach all nodes without a fault. In a ring, it passes through
+            // every node.
             let usual_lag = self.feed_interval * nodes.into() + self.failure_timeout;
             found.add(
                 Anomaly::Resurrected,
@@ -173,6 +175,8 @@ impl EventualSettings {
              read found on another replica stays",
         );
 
+        // `Cause::Clock` includes outages, but no lost disk. An anomaly that needs both a wrong clock and
+        // a lost disk is not listed.
         if self.timestamps == Timestamps::Wall && cause != Cause::LostDisk {
             found.add(
                 Anomaly::LostWrite,

@@ -51,8 +51,10 @@ impl Follower {
     }
 
     /// Raft's `AppendEntries`: stores the entries that follow `prev`, and responds. `round` numbers the
-    /// leader's heartbeats, and `committed` is its commit index. `confirmed` is a round that this node had
-    /// answered before a majority confirmed the leader again.
+    /// leader's heartbeats, and `committed` is its commit index.
+    ///
+    /// `confirmed` is an earlier round: after this node had answered it, a majority confirmed the leader.
+    /// So `committed` covers every write that was acknowledged before that round arrived here.
     fn on_append(
         &mut self,
         cx: &mut Context,
@@ -69,6 +71,8 @@ impl Follower {
             return self.send_mismatch(cx, round, prev.index, hint);
         }
 
+        // There is no response if the log is full, or if the entries would replace committed ones that
+        // the settings promise to keep.
         let Some(matched) = self.store(cx, prev, entries) else { return };
         if !cx.barrier.is_flushed(cx.barrier.newest()) {
             // The entries wait for the disk, but the heartbeat response need not.
@@ -126,6 +130,8 @@ impl Follower {
 
         self.relay(cx);
 
+        // A bug seeded for tests, off otherwise: entries that may differ from the leader's are committed
+        // too.
         if cx.has_bug(Bug::CommitUnmatched) {
             cx.commit_as_follower(committed.min(cx.log.last_index()));
         }

@@ -53,6 +53,7 @@ impl Leader {
             return Err(busy(format!("{learner} is being added and has not caught up")));
         }
 
+        // A bug seeded for tests, off otherwise: the remaining checks are skipped.
         if cx.has_bug(Bug::ChangeTwiceAtOnce) {
             return Ok(next);
         }

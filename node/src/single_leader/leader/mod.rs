@@ -77,6 +77,7 @@ pub(crate) struct Leader {
 impl Leader {
     /// Takes over as leader `id`, and records that in the hard state.
     pub(crate) fn new(cx: &mut Context, id: LeaderId) -> Self {
+        // Applies the committed entries or, with `promote-by=applied`, drops all that are not applied.
         cx.prepare_log_for_leading(id);
         cx.write_hard(cx.hard.recognize(id));
         cx.counters.elections_won += 1;
@@ -84,6 +85,7 @@ impl Leader {
 
         let last = cx.log.last_index();
         let now = cx.now;
+        // Each follower is assumed to have the whole log, until it reports a mismatch.
         let progress = |node| Progress::up_to_date(last + 1, now, cx.membership.is_voter(node));
 
         Leader {
@@ -204,6 +206,7 @@ impl Leader {
     /// Runs the timers. An error is the reason why the leader must step down.
     pub(crate) fn tick(&mut self, cx: &mut Context) -> Result<(), &'static str> {
         let now = cx.now;
+        // It has heard a later leader, and the delay of the switch `demote` is over.
         if self.demote_at.is_some_and(|at| now >= at) {
             return Err("steps down for a later leader");
         }
@@ -215,8 +218,10 @@ impl Leader {
         if was_paused {
             self.postpone_fallback(now);
         }
+        // Semi-synchronous replication becomes asynchronous if a write has waited too long for followers.
         self.check_fallback(cx);
 
+        // The lock of a client expires through a log entry, so that all nodes agree on it.
         while let Some(expiry) = self.locks.take_expired(now) {
             self.append(cx, &Command::Lock(expiry).into());
         }
@@ -304,9 +309,13 @@ impl Leader {
         {
             write.token = None;
         }
+        // Depending on `log-format`, a statement such as `set k = now()` is evaluated here, once for all
+        // nodes.
         change.command = in_log_format(cx, change.command);
 
         let id = self.append(cx, &change);
+        // A bug seeded for tests, off otherwise: the answer to a compare-and-set is computed now, not
+        // when its entry is applied.
         if cx.has_bug(Bug::CompareBeforeReplication) {
             cx.answer_early(id, &change);
         }

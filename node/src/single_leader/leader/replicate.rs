@@ -106,11 +106,14 @@ impl Leader {
         self.on_reported_position(cx, from, response);
     }
 
-    /// Handles what a response says about the follower's log, or about its part of a snapshot.
+    /// Handles what a response says about the follower's log, or about its part of a snapshot. The
+    /// follower has the entries up to `upto` on disk (`Matched`), in memory (`Received`) or in its state
+    /// (`Applied`). That counts only if `upto` is an entry that this leader has too.
     fn on_reported_position(&mut self, cx: &mut Context, from: NodeId, message: Message) {
         let progress = self.progress(from);
         match message {
             Message::Matched { upto, .. } => self.on_matched(cx, from, upto),
+            // Ignored while the leader searches for the last shared entry, or sends a snapshot.
             Message::Received { upto, .. }
                 if cx.log.contains(upto) && progress.is_replicating() =>
             {

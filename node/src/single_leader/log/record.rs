@@ -139,7 +139,7 @@ impl RecoveredState {
 
     /// Rebuilds the state of a node from its snapshot and the records of its log. With `purged`, earlier
     /// records were deleted, so the first entry can have any index. Fails on a gap between entries, or if
-    /// the log lacks the last entry of a snapshot that the node took itself.
+    /// the log lacks the last entry of the snapshot, unless `saved.received` allows that.
     pub(crate) fn replay(
         saved: Saved,
         purged: bool,
@@ -156,7 +156,8 @@ impl RecoveredState {
         if log.contains(last) || log.base() == purged_id(last.index) {
             log.compact(last);
         } else if received {
-            // The node crashed between saving a snapshot from its leader and resetting the log.
+            // The node crashed between saving a snapshot from its leader and resetting the log, or it has
+            // lost the end of a log that is not always synced.
             log = Log::starting_after(last);
             needs_reset = true;
         } else {

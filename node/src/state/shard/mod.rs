@@ -192,6 +192,8 @@ impl Shard {
         is_full: bool,
     ) -> Answer {
         match command {
+            // A move: the source starts it, and the target installs the keys in chunks. Then the source
+            // drops its own copy, or cancels the move if the target has refused it.
             ShardCommand::Move { range, to, freezes } => self.start_move(index, range, to, freezes),
             ShardCommand::Install { source, number, range, entries, is_last } => {
                 let installation = Installation { source, number, range, entries, is_last };
@@ -206,6 +208,9 @@ impl Shard {
                 Answer::Written
             }
 
+            // Two-phase commit: every participant prepares. One of them, the anchor, commits with
+            // `Decide`, which also records the decision. The others get `Commit`, and then the anchor can
+            // `Forget` it.
             ShardCommand::Prepare { id, anchor, scope } => {
                 self.prepare(values, index, id, Prepared { anchor, scope })
             }

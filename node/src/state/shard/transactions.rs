@@ -71,6 +71,7 @@ impl Shard {
         }
 
         let is_full = self.prepared.len() + self.decisions.len() >= TRANSACTIONS_MAX;
+        // A listing reads all keys with a prefix, so it conflicts with a prepared write to any of them.
         let lists_locked_key =
             scope.listing.iter().any(|listing| self.is_prefix_locked(&listing.prefix));
         if is_full || lists_locked_key || self.must_yield(scope) {

@@ -410,13 +410,14 @@ impl Log {
             return Ok(());
         }
 
-        // Recovery relies on all earlier frames being durable.
+        // With `fsync=always`, recovery relies on all earlier frames being durable. With another policy,
+        // this call may sync nothing.
         self.sync()?;
 
         // A frame never spans segments.
         while self.frame.len() as u64 > self.active.bytes - self.end {
             self.change_segment().map_err(|error| self.fail("continue in the next", error))?;
-            // The seeded bug discards the frame.
+            // A bug seeded for tests, off otherwise: the frame is discarded.
             if self.options.bugs.has(Bug::LoseEntryAtSegmentEnd) {
                 frame::begin(&mut self.frame);
                 return Ok(());
@@ -449,7 +450,8 @@ impl Log {
         };
 
         if self.is_loose && matches!(self.options.fsync, Fsync::Interval(_)) {
-            // The old segment has unsynced frames, and later syncs cover only the new one.
+            // The old segment has unsynced frames, and later syncs cover only the new one. With `Always`,
+            // the caller has just synced them, and with `Never` they stay unsynced.
             self.active.sync()?;
             self.is_loose = false;
         }

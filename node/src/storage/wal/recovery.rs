@@ -96,7 +96,8 @@ pub(super) fn recover(
     let mut recovered = summarize(records, torn.as_ref(), purged);
     let Some(ActiveSegment { segment, end }) = active else { return Ok((None, recovered)) };
 
-    // If later segments are set aside, none of them remains as the next one.
+    // `loose` is what was written behind the torn tail before that was synced. If it includes later
+    // segments, none of them remains as the `next` one, the blank segment that is prepared in advance.
     let next = if loose.segments.is_empty() { next } else { None };
     recovered.loose = loose.set_aside(disk, dir, &segment.path, end)?;
     repair_tail(&segment, last_frame.as_ref(), torn.as_ref())?;
@@ -321,6 +322,7 @@ impl Scan {
             let place = FramePosition { segment: segment.number, offset: at as u64 };
             let frame = match frame::parse(&bytes[at..], place) {
                 Ok(frame) => frame,
+                // A bug seeded for tests, off otherwise: a damaged frame is accepted.
                 Err(FrameDefect::Checksum { .. }) if self.bugs.has(Bug::SkipChecksum) => {
                     frame::parse_unchecked(&bytes[at..])
                 }

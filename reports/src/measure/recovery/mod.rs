@@ -316,12 +316,13 @@ fn bounded(service: Service, operations: &[&Operation], last_write: Micros) -> S
 }
 
 /// Measures the outage that a fault caused among some operations: the longest gap between successful
-/// writes in which a write failed or was slow. If the writes end in such a gap, its length is only known
-/// to have a lower bound.
+/// writes in which a write failed or was slow. Gaps shorter than [`STRETCH_MIN`] are normal and do not
+/// count. If the writes end in a gap, the result is that gap, of which only a lower bound is known.
 fn service_of(operations: &[&Operation], fault: &FaultRecord) -> Service {
     let Some(in_force) = fault.in_force else { return Service::NoFault };
     let healed = fault.ended().unwrap_or(Micros(u64::MAX));
-    // A gap that begins later than this no longer belongs to the fault.
+    // A gap that begins just after the heal still belongs to the fault: a node that rejoins can make the
+    // leader step down.
     let last_gap_start = Micros(healed.0.saturating_add(HEALING.0));
 
     let writes: Vec<&Operation> =
@@ -381,13 +382,16 @@ pub fn recovery(
     let end_of_run = events.iter().map(|record| record.us).max().unwrap_or(healed);
     let others: Vec<&FaultRecord> = faults.iter().filter(|other| other.id != fault.id).collect();
 
+    // Durations count from the end of TCP's backoff after the heal, since the store cannot recover sooner.
     let mut tally = RecoveryTally::new(end_of_backoff(faults, fault, healed));
     for node in NodeId::first(nodes) {
         let catch_up = match caught_up.get(&node) {
             Some(at) => CatchUp::At(*at),
+            // If no node at all was seen to catch up, the target is taken not to report its positions.
             None if caught_up.is_empty() => CatchUp::NotReported,
             None => CatchUp::NotUntil(end_of_run),
         };
+        // If nothing is known about one node, the time until all had recovered is unknown too.
         let Some(seen) = node_recovery(load, node, healed, catch_up) else {
             return Recovery::NotObserved;
         };
@@ -561,8 +565,10 @@ enum NodeRecovery {
 }
 
 /// Determines when, after the heal, a node had both answered a client and caught up with the committed
-/// data. If the target does not report the latter, the answer is enough. Returns `None` if nothing is
-/// known: there is no such report, and no client asked the node.
+/// data. If the target does not report the latter, the answer is enough. A node that did not recover is
+/// `Missing`, with the last time at which that was observed.
+///
+/// Returns `None` if there is no such report, and no client asked the node after the heal.
 fn node_recovery(
     load: &[Operation],
     node: NodeId,
@@ -579,9 +585,10 @@ fn node_recovery(
             Some(at) => Some(NodeRecovery::Recovered(at)),
             None => last_sent.map(NodeRecovery::Missing),
         },
+        // It had not caught up by the end of the run, so its answers do not matter.
         CatchUp::NotUntil(end) => Some(NodeRecovery::Missing(end)),
         CatchUp::At(caught_up) => {
-            // Once a node has caught up, a refusal counts too: the followers of some stores always refuse.
+            // If a node caught up, a refusal counts as an answer: in some stores, followers always refuse.
             let refused = asked.filter(|op| op.outcome.is_refusal()).map(ended_at);
             let answered = served.or_else(|| refused.filter(|at| *at >= healed).min());
             Some(match (answered, last_sent) {

@@ -67,6 +67,7 @@ impl<S: Clone + PartialEq> Excerpt<S> {
         budget: Budget<'_>,
     ) -> Option<Self> {
         let refused = first_impossible(model, calls, stuck, budget)?;
+        // Go on with the history as it was when the refused call ended.
         let calls = truncated::<M>(calls, calls[refused].ended?);
 
         // Find an order that explains all other answers, by treating the refused call as unanswered.

@@ -245,7 +245,8 @@ fn to_operation(call: &Recorded) -> Result<Operation, String> {
     })
 }
 
-/// Translates a request of the public API to the operation that the checkers know.
+/// Translates a request of the public API to the operation that the checkers know. Fails for a transaction
+/// with a step other than a read, a write, a delete, an append or a read of a list.
 fn to_op(request: &Request) -> Result<Op, String> {
     let consistency = Consistency::Linearizable;
     // Each element of a set is stored as the key `SET/ELEMENT`. Slashes in the name are escaped, or the
@@ -272,6 +273,7 @@ fn to_op(request: &Request) -> Result<Op, String> {
             value: Value::number(*value),
         },
         Request::ReadSet { key } => Op::List { prefix: Key::new(prefix(key)), consistency },
+        // Not `Op::Increment`, whose reply must have the new sum.
         Request::Increment { key } => Op::Add { key: Key::new(key), by: 1 },
         Request::Transaction(steps) => {
             Op::transaction(steps.iter().map(step).collect::<Result<_, _>>()?)

@@ -42,7 +42,8 @@ pub(super) fn check_either(history: &History) -> Option<Judgement> {
 }
 
 /// Checks that every read of all accounts has the opening total, and only balances that the transfers
-/// allow. With `is_solvent`, no balance may be negative or `nil` either.
+/// allow. With `is_solvent`, no balance may be negative or `nil` either. The *opening* is the transaction
+/// that creates the accounts. Several clients may try it, all with the same balances; only one may succeed.
 fn judge(history: &History, is_solvent: bool) -> Judgement {
     if let Some(unknown) = unjudged(NAME, history) {
         return unknown;
@@ -152,7 +153,8 @@ impl<'h> TotalChecker<'h> {
         }
 
         // A read that finds no balance may just be stale, and show the state before the accounts were
-        // opened.
+        // opened. That is wrong only in an imported history, whose accounts exist from the start, and
+        // for a final read that began when they were known to exist.
         let found_no_balance = read.absent == read.accounts;
         if found_no_balance && !self.must_find_accounts(operation) {
             return;
@@ -162,8 +164,8 @@ impl<'h> TotalChecker<'h> {
         }
         self.reads += 1;
 
-        // A solvent bank has stricter rules: exactly the opened accounts have a balance, and none is
-        // negative.
+        // A solvent bank has stricter rules: no account lacks a balance (`absent`), there is none besides
+        // the opened ones (`unknown`), and no balance is negative.
         let proof = self.compare_with_opening(operation, read);
         let accounts_differ = proof.absent + proof.unknown > 0;
         if proof.sum != self.opening.total
@@ -261,6 +263,8 @@ fn find_impossible_balance(
 ) -> Option<(OperationId, ImpossibleBalance)> {
     let mut balances = PossibleBalances::new(history, opening)?;
     // An imported history has no real opening: its initial balances were taken from its first read.
+    // They may or may not include the transfers before that read, so `start_from_read` widens the ranges.
+    // Without such a read there is nothing to check.
     if history.operation(opening).client == ClientId::INITIAL {
         let reads = history.operations.iter().filter(|operation| totals(operation).is_some());
         let first_read = reads.min_by_key(|read| read.ended())?;
@@ -277,6 +281,7 @@ fn find_impossible_balance(
         latest_end = latest_end.max(operation.ended().unwrap_or(SEQ_MAX));
         balances.include_transfers_before(latest_end);
 
+        // `side` has the steps that ran: one branch if the conditions held, and else the other.
         if let Some(balance) = balances.find_impossible(transaction.side(*succeeded), results) {
             return Some((operation.id, balance));
         }

@@ -121,9 +121,11 @@ fn judge_by_rule(history: &History, level: Level, budget: Budget<'_>) -> Judgeme
         }
         // A compare-and-set that failed with a mismatch says nothing about the order of writes.
         (Rule::WriteOrder, _) => judge_by_dependencies(&without_mismatches(history), level, budget),
+        // k-atomicity: a read may return any of the last `versions` writes.
         (Rule::Atomicity, Some(Bound::Versions(versions))) => {
             k_atomicity::check(history, versions, budget)
         }
+        // Linearizable, except that a read may be stale by `age`, or without a bound by any time.
         (Rule::Stale, Some(Bound::Age(age))) => bounded::check(name, history, Some(age), budget),
         (Rule::Stale, _) => bounded::check(name, history, None, budget),
         (Rule::Linearizable, _) if !has_transactions(history) => {
@@ -345,8 +347,8 @@ pub fn summarize_run(
     Some(if is_lost { LevelSummary::for_lost_write() } else { summary })
 }
 
-/// Determines which levels a history of registers or lists keeps and breaks; `None` for other
-/// histories, and for truncated ones. `judgements` must come from the checkers of the strongest level.
+/// Determines which levels a history of registers or lists keeps and breaks. Returns `None` for other,
+/// empty or truncated histories, and if none of `judgements` is from a checker of the strongest level.
 /// `analysis` is that of the history's transactions, if the caller has one already.
 pub(crate) fn summarize_with<'h>(
     history: &'h History,
@@ -385,7 +387,8 @@ pub(crate) fn summarize_with<'h>(
     analysis.lower_budget();
 
     // Without transactions the strongest level is linearizability. The counterexample of its checker
-    // explains a violation faster than the graph of the whole history does.
+    // explains a violation faster than the graph of the whole history does. Given that `proof`,
+    // `decide_levels` looks for no cycle at that level.
     let proof = match strongest.scope {
         Scope::Operations => explain_non_linearizable(history, judgements),
         _ => None,
@@ -464,8 +467,8 @@ fn decide_levels(
     statuses
 }
 
-/// Names the strongest levels that hold and the weakest that do not. `proof` explains a violation of
-/// the level `strongest`.
+/// Names the strongest levels that hold, the weakest that do not, and all undecided (`open`) ones. `proof`
+/// explains a violation of the level `strongest`.
 fn summarize_statuses(
     statuses: &[LevelStatus],
     analysis: &Analysis<'_>,
@@ -492,6 +495,7 @@ fn summarize_statuses(
         },
         _ => String::new(),
     };
+    // Levels can stay undecided because some reads do not identify their writer; `ambiguity` says why.
     let why_open = if open.is_empty() { None } else { analysis.ambiguity().map(str::to_string) };
 
     LevelSummary { proven, broken, why, open, why_open }

@@ -20,8 +20,8 @@ pub(super) const NAME: &str = "insertion-order";
 /// Checks that no read of a set has an element without those that were inserted before it. Each set is
 /// judged by itself, at the level `consistent-prefix`.
 ///
-/// Takes the same time as `linearizable`. The key of an [`Op::Write`] is the set's name followed by the
-/// element, and the prefix of an [`Op::List`] is the name.
+/// An insert is an [`Op::Write`] whose key is the set's name followed by the element, and a read is an
+/// [`Op::List`] whose prefix is the name. Takes as long as checking the sets for linearizability.
 pub fn check(history: &History, budget: Budget<'_>) -> Judgement {
     if let Some(unknown) = unjudged(NAME, history) {
         return unknown;
@@ -42,6 +42,7 @@ pub fn check(history: &History, budget: Budget<'_>) -> Judgement {
         counted(sets.len() as u64, "set")
     );
 
+    // Start with a pass. `merge` replaces the verdict and the summary if a set fails or is undecided.
     let mut total = Judgement { verdict: Verdict::Pass, ..Judgement::unknown(NAME, summary) };
     for (name, operations) in &sets {
         merge(&mut total, judge(history, operations, budget), name);

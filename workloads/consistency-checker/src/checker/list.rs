@@ -184,7 +184,8 @@ pub(super) fn lists(history: &History) -> Result<Vec<List<'_>>, String> {
     }
 }
 
-/// Collects the lists of the selected keys. Fails if one of them was deleted.
+/// Collects the appends and the non-local reads of each selected key. Fails if such a key may have been
+/// deleted, because the checks assume that a list only grows.
 fn all_lists<'h>(
     operations: impl Iterator<Item = &'h Operation>,
     is_selected: impl Fn(&Key) -> bool,
@@ -431,6 +432,7 @@ impl ListChecker<'_, '_> {
         let mut seen: FxHashSet<Value> = FxHashSet::default();
         let mut is_valid = true;
 
+        // The 0 in each report is the span of its proof in events, which only serves to sort the anomalies.
         for value in read.values.iter().copied() {
             let is_repeated = !seen.insert(value);
             match self.list.appends.get(&value).copied() {
@@ -611,6 +613,7 @@ fn sentence(history: &History, violation: ListViolation) -> String {
     match violation {
         ListViolation::Duplicate { read, value, by } => {
             let append = by.map(|by| format!("{}; ", describe(by))).unwrap_or_default();
+            // `Some` if the append `by` was sent several times under one idempotency key.
             let retries = by.and_then(|by| describe_retries(history, by));
             let once = retries.unwrap_or_else(|| "it was appended once".to_string());
             format!("{append}{}, which includes {value} twice, although {once}.", saw(read))
@@ -641,6 +644,7 @@ fn sentence(history: &History, violation: ListViolation) -> String {
             saw(earlier),
             saw(read)
         ),
+        // `first` and `second` name the order in the list. They were appended the other way round.
         ListViolation::OutOfOrder { first, second, read } => format!(
             "{}; only then {}; but {}, with {} before {}.",
             describe(second.by),

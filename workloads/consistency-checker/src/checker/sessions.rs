@@ -56,15 +56,17 @@ fn judge(
     expect_sequential(history)?;
     let writes = writes_by_value(history)?;
 
-    // A guarantee that is judged by itself does not depend on real time, and local reads must keep it
-    // like any others.
+    // If all three are judged, a read must not end before its write begins, and the local reads of a
+    // client form a session of their own, because their node need not have its writes. A guarantee that is
+    // judged by itself does not depend on real time, and local reads must keep it like any others.
     let uses_real_time = only.is_none();
     let are_local_apart = only.is_none();
 
     let mut findings = Findings::new();
     find_unwritten(history, &writes, uses_real_time, &mut findings);
 
-    // The checker of transactions finds the reads that missed a write. Each read is reported only once.
+    // The checker of transactions finds the reads that missed a write. Each read is reported only once,
+    // so `as_sessions` hides from it those that are reported already.
     let mut reported: FxHashSet<OperationId> = findings.iter().map(|found| found.culprit).collect();
     let sessions = as_sessions(history, &reported, are_local_apart);
     let analysis = Analysis::parse(&sessions, budget)?;
@@ -224,9 +226,12 @@ fn writes_by_value(history: &History) -> Result<FxHashMap<(&Key, Value), &Operat
     Ok(writes)
 }
 
-/// Builds the anomaly of a wrong read. A read of a value that was never written has no proof. For a future
-/// read, `proof.write` is the write that it saw. Otherwise it is one that the read missed, and
-/// `proof.older` is the write that it returned instead, unless it found the key absent.
+/// Builds the anomaly of a wrong read. The proof depends on what is wrong:
+///
+/// - The value was never written: there is no proof.
+/// - It was written only later (`FutureRead`): `proof.write` is that write.
+/// - The read missed the write `proof.write`: it returned the write `proof.older` instead, or found the
+///   key absent if that is `None`.
 fn explain(history: &History, candidate: &Candidate<Option<MissedWrite>>) -> Anomaly {
     let read = history.operation(candidate.culprit);
     let key = read.op.key();

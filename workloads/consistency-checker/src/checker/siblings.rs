@@ -65,7 +65,8 @@ fn values(read: &Operation) -> impl Iterator<Item = Value> {
     siblings.into_iter().flatten().copied()
 }
 
-/// Checks that reads return only values of writes that had begun and did not fail.
+/// Checks that reads return only values of writes that had begun and did not fail. A read can return
+/// several values, *siblings*, because the store keeps all concurrent writes of a key.
 pub fn check_reads(history: &History) -> Judgement {
     if let Some(unknown) = unjudged(NAME, history) {
         return unknown;

@@ -101,8 +101,9 @@ impl Model for Queue {
                 after.remove(self.dequeue_position(held, element)?);
             }
 
-            // A dequeue of unknown outcome removes the head of a FIFO queue. From an unordered queue, it
-            // removes the element that its input names.
+            // A dequeue of unknown outcome removes the head of a FIFO queue. In an unordered queue it could
+            // remove any element, but a step has only one result. So its input must name the element, and
+            // without one the call is rejected.
             (Input::Dequeue(_), None) if self.order == Order::FirstIn => {
                 if !held.is_empty() {
                     after.remove(0);

@@ -111,10 +111,13 @@ impl Model for Register {
 
         match (observer.action, output) {
             (Action::Read, Some(Output::Held(value))) => *value == written,
+            // `value` is the previous value that the store reported. It differs from `expect` only in a
+            // wrong answer, and then the writes of both count.
             (Action::CompareAndSet(expect, _), Some(Output::Swapped(value))) => {
                 written == expect || written == *value
             }
             (Action::CompareAndSet(..), Some(Output::Refused(value))) => *value == written,
+            // This refusal does not say which value it found, so any but the expected one explains it.
             (Action::CompareAndSet(expect, _), Some(Output::RefusedSilently)) => written != expect,
             // A compare-and-set of unknown outcome can take effect only if it finds the expected value.
             (Action::CompareAndSet(expect, _), None) => written == expect,

@@ -251,7 +251,8 @@ impl Op {
         Op::Transaction(Box::new(Transaction { then: steps, ..Transaction::default() }))
     }
 
-    /// Returns the operation's kind, for statistics.
+    /// Returns the operation's kind, for statistics. [`Op::Once`] only adds an idempotency key to another
+    /// operation, and has the kind of that one.
     pub fn kind(&self) -> OpKind {
         match self {
             Op::Read { .. } => OpKind::Read,
@@ -259,6 +260,7 @@ impl Op {
             Op::CompareAndSet { .. } => OpKind::CompareAndSet,
             Op::Delete { .. } => OpKind::Delete,
             Op::List { .. } => OpKind::List,
+            // Both add to a number, but only `Increment` returns the sum.
             Op::Increment { .. } => OpKind::Increment,
             Op::Add { .. } => OpKind::Add,
             Op::ReadSiblings { .. } => OpKind::ReadSiblings,
@@ -383,6 +385,9 @@ impl Op {
     }
 
     /// Returns whether `reply` has the right form for this operation.
+    ///
+    /// `Add`, unlike `Increment`, returns no sum. `Missed` says that a queue operation named an outdated
+    /// position and changed nothing. `Once` only adds an idempotency key to another operation.
     pub fn is_answered_by(&self, reply: &Reply) -> bool {
         match (self, reply) {
             (Op::Read { .. } | Op::ReadGuarded { .. }, Reply::Read(_))
@@ -402,6 +407,7 @@ impl Op {
             | (Op::Increment { .. }, Reply::Incremented(_))
             | (Op::Append { .. }, Reply::Appended) => true,
             (Op::Transaction(transaction), Reply::Transacted { succeeded, results }) => {
+                // `succeeded` says whether the conditions held, and so which of the two branches ran.
                 let steps = transaction.side(*succeeded);
                 steps.len() == results.len()
                     && steps.iter().zip(results).all(|(step, reply)| step.is_answered_by(reply))
@@ -425,6 +431,7 @@ impl fmt::Display for Op {
             }
             Op::Delete { key } => write!(f, "delete {key}"),
             Op::List { prefix, .. } => write!(f, "list {prefix}*"),
+            // These differ only in their reply: `Increment` returns the sum.
             Op::Increment { key, by } | Op::Add { key, by } => write!(f, "add {by} to {key}"),
             Op::ReadSiblings { key, .. } => write!(f, "read {key}"),
             Op::WriteSiblings { key, value, seen } if seen.values.is_empty() => {
@@ -447,6 +454,7 @@ impl fmt::Display for Op {
             Op::Send { log, value } => write!(f, "send {value} to {log}"),
             Op::Poll { log, from } => write!(f, "poll {log} from {from}"),
             Op::Transaction(transaction) => transaction.fmt(f),
+            // `request` is the idempotency key.
             Op::Once { request, op } => write!(f, "{request}: {op}"),
         }
     }

@@ -86,6 +86,7 @@ impl Store for Cassandra {
                 Err(OpError::Failed("a compare-and-set needs --lwt true".to_string()))
             }
             Operation::CompareAndSet { key, expect, value: new } => {
+                // `json!` prints `None` as `null`, which in CQL matches an absent value.
                 let cql = format!("{} IF value = {}", update(&key, new), json!(expect));
                 let row = transaction(node, &cql).await?;
                 Ok(if applied(&row)? {
@@ -94,7 +95,8 @@ impl Store for Cassandra {
                     json!({ "done": false, "value": value(Some(&row))? })
                 })
             }
-            // Any answer to an OPTIONS request shows that the node is up.
+            // An answer to an OPTIONS request shows that the node is up. `write_envelope` waits for it, and
+            // `false` says that the request is no part of the handshake.
             Operation::Status {} => {
                 node.write_envelope(&Envelope::new_req_options(PROTOCOL), false).await?;
                 Ok(json!({}))

@@ -62,6 +62,7 @@ impl Store for Consul {
         match operation {
             Operation::Read { key, consistency, is_final }
             | Operation::ReadGuarded { resource: key, consistency, is_final } => {
+                // `get` returns a list, which has the key's entry, or is empty if the key is absent.
                 let entry = agent.get(&key, self.mode(consistency, is_final)).await?.pop();
                 Ok(json!({ "value": entry.as_ref().map(Entry::number).transpose()? }))
             }
@@ -82,12 +83,14 @@ impl Store for Consul {
                 agent.compare_and_set(&key, expect, value).await
             }
             // The entry's `flags` hold the fencing token of its last write. An older token is refused.
+            // `replace` fails if the entry has changed since this check.
             Operation::WriteGuarded { resource, value, token } if self.checks_tokens => {
                 match agent.get(&resource, CONSISTENT).await?.pop() {
                     Some(entry) if entry.flags > token => Ok(json!({ "done": false })),
                     entry => agent.replace(&resource, entry, value, token).await,
                 }
             }
+            // With `--tokens ignored`, this is a plain write.
             Operation::WriteGuarded { resource, value, .. } => {
                 acknowledged(agent.put(&resource, "", value.to_string()).await?)
             }
@@ -134,7 +137,8 @@ impl Consul {
         let value = BASE64_STANDARD.encode(holder.to_string());
         let step = json!({ "Verb": "lock", "Key": lock, "Value": value, "Session": session["ID"] });
         match agent.request(Method::PUT, "txn", json!([{ "KV": step }]).to_string()).await? {
-            // The transaction was rolled back.
+            // The transaction was rolled back, as when another client was faster. Consul also refuses a
+            // lock for a while after its holder's session has ended, which it calls the lock delay.
             Answer { status: 409, text } => {
                 let why = if text.contains("lock delay") { "lock-delay" } else { "conflict" };
                 Err(OpError::Failed(why.to_string()))

@@ -81,6 +81,8 @@ impl Store for CouchDb {
                 let winner = self.leaves(node, &key, consistency, with_conflicts).await?.pop();
                 Ok(json!({ "value": winner.map(|leaf| leaf.value) }))
             }
+            // Returns all leaves with `resolves_conflicts`, and otherwise only the winner. The client
+            // passes their revisions to `WriteSiblings` as `context`.
             Operation::ReadSiblings { key, consistency, .. } => {
                 let leaves = self.leaves(node, &key, consistency, self.resolves_conflicts).await?;
                 let (revisions, values): (Vec<_>, Vec<_>) =
@@ -95,6 +97,7 @@ impl Store for CouchDb {
                 let revisions = self.revisions(node, &key).await?;
                 self.replace(node, &key, revisions, json!({ "value": value })).await
             }
+            // Unlike `Write`, this replaces the revisions that the client read earlier.
             Operation::WriteSiblings { key, value, context } => {
                 let context = context.unwrap_or_default();
                 let revisions = context.split_whitespace().map(String::from).collect();
@@ -103,6 +106,7 @@ impl Store for CouchDb {
             Operation::Delete { key } => {
                 let revisions = self.revisions(node, &key).await?;
                 if revisions.is_empty() {
+                    // Another node may have the key and keep it, so this must not count as a delete.
                     return Err(OpError::absent());
                 }
                 self.replace(node, &key, revisions, json!({ "_deleted": true })).await

@@ -67,6 +67,8 @@ impl Store for Etcd {
                 let found = if entry.is_null() { None } else { Some(value(&entry)?) };
                 json!({ "value": found })
             }
+            // An append without an idempotency key. `Once` wraps an append with the key `request`, so that
+            // it takes effect at most once, however often it is sent.
             Operation::Append { key, value } => member.append(&key, value, None).await?,
             Operation::Once { request, op } => member.once(request, *op).await?,
             Operation::ReadList { key, consistency, .. } => {
@@ -126,7 +128,8 @@ impl Member {
             return Ok(json!({ "done": true, "token": number(&answer["header"]["revision"])? }));
         }
 
-        // The lock is taken. A holder that asks again renews it.
+        // The lock is taken, and the new lease expires unused. A holder that asks again renews its old
+        // lease; `keep_alive` fails if that has expired.
         let held = &answer["responses"][0]["response_range"]["kvs"][0];
         let owner = value(held)?;
         let token = number(&held["create_revision"])?;

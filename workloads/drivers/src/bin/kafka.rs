@@ -259,7 +259,8 @@ impl Kafka {
         partition: i32,
         value: i64,
     ) -> Result<Json, OpError> {
-        // Brokers recognize a repeated batch by its producer's ID and its sequence number.
+        // Brokers recognize a repeated batch by its producer's ID and its sequence number. If the request
+        // for an ID fails, the message was not sent, so `without_effect` makes that error definite.
         if self.idempotence && client.producer.is_none() {
             client.producer = Some(client.bootstrap.new_producer().await.map_err(without_effect)?);
         }
@@ -276,7 +277,8 @@ impl Kafka {
             client.leaders.clear();
 
             // `Failed` says that this attempt had no effect. Only on the first attempt does that hold for
-            // the whole send, because an earlier one may have taken effect.
+            // the whole send, because an earlier one may have taken effect. A later `Failed` is never
+            // returned: `try_send` marks each as retriable.
             let is_definite = is_first_attempt && matches!(failure.error, OpError::Failed(_));
             let may_retry = self.retries && failure.is_retriable;
             if is_definite || !may_retry {
@@ -286,6 +288,8 @@ impl Kafka {
             is_first_attempt = false;
         };
 
+        // Only a success uses up the sequence number. After an unknown outcome, the caller discards the
+        // whole `client`, and the next one gets a new producer ID.
         if let Some(producer) = &mut client.producer {
             *producer.sequences.entry(partition).or_default() += 1;
         }

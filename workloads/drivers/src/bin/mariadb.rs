@@ -110,6 +110,7 @@ impl Store for Driver {
         let replica_may_answer = self.reads_at_replicas && !operation.is_final();
         let needs_primary = |level| level == Consistency::Linearizable && !replica_may_answer;
 
+        // `read` returns a row with NULL if nothing is found, and `flatten` drops that row.
         Ok(match operation {
             Operation::Read { key, consistency, .. } => {
                 let rows: Vec<Option<i64>> =
@@ -125,6 +126,8 @@ impl Store for Driver {
                     read(server, READ_LIST, key, needs_primary(consistency)).await?;
                 list(rows.into_iter().flatten().next())?
             }
+            // With `--writes now` or `sysdate`, the statement has a condition on that SQL clock. Under
+            // statement-based replication, each replica evaluates it again.
             Operation::Write { key, value } => match self.deadline_clock {
                 Some(clock) => write_before_deadline(server, clock, key, value).await?,
                 None => self.step(server, Step::Write(key, value)).await?,
@@ -211,8 +214,10 @@ impl Driver {
         Ok(json!({ "done": conditions_hold, "results": results }))
     }
 
-    /// Executes one read or write. `server` is a connection or an open transaction.
+    /// Executes one read or write. `server` is a connection or an open transaction; for an increment it
+    /// must be a transaction.
     async fn step(&self, server: &mut impl Queryable, step: Step) -> Result<Json, OpError> {
+        // `FOR UPDATE` with `--transaction-reads for-update`, and otherwise empty.
         let lock_clause = self.lock_clause;
         match step {
             Step::Read(key) => {
@@ -234,7 +239,8 @@ impl Driver {
             }
             Step::Delete(key) => change(server, DELETE, params! { "name" => key }).await,
             Step::Increment(key, by) => {
-                // MySQL has no `RETURNING`. The row stays locked until the transaction ends.
+                // MySQL has no `RETURNING`, so a second statement reads the sum. No other client can change
+                // it in between: the row stays locked until the transaction ends.
                 change(server, INCREMENT, params! { "name" => &key, "value" => by }).await?;
                 let sum = server.exec_first(READ_FOR_UPDATE, params! { "name" => key });
                 let sum: Option<i64> = sum.await.map_err(classify)?;
@@ -419,6 +425,7 @@ fn classify(error: Error) -> OpError {
 
 #[tokio::main(flavor = "current_thread")]
 async fn main() {
+    // With `--name NAME`, the driver tests a database that the user runs, and has no other options.
     if let Some(name) = splitbrain_drivers::url::name() {
         return splitbrain_drivers::url::serve::<by_url::Session>(name).await;
     }

@@ -249,6 +249,8 @@ impl Connection {
         let upsert =
             |key: String, change| doc! { "q": { "_id": key }, "u": change, "upsert": true };
 
+        // A key is the `_id` of a document, whose field `v` has the value. `find` returns a list with that
+        // value, or an empty one if the key is absent.
         match step {
             Step::Read(key) => Ok(json!({ "value": self.find(PAIRS, key, options).await?.pop() })),
             Step::ReadList(key) => {

@@ -48,6 +48,8 @@ impl Store for OpenLdap {
                 json!({})
             }
             Operation::Delete { key } => {
+                // `succeeded` returns `false` for the given result code. Another server may then have the
+                // key and keep it, so this must not count as a delete.
                 let existed = succeeded(ldap.delete(&dn(&key)).await?, NO_SUCH_OBJECT)?;
                 if !existed {
                     return Err(OpError::absent());

@@ -194,10 +194,12 @@ async fn execute(
         Operation::Delete { key } => execute_step(client, Step::Delete(key)).await?,
         Operation::Increment { key, by } => execute_step(client, Step::Increment(key, by)).await?,
         Operation::Append { key, value } => execute_step(client, Step::Append(key, value)).await?,
+        // `CREATE` inserts the key only if it is absent, and returns a row only then.
         Operation::CompareAndSet { key, expect: None, value } => {
             let inserted = query(client, CREATE, &[&key, &value]).await?;
             json!({ "done": !inserted.is_empty() })
         }
+        // `SWAP` always returns one row: whether it has written, and the value that it found.
         Operation::CompareAndSet { key, expect: Some(expect), value } => {
             let row = query(client, SWAP, &[&key, &value, &expect]).await?.remove(0);
             json!({ "done": row.get::<_, bool>(0), "value": row.get::<_, Option<i64>>(1) })
@@ -238,7 +240,8 @@ async fn read<T: for<'a> FromSql<'a>>(
 
 /// Executes a single write, or one step of a transaction.
 async fn execute_step(client: &impl GenericClient, step: Step) -> Result<Json, OpError> {
-    // With this level, `read` also accepts the answer of a standby.
+    // With this level, `read` also accepts the answer of a standby. Only transactions read here, and a
+    // standby itself refuses those that write or are serializable. It answers the others.
     const ANY: Consistency = Consistency::Local;
 
     Ok(match step {

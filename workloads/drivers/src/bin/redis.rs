@@ -80,6 +80,7 @@ impl Store for Redis {
                 json!({ "values": values })
             }
             Operation::List { prefix, consistency, .. } => {
+                // `LIST` is a Lua script, and 0 says that none of its arguments is a key.
                 let list = cmd("EVAL").arg(LIST).arg(0).arg(prefix).take();
                 let values: Vec<i64> = self.read(redis, consistency, list).await?;
                 json!({ "values": values })
@@ -122,6 +123,7 @@ impl Store for Redis {
             Operation::ReadGuarded { resource, consistency, .. } => {
                 self.read_guarded(redis, &resource, consistency).await?
             }
+            // Operations that belong to no workload, such as the status. Unknown ones fail there.
             other => self.administer(redis, other).await?,
         })
     }

@@ -76,6 +76,8 @@ impl Store for ZooKeeper {
                 let ttl = Duration::from_millis(ttl_ms);
                 acquire(connection, &lock, holder, ttl, self.election).await?
             }
+            // A lock is held through an ephemeral znode, whose path `lock_node` builds. If that is gone,
+            // the lock was lost, and `Renew` and `Release` answer with `done: false`.
             Operation::Renew { lock, holder, token } => {
                 json!({ "done": renew(connection, &lock_node(&lock, holder, token)).await? })
             }

@@ -91,6 +91,7 @@ impl<'c> Pairing<'c> {
         emit: &mut impl FnMut(&RawOperation<'_>) -> Result<(), HistoryError>,
     ) -> Result<FileSummary, HistoryError> {
         if let Some(error) = self.processes.continued_without_completion() {
+            // If `:index` shows events out of order, `root_cause` reports that instead.
             return Err(self.root_cause(error));
         }
 

@@ -138,8 +138,8 @@ impl SessionTracker {
     }
 
     /// Sets `raw.ended` to the sequence number of the completion `event`, unless the outcome is unknown.
-    /// Then decides whether the next operation of the process continues `session`, and so has the same
-    /// client.
+    /// Then decides whether the next operation of the process continues `session`. A session is a series of
+    /// operations of one process of the file that count as one client in the history.
     pub(super) fn end_operation(
         &self,
         session: &mut Session,
@@ -162,6 +162,8 @@ impl SessionTracker {
         let is_unknown = raw.end == Completion::Info;
         let reconnects =
             is_unknown && (self.mode == Sessions::UntilInfo || answers::has_position(raw));
+        // There are no sessions with `--sessions none`, or if neither invocations nor `:process` show which
+        // operations belong together.
         let is_only_operation_of_session = self.mode == Sessions::None
             || (has_only_completions && event.process == Process::Unnamed);
 
@@ -169,8 +171,8 @@ impl SessionTracker {
             // The session ends: the next operation of the process gets a new client.
             session.client = None;
         } else if is_unknown && !answers::is_read_only(raw) {
-            // The update may still take effect during the next operation of the process. If there is one,
-            // the update will be moved to a client of its own.
+            // The update may still take effect during the next operation of the process, but a client has
+            // one open operation at a time. So if there is a next one, the update gets a client of its own.
             session.indeterminate = Some(raw.number);
         }
     }

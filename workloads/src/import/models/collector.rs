@@ -96,9 +96,12 @@ impl<'f> Collector<'f> {
             None => infer_model(&self.raw)?,
         };
         self.model = Some(model);
+        // If the model converts one at a time, convert those that were read before it was known.
         if self.converts_eagerly() {
             self.encode_buffered()?;
         }
+        // Checks of the whole file, if it is one of registers: that all operations have a key or none, for
+        // example.
         self.registers.finish(self.choices)?;
 
         for raw in &mut self.raw {

@@ -232,6 +232,7 @@ fn infer_model(raw: &[RawOperation<'_>]) -> Result<ModelName, HistoryError> {
     if raw.iter().any(|op| matches!(op.function, "watch" | "final-watch")) {
         return Ok(ModelName::Watch);
     }
+    // `:rp` is Elle's predicate read, and `:init` creates the rows that it reads.
     if raw.iter().any(|op| op.function == "init" || has_step(op, &["rp"])) {
         return Ok(ModelName::Predicate);
     }
@@ -247,6 +248,7 @@ fn infer_model(raw: &[RawOperation<'_>]) -> Result<ModelName, HistoryError> {
         }
         "txn" | "insert" => ModelName::MultiRegister,
         "write" if raw.iter().any(is_transaction) => ModelName::MultiRegister,
+        // Single values are written, but reads return lists.
         "write" if insertion_order::matches_model(raw) => ModelName::InsertionOrder,
         "write" | "cas" => ModelName::Register,
         "get" | "put" | "append" => ModelName::KeyValue,
@@ -260,6 +262,7 @@ fn infer_model(raw: &[RawOperation<'_>]) -> Result<ModelName, HistoryError> {
             ModelName::Log
         }
         "add-job" | "submit" | "run-job" | "run" => ModelName::Jobs,
+        // A read returns a number, and not a collection.
         "add" if counter::matches_model(raw) => ModelName::Counter,
         "add" => ModelName::Set,
         other => {
@@ -488,8 +491,9 @@ fn calls<M: Model>(
         // Failed operations are dropped, but must still be well-formed.
         let encoded = encode(raw)?;
 
-        // Other operations than final reads are recorded too, to learn when each client first appears: a
-        // client that appears after a final read of unknown outcome may repeat that read.
+        // A final read without an answer is made up for by a later one of the same key: by the same client,
+        // or after an unknown outcome also by a new client. To know which clients are new, `unanswered`
+        // must see every operation.
         let key = encoded.as_ref().and_then(|(input, _)| model.partition(input));
         let final_read = if raw.is_final { Some((key, final_outcome(raw))) } else { None };
         unanswered.record(raw.client, final_read);

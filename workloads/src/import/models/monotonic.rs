@@ -44,6 +44,8 @@ pub(super) fn history(
     let mut operations = Vec::with_capacity(raw.len());
     let mut no_pass_reason = None;
     for (operation, observed) in raw.iter().zip(observations) {
+        // An operation that shows no counter becomes an empty transaction without an answer. If that drops
+        // an acknowledged increment, the history can still fail, but not pass.
         let has_no_values = observed.is_empty();
         if has_no_values && operation.function == "inc" && operation.is_ok() {
             no_pass_reason =

@@ -46,6 +46,8 @@ pub(super) fn history(raw: &[RawOperation<'_>]) -> Result<History, HistoryError>
         add_rows(transaction, &mut rows)?;
     }
 
+    // Set if an answer leaves the value of a row open. That read is dropped, so the history can still fail,
+    // but not pass.
     let mut no_pass_reason = None;
     let mut operations = Vec::with_capacity(transactions.len());
     for transaction in &transactions {
@@ -303,6 +305,7 @@ impl<'t> Row<'t> {
             // Every possible value matches, so the row should have been returned. A read of a value that
             // was never written makes the checker report this.
             [] => impossible("absent"),
+            // For nil, `held` decides whether the row was not yet created or was deleted, if it can.
             [value] => self.held(&value),
             _ => RowValue::OneOfSeveral,
         })

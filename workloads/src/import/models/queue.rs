@@ -130,6 +130,8 @@ pub(super) fn in_any_order(raw: &[RawOperation<'_>]) -> Result<Calls<Queue>, His
     }
 
     // Dequeues that found nothing or have an unknown outcome name no element, so they have no calls yet.
+    // The former become a call for each element that must be gone by then. The latter get the elements that
+    // are gone although no dequeue returned them.
     let missing = add_absences(&mut history, &expanded, &empty, &indeterminate)?;
     assign_indeterminate_dequeues(&mut history, missing, indeterminate);
     if is_empty_during_enqueue {
@@ -173,9 +175,10 @@ struct MissingElement {
 /// empty after the enqueue of x had succeeded, x must have left the queue. So for each such enqueue, this
 /// adds a call to `history` that finds x absent, with the times of the next `empty` dequeue.
 ///
-/// Returns those of these elements that were dequeued less often than enqueued. Only one of the
-/// `indeterminate` dequeues can have removed them. Fails if there is such a dequeue and such an element was
-/// enqueued more than once.
+/// Returns those of these elements that were dequeued less often than enqueued. Only a dequeue of unknown
+/// outcome, from `indeterminate`, can have removed them, and the caller assigns one to each. Fails if there
+/// is such a dequeue and such an element was enqueued more than once, because the number of copies to
+/// remove is then not known.
 fn add_absences(
     history: &mut Calls<Queue>,
     raw: &[RawOperation<'_>],
@@ -336,9 +339,8 @@ impl DrainExpander {
     /// queue empty.
     ///
     /// The sequence numbers of the file, including those of `drain`, have been multiplied by `spread`. This
-    /// leaves a gap after each event, in which each dequeue has two numbers of its own. If the drain
-    /// completes right after its invocation, its dequeues run one after another. Otherwise they all last
-    /// until it ends.
+    /// leaves a gap after each event, in which each dequeue has two numbers of its own, to begin and to
+    /// end, from `place_in_gap` on.
     fn expand_answered<'f>(
         &mut self,
         drain: &RawOperation<'f>,
@@ -351,7 +353,8 @@ impl DrainExpander {
         let mut earliest = drain.began;
         for (index, taken) in elements.iter().copied().chain([Edn::Nil]).enumerate() {
             // Within the drain, a dequeue begins no earlier than the previous one, and no earlier than the
-            // first enqueue of its element.
+            // first enqueue of its element. Otherwise the last one could find the queue empty too early,
+            // and a drain that returns 2 but misses the older element 1 would pass.
             let first_enqueue = self.first_enqueues.get(&element_of(&taken)).copied().unwrap_or(0);
             earliest = earliest.max(first_enqueue * self.spread).min(drain_ended);
 
@@ -360,8 +363,12 @@ impl DrainExpander {
                 // An unordered queue needs no order of the dequeues, so there are no gaps.
                 drain_ended
             } else if completes_at_once {
+                // No event lies between the drain's invocation and its completion, so the dequeues can run
+                // one after another.
                 began + 1
             } else {
+                // Other events occur during the drain, and may precede any of its dequeues. So all last
+                // until it ends, and the checker takes their order from their common client.
                 drain_ended + self.place_in_gap(index) + 1
             };
 

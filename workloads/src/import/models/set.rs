@@ -141,6 +141,7 @@ fn call(
 
     let set = key(raw, are_keyed);
     if are_keyed && set.is_none() {
+        // Such as a read that was invoked with nil and got no answer: it constrains no set.
         let has_result = answer.is_some_and(|answer| answer != Edn::Nil);
         if has_result {
             return Err(raw.malformed("a set after its key, such as [7 #{1 2}]", &raw.argument));

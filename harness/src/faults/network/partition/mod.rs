@@ -124,6 +124,7 @@ impl HasSelector for Partition {
 }
 
 impl Fault for Partition {
+    /// Returns typical partitions, from which `splitbrain explore` draws its random faults.
     fn examples() -> Vec<Self> {
         let scope = Scope::Peers;
         let action = CutAction::Drop;
@@ -455,6 +456,7 @@ impl PartitionForm {
             PartitionForm::Halves(_) => {
                 (some_free(&view.nodes, nodes / 2, view, rng)?, Layout::Split)
             }
+            // All groups are cut off from each other, but the nodes of the largest count as no victims.
             PartitionForm::Groups(members) => {
                 let groups = members.listed_or(|| random_groups(view.nodes.clone(), rng));
                 (view.all_free(all_but_the_largest(&groups))?, Layout::Groups(groups))
@@ -469,6 +471,7 @@ impl PartitionForm {
                 let ring = members.listed_or(|| shuffled(all.clone(), rng));
                 (all, Layout::Ring(ring))
             }
+            // The victims are a minority, cut off from all other nodes but the bridge, which is no victim.
             PartitionForm::Bridge(node) => {
                 let bridge = node.pick_one(view, rng)?;
                 let others = nodes_except(bridge, view);

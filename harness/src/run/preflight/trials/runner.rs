@@ -174,8 +174,8 @@ impl<'a> Runner<'a> {
                 if !op.is_read() && !has_certainly_failed {
                     return Err(rejection);
                 }
-                // If any error meets the expectation, the refusal of the next node would meet it too, and
-                // hide this wrong answer.
+                // Some expectations accept every error, so this rejection is a wrong answer. Asking the
+                // next node would hide it, because a mere refusal there would count as success.
                 if expected.accepts_errors() {
                     return Err(rejection);
                 }

@@ -143,6 +143,7 @@ pub(super) async fn forward(
         }
         return Ok(());
     };
+    // Reset the end that leads to the party `by`, and make the other one ignore all packets.
     leave_half_open(&mut ends, by, &links);
     drop((outbound_fault, inbound_fault));
 

@@ -205,9 +205,15 @@ impl Listeners {
 }
 
 impl Sampler {
+    /// Creates the state of the thread that looks for traffic that bypasses the proxies, with nothing seen
+    /// yet. `commands_at_start` is the number of commands that the run has started so far; a later one
+    /// could explain connections that no node is known to have opened.
     fn new(shared: Arc<SharedState>, commands_at_start: Option<u64>) -> io::Result<Sampler> {
         let namespaces: Vec<_> = shared.routes().namespaces.values().cloned().collect();
+        // Sockets are listed per network namespace: `diag` lists those of ours, and `inside` those of
+        // nodes.
         let inside = namespaces.iter().map(SockDiag::inside);
+        // If nodes run on other machines, a direct connection to one of these bypasses the tunnels.
         let other_hosts = match shared.tunnels.get() {
             Some(tunnels) => tunnels.bypass_addresses()?,
             None => BTreeSet::new(),
@@ -400,6 +406,8 @@ impl Sampler {
                 PeerIdentity::Unknown(process) if !may_be_killed_node(&process) => {
                     self.shared.unknown_callers().insert(to, process.to_string());
                 }
+                // Not reported: what may be a killed node that still has its sockets, a command of the run
+                // that is still running, and a connection that has closed.
                 PeerIdentity::Unknown(_) | PeerIdentity::Command | PeerIdentity::Gone => {}
             }
         }

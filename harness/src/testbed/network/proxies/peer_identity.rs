@@ -106,6 +106,8 @@ impl PeerIdentifier {
         if let Some(party) = search_descendants(socket, &roots, &processes) {
             return Ok(PeerIdentity::Known(party));
         }
+        // `open` is set once any process on this machine may act as a client. Otherwise, a running command
+        // of the run, such as a step of a task, must be told from a foreign process.
         let unknown_is_client = self.open.load(Ordering::Relaxed);
         if !unknown_is_client && self.is_held_by_command(socket, &processes) {
             return Ok(PeerIdentity::Command);

@@ -293,6 +293,8 @@ impl Handler {
             }
         };
 
+        // The two directions between caller and acceptor; `None` if no link connects them. An exempt caller
+        // gets a pair that no fault changes.
         let links = match dialler {
             Some(dialler) => self.shared.link_pair(dialler, acceptor),
             None => Some(LinkPair::exempt(acceptor)),

@@ -110,7 +110,9 @@ impl<'a> Pump<'a> {
         Pump { source, sink, state, cut: state.watch(), forwarded }
     }
 
-    /// Forwards bytes until the source has closed and the sink has been shut down.
+    /// Forwards one direction of a connection, from the socket `source` to the socket `sink`, until the
+    /// source has closed and the sink has been shut down. While the link is cut, bytes, a close and a
+    /// failure of the source all wait for the heal. The error says which socket has failed.
     pub(super) async fn run(mut self) -> Result<(), FailedEnd> {
         let mut chunk = vec![0; CHUNK];
         loop {
@@ -139,7 +141,8 @@ impl<'a> Pump<'a> {
             }
         }
 
-        // Half-close: the other direction may continue.
+        // Pass on the close as soon as the link is not cut. It is a half-close: the other direction may
+        // continue.
         await_open(&mut self.cut).await;
         shutdown(self.sink.as_raw_fd(), Shutdown::Write).map_err(|_| FailedEnd::Sink)
     }

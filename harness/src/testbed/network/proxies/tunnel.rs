@@ -316,6 +316,7 @@ impl TunnelServer {
         stream.read_exact(&mut request).await?;
         match serde_json::from_slice(&request)? {
             TunnelRequest::Connect { dialler, to } => self.relay(stream, dialler, to).await,
+            // Keep telling the caller whether a node listens at this port.
             TunnelRequest::Follow(port) => self.report_listening(stream, port).await,
         }
     }

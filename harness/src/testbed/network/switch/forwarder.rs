@@ -200,10 +200,12 @@ impl Forwarder {
         self.flush();
     }
 
-    /// Resets the connections that use a link, or leaves them half-open, or ends that state.
+    /// Applies a change to the TCP connections that use a link. `Reset` resets both ends. `HalfOpen` resets
+    /// only the end at `link.from`, and `EndHalfOpen` later the one that was left.
     fn disconnect(&mut self, link: Link, change: LinkChange) {
         let mut counted = LinkEvidence::default();
         for connection in self.connections.values_mut() {
+            // A connection has one route for each direction. `along` takes the one on this link.
             let mut routes = connection.routes().into_iter();
             let Some(route) = routes.find(|route| self.ports.link(*route) == link) else {
                 continue;

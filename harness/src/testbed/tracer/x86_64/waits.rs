@@ -45,6 +45,7 @@ impl Timeout {
     fn from_call(call: &Registers) -> Option<Timeout> {
         let arguments = call.arguments();
         Some(match call.call() {
+            // The futex operation decides whether the timeout is an absolute time or a duration.
             libc::SYS_futex => {
                 Timeout { absolute: clock_of_futex(arguments[1] as u32), ..Timeout::timespec(3) }
             }
@@ -53,9 +54,11 @@ impl Timeout {
             libc::SYS_epoll_pwait2 | libc::SYS_semtimedop => Timeout::timespec(3),
             libc::SYS_rt_sigtimedwait => Timeout::timespec(2),
             libc::SYS_io_getevents => Timeout::timespec(4),
+            // These three overwrite their timeout with the time that was left.
             libc::SYS_ppoll => Timeout::updated(2, TimeFormat::Timespec),
             libc::SYS_pselect6 => Timeout::updated(4, TimeFormat::Timespec),
             libc::SYS_select => Timeout::updated(4, TimeFormat::Timeval),
+            // An interrupted sleep writes the time that was left to the address in its next argument.
             libc::SYS_nanosleep => Timeout::for_sleep(0, call),
             libc::SYS_clock_nanosleep => {
                 let clock = clocks::kind_of(arguments[0])?;
@@ -172,7 +175,8 @@ impl Wait {
 
         // The kernel can be given the program's own timeout only if that ends at `real_deadline`.
         let can_keep_timeout = match timeout.absolute {
-            // The false clock must show the real time, and the call must name the real clock behind it.
+            // The false clock must show the real time, and the call must name the real clock behind it: not
+            // `CLOCK_BOOTTIME`, for example, which is ahead after a suspend.
             Some(kind) => false_clock.is_right() && on_real_clock(call, kind) == call.arguments(),
             // A duration must pass at the real speed, and none of it must have passed yet.
             None => false_clock.has_right_rate() && restarted.is_none(),

@@ -160,6 +160,7 @@ impl CounterHistory {
 
         // The deadline of a sum is the first completion of an operation that saw at least that sum.
         for ((&sum, observations), deadline) in self.by_sum.iter().zip(self.deadlines()) {
+            // No two increments may return the same sum, none may return zero, and no sum may be negative.
             is_broken |= report_same_sum(observations, findings);
             is_broken |= report_too_low(sum, observations, findings);
 
@@ -179,7 +180,8 @@ impl CounterHistory {
         }
 
         // The unassigned increments come after all observed sums, so none of them may have ended before
-        // an operation with such a sum began.
+        // an operation with such a sum began. It is enough to check the one that ended first; the deadline
+        // `NEVER` excludes none.
         if !is_broken && let Some(end) = unassigned.take_first_ended(NEVER) {
             report_missed(&order, end, findings);
         }
@@ -346,6 +348,7 @@ fn explain(history: &History, candidate: &Candidate<CounterViolation>) -> Anomal
             let sentence = format!("{}, but only {sent} had been sent before.", describe(seen));
             (vec![seen], sentence)
         }
+        // The sum is negative, or an increment returned zero.
         CounterViolation::TooLow { seen } => {
             (vec![seen], format!("{}, but every increment adds only one.", describe(seen)))
         }
@@ -354,6 +357,7 @@ fn explain(history: &History, candidate: &Candidate<CounterViolation>) -> Anomal
             (vec![seen], sentence)
         }
         CounterViolation::Decrease { earlier, later } => {
+            // The kind is `LostWrite` if a final read missed the increment `earlier`.
             let then = match candidate.kind {
                 AnomalyKind::LostWrite => "at the end",
                 _ => "then",

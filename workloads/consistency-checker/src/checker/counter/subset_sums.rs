@@ -31,7 +31,8 @@ impl SubsetSums {
     }
 
     /// Adds an amount to those from which the subsets are formed. Beyond `RANGES_MAX` ranges of sums,
-    /// only the least and the greatest sum are tracked.
+    /// only the least and the greatest sum are tracked. `amount` must be one of those given to `new`, which
+    /// chose `divisor` as their greatest common divisor.
     pub fn include(&mut self, amount: i64) {
         let amount = i128::from(amount);
         assert_eq!(amount % self.divisor, 0, "every amount was announced");

@@ -62,8 +62,8 @@ pub(crate) fn total(read: &Operation) -> i64 {
     }
 }
 
-/// Checks the reads at the level in the header if that is `eventual` or `regular`, and else for
-/// linearizability.
+/// Checks the reads of counters whose adds return no sum, at the level in the header if that is
+/// *convergent* (`eventual` or `regular`), and else for linearizability.
 pub fn check(history: &History) -> Judgement {
     if let Some(unknown) = unjudged(NAME, history) {
         return unknown;
@@ -86,8 +86,8 @@ pub fn check(history: &History) -> Judgement {
         adds += counter.acknowledged().count() as u64;
         reads += counter.reads.len() as u64;
 
-        // Check each read by itself first. Only if all are within their bounds, check for a common
-        // order.
+        // Check each read by itself first: its total is at most the adds that were sent and, unless it
+        // may be stale, at least the acknowledged ones. Only if all pass, check for a common order.
         let found_before = findings.count();
         counter.check_bounds(level, &mut findings);
         let are_within_bounds = findings.count() == found_before;

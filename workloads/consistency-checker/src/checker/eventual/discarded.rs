@@ -24,6 +24,8 @@ pub(super) fn in_conflict(register: &Register<'_>, operations: &[&Operation]) ->
     for operation in operations {
         let site = Site::handling(operation);
 
+        // `None` means that `operation` does not show whether its site is behind: it began before `write`
+        // was acknowledged, or returned no value that a write explains.
         if let Some(write) = last_write
             && let Some(is_older) = returned_older_value(register, operation, write)
         {

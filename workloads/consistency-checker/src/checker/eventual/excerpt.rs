@@ -28,8 +28,8 @@ pub(crate) fn extract(history: &History, anomaly: &Anomaly) -> History {
     let mut values = values_to_explain(anomaly.kind, &proof, &related);
     let operations = with_writes_of(&values, &proof, &related);
 
-    // The lists that were read keep only these values and those that the proof adds. Other elements
-    // have no write in the excerpt.
+    // The lists that were read keep only these values and those that the proof writes (`written` gives
+    // none for a read or a delete). Other elements have no write in the excerpt.
     values.extend(proof.iter().filter_map(|add| written(add)?));
     let mut excerpt = Vec::new();
     for (mut operation, id) in operations.into_values().zip(0..) {

@@ -199,6 +199,7 @@ fn explain_read(history: &History, found: &Candidate<WrongRead<'_>>) -> Anomaly 
         WrongRead::Unwritten(value, None) => {
             (Vec::new(), format!("{saw}, but no client ever sent {}.", explanation::value(value)))
         }
+        // `write` sent the value, but it was rejected, or it began only after the read had ended.
         WrongRead::Unwritten(value, Some(write)) => {
             let value = explanation::value(value);
             let sent = explanation::later(write);
@@ -216,6 +217,7 @@ fn explain_read(history: &History, found: &Candidate<WrongRead<'_>>) -> Anomaly 
         WrongRead::Stale(overwrite) => {
             (overwrite.operations().collect(), format!("{overwrite}. Afterwards {saw}."))
         }
+        // A compare-and-set succeeded although it saw an unexpected value, or the other way round.
         WrongRead::Comparison => (Vec::new(), format!("{saw}: the answer contradicts itself.")),
     };
 

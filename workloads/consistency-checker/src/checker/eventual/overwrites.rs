@@ -276,9 +276,10 @@ impl<'h> Register<'h> {
         }
     }
 
-    /// Returns the windows of all versions. A window is a period after a version was acknowledged or
-    /// read; the writes that were sent in it overwrote that version. Windows that need no read come
-    /// first, because their proofs are shorter.
+    /// Returns the windows of all versions. A version is the value of one write, and a window is a period
+    /// after it was acknowledged or read. The writes that were sent in that period to the window's `site`,
+    /// one node or any, overwrote the version. Windows that need no read come first, because their proofs
+    /// are shorter.
     fn open_windows(&self, rule: &Rule, operations: &[&'h Operation]) -> Vec<Window<'h>> {
         // Every write overwrote version 0, the initial absence.
         let mut windows = vec![Window {
@@ -299,8 +300,8 @@ impl<'h> Register<'h> {
             self.open_read_windows(rule, read, &mut windows);
         }
 
-        // Under `regular`, a write is concurrent with all others until it is acknowledged, even if it
-        // was read.
+        // At the level `regular`, a write is concurrent with all others until it is acknowledged, even if
+        // it was read. So none of its windows opens before then.
         if rule.after_acknowledgement {
             for window in &mut windows {
                 let acknowledged = self.versions[window.version].writer.map_or(0, end);

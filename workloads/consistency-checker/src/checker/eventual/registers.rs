@@ -39,8 +39,9 @@ fn by_key(history: &History) -> Vec<Vec<&Operation>> {
 /// Reports the reads of values that no write explains, and the compare-and-sets that contradict
 /// themselves. Returns the number of reads.
 ///
-/// If reads must be up to date, `regular` has the rule that says which write overwrites which, and stale
-/// reads are reported too. Local reads may always be stale.
+/// `regular` is `None` if reads may be stale. At the level `regular` they may not: it then has the rule
+/// that says which write overwrites which, and stale reads are reported too. Local reads, which ask one
+/// node for its own data, may always be stale.
 pub(super) fn check_reads<'h>(
     history: &'h History,
     regular: Option<Conflicts>,
@@ -191,6 +192,8 @@ impl<'r, 'h> RegisterAudit<'r, 'h> {
         };
 
         let mut proofs_of_loss = overwrote_all(&register, &finals);
+        // These two only decide how a write that is not lost is counted: whether a conflict discarded it,
+        // and whether an absent key verifies a delete.
         let in_conflict = discarded::in_conflict(&register, operations);
         let last_write = writes.last().map(|write| write.id);
         let mut has_reported_delete = false;

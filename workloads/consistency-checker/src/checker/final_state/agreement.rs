@@ -33,8 +33,8 @@ pub(crate) fn is_asked(history: &History) -> bool {
 
 /// Compares the nodes' data. If a node was read several times, its last answer counts.
 ///
-/// The verdict is `unknown` without local reads, if a node did not answer for some key, or if some
-/// key has no replica.
+/// The verdict is `unknown` if no final reads show what the nodes hold, if a node did not answer for some
+/// key, or if some key has no replica.
 pub fn check(history: &History) -> Judgement {
     if let Some(unknown) = unjudged(NAME, history) {
         return unknown;
@@ -58,6 +58,8 @@ pub fn check(history: &History) -> Judgement {
         report_divergences(reads, &mut findings);
     }
 
+    // A pass needs the answers of all nodes, or in an imported history of all clients that made a final
+    // read. A divergence among those that did answer fails in any case.
     let incomplete = finals.keys.values().find_map(|key| key.incomplete.clone());
     let (verdict, summary) = match incomplete.or_else(|| unanswered_client(history)) {
         Some(reason) => (Verdict::Unknown, reason),

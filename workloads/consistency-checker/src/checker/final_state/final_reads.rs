@@ -138,6 +138,7 @@ fn last_reads(history: &History, with_ordinary: bool) -> BTreeMap<ObjectId<'_>, 
         if let Some(node) = local_node(read) {
             // The key gets an entry even without an answer, so that the missing answer is noticed.
             let answers = last.entry(object).or_default();
+            // "I am not a replica of this key" is recorded as a failure, but is an answer too.
             let is_answered = read.reply().is_some() || read.outcome.is_no_replica();
             if is_answered && !is_outdated(read) {
                 answers.local.insert(node, read);

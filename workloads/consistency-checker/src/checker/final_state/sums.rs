@@ -26,7 +26,7 @@ struct Counter<'h> {
 }
 
 /// Checks that the final total of each counter includes all acknowledged updates, which must all add
-/// one.
+/// one. An update is an increment, which returns the new sum, or an add, which returns none.
 pub(crate) fn check(history: &History) -> Judgement {
     let counters = match counters(history) {
         Ok(counters) => counters,
@@ -50,6 +50,7 @@ pub(crate) fn check(history: &History) -> Judgement {
         let replicas_agree = reads.iter().all(|read| total(read) == total(reads[0]));
         if is_total_reached && has_unanswered_add {
             // The unanswered add may have made up for a lost one, so the total verifies no update.
+            // `superseded` counts the writes that are neither verified nor proven lost.
             tally.superseded += acknowledged.len() as u64;
         } else if is_total_reached {
             tally.observed += acknowledged.len() as u64;

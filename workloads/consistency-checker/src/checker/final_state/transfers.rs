@@ -72,12 +72,14 @@ fn check_receipt<'h>(
     let Some(Step::Write(receipt, value)) =
         steps(transfer).iter().find(|step| !is_account(step.key()))
     else {
-        // Without a receipt, the final reads cannot verify this transfer by itself.
+        // Without a receipt, the final reads cannot verify this transfer by itself. `superseded` counts
+        // the writes that are neither verified nor proven lost.
         tally.superseded += 1;
         return;
     };
 
     match finals.reads_of(receipt.as_str()) {
+        // No usable final read of the receipt: the transfer counts as unjudged.
         Err(why) => tally.skip(1, why),
         Ok([read, ..]) if read.reply() != Some(&Reply::Read(Some(*value))) => {
             tally.lost += 1;

@@ -166,8 +166,9 @@ impl Audit {
                 && let Some(Reply::Read(held)) = final_read.reply()
                 && self.transaction_saw_same_answer(original, final_read)
             {
-                // The write's transaction had read the final value before it wrote, so the write
-                // replaced that value. A compare-and-set tells the checkers so.
+                // The write's transaction had read the final value before it wrote, so the write replaced
+                // that value, and is lost if it is still there. The checkers cannot see that in a plain
+                // write, but they can in a compare-and-set.
                 operation.op = Op::CompareAndSet { key: key.clone(), expect: *held, value: *value };
                 operation.outcome = Outcome::Ok(Reply::Compared { swapped: true, observed: *held });
             }

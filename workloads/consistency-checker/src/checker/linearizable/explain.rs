@@ -279,6 +279,7 @@ fn why_overwritten(
     again: VersionAccess,
     new: &str,
 ) -> String {
+    // A version is the value of one write. A successful compare-and-set found the one that it expected.
     let old_version = version_found_by(versions, again);
     let old = value_of(versions, old_version);
 
@@ -302,6 +303,7 @@ fn why_overwritten(
              {seen_value} to {old}, so {new} overwrote it"
         )
     } else {
+        // The old value was gone even before `new` was sent.
         format!(
             "{seen_value} was there before {new} was sent, and only compare-and-sets lead from \
              {old} to {seen_value}, so {old} was overwritten"

@@ -106,8 +106,8 @@ fn classify(history: &History, key: &Key, kept: &[OperationId], until: u64) -> O
     Some(anomaly)
 }
 
-/// Returns a history of only the operations `kept`, with new IDs. Those that end after `until` get an
-/// unknown outcome. Deletes become writes where possible, because [`Versions`] cannot represent them.
+/// Returns the counterexample `kept` as a history of its own, with new IDs, for the checker of unique
+/// values. Deletes become writes where possible, because [`Versions`] cannot represent them.
 fn excerpt(history: &History, key: &Key, kept: &[OperationId], until: u64) -> History {
     let may_need_absence = kept.iter().any(|id| may_depend_on_absence(history.operation(*id)));
 
@@ -125,6 +125,7 @@ fn excerpt(history: &History, key: &Key, kept: &[OperationId], until: u64) -> Hi
             operation.outcome = Outcome::Ok(Reply::Written);
         }
 
+        // An answer after `until` may depend on operations that are not kept, so it counts as unknown.
         if operation.completed.is_some_and(|completed| completed.seq > until) {
             operation.outcome = Outcome::Info(Reason::new("open"));
         }

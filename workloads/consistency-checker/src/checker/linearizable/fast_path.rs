@@ -402,6 +402,7 @@ impl KeyState {
                 return None;
             }
             first_end = first_end.min(slot.first_read_end);
+            // Always true, unless a test has planted this bug.
             if !is_seeded(Bug::ReadsBeginEarly) {
                 last_begin = last_begin.max(slot.last_read_begin);
             }

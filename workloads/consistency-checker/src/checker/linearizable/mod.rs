@@ -169,6 +169,7 @@ fn run_fast_path(history: &History) -> FastPathResult {
         client_operations: fast_path.asked,
         final_reads: fast_path.final_reads,
         lists: fast_path.lists,
+        // Set if a pass would mean nothing, for example because no operation was answered.
         vacuous_reason: fast_path.observed.vacuous_reason(),
         ..Coverage::default()
     };

@@ -232,6 +232,8 @@ impl Resource {
             let Some(newer) = greatest.filter(|greatest| greatest.token > token) else { continue };
 
             let span = time.begin - newer.time.begin;
+            // The write that gave the resource the greater token. A refusal does not say which one that
+            // was, so it gets the write with the greatest token that had been sent by its end.
             let written = self.written(newer);
             if source == Source::AcceptedWrite {
                 reported_writes.insert(time.by);
@@ -240,8 +242,10 @@ impl Resource {
                 continue;
             }
 
-            // A read returned the value of `write`. If that had ended before the write of `newer` began,
-            // this is an ordinary stale read, which is left to the checker of registers.
+            // A read returned the value of `write`, so that has overwritten a value with a greater token,
+            // if it can have come later. If it had ended before the write of `newer` began (for a refusal,
+            // the refused write), this is an ordinary stale read, which is left to the checker of
+            // registers.
             let can_follow_newer = newer.write.begin < write.end;
             if can_follow_newer && !reported_writes.contains(&write.by) {
                 let proof =

@@ -253,6 +253,8 @@ fn proof_operations(history: &History, found: &Candidate<LockViolation>) -> Vec<
             acquire.into_iter().chain(blocker.operations()).collect()
         }
         LockViolation::HeldThroughout { blocker } => blocker.operations().collect(),
+        // These two have no short proof. Show the operations on the lock that may concern the culprit's
+        // token or a smaller one: those of one holder, or of all.
         LockViolation::TooFewRequests { holder, .. } => {
             related_operations(history, found.culprit, Some(holder))
         }
@@ -322,7 +324,8 @@ fn proof_sentences(history: &History, found: &Candidate<LockViolation>) -> Vec<S
             vec![format!("{}; {culprit}: the same lock was released twice.", describe(first))]
         }
 
-        // Fencing.
+        // Fencing. `newer` showed that the resource had a greater token, and `written` is the write with
+        // that token. They are one operation, unless `newer` is a read or a refused write.
         LockViolation::Accepted { newer, written } if newer == written => {
             vec![format!("{}; only then {}.", describe(newer), describe_later(found.culprit))]
         }
@@ -484,16 +487,22 @@ impl Blocker {
         let first_seen = explanation::operation(history.operation(first));
 
         match self.why {
+            // `by` is the request that started the tenure.
             EndReason::Requested if first == by => format!("Only then {not_ended}"),
             EndReason::Requested => format!("Only then {not_ended}, and {first_seen}"),
+            // `by` found the lock still held.
             EndReason::StillHeld => format!("Only then {not_ended}"),
+            // `by` was answered "not held" too early to lie after the tenure, so it lies before.
             EndReason::NotYetHeld => {
                 format!(
                     "Only then {not_ended}: it cannot have held the lock under {token} before, \
                      because {first_seen}"
                 )
             }
+            // `by` is the first release that may have taken effect.
             EndReason::Released => format!("{first_seen}; only then {not_ended}"),
+            // `by` is the request or renewal from which the time to live counts, and `begun` the request
+            // that started the tenure.
             EndReason::TimeToLive(ttl_ms) => {
                 let hold = CertainHold {
                     holder,
@@ -541,7 +550,8 @@ impl CertainHold {
             }
             None if self.first == self.last => first,
             None => {
-                // `renewed` may also be the grant itself, which needs no second mention.
+                // If `last` is a release, `renewed` is the request whose time to live lasted until then.
+                // It needs no mention if it is `first` or `acquire`, the holder's request for the lock.
                 let renewal = match self.renewed {
                     Some(id) if id != self.first && Some(id) != self.acquire => {
                         format!("{}; ", explanation::operation(history.operation(id)))

@@ -292,7 +292,8 @@ impl TenureSummary {
         request: &AcquireRequest,
         clock: &Clock,
     ) -> Result<EarliestEnd, Conflict> {
-        // The tenure had begun when the first operation that observed it ended.
+        // The tenure had begun when the first operation that observed it ended. (`is_seeded` is false,
+        // except in tests that plant this bug.)
         let latest_begin = self.first.end;
         if let Some(previous_end) = previous_end
             && previous_end.at_least > latest_begin
@@ -307,6 +308,8 @@ impl TenureSummary {
         let bound = |at_least, why, by| EarliestEnd { at_least, tenure: index, begun, why, by };
         let requested = bound(request.time.begin, EndReason::Requested, request.time.by);
         let mut begin = previous_end.map_or(requested, |previous| later_of(requested, previous));
+
+        // Whenever it begins, it lasts until its last observation, and until its release or expiry.
         let own_end = self.own_end(index, request, clock);
 
         // A renewal or release that was answered "not held" must lie before or after the tenure. If it
@@ -316,6 +319,7 @@ impl TenureSummary {
             let Some(not_held) = self.last_not_held_between(begin.at_least, end.at_least) else {
                 return Ok(end);
             };
+            // It cannot lie before the tenure either, which had begun by its invocation.
             if not_held.begin > latest_begin {
                 return Err(Conflict::Held { not_held, earliest_end: end });
             }
@@ -381,7 +385,9 @@ fn classify(tenures: &[TenureSummary], index: usize, conflict: Conflict) -> Succ
         // The tenure was observed before one with a smaller token can have ended.
         Conflict::Before(earliest_end) => {
             let other = &tenures[earliest_end.tenure];
-            // If this tenure can have ended before the other one began, only their tokens are wrong.
+            // If this tenure can have ended (`until` is its earliest end) before the other one began, only
+            // their tokens are wrong. Otherwise they overlap: one holder got a new token while its old one
+            // was still valid, or two clients held the lock.
             let fits_before_other = tenure.until <= other.first.end;
             let kind = if fits_before_other {
                 AnomalyKind::TokenOrder

@@ -300,6 +300,7 @@ impl LockHistory {
     /// Gathers all evidence about each tenure, the time for which one holder has the lock under one token.
     /// `all` has the bounds of each tenure. Returns the summaries in order of tokens.
     fn summarize_tenures(&self, all: &[TenureBounds]) -> Vec<TenureSummary> {
+        // The renewals and releases that were answered "not held", by the tenure that they named.
         let mut not_held: FxHashMap<(ClientId, Token), Vec<Interval>> = FxHashMap::default();
         for (holder, token, time) in &self.not_held {
             not_held.entry((*holder, *token)).or_default().push(*time);
@@ -329,6 +330,7 @@ impl LockHistory {
                 renewed: last_grant.max(tenure.renewed),
                 granted,
                 acknowledged_release: tenure.acknowledged_release,
+                // The first release that was acknowledged or has an unknown outcome.
                 possible_release: self.released.get(&id).copied(),
                 not_held: not_held.remove(&id).unwrap_or_default(),
                 until: bounds.until,
@@ -358,6 +360,8 @@ impl LockHistory {
             .map(|acquire| acquire.request);
         let first_grant = granted.clone().min_by_key(|request| request.time.begin);
         let last_grant = granted.max_by_key(|request| request.at);
+        // The first request that may have started the tenure: it was granted `token`, or has no answer.
+        // `None` if there was none in time, which is the anomaly.
         let first_request = check_requested(acquires, holder, token, tenure, findings);
 
         // The answers alone show that the tenure lasted from `first` to `last`.

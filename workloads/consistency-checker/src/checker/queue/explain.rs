@@ -36,6 +36,9 @@ pub(super) fn explain(
             let sentence = format!("{}; {culprit}: {value} was taken out twice.", describe(first));
             ([first].into_iter().chain(enqueue_of(value)).collect(), sentence)
         }
+        // The enqueue `first` preceded `second`, but the culprit returned the element of `second` before
+        // `taken` returned that of `first`. If a final read or a drain listed both in the wrong order,
+        // `taken` is itself the culprit.
         QueueViolation::Overtaken { first, second, taken } => {
             let enqueues = format!("{}; then {}", describe(first), describe_later(second));
             let sentence = if taken == candidate.culprit {
@@ -45,6 +48,7 @@ pub(super) fn explain(
             };
             (vec![first, second, taken], sentence)
         }
+        // The culprit returned an element, but an earlier one, which `by` enqueued, was never returned.
         QueueViolation::Skipped { by } => {
             let sentence = format!(
                 "{}; {culprit}, which was added only after it, and no client got the first one.",
@@ -121,8 +125,9 @@ fn explain_occupied(
     (operations, format!("{empty}, but it was never empty in that time: {}.", clauses.join("; ")))
 }
 
-/// Describes the time during which an element was certainly in the queue. `earliest` is the invocation of
-/// the first dequeue of unknown outcome, which may have taken it.
+/// Describes the time during which an element was certainly in the queue. It ends when the dequeue or the
+/// final read that returned the element began. If there is none, it ends at `earliest`, the invocation of
+/// the first dequeue of unknown outcome, which may have taken it. Without such a dequeue it never ends.
 fn describe_presence(
     history: &History,
     queue: &QueueHistory,

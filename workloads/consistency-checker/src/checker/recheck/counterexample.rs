@@ -86,9 +86,12 @@ fn why_not_minimal(
     anomaly: &Anomaly,
 ) -> Option<&'static str> {
     Some(match (&history.header.kind, anomaly.kind) {
+        // `needs_final_reads` is true of a checker that judges only the final reads. In this kind of
+        // history, those are steps of transactions.
         (Kind::RwRegister, _) if checker::needs_final_reads(&judgement.checker) => {
             "it knows final reads only of single operations"
         }
+        // The history names no nodes, so the final reads that differ are those of clients.
         (_, AnomalyKind::Divergence)
             if history.header.nodes == 0 && history.header.consistency.is_none() =>
         {

@@ -31,6 +31,8 @@ use crate::verdict::{Anomaly, AnomalyKind, Verdict};
 /// If the anomaly names operations that the history does not have.
 pub fn minimal(history: &History, anomaly: &Anomaly, checker: &Checker) -> History {
     let mut ids = named_operations(anomaly);
+    // `restrict` removes from reads each element that no operation of `ids` adds, except for these, which
+    // are the anomaly itself: for example, an element that no client ever added.
     let disputed = disputed_elements(history, anomaly);
 
     // This kind comes from the general search for an order, which has minimized its counterexample already.
@@ -237,9 +239,10 @@ fn retain_steps(operation: &mut Operation, is_kept: impl Fn(&Step) -> bool) {
     transaction.otherwise.retain(&is_kept);
 }
 
-/// Returns the history of only the operations `ids`, renumbered. Reads of sets, lists and queues keep only
-/// the elements that these operations add, and those in `disputed`. With `are_queues_whole`, reads of
-/// queues keep all elements.
+/// Returns the history of only the operations `ids`, renumbered. Reads of sets, lists and queues keep
+/// only the elements that these operations add, because any other would look like a phantom. They also
+/// keep those in `disputed`, which the anomaly is about. With `are_queues_whole`, reads of queues keep
+/// all elements.
 fn restrict(
     history: &History,
     ids: &BTreeSet<OperationId>,

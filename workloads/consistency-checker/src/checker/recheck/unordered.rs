@@ -10,8 +10,9 @@ use crate::history::{History, Kind, Operation, OperationId, Operations};
 use crate::operation::{Op, Outcome, Reply, Value};
 use crate::verdict::{Anomaly, AnomalyKind};
 
-/// Returns the operations that the brute-force checker needs to confirm an anomaly of siblings or of a
-/// counter without sums. Returns `None` for other histories, and for a divergence, which two reads prove.
+/// Returns the operations that the brute-force checker needs to confirm an anomaly of siblings
+/// (concurrent values of one key) or of a counter without sums (its adds do not return the total).
+/// Returns `None` for other histories, and for a divergence, which two reads prove.
 pub(crate) fn excerpt(history: &History, anomaly: &Anomaly) -> Option<History> {
     let of_key = history.operations.iter().filter(|operation| *operation.op.key() == anomaly.key);
     let of_key: Vec<&Operation> = of_key.collect();

@@ -284,6 +284,7 @@ fn between<M: Model + ?Sized>(
         }
 
         let is_read_only = context.is_read_only(index);
+        // A call that ended before the anchor began is omitted: the anchor's state includes its effect.
         let placement =
             anchor_times.map_or(Placement::After, |times| times.place(call, is_read_only));
         if placement == Placement::Before {

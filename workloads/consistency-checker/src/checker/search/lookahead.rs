@@ -29,8 +29,10 @@ const AHEAD_MAX: usize = 64;
 
 impl Lookahead {
     /// Indexes the answered reads and the overwrites among the calls `part`, which are in order of
-    /// invocation. An overwrite is a call whose result does not depend on the previous state. The index
-    /// is empty if the model does not use lookahead.
+    /// invocation. An overwrite is a call whose result does not depend on the previous state.
+    ///
+    /// With this index, the search drops a state that cannot become what an upcoming read returns, unless
+    /// an overwrite can still explain that read. It is empty if the model does not use lookahead.
     pub(super) fn new<M: Model + ?Sized>(
         model: &M,
         calls: &[CallOf<M>],
@@ -51,6 +53,7 @@ impl Lookahead {
             {
                 reads.push(Completion { time, call: index });
             } else if model.overwrites(input, output) {
+                // The running maximum tells a backward scan when all earlier overwrites have ended.
                 latest_end = latest_end.max(call.ended.unwrap_or(u64::MAX));
                 overwrites.push(Overwrite { call: index, began: call.began, latest_end });
             }

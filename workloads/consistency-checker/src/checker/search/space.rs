@@ -82,6 +82,7 @@ impl<'c, M: Model + ?Sized> StateSpace<'c, M> {
             kind_of.insert(*index, kind);
         }
 
+        // The search omits an unanswered call unless its kind is relevant: it can affect some output.
         let is_relevant = find_relevant_kinds(model, calls, &kinds);
         StateSpace {
             model,

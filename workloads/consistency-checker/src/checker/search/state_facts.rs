@@ -151,6 +151,7 @@ impl<M: Model + ?Sized> StateFacts<M> {
         // The periods in which the state is known for certain.
         let zones = certain_zones(&self.states);
         for (call, excluded) in exclusions {
+            // The earliest time at which the excluded state can occur. `times` counts how often it can.
             let excluded_from = match self.states.get(&excluded) {
                 Some(info) if info.times > 0 => info.from,
                 // The excluded state never occurs.
@@ -164,6 +165,7 @@ impl<M: Model + ?Sized> StateFacts<M> {
             if !is_safe {
                 self.hazards.insert(call.index);
                 self.hazard_times.push(HazardTimes { ended: call.ended, excluded_from });
+                // Other writes of unread values are interchangeable, but not a write of this state.
                 self.avoided.insert(excluded);
             }
         }

@@ -25,7 +25,8 @@ pub(crate) fn operation(operation: &Operation) -> String {
     }
 }
 
-/// Describes what a read or a compare-and-set observed.
+/// Describes what a read, a transaction or a compare-and-set observed, as a clause with its client, node
+/// and times. Of any other operation, and of an unanswered one, it says only what was sent.
 pub(crate) fn saw(operation: &Operation) -> String {
     let client = operation.client;
     let node_suffix = node_suffix(operation);
@@ -42,6 +43,7 @@ pub(crate) fn saw(operation: &Operation) -> String {
         (_, Some(Reply::Siblings(siblings))) => {
             format!("{client} read {key}={siblings}{node_suffix} {when}")
         }
+        // `List` reads a set: all keys with a prefix. `ReadList` below reads the list in a single key.
         (Op::List { .. }, Some(Reply::Listed(values))) => {
             let elements = counted(values.len() as u64, "element");
             format!("{client} listed {}{node_suffix} {when}: {elements}", set(key))
@@ -132,14 +134,17 @@ fn describe_request(op: &Op) -> Option<String> {
             format!("sent a compare-and-set of {key} from {from} to {value}")
         }
         Op::Delete { key } => format!("sent a delete of {key}"),
+        // Both add to a counter. An increment returns the new sum, and an add does not.
         Op::Increment { key, by } => format!("sent an increment of {key} by {by}"),
         Op::Add { key, by } => format!("sent an add of {by} to {key}"),
+        // `over` names the values that the write replaces: those that its client had read.
         Op::WriteSiblings { key, value, seen } => format!("sent {key}={value}{}", over(seen)),
         Op::Append { key, value } => format!("sent an append of {value} to {key}"),
         Op::Send { log, value } => format!("sent {value} to {log}"),
         Op::Enqueue { queue, value, .. } => format!("sent an enqueue of {value} to {queue}"),
         Op::Dequeue { queue, .. } => format!("sent a dequeue of {queue}"),
         Op::Transaction(transaction) => format!("sent \"{transaction}\""),
+        // `op` under an idempotency key.
         Op::Once { op, .. } => return describe_request(op),
         Op::Acquire { lock, ttl_ms, .. } => format!("asked for {lock} for {ttl_ms} ms"),
         Op::Renew { lock, token, .. } => format!("asked to renew {lock} under token {token}"),
@@ -158,10 +163,12 @@ fn describe_request(op: &Op) -> Option<String> {
     })
 }
 
-/// Says what an update did, provided that it was answered: "wrote r1=17".
+/// Says what an update did: "wrote r1=17". For one that failed or got no answer, and for a refused
+/// compare-and-set, enqueue or dequeue, the text is wrong or empty; `with_outcome` does not use it then.
 fn describe_effect(operation: &Operation) -> String {
     match (&operation.op, operation.reply()) {
-        // Registers and counters.
+        // Registers and counters. An increment returns the new sum, and an add does not. `over` names the
+        // values that a write of siblings replaces.
         (Op::Write { key, value }, _) => format!("wrote {key}={value}"),
         (Op::CompareAndSet { key, expect, value }, _) => {
             let from = self::value(*expect);
@@ -228,9 +235,12 @@ fn with_outcome(operation: &Operation, happened: &str, sent: &str, times: Times)
     let invoked = at(operation.invoked.at);
 
     match (&operation.outcome, operation.completed) {
+        // `Missed` refuses an enqueue or a dequeue whose position in the queue was outdated.
         (Outcome::Ok(Reply::Compared { swapped: false, .. } | Reply::Missed { .. }), _) => {
             format!("{client} {sent}{node_suffix} at {invoked}, which was refused")
         }
+        // The reply tells what state the update found, as that of a dequeue or a denied lock does. Like a
+        // read, it is shown with its whole interval.
         (Outcome::Ok(reply), Some(_)) if is_observation(reply) => {
             format!("{client} {happened}{node_suffix} {}", interval(operation))
         }

@@ -161,6 +161,7 @@ fn judge(
         judgement.count(candidate.kind, candidate.culprit);
     }
 
+    // Only a limited number is listed: those of the lowest rank, and at least one of each kind.
     candidates.sort_by_key(listing_order);
     truncate_keeping_each_kind(&mut candidates, |candidate| candidate.kind);
     let mut anomalies: Vec<Anomaly> = candidates.iter().map(explain).collect();
@@ -168,6 +169,7 @@ fn judge(
     // Sort again by the real size: the rank only estimated how many compare-and-sets (`swaps`) a proof
     // needs. The sort is stable, so the rank still breaks ties.
     anomalies.sort_by_key(|anomaly| anomaly.operations.len() + anomaly.swaps.len());
+    // Drop further anomalies once the listed proofs have too many compare-and-sets in all.
     limit_swaps(&mut anomalies);
 
     if anomalies.is_empty() {

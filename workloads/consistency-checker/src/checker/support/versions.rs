@@ -95,7 +95,8 @@ pub(crate) fn beyond_registers(history: &History) -> Option<String> {
     Some(format!("registers with \"{}\" are undecided", beyond.op))
 }
 
-/// Whether an operation is anything but a plain read, write, compare-and-set or delete of registers.
+/// Whether an operation makes a history unfit for the checkers of registers. They accept plain reads,
+/// writes, compare-and-sets and deletes, and also `List`, which only reads all registers with a prefix.
 fn is_beyond_registers(op: &Op) -> bool {
     match op {
         Op::Increment { .. }
@@ -234,6 +235,7 @@ impl<'h> Versions<'h> {
         let has_failed = matches!(operation.outcome, Outcome::Fail(_));
         let value = match &operation.op {
             Op::Write { value, .. } | Op::CompareAndSet { value, .. } => *value,
+            // After a delete, a read of an absent key no longer identifies the initial version.
             Op::Delete { .. } if !has_failed => return Err(UnsupportedKey::Deletes),
             _ => return Ok(()),
         };
@@ -254,6 +256,7 @@ impl<'h> Versions<'h> {
             end: end(operation),
             // `link` sets the parent of a compare-and-set.
             parent: Parent::None,
+            // Whether it certainly took effect. An unanswered write is marked later, if its value was seen.
             effective: matches!(operation.outcome, Outcome::Ok(_)),
             witness: None,
             first_read_end: (NEVER, None),

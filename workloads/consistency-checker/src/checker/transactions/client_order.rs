@@ -404,12 +404,15 @@ impl<'o, 'a, 'h> ConflictProver<'o, 'a, 'h> {
     /// which is returned as the error so that the caller can prove that one instead.
     fn prove(&self, conflict: OrderConflict) -> Result<Cycle, OrderConflict> {
         let steps = match conflict {
+            // The order is built backwards, each transaction after its successors. At step `time` of
+            // that, `node` could not be placed, so following its unplaced successors leads to a cycle.
             OrderConflict::Stuck { node, time } => self.cycle_after(node, time),
             // `missed` leads from a reader to the writer that it missed, and the path leads back.
             OrderConflict::MissedWrite(missed) => {
                 [vec![missed], self.path_to_reader(missed.to, missed.from)?].concat()
             }
-            // Two reads of one register each order the other's write before the one that they saw.
+            // Two reads saw different versions of one register, and each requires the other version to
+            // precede its own. These two steps are a cycle already.
             OrderConflict::TwoPins(steps) => steps.to_vec(),
         };
 

@@ -56,6 +56,7 @@ pub(super) fn check(
     sessions: bool,
 ) -> Holds {
     let mut order = CommitOrder::new(transactions);
+    // The stages are ww, then wr, then session dependencies. A proof uses as few of them as it can.
     let stages = order.add_direct_dependencies(sessions);
 
     // If no writer has to be visible, there is nothing to infer.
@@ -80,7 +81,8 @@ pub(super) fn check(
         return Holds::Yes;
     }
 
-    // A cycle without inferred dependencies is the simpler proof.
+    // There is a cycle, or the inference stopped early. In both cases, look first for a cycle of direct
+    // dependencies alone, which is the simpler proof.
     if let Some(refuted) = order.refute_directly(&stages) {
         return refuted;
     }
@@ -313,7 +315,12 @@ impl<'t, 'h> CommitOrder<'t, 'h> {
     ///
     /// Under `VisibleWriters::ReadFrom` (read atomic), a transaction that one read saw is visible to all
     /// reads of the reader. Otherwise it is visible only to the later ones.
+    ///
+    /// Stops with an error if time runs out, or if a visible write is known to be newer than the version
+    /// that was read, which is a violation by itself.
     fn infer_from_reads(&self, visible: VisibleWriters, sessions: bool) -> Result<Vec<Step>, Stop> {
+        // Only read atomic with `sessions` makes the session's earlier writes visible. Both `is_seeded`
+        // calls are bugs planted for tests, and false otherwise.
         let sees_session =
             sessions && visible == VisibleWriters::ReadFrom && !is_seeded(Bug::ForgetsOwnSession);
         let mut inference = ReadInference {
@@ -422,6 +429,7 @@ impl<'t, 'h> CommitOrder<'t, 'h> {
     /// Adds to `steps` the dependencies that order other writes of its object before `version`, because a
     /// reader of `version` had them in its causal past. `by_session` has each session's writes of the
     /// object, in order. Only the last such write of a session needs a dependency, as its others precede
+    /// it. The error is such a write that is known to be newer than `version`, so that the reader missed
     /// it.
     fn infer_for_version(
         &self,
@@ -557,8 +565,9 @@ impl ReadInference<'_, '_, '_> {
         let order = self.order;
         let writes = order.writes.get(writer);
 
-        // Both branches match writes with reads by object. Iterating over the shorter list keeps the
-        // whole check within O(n^1.5 log n) time.
+        // Both branches match each written object with its first read from `since` on. Later reads need
+        // no dependency, because `compare_repeated_reads` orders their versions after that of the first.
+        // Iterating over the shorter list keeps the whole check within O(n^1.5 log n) time.
         if writes.len() <= self.reads.len() {
             for write in writes {
                 if let Some(read) = self.next_read(write.object, since) {
@@ -613,6 +622,7 @@ impl VectorClocks {
         let mut passed_on = vec![0; width];
         for node in order.iter().filter(|node| !past.get(**node).is_empty()) {
             passed_on.copy_from_slice(&self.entries[*node as usize * width..][..width]);
+            // A bug planted for tests; false otherwise.
             if is_seeded(Bug::ForgetsIndirectPast) {
                 passed_on.fill(0);
             }

@@ -192,7 +192,8 @@ impl Transactions<'_> {
     }
 
     /// Returns the operations that prove an anomaly, possibly with duplicates. Unless the proof is one of
-    /// `cycles`, it is about a single read: `reader` is its culprit, and `by` the writer of the value.
+    /// `cycles`, it is about a single read: `reader` is the anomaly's culprit, and `by` the writer of the
+    /// value.
     fn operations_of_evidence(
         &self,
         cycles: &[Cycle],
@@ -205,7 +206,10 @@ impl Transactions<'_> {
             TxnEvidence::Twice { by, .. }
             | TxnEvidence::Aborted { by, .. }
             | TxnEvidence::Intermediate { by, .. } => vec![by, reader],
+            // `read` saw two appends of `by` in the wrong order. Here the culprit is `by`, not the read.
             TxnEvidence::Swapped { by, read, .. } => vec![by, read],
+            // The read contradicts an earlier step of its own transaction. `between` has the writers of
+            // the expected and of the returned value, where there are any.
             TxnEvidence::Internal { between, .. } => {
                 between.into_iter().flatten().chain([reader]).collect()
             }
@@ -361,6 +365,8 @@ impl Transactions<'_> {
 
     /// Summarizes a cycle in one clause, by the write that a reader missed.
     fn brief_missed_version(&self, cycle: &Cycle, missed: MissedVersion) -> String {
+        // Only an initial version has no value, and a missed version was written, so the default is not
+        // used.
         let value = self.versions[missed.version as usize].value.unwrap_or(Value(0));
         let key = self.key_of(missed.version);
         let reader = self.client(missed.reader);

@@ -346,7 +346,8 @@ impl<'t, 'h> Graph<'t, 'h> {
         search: &mut SearchMemory,
     ) -> Option<Vec<Step>> {
         // If no two anti-dependencies may be adjacent, the cycle cannot both begin and end with one, so
-        // none may come first.
+        // none may come first. That loses no cycle: each has another kind of edge, and the caller also
+        // starts from the other nodes.
         let first = Visit { node: start, is_rw_barred: cycles.rw_edges == RwEdges::Apart };
         let mut queue = VecDeque::from([first]);
         let mut later = LaterTransactions::new(self, cycles.order);
@@ -498,10 +499,12 @@ impl<'g, 't, 'h> ExpandedGraph<'g, 't, 'h> {
 
     /// Adds real-time order: a path from each transaction to all that were invoked after it completed.
     ///
-    /// Direct edges would need quadratic space, so each completion gets a vertex of its own. It has an edge
-    /// from its transaction, one to the next completion, and one to each transaction that was invoked
-    /// between these two completions. A transaction can have two vertices, one for each of its states in
-    /// [`ExpandedGraph`]; real time leaves from both.
+    /// Direct edges would need quadratic space, so each completion gets a vertex of its own. It has an
+    /// edge from its transaction, one to the next completion, and one to each transaction that was
+    /// invoked between these two completions.
+    ///
+    /// If rw edges must not be adjacent, a transaction has two vertices: one that rw edges enter, and
+    /// `PLAIN` for all other edges. Real time leaves from both.
     fn add_real_time(&mut self) {
         let graph = self.graph;
         let Transactions { begins, ends, .. } = graph.transactions;

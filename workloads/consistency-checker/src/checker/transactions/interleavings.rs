@@ -239,7 +239,9 @@ impl Numbering {
         Access::Write(self.assignment(key, value))
     }
 
-    /// Returns the accesses of an operation, or `None` if it is not one on registers.
+    /// Returns the reads and writes of registers that an operation makes if it takes effect. The list is
+    /// empty if it neither changed nor showed anything. Returns `None` if this search cannot model the
+    /// operation: it is not one on registers, or it is a transaction with conditions.
     fn accesses(&mut self, operation: &Operation) -> Option<Vec<Access>> {
         Some(match (&operation.op, &operation.outcome) {
             // A mismatch shows only that the register held another value than the expected one.
@@ -389,6 +391,8 @@ impl<'c> ClientCalls<'c> {
             if !candidate.call.has_write() {
                 continue;
             }
+            // A write of unknown outcome need not take effect. If it uses only one register, no order is
+            // lost by putting it off until one of the next calls can read its value.
             if candidate.call.can_wait_for_a_reader() && !candidate.call.can_be_seen_by(next_calls)
             {
                 continue;

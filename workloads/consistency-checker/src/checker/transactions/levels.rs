@@ -299,6 +299,8 @@ impl Analysis<'_> {
     /// Runs the algorithm of a level's rule on the reads that identify their writer.
     fn run_algorithm(&mut self, row: &LevelSpec) -> Holds {
         match row.rule {
+            // Some reads do not identify their writer, or the level needs real time and the history has
+            // none.
             Rule::Cycles(_) | Rule::Linearizable if self.cannot_search(row) => Holds::Unknown,
             Rule::Cycles(cycles) => self.keeps(cycles),
             // Treat all objects as one, whose operations are the transactions.
@@ -307,6 +309,7 @@ impl Analysis<'_> {
             Rule::CommitOrder { visible, sessions } => {
                 commit_order::check(&self.transactions, visible, sessions)
             }
+            // A shortcut: a serial order that respects real time was found, which proves every level.
             Rule::CausalMemory | Rule::Pram | Rule::Session(_) | Rule::Implied
                 if self.is_proven_by_schedule() =>
             {
@@ -321,6 +324,7 @@ impl Analysis<'_> {
                 Holds::Yes if !self.findings.is_empty() => Holds::Unknown,
                 holds => holds,
             },
+            // Writes-follow-reads has no exact check, and is decided through causal consistency.
             Rule::Implied => self.keeps_writes_follow_reads(),
             // These rules have no algorithm for transactions.
             Rule::Stale | Rule::Atomicity | Rule::Convergence(_) => Holds::Unknown,

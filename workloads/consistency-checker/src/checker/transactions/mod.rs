@@ -420,7 +420,8 @@ impl<'h> Analysis<'h> {
         let tried_orders = [Order::Dependencies, forbidden.order];
         for class in classes::within(forbidden).filter(|class| tried_orders.contains(&class.order))
         {
-            // A class without rw edges has no cycle if the widest class of the same order has none.
+            // A shortcut: a class without rw edges has no cycle if the widest class of the same order has
+            // none.
             let widest = Cycles { order: class.order, ..forbidden };
             if class.rw_edges == RwEdges::None && graph.components(widest).is_empty() {
                 continue;
@@ -436,6 +437,9 @@ impl<'h> Analysis<'h> {
 
                 let found = graph.shortest(class, &component, &mut search);
                 let CycleSearch::Cycle(mut steps) = found else { continue };
+                // The graph uses guessed version orders. Replace each step that depends on an order by a
+                // wr edge between the same transactions, if there is one. A cycle that still needs a
+                // guess is dropped.
                 self.prefer_wr_steps(&mut steps, &positions);
                 if let Some(cycle) = self.certain_cycle(steps, forbidden, &positions) {
                     for node in &component {

@@ -301,8 +301,9 @@ impl Scheduler<'_, '_> {
         Err(if next < version { self.remaining_writer(next, node) } else { None })
     }
 
-    /// Checks that no other transaction must be executed before the transaction `node` replaces `held`, the
-    /// current version of an object, with `version`. The error is such a transaction, and never `None`.
+    /// For the scheduler, which executes the transactions one at a time: checks that no other must be
+    /// executed before the transaction `node` replaces `held`, the current version of an object, with
+    /// `version`. The error is such a transaction. It is never `None`; the type is that of the caller.
     fn check_replaceable(
         &self,
         node: Node,
@@ -312,9 +313,9 @@ impl Scheduler<'_, '_> {
         let txns = self.transactions;
         let object = txns.object_index(version);
 
-        // Another version of a register must be installed first if its writer or a reader of it ended
-        // before the writer or a reader of `version` began. The uninstalled versions are sorted by the
-        // first such end, so only the first one is tested.
+        // Another version of a register must be written first if its writer or a reader of it ended
+        // before the writer or a reader of `version` began. The versions that are not written yet
+        // (`uninstalled`) are sorted by the first such end, so only the first one is tested.
         if let Some(earliest) = self.uninstalled.first(object)
             && !txns.objects[object as usize].is_list
             && self.spans[earliest as usize].first_end < self.spans[version as usize].last_begin

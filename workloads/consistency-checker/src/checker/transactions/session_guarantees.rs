@@ -264,6 +264,8 @@ impl SessionChecker<'_, '_> {
 
     /// Whether `version` is certainly older than `other`, of the same object.
     fn is_older(&self, version: Version, other: Version) -> bool {
+        // The versions of a list are its elements: those of its longest read in that order, and then those
+        // that were never read, whose order among each other is only assumed.
         if self.txns.is_list(version) {
             return self.positions[version as usize] < self.positions[other as usize];
         }
@@ -333,6 +335,8 @@ impl SessionChecker<'_, '_> {
 
             for version in self.acknowledged_writes(node).iter().copied() {
                 let key = self.key(node, version);
+                // The session's last write is not always its newest: a list may have its appends in
+                // another order.
                 let has_newer_write =
                     own_writes.get(&key).is_some_and(|own| self.is_older(version, own.version));
                 if !has_newer_write {

@@ -144,6 +144,7 @@ impl Session {
                 let old = encoded(&old.to_string());
                 json!({ "key": encoded(key), "target": "VALUE", "result": "EQUAL", "value": old })
             }
+            // The revision 0 means that the key is absent.
             None => created_at(key, 0),
         };
         let body = json!({
@@ -169,6 +170,7 @@ impl Session {
         let reads: Vec<Json> = keys.iter().map(|key| range(key)).collect();
         let snapshot = self.post("kv/txn", json!({ "success": reads })).await?;
 
+        // `apply_step` collects the new value of each key in `written`, where later steps see it.
         let mut conditions = Vec::new();
         let mut written: BTreeMap<&str, String> = BTreeMap::new();
         let mut results = Vec::new();
@@ -177,6 +179,7 @@ impl Session {
             conditions.push(unchanged(key, entry));
             results.push(apply_step(step, key, text(entry)?, &mut written)?);
         }
+        // All reads are from one revision, so a read-only transaction needs no check for conflicts.
         if written.is_empty() {
             return Ok(results);
         }

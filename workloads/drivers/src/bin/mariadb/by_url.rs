@@ -75,6 +75,7 @@ impl Database for Session {
             self.require_primary().await?;
         }
 
+        // `step` requires a consistency level, but ignores it for writes.
         const LATEST: Consistency = Consistency::Linearizable;
         match operation {
             Operation::Read { key, consistency, .. } => {

@@ -123,6 +123,8 @@ impl Database for Session {
         let needs_newest = is_final && is_linearizable_read;
         let read_options =
             if needs_newest { Some(local_read_at(ReadPreference::Primary)) } else { None };
+        // `step` needs a session. Without causal consistency, it is like the implicit one that the library
+        // would use for a single operation.
         let session = self.client.start_session().causal_consistency(false).await;
         self.step(&mut session.map_err(classify)?, step, read_options, classify).await
     }

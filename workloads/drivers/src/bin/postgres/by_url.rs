@@ -94,10 +94,12 @@ impl Tables {
             Operation::Write { key, value } => self.step(client, Step::Write(key, value)).await,
             Operation::Append { key, value } => self.step(client, Step::Append(key, value)).await,
             Operation::Delete { key } => self.step(client, Step::Delete(key)).await,
+            // `CREATE` inserts the key only if it is absent, and returns a row only then.
             Operation::CompareAndSet { key, expect: None, value } => {
                 let created = query(client, &self.with_own_table(CREATE), &[&key, &value]).await?;
                 Ok(json!({ "done": !created.is_empty() }))
             }
+            // `SWAP` always returns one row: whether it has written, and the value that it found.
             Operation::CompareAndSet { key, expect: Some(expect), value } => {
                 let rows =
                     query(client, &self.with_own_table(SWAP), &[&key, &value, &expect]).await?;

@@ -357,10 +357,13 @@ impl<'c> UniformCounter<'c> {
                 }
                 None => additions.len(),
             };
+            // The growth is counted in additions. `None`, for a sum that no number of them produces, has
+            // been ruled out by the caller.
             let grown = growth_in_additions(early, late)?;
 
             if completed_between as i64 > grown {
-                // To show the contradiction, one addition more than the sum grew is enough.
+                // To show the contradiction, one addition more than the sum grew is enough. If it
+                // shrank, the two reads alone show it.
                 let needed = usize::try_from(grown + 1).unwrap_or(0);
                 let sentence = self.describe_too_low(early, needed, late);
                 return Some(Contradiction::new(early, &additions[..needed], late, sentence));

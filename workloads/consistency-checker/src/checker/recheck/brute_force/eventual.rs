@@ -121,6 +121,7 @@ impl Definitions<'_> {
         let mut value = returned(read).flatten();
 
         for _ in 0..=swaps_max {
+            // No value was returned, or the register was absent, which identifies no write.
             if value.is_none() {
                 return false;
             }

@@ -97,6 +97,7 @@ fn definition(level: &str) -> Result<Definition, String> {
     let (visible, required) = match level {
         "strict-serializable" | "linearizable" => (Visibility::All, RequiredOrder::Real),
         "strong-session-serializable" | "sequential" => (Visibility::All, RequiredOrder::Sessions),
+        // These two differ only in predicate reads, which the operations here do not have.
         "serializable" | "repeatable-read" => (Visibility::All, RequiredOrder::Free),
         "strong-snapshot-isolation" => (Visibility::Snapshot, RequiredOrder::Real),
         "strong-session-snapshot-isolation" => (Visibility::Snapshot, RequiredOrder::Sessions),
@@ -641,7 +642,8 @@ impl<'r> OrderSearch<'_, 'r> {
         let direct = required | read_from | self.overwritten_by(next);
         let predecessors = Predecessors { direct, transitive: self.with_their_past(direct) };
 
-        // No read that this order must explain may miss a write that the level makes visible to it.
+        // No read may miss a write that the level makes visible to it. At the levels with one order for
+        // each client (causal memory, PRAM), only the reads of that client `must_fit`.
         let mut reads = self.reads_of(next).filter(|read| self.must_fit(read));
         let is_stale = reads.any(|read| self.misses_write(read, predecessors));
         if is_stale { None } else { Some(predecessors) }
@@ -715,6 +717,7 @@ impl<'r> OrderSearch<'_, 'r> {
 
         match self.level.visible {
             Visibility::Uncommitted | Visibility::None => false,
+            // Cursor stability: a transaction that also writes the key must have read its last write.
             Visibility::IfUpdated => self.committed[read.reader].writes(read.key),
             // An earlier read of the same transaction has shown a write of `writer`.
             Visibility::ReadEarlier => self
@@ -728,6 +731,7 @@ impl<'r> OrderSearch<'_, 'r> {
                 // The snapshot has all commits up to the last direct predecessor.
                 self.order[position..].iter().any(|later| contains(predecessors.direct, *later))
             }
+            // `OfClient` is weaker only in that each client has an order of its own.
             Visibility::All | Visibility::OfClient { .. } => true,
         }
     }

@@ -441,6 +441,7 @@ fn answer(op: &Op, state: &mut StoreState) -> Option<Reply> {
             Reply::Listed(matching.map(|(_, value)| *value).collect())
         }
         Op::Increment { key, by } => Reply::Incremented(state.increment(key, *by)),
+        // Like `Increment`, but the reply does not have the new sum.
         Op::Add { key, by } => {
             state.increment(key, *by);
             Reply::Written
@@ -466,6 +467,7 @@ fn answer(op: &Op, state: &mut StoreState) -> Option<Reply> {
             Reply::Listed(elements.copied().collect())
         }
         Op::Transaction(transaction) => state.transact(transaction),
+        // `request` is an idempotency key: only the first request with it takes effect.
         Op::Once { request, op } => {
             let is_first = Rc::make_mut(&mut state.done).insert(*request);
             if !is_first {

@@ -8,8 +8,9 @@ use crate::operation::{Op, Outcome, Reply, Value};
 /// The limit on writes of unknown outcome, of which every subset is tried.
 const UNKNOWN_MAX: usize = 16;
 
-/// Judges the operations on one key with siblings, or on one counter without sums. `header` is the first
-/// line of their file, and `is_part` says that they are an excerpt of a longer history.
+/// Judges the operations on one key with siblings (concurrent values that the store keeps together), or
+/// on one counter without sums (its adds do not return the total). `header` is the first line of their
+/// file, and `is_part` says that they are an excerpt of a longer history.
 ///
 /// Returns `None` if the general search must judge them instead: they are of another workload, or they
 /// are several final reads and nothing else, as in the proof of a divergence.
@@ -170,7 +171,8 @@ fn judge_counter(
     }
 
     // Eventual: no read counts more adds than were sent before it ended, and the final state has all
-    // acknowledged ones.
+    // acknowledged ones. If each node has a final read, the highest total counts: an add that one node
+    // has is not lost.
     let counts_only_sent = reads.iter().all(|read| {
         let sent = count(adds, |add| !read.precedes(add));
         (0..=sent).contains(&total(read))

@@ -241,6 +241,7 @@ impl<M: Model + ?Sized> Search<'_, M> {
     /// open call has a slot, which is its bit in a set of such calls.
     fn follow_updates(&mut self, from: &Configuration, expansion: &mut Expansion) {
         // Take the entry out of the cache while the loop borrows `self` mutably. It is put back at the end.
+        // `apply_reads` made the entry when `from` was enqueued.
         let successors = self.successors.remove(&from.state).unwrap_or_default();
 
         for (slot, state) in successors.updates.iter().copied() {
@@ -253,7 +254,8 @@ impl<M: Model + ?Sized> Search<'_, M> {
                 continue;
             }
             // Some writes need no branch of their own: `apply_piggyback` lets them take effect right
-            // before another write.
+            // before another write. That is too late if the ending call, in the slot `target`, is the
+            // write or one of its readers.
             if self.only_piggybacks(slot, expansion.target) {
                 continue;
             }
@@ -267,6 +269,7 @@ impl<M: Model + ?Sized> Search<'_, M> {
             self.apply_piggyback(&mut after, open.kind, Some(slot));
             after.done |= bit;
             after.state = state;
+            // The trail is the order of the calls so far, in case the caller wants a linearization.
             after.trail = self.paths.push(after.trail, open.call);
             expansion.reached.push(after);
         }
@@ -291,6 +294,7 @@ impl<M: Model + ?Sized> Search<'_, M> {
             let class_id = index as ClassId;
 
             // A write is unread if no call requires its state. It can then only help a hazard.
+            // `is_seeded` is false, unless a test has planted that bug.
             if class.is_unread && (!has_hazard || is_seeded(Bug::SkipsUnreadWrites)) {
                 continue;
             }
@@ -301,7 +305,8 @@ impl<M: Model + ?Sized> Search<'_, M> {
                 continue;
             }
 
-            // Zero, unless a test of the checker has seeded this bug.
+            // Each call of the class that has begun can take effect once. `seeded_extra` is zero outside
+            // tests.
             let seeded_extra = usize::from(is_seeded(Bug::AppliesTwice) && class.available > 0);
             let is_used_up = occurrences(&from.used, class_id) >= class.available + seeded_extra;
             if is_used_up {

@@ -360,6 +360,7 @@ impl<'c, M: Model + ?Sized> Search<'c, M> {
     ) -> Self {
         let mut space = StateSpace::new(model, calls, part);
         let state = space.intern(initial);
+        // No open call (`done`) and no unanswered one (`used`) has taken effect; trail 0 is the empty path.
         let start = Configuration { state, done: 0, used: UsedCalls::from([]), trail: 0 };
 
         let mut ends = completions(calls, part);

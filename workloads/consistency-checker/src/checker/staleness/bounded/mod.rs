@@ -85,6 +85,7 @@ pub(crate) fn check(
             );
             annotate_stale_reads(&mut judgement, &sentence);
 
+            // Also report the smallest bound with which the history would pass, in milliseconds.
             if let Some(smallest) = smallest_bound(history, bound, budget) {
                 judgement.counts.insert("holds-from-ms".to_string(), smallest.0.div_ceil(1000));
             }

@@ -187,7 +187,8 @@ fn check_each_list(
             continue;
         }
 
-        // A list without an acknowledged run leaves the checker undecided too, but nothing must be in it.
+        // The checker also says `unknown` if no job is known to have run. That is harmless for a list
+        // without an acknowledged run, which may rightly be empty.
         let checked = restore_ids(super::check(&of_list), &ids);
         if checked.verdict == Verdict::Unknown && of_list.iter().any(is_acknowledged_run) {
             judgement = Judgement::unknown(NAME, checked.summary);

@@ -40,8 +40,8 @@ pub(super) fn check(
             Action::Assign { .. } if operation.is_failed => {}
             Action::Assign { logs, mode } => consumer.assign(logs, *mode, id, operation.ended),
             Action::Transaction { steps, rebalanced } => {
-                // The polls of a transaction that was not acknowledged are checked too, but afterwards the
-                // consumer is back at its previous positions.
+                // The polls of a transaction that was not acknowledged are checked too, but the consumer is
+                // assumed to roll them back, and so to return to its previous positions.
                 let positions_to_restore =
                     if operation.is_done() { None } else { Some(consumer.positions.clone()) };
                 checker.replay_steps(consumer, id, steps, rebalanced, findings);
@@ -54,7 +54,9 @@ pub(super) fn check(
 
     find_missing_at_end(history, &checker.ends, findings);
 
-    // A message that a consumer skipped is lost if no other poll returned it.
+    // A message that a consumer skipped is lost if no other poll returned it. `skips` begin at a known
+    // place in the log. `assignment_skips` are those of a consumer whose starting place is unknown, and
+    // cover only the messages that were sent after its assignment.
     let skips = index_skips(checker.skips);
     let assignment_skips = index_skips(checker.assignment_skips);
     let counts = find_lost(history, offsets, &skips, &assignment_skips, findings);
@@ -231,6 +233,8 @@ impl<'s> ConsumerChecker<'s> {
                 Step::Seek { log, offset } => {
                     consumer.seeks.insert(*log, *offset);
                 }
+                // A final poll found the end of the log at `offset`. Its final polls began at the time
+                // `since`. The caller later looks for the messages that they lack.
                 Step::End { log, offset, since } => {
                     self.ends.insert(*log, LogEnd { by: id, offset: *offset, since: *since });
                 }
@@ -292,7 +296,8 @@ impl<'s> ConsumerChecker<'s> {
         let went_back = delivery.slot <= previous.slot;
 
         // Between two operations, a rebalance may have revoked the log and assigned it again, at another
-        // position. If the history would not show that, a repeated message is only counted.
+        // position. If the history would not show that, a gap proves nothing, and a repeated message is
+        // only counted, which makes the verdict `unknown`.
         let may_be_rebalanced = self.has_unrecorded_rebalances
             && consumer.mode == Some(AssignMode::Subscribed)
             && previous.by != delivery.by;
@@ -395,12 +400,11 @@ fn final_messages(history: &History, ends: &FxHashMap<LogId, LogEnd>) -> FxHashS
     messages
 }
 
-/// Looks at each committed message that no consumer got. If a consumer skipped it, it is reported as lost.
-/// Otherwise it may still be in the log, and is only counted.
+/// Looks at each message of a committed transaction that no consumer got. If a consumer skipped it, it is
+/// reported as lost. Otherwise it may still be in the log, and is only counted.
 ///
-/// `skips` are looked up by the *slot* of the message, its position among all messages with a known offset.
-/// `assignment_skips` reach from an assignment to the consumer's first message after it. They cover only
-/// messages that were sent after the assignment, so they are also looked up by the time of the send.
+/// A transaction counts as *committed* if it was acknowledged, or if it has no answer but a consumer got
+/// one of its messages. The *slot* of a message is its position among all messages with a known offset.
 fn find_lost(
     history: &History,
     offsets: &OffsetIndex,
@@ -419,6 +423,10 @@ fn find_lost(
                 continue;
             }
 
+            // `find_gap` looks for a skip that begins at or before its third argument, and ends after the
+            // slot in its fourth. `skips` begin at a slot, so they get the slot twice. `assignment_skips`
+            // begin at a time: a consumer may start anywhere after an assignment, but must get every
+            // message that is sent from then on.
             if let Some(offset) = offset
                 && let Some(slot) = offsets.slot(log, offset)
                 && let Some(gap) = find_gap(skips, log, u64::from(slot), slot)
@@ -433,9 +441,10 @@ fn find_lost(
                 continue;
             }
 
-            // The transaction was not answered, and consumers got only some of its messages, so it is torn.
-            // But if they read uncommitted messages, it may have been aborted before this step, unless they
-            // got a message of a later step.
+            // The transaction has no answer, and consumers got some of its messages but not this one: it is
+            // *torn*, provided that this one was sent at all. If consumers get only committed messages, all
+            // its sends took place. With `reads_uncommitted` it may have been aborted before this send, and
+            // only a polled message of a later send rules that out.
             let mut remaining = operation.what.sent().skip(step);
             let was_sent =
                 remaining.any(|(log, value, offset)| offsets.is_polled(log, value, offset));

@@ -16,6 +16,10 @@ struct AcknowledgedSend {
 }
 
 /// Reports the committed sends that got a smaller offset than an earlier send to the same log.
+///
+/// An operation is a transaction, and can have several sends. It counts as *committed* if it was
+/// acknowledged, or if it has no answer (no `ended`) but a consumer got one of its messages. Only sends
+/// whose offset is known, from their answer or from a poll, are compared.
 pub(super) fn check(
     history: &History,
     offsets: &OffsetIndex,

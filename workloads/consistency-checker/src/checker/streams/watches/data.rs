@@ -49,11 +49,14 @@ pub(crate) fn check(history: &History) -> Judgement {
     for (key, watched) in watched_keys(history) {
         let Ok(&[read, ..]) = finals.reads_of(key.as_str()) else { continue };
         let Some(&Reply::Read(final_value)) = read.reply() else { continue };
+        // If no event has the final value, the watches may have missed the last change. The exception is
+        // a key that may still be absent as in the beginning, for which there is no event.
         if !watched.can_compare(final_value) {
             unwatched.get_or_insert(key);
             continue;
         }
 
+        // A key without any event was absent at the end, so there is nothing to compare.
         let Some((&revision, &(last_value, watch))) = watched.events.last_key_value() else {
             continue;
         };

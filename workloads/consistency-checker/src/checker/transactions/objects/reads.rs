@@ -40,6 +40,8 @@ impl Parser<'_> {
             }
             self.answered += u64::from(matches!(operation.outcome, Outcome::Ok(_)));
 
+            // A request with an idempotency key may be a retry, whose reads may show the appends of its
+            // first attempt.
             let may_be_retry = matches!(operation.op, Op::Once { .. });
             let first = self.starts[node as usize];
             for index in 0..self.steps_of(node).len() {
@@ -79,6 +81,7 @@ impl Parser<'_> {
         // `known` counts the initial version and the valid elements of the longest read. If all of them
         // are valid, the elements of a prefix of that read need no check.
         let Object { known, longest, .. } = self.objects[read.object as usize];
+        // This read was a candidate for the longest one, so there is one.
         let longest = longest?;
         let is_longest_valid = known > longest.values.len();
         let prefix_length = if is_longest_valid && longest.values.starts_with(values) {
@@ -95,7 +98,8 @@ impl Parser<'_> {
             return None;
         };
 
-        // `order` has the version of the empty list, and then one for each element.
+        // `order` has the version of the empty list, and then one for each element. It can be too short
+        // only if the longest read has an element that was never written, or has one twice.
         let seen = object.order.get(..=prefix_length)?;
         let is_own = |version: Version| self.versions[version as usize].by == read.reader.0;
         seen.iter().copied().rfind(|version| !is_own(*version))

@@ -150,7 +150,9 @@ impl Transactions<'_> {
         let first_writer = self.writer(earlier);
         let second_writer = self.writer(later);
 
-        // The first `known` versions of an object, such as the initial one, certainly precede the rest.
+        // The first `known` versions of an object certainly precede the rest. So does the initial
+        // version, which no transaction wrote. `is_seeded` is a bug planted for tests, and false
+        // otherwise.
         let is_known = positions[earlier as usize] < self.object_of(earlier).known;
         if is_known || first_writer == NO_TRANSACTION || is_seeded(Bug::KnowsEveryOrder) {
             return true;

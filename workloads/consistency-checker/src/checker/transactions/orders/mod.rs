@@ -195,6 +195,7 @@ impl<'t, 'h> Orders<'t, 'h> {
                 refuted.push((class, refutation));
             }
         }
+        // These searches have a small budget, so all may give up. Then the widest class gives the name.
         let Some(most_severe) = refuted.first().map(|(class, _)| *class) else {
             return self.counterexample(minimal, classes::anomaly(forbidden.cycles));
         };

@@ -144,6 +144,7 @@ impl<'m> Polygraph<'m> {
             for version in transactions.writes.get(*node).iter().copied() {
                 let object = transactions.object_of(version);
                 let position = positions[version as usize];
+                // The reads of this list contradict each other, so it has no version order.
                 if object.is_incompatible {
                     continue;
                 }
@@ -203,6 +204,7 @@ impl<'m> Polygraph<'m> {
         for (member, node) in (0..).zip(self.members) {
             for version in transactions.reads.get(*node).iter().copied() {
                 let object = transactions.object_of(version);
+                // The reads of this list contradict each other, so it has no version order.
                 if object.is_incompatible {
                     continue;
                 }
@@ -216,9 +218,10 @@ impl<'m> Polygraph<'m> {
                     continue;
                 }
 
-                // Only the first `known` versions have a certain order. If the next one is not among them,
-                // the rw edge depends on the order that the solver chooses. The reader is then kept under
-                // the solver's number for the version, its slot.
+                // Only the first `known` versions have a certain order. If the next one is not among
+                // them, the rw edge depends on the order that the solver chooses. The reader is then kept
+                // under the solver's number for the version, its slot. A version that the solver does not
+                // order has no slot, and its readers get no rw edge.
                 let next = object.order[..object.known].get(positions[version as usize] + 1);
                 match next {
                     Some(next) => self.add_known_rw(member, writer(*next), *next),

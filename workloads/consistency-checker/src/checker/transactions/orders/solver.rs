@@ -168,6 +168,7 @@ impl Solver<'_> {
 
         let mut forced = Vec::new();
         for (slot, precedes_writer) in near.iter().copied().zip(precedes_writer) {
+            // `is_seeded` is a bug planted for tests, and false otherwise.
             let precedes_reader = dag.is_marked(polygraph.commit_of_writer(slot))
                 || is_seeded(Bug::PrunesByStart) && dag.is_marked(polygraph.start_of_writer(slot));
             if slot != later && (precedes_writer || precedes_reader) {
