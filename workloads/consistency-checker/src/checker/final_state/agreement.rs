@@ -4,12 +4,15 @@
 //! as agreed; [`super::lost_write`] checks whether it should exist. A node that is not a replica
 //! of a key is not compared for that key.
 
+use std::collections::BTreeMap;
+
 use rustc_hash::FxHashSet;
 
-use super::final_reads::{FinalOutcome, FinalReads, Replicas, UnansweredFinals};
+use super::final_reads::{FinalOutcome, FinalReads, ObjectId, Replicas, UnansweredFinals};
 use crate::checker::support::elements::multiset_difference;
 use crate::checker::support::explanation;
 use crate::checker::support::findings::{Candidate, Findings, Rank};
+use crate::checker::support::time::{LogicalTime, begin, end};
 use crate::checker::unjudged;
 use crate::history::level::EVENTUAL;
 use crate::history::{History, Operation, OperationId};
@@ -53,21 +56,61 @@ pub fn check(history: &History) -> Judgement {
         return Judgement::unknown(NAME, why);
     }
 
+    // Only in an imported history can an update come between the reads that are compared.
+    let updates = if history.header.nodes == 0 { last_updates(history) } else { BTreeMap::new() };
     let mut findings = Findings::new();
-    for Replicas { reads, .. } in finals.keys.values() {
-        report_divergences(reads, &mut findings);
+    let mut changed = None;
+    for (object, Replicas { reads, .. }) in &finals.keys {
+        let updated = last_update_of(object, &updates);
+        let mut current = reads.clone();
+        current.retain(|read| updated.is_none_or(|at| begin(read) > at));
+        report_divergences(&current, &mut findings);
+
+        if current.len() < reads.len() && !reads.iter().all(|read| agree(reads[0], read)) {
+            changed = Some(format!("{} was updated after a final read began", object.key));
+        }
     }
 
     // A pass needs the answers of all nodes, or in an imported history of all clients that made a final
     // read. A divergence among those that did answer fails in any case.
     let incomplete = finals.keys.values().find_map(|key| key.incomplete.clone());
-    let (verdict, summary) = match incomplete.or_else(|| unanswered_client(history)) {
+    let (verdict, summary) = match incomplete.or(changed).or_else(|| unanswered_client(history)) {
         Some(reason) => (Verdict::Unknown, reason),
         None => (Verdict::Pass, describe_agreement(&finals)),
     };
     findings
         .judge(NAME, verdict, summary, |candidate| explain(history, candidate))
         .with_counts(&[("keys", finals.keys.len() as u64), ("nodes", finals.nodes.len() as u64)])
+}
+
+/// Returns for each key when its last update was acknowledged, or if it got no answer, sent.
+fn last_updates(history: &History) -> BTreeMap<&str, LogicalTime> {
+    let mut last: BTreeMap<&str, LogicalTime> = BTreeMap::new();
+    for operation in &history.operations {
+        let at = match operation.outcome {
+            Outcome::Ok(_) => end(operation),
+            Outcome::Info(_) => begin(operation),
+            Outcome::Fail(_) => continue,
+        };
+        for key in operation.op.written_keys(&operation.outcome) {
+            let latest = last.entry(key.as_str()).or_insert(at);
+            *latest = at.max(*latest);
+        }
+    }
+    last
+}
+
+/// Returns the time of the last update of a key, or of any element of a set.
+fn last_update_of(
+    object: &ObjectId<'_>,
+    updates: &BTreeMap<&str, LogicalTime>,
+) -> Option<LogicalTime> {
+    if !object.is_set {
+        return updates.get(object.key).copied();
+    }
+
+    let elements = updates.range(object.key..).take_while(|(key, _)| key.starts_with(object.key));
+    elements.map(|(_, at)| *at).max()
 }
 
 /// Reports each final read of one key that differs from the majority. The proof is a read of the
