@@ -144,7 +144,16 @@ impl<'h> Parser<'h> {
         reply: Option<&'h Reply>,
         outcome: &Outcome,
     ) -> Result<(), String> {
-        // Without a reply, assume that the conditions held. The results of its reads are then unknown.
+        // A transaction of unknown outcome is included only if a read saw one of its writes. That shows that
+        // its conditions held, unless its other branch writes too.
+        let is_write = |step: &Step| !matches!(step, Step::Read(_) | Step::ReadList(_));
+        if matches!(outcome, Outcome::Info(_)) && transaction.otherwise.iter().any(is_write) {
+            return Err(
+                "a transaction of unknown outcome also writes if a condition is false".to_string()
+            );
+        }
+
+        // Without a reply, the results of its reads are unknown.
         let (succeeded, results) = match reply {
             Some(Reply::Transacted { succeeded, results }) => (*succeeded, results.as_slice()),
             _ => (true, [].as_slice()),
