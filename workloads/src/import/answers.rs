@@ -273,6 +273,8 @@ impl ResponseSummary {
             && is_step(step, &["w", "write", "append", "insert"])
         {
             let written = written_value(raw, *invoked, answered, choices, arena);
+            // The invocation may have left the key open too.
+            let key = answer.items().get(1).unwrap_or(key);
             return Ok(Some(Edn::Sequence(arena.alloc([*function, *key, written]))));
         }
         Ok(None)

@@ -87,7 +87,8 @@ fn initial_rows<'t>(inits: &[RawOperation<'t>]) -> Result<BTreeMap<Key, Row<'t>>
         }
 
         for (key, value) in entries {
-            rows.entry(text_key(key)).or_default().initial = Some(*value);
+            let row = rows.entry(text_key(key)).or_default();
+            row.initial = if *value == Edn::Nil { None } else { Some(*value) };
         }
     }
     Ok(rows)
