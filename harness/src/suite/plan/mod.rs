@@ -179,6 +179,8 @@ fn supporting_runs(canary: &PlannedRun, earlier: &[PlannedRun]) -> Vec<PlannedRu
             && run.target == canary.target
             && run.workload == canary.workload
             && run.checks == canary.checks
+            && run.consistency == canary.consistency
+            && run.regions == canary.regions
     });
     if is_shared || !needs_fault_free_run(canary) {
         return vec![control];
