@@ -408,6 +408,11 @@ impl FaultTask {
                 return Ok(());
             }
 
+            // The evidence of each injection must stand its control.
+            if let Err(why) = action.control(&ctx).await {
+                effects.push(Err(why));
+            }
+
             let Some(next) = self.follow_leader(record).await else {
                 // There is no new victim, so the heal above was the final one after all.
                 self.begin_heal(record);
