@@ -43,7 +43,8 @@ fn is_sent(key: &str) -> bool {
 /// it can have. In the patterns, `_` is a name or a position in a list, and `key` is a key of a request.
 ///
 /// `Prose` is not expanded, `Constant` is expanded once with the settings, `Node` for each node, and
-/// `Client` for each operation. A list such as `["folder"]` has further placeholders that are allowed.
+/// `Client` for each operation; [`Scope`] explains the others. A list such as `["folder"]` has further
+/// placeholders that are allowed.
 pub(crate) fn scope(path: &[&str]) -> Scope {
     match path {
         ["name" | "like" | "about" | "install" | "include" | "refuses" | "when", ..]
@@ -57,9 +58,9 @@ pub(crate) fn scope(path: &[&str]) -> Scope {
         | ["tasks", _, "steps", _]
         | ["tasks", _, "observe"]
         | ["services" | "kinds", _, "run"] => Scope::Node(&[]),
+        ["process" | "paused"] => Scope::Node(&[]),
         // The commands of faults: like `Node`, with `{pid}` in addition.
         ["start" | "kill" | "pause" | "resume" | "logs"] => FAULT,
-        ["process" | "paused"] => Scope::Node(&[]),
         ["add" | "promote-learner" | "remove", key, ..] => {
             scope_in_node_request(key, &["timeout-ms", "member"])
         }

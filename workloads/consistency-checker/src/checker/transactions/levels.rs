@@ -303,7 +303,7 @@ impl Analysis<'_> {
             // none.
             Rule::Cycles(_) | Rule::Linearizable if self.cannot_search(row) => Holds::Unknown,
             Rule::Cycles(cycles) => self.keeps(cycles),
-            // Treat all objects as one, whose operations are the transactions.
+            // Linearizability of whole transactions is strict serializability.
             Rule::Linearizable => self.keeps(STRICT),
             Rule::WriteOrder => commit_order::check_writes(&self.transactions),
             Rule::CommitOrder { visible, sessions } => {
@@ -320,7 +320,8 @@ impl Analysis<'_> {
             Rule::Causal => self.decide_causal(),
             Rule::LostUpdates => self.keeps_cursor_stability(),
             Rule::Session(guarantee) => match self.check_guarantee(guarantee) {
-                // An anomalous read may have no version, and is then not covered by the check.
+                // `findings` has the anomalies of single reads. The check skips a read whose value matches
+                // no version, so with any of them a pass proves nothing.
                 Holds::Yes if !self.findings.is_empty() => Holds::Unknown,
                 holds => holds,
             },
