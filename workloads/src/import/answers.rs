@@ -12,12 +12,21 @@ use super::Remark;
 use super::edn::Edn;
 use super::events::{Completion, RawOperation, shortened};
 use super::forms::names_success_flag;
-use super::options::{Choices, NilRead, OkFalse, Written};
+use super::options::{Choices, NilRead, OkFalse, Pairs, Written};
 use crate::history::HistoryError;
 
 /// Strings that stores return for a write instead of its value. Compared case-insensitively.
 const ACKNOWLEDGEMENTS: [&str; 8] =
     ["ok", "+ok", "done", "stored", "success", "ack", "acknowledged", "written"];
+
+/// The updates whose invocation has a value to write, and whose completion may only report a status.
+const VALUE_UPDATES: [&str; 12] = [
+    "write", "put", "append", "cas", "add", "remove", "enqueue", "transfer", "insert", "init",
+    "add-job", "submit",
+];
+
+/// The steps of a transaction that write a value.
+const WRITE_STEPS: [&str; 4] = ["w", "write", "append", "insert"];
 
 /// Facts about all responses of a file.
 #[derive(Clone, Copy, Default)]
@@ -31,13 +40,17 @@ pub(crate) struct ResponseSummary {
     has_reads: bool,
     /// Whether any response revealed the state.
     reveals_state: bool,
-    /// The line of the first indeterminate operation whose written value is unknown.
+    /// The line of the first indeterminate operation whose key or written value is unknown.
     unknown_effect: Option<u64>,
     /// Likewise for a write of `nil`, which is a delete unless this file's values appear only in
     /// completions.
     nil_write: Option<u64>,
     /// Whether any written value appears only in its completion.
     has_late_values: bool,
+    /// The line of the first indeterminate delete without a key. A file of one register needs none.
+    keyless_delete: Option<u64>,
+    /// Whether the key of any delete appears only in its completion.
+    has_late_delete_keys: bool,
 }
 
 impl ResponseSummary {
@@ -57,11 +70,9 @@ impl ResponseSummary {
 
     /// Returns the line of an indeterminate operation that may have written any value.
     fn unknown_effect(&self) -> Option<u64> {
-        if self.has_late_values {
-            self.unknown_effect.or(self.nil_write)
-        } else {
-            self.unknown_effect
-        }
+        let unknown_write = self.nil_write.filter(|_| self.has_late_values);
+        let unknown_delete = self.keyless_delete.filter(|_| self.has_late_delete_keys);
+        self.unknown_effect.or(unknown_write).or(unknown_delete)
     }
 
     /// Rewrites an operation into the form that the models expect, because stores answer in many ways.
@@ -80,7 +91,7 @@ impl ResponseSummary {
         interpret_status(raw);
         interpret_success_flag(raw, choices);
         // An update of unknown outcome that names no value may have written any.
-        self.record_unknown_effect(raw);
+        self.record_unknown_effect(raw, choices.get());
 
         match (raw.function, raw.end) {
             ("txn", _) => self.reconcile_transaction(raw, choices, arena)?,
@@ -100,11 +111,9 @@ impl ResponseSummary {
                 self.reconcile_update(raw, answer, choices, arena)?;
             }
             ("delete", _) => self.reconcile_delete(raw),
-            (
-                "write" | "put" | "append" | "add" | "remove" | "enqueue" | "transfer" | "insert"
-                | "init" | "add-job" | "submit",
-                Completion::Ok(answer),
-            ) => self.reconcile_update(raw, answer, choices, arena)?,
+            (function, Completion::Ok(answer)) if VALUE_UPDATES.contains(&function) => {
+                self.reconcile_update(raw, answer, choices, arena)?
+            }
             _ => {}
         }
 
@@ -113,17 +122,37 @@ impl ResponseSummary {
     }
 
     /// Records an indeterminate update that does not say what it wrote.
-    fn record_unknown_effect(&mut self, raw: &RawOperation<'_>) {
-        if !raw.is_indeterminate() || !is_blank(&raw.argument) {
+    fn record_unknown_effect(&mut self, raw: &RawOperation<'_>, pairs: Pairs) {
+        if !raw.is_indeterminate() {
             return;
         }
 
+        let has_no_value = is_blank(&raw.argument);
+        let is_pair_keyed = pairs == Pairs::Keys && raw.key.is_none();
+        let has_nil_key = is_pair_keyed && matches!(raw.argument, Edn::Sequence([Edn::Nil, _]));
         let first_line = match raw.function {
-            "txn" | "enqueue" | "put" | "append" => &mut self.unknown_effect,
-            "write" => &mut self.nil_write,
+            "txn" | "enqueue" | "put" | "append" if has_no_value => &mut self.unknown_effect,
+            "write" if has_nil_key => &mut self.unknown_effect,
+            "write" if has_no_value => &mut self.nil_write,
+            "delete" if raw.argument == Edn::Nil && raw.key.is_none() => &mut self.keyless_delete,
             _ => return,
         };
         first_line.get_or_insert(raw.position.line);
+    }
+
+    /// Records a step of the indeterminate transaction of `line`, if it is an update without a key or
+    /// without a value.
+    fn record_unknown_step(&mut self, step: &Edn<'_>, line: u64) {
+        if !is_step(step, &WRITE_STEPS) && !is_step(step, &["delete"]) {
+            return;
+        }
+
+        let first_line = match step.items() {
+            [_, Edn::Nil, ..] => &mut self.unknown_effect,
+            [_, _, Edn::Nil] if is_step(step, &WRITE_STEPS) => &mut self.nil_write,
+            _ => return,
+        };
+        first_line.get_or_insert(line);
     }
 
     /// Records whether an operation tried to read, and whether it revealed the state.
@@ -143,6 +172,7 @@ impl ResponseSummary {
             && let Completion::Ok(keyed @ Edn::Sequence([_, _])) = raw.end
         {
             raw.argument = keyed;
+            self.has_late_delete_keys = true;
         }
     }
 
@@ -214,6 +244,12 @@ impl ResponseSummary {
         choices: &Choices<'_>,
         arena: &'a Bump,
     ) -> Result<(), HistoryError> {
+        if raw.is_indeterminate() {
+            for step in raw.argument.items() {
+                self.record_unknown_step(step, raw.position.line);
+            }
+        }
+
         let answered = raw.answer().unwrap_or(Edn::Nil).items();
 
         // An interactive transaction lists its steps only in its completion, so copy them from there. Sends
@@ -270,9 +306,10 @@ impl ResponseSummary {
 
         if let [invoked] = rest
             && *invoked != answered
-            && is_step(step, &["w", "write", "append", "insert"])
+            && is_step(step, &WRITE_STEPS)
         {
             let written = written_value(raw, *invoked, answered, choices, arena);
+            self.has_late_values |= *invoked == Edn::Nil && written != Edn::Nil;
             // The invocation may have left the key open too.
             let key = answer.items().get(1).unwrap_or(key);
             return Ok(Some(Edn::Sequence(arena.alloc([*function, *key, written]))));
@@ -397,10 +434,7 @@ fn is_status_map(function: &str, argument: &Edn<'_>, answer: &Edn<'_>) -> bool {
     let may_get_status = match function {
         "acquire" | "release" | "delete" => true,
         // Without an argument, the map may be the written value.
-        "write" | "put" | "append" | "cas" | "add" | "remove" | "enqueue" | "transfer" => {
-            *argument != Edn::Nil
-        }
-        _ => false,
+        _ => VALUE_UPDATES.contains(&function) && *argument != Edn::Nil,
     };
     may_get_status && !argument.contains(answer)
 }

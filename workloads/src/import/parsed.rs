@@ -152,6 +152,8 @@ pub struct Calls<M: Model> {
     pub finals: Vec<usize>,
     /// Why those calls do not show the final state of every node, if one of them got no answer.
     pub final_doubt: Option<String>,
+    /// The updates that failed. At read uncommitted, a final read may show those that were open during it.
+    pub failed_updates: Vec<CallOf<M>>,
     /// The number of operations in the file, including those omitted from `calls`.
     pub operations: usize,
     /// Why a linearization of `calls` would not prove the whole history correct.

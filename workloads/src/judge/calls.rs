@@ -1,5 +1,7 @@
 //! Judges the calls of a sequential model by searching for a linearization.
 
+use std::collections::BTreeSet;
+
 use super::final_sums::{self, Objection};
 use super::{Assessment, ExplainedCall, Options, final_elements, phantoms};
 use crate::checker::consistency::LevelSummary;
@@ -14,15 +16,20 @@ use crate::model::counter::Counter;
 use crate::model::key_value::KeyValue;
 use crate::model::mutex::Mutex;
 use crate::model::queue::{self, Queue};
-use crate::model::set::Set;
-use crate::model::{CallOf, Model, ONLY_KEY};
+use crate::model::set::{self, Set};
+use crate::model::{Call, CallOf, Model, ONLY_KEY};
 use crate::operation::Key;
 use crate::verdict::{Anomaly, AnomalyKind, Judgement, Verdict};
 
 /// The model-specific parts of judging. The defaults use the generic search.
-pub(super) trait Searchable: Model + Sized {
+pub(super) trait Searchable: Model + Clone {
     /// Returns the index of a call whose response no updates can produce, in any order.
     fn phantom(_history: &Calls<Self>) -> Option<usize> {
+        None
+    }
+
+    /// Returns the index of a call whose response has an element twice, if the model never allows that.
+    fn duplicate(_history: &Calls<Self>) -> Option<usize> {
         None
     }
 
@@ -56,6 +63,13 @@ impl Searchable for KeyValue {
 impl Searchable for Set {
     fn phantom(history: &Calls<Self>) -> Option<usize> {
         phantoms::in_set(history)
+    }
+
+    fn duplicate(history: &Calls<Self>) -> Option<usize> {
+        history.calls.iter().position(|call| match &call.output {
+            Some(set::Output::Held(held)) => BTreeSet::from_iter(held).len() < held.len(),
+            _ => false,
+        })
     }
 
     fn wrong_final_state(history: &Calls<Self>) -> Option<(AnomalyKind, Contradiction)> {
@@ -133,14 +147,22 @@ pub(super) fn judge<M: Searchable>(
 }
 
 /// Judges a level below linearizability, for which these models have no exact checker. A phantom (an answer
-/// that no updates can produce) or a wrong final state refutes the level, and a linearization proves it.
-/// Anything else is undecided, unless the level is `eventual` and the model has a checker for that.
+/// that no updates can produce), a duplicate or a wrong final state refutes the level, and a linearization
+/// proves it. Anything else is undecided, unless the level is `eventual` and the model has its checker.
 fn judge_weaker<M: Searchable>(
     history: &Calls<M>,
     model: ModelName,
     level: Level,
     budget: Budget<'_>,
 ) -> Judgement {
+    // No update explains a duplicate, so it counts even if the file lacks some or failed ones may be read.
+    if let Some(index) = M::duplicate(history) {
+        let sentence = format!("No set holds an element twice, as in {}.", quote(history, index));
+        let proof = Contradiction { calls: vec![index], refused: index, sentences: vec![sentence] };
+        let summary = format!("not {level}: a read has an element twice");
+        return failed(history, level.name(), &summary, AnomalyKind::Duplicate, proof);
+    }
+
     // A file that cannot pass, such as a truncated one, may lack the update that explains an answer.
     let may_lack_updates = history.no_pass_reason.is_some();
 
@@ -166,8 +188,13 @@ fn judge_weaker<M: Searchable>(
         return judgement;
     }
 
-    if !may_lack_updates && let Some((kind, proof)) = M::wrong_final_state(history) {
-        let summary = format!("not {level}: the final reads do not show an acknowledged update");
+    if !may_lack_updates && let Some((kind, proof)) = wrong_final_state_at(history, level) {
+        let problem = if kind == AnomalyKind::Phantom {
+            "show what no committed updates can have produced"
+        } else {
+            "do not show an acknowledged update"
+        };
+        let summary = format!("not {level}: the final reads {problem}");
         return failed(history, level.name(), &summary, kind, proof);
     }
 
@@ -181,6 +208,31 @@ fn judge_weaker<M: Searchable>(
         model.name()
     );
     Judgement::unknown(level.name(), why)
+}
+
+/// Finds what the final reads must not show at `level`. At read uncommitted they may show a failed update,
+/// but only while that is open, so such an update counts as unanswered.
+fn wrong_final_state_at<M: Searchable>(
+    history: &Calls<M>,
+    level: Level,
+) -> Option<(AnomalyKind, Contradiction)> {
+    if level != Level::READ_UNCOMMITTED {
+        return M::wrong_final_state(history);
+    }
+
+    // The updates go to the end, so that the indices in a proof are also valid in `history`.
+    let mut with_dirty = history.clone();
+    for update in &history.failed_updates {
+        if history.finals.iter().any(|read| overlap(update, &history.calls[*read])) {
+            with_dirty.calls.push(Call { output: None, ended: None, ..update.clone() });
+        }
+    }
+    M::wrong_final_state(&with_dirty)
+}
+
+/// Returns whether both calls have ended, and each began before the other ended.
+fn overlap<I, O>(call: &Call<I, O>, other: &Call<I, O>) -> bool {
+    Some(call.began) <= other.ended && Some(other.began) <= call.ended
 }
 
 /// Judges the level `eventual`, if the model has a checker for it and the file is complete.

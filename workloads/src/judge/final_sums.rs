@@ -134,17 +134,52 @@ impl CounterCalls {
             return Err(Objection::Undecided(why.to_string()));
         }
 
-        let (read, added) = *last.values().next().expect("there is a final read");
-        let initial = i128::from(history.model.initial);
-        if let Some((other, differing)) = last.values().find(|(_, other)| *other != added) {
-            let sentence = format!(
-                "This is a divergence: the final reads return {} and {}.",
-                initial + added,
-                initial + differing
-            );
-            return Err(violation(AnomalyKind::Divergence, read, vec![*other], sentence));
+        let finals: Vec<(usize, i128)> = last.into_values().collect();
+        self.check_agreement(history, &finals)?;
+        for (read, added) in finals.iter().copied() {
+            self.check_final_sum(history, read, added)?;
         }
-        self.check_final_sum(history, read, added)
+
+        if finals.iter().any(|(_, added)| *added != finals[0].1) {
+            let why = "an unanswered addition may have taken effect between the final reads";
+            return Err(Objection::Undecided(why.to_string()));
+        }
+        Ok(())
+    }
+
+    /// Checks that final reads, in the form of [`CounterCalls::reads`], differ only by unanswered additions
+    /// that can have taken effect between them.
+    fn check_agreement(
+        &self,
+        history: &Calls<Counter>,
+        finals: &[(usize, i128)],
+    ) -> Result<(), Objection> {
+        let additions = self.additions.iter();
+        let unanswered = additions.filter(|(add, _)| history.calls[*add].ended.is_none());
+        let amounts: Vec<i64> = unanswered.map(|(_, amount)| *amount).collect();
+        let sums = SubsetSums::from_amounts(&amounts);
+        let can_grow = |from: usize, to: usize, growth: i128| {
+            let may_be_later = history.calls[to].ended >= Some(history.calls[from].began);
+            may_be_later && sums.contains(growth) != Some(false)
+        };
+
+        let initial = i128::from(history.model.initial);
+        for (index, (read, added)) in finals.iter().copied().enumerate() {
+            for (other, differing) in finals[index + 1..].iter().copied() {
+                let growth = differing - added;
+                if growth == 0 || can_grow(read, other, growth) || can_grow(other, read, -growth) {
+                    continue;
+                }
+
+                let sentence = format!(
+                    "This is a divergence: the final reads return {} and {}.",
+                    initial + added,
+                    initial + differing
+                );
+                return Err(violation(AnomalyKind::Divergence, read, vec![other], sentence));
+            }
+        }
+        Ok(())
     }
 
     /// Checks that `added`, the sum of the call `read` less the initial value, consists of the additions
@@ -185,7 +220,15 @@ impl CounterCalls {
             )
         };
         let sentence = format!("The final reads return {sum}, but {expected}.");
-        Err(violation(AnomalyKind::LostWrite, read, Vec::new(), sentence))
+        Err(violation(self.classify_wrong_sum(added), read, Vec::new(), sentence))
+    }
+
+    /// Names the anomaly of a wrong final sum. `added` is that sum less the initial value. If no subset of
+    /// the additions gives it, then lost additions do not explain it.
+    fn classify_wrong_sum(&self, added: i128) -> AnomalyKind {
+        let amounts: Vec<i64> = self.additions.iter().map(|(_, amount)| *amount).collect();
+        let is_phantom = SubsetSums::from_amounts(&amounts).contains(added) == Some(false);
+        if is_phantom { AnomalyKind::Phantom } else { AnomalyKind::LostWrite }
     }
 }
 

@@ -26,7 +26,8 @@ use crate::verdict::{Anomaly, AnomalyKind, Judgement, Verdict};
 pub(super) const NAME: &str = "list";
 
 /// Judges all lists of a history, and passes exactly if each key is linearizable. The verdict is
-/// `unknown` if two different requests appended the same element.
+/// `unknown` if two different requests appended the same element, or if it is not known which branch of
+/// a transaction made its appends.
 pub fn check(history: &History) -> Judgement {
     if let Some(unknown) = unjudged(NAME, history) {
         return unknown;
@@ -82,7 +83,7 @@ impl ListCounts {
             return Judgement::unknown(NAME, why);
         }
 
-        let (verdict, summary) = self.verdict_without_anomalies();
+        let (verdict, summary) = self.verdict_without_anomalies(history);
         let explain =
             |found: &Candidate<KeyedViolation>| explain(history, &lists[found.proof.list], found);
         findings.judge(NAME, verdict, summary, explain).with_counts(&[
@@ -93,9 +94,14 @@ impl ListCounts {
     }
 
     /// Returns the verdict and the summary that apply if no list has an anomaly.
-    fn verdict_without_anomalies(self) -> (Verdict, String) {
+    fn verdict_without_anomalies(self, history: &History) -> (Verdict, String) {
         if self.reads == 0 {
             return (Verdict::Unknown, "no list was read, so nothing can be checked".to_string());
+        }
+        // The appends of both branches count as possible, although they exclude each other.
+        if history.operations.iter().any(may_have_appended_otherwise) {
+            let why = "a transaction of unknown outcome also appends if a condition is false";
+            return (Verdict::Unknown, why.to_string());
         }
 
         let appends = counted(self.appends, "append");
@@ -233,6 +239,13 @@ fn deletes(operation: &Operation) -> Vec<&Key> {
     }
 }
 
+/// Returns whether this is a transaction of unknown outcome that appends if a condition is false.
+fn may_have_appended_otherwise(operation: &Operation) -> bool {
+    let Op::Transaction(transaction) = without_idempotency_key(&operation.op) else { return false };
+    matches!(operation.outcome, Outcome::Info(_))
+        && transaction.otherwise.iter().any(|step| matches!(step, Step::Append(..)))
+}
+
 fn without_idempotency_key(mut op: &Op) -> &Op {
     while let Op::Once { op: inner, .. } = op {
         op = inner;
@@ -247,8 +260,8 @@ pub(super) enum Access<'h> {
     Read(&'h [Value]),
 }
 
-/// Returns an operation's accesses to lists, in order. For a transaction of unknown outcome these
-/// are the appends that it makes if its conditions hold; its reads are not known.
+/// Returns an operation's accesses to lists, in order. For a transaction without a reply these
+/// are the appends of both branches; its reads are not known.
 pub(super) fn accesses(operation: &Operation) -> Vec<(&Key, Access<'_>)> {
     match (without_idempotency_key(&operation.op), operation.reply()) {
         (Op::Append { key, value }, _) => vec![(key, Access::Append(*value))],
@@ -266,7 +279,10 @@ pub(super) fn accesses(operation: &Operation) -> Vec<(&Key, Access<'_>)> {
             accesses.collect()
         }
         (Op::Transaction(transaction), None) => {
-            transaction.then.iter().filter_map(appended).collect()
+            // An element of both branches is still appended only once.
+            let then = &transaction.then;
+            let only_otherwise = transaction.otherwise.iter().filter(|step| !then.contains(step));
+            then.iter().chain(only_otherwise).filter_map(appended).collect()
         }
         _ => Vec::new(),
     }

@@ -336,6 +336,17 @@ impl Op {
         if self.is_read() || outcome.is_unmet_condition() { Vec::new() } else { self.keys() }
     }
 
+    /// Returns the value that a single operation writes or appends; `Some(None)` for a delete.
+    pub(crate) fn written_value(&self) -> Option<Option<Value>> {
+        match *self {
+            Op::Write { value, .. }
+            | Op::CompareAndSet { value, .. }
+            | Op::Append { value, .. } => Some(Some(value)),
+            Op::Delete { .. } => Some(None),
+            _ => None,
+        }
+    }
+
     /// Returns whether the store has confirmed that the operation changed its data.
     pub fn is_acknowledged_write(&self, outcome: &Outcome) -> bool {
         matches!(outcome, Outcome::Ok(_)) && !self.is_read() && !outcome.is_unmet_condition()

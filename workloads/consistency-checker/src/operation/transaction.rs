@@ -6,7 +6,7 @@ use serde::{Deserialize, Serialize};
 
 #[cfg(doc)]
 use super::Op;
-use super::{Key, Value};
+use super::{Key, Reply, Value};
 
 /// An atomic if-then-else. The steps of the chosen branch run in order, and each sees the effects
 /// of the earlier ones.
@@ -106,6 +106,16 @@ impl Transaction {
     /// Returns the branch that runs when the conditions hold (`succeeded`), or when they do not.
     pub fn side(&self, succeeded: bool) -> &[Step] {
         if succeeded { &self.then } else { &self.otherwise }
+    }
+
+    /// Returns the steps of the branch that `reply` names. Without a reply, either branch may have run, so
+    /// it returns the steps of both.
+    pub(crate) fn possible_steps(&self, reply: Option<&Reply>) -> impl Iterator<Item = &Step> {
+        let branches: [&[Step]; 2] = match reply {
+            Some(Reply::Transacted { succeeded, .. }) => [self.side(*succeeded), &[]],
+            _ => [self.side(true), self.side(false)],
+        };
+        branches.into_iter().flatten()
     }
 }
 

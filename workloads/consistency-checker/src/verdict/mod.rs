@@ -93,7 +93,7 @@ anomalies! {
     Duplicate "duplicate" "something that was added, taken or given out only once was seen twice";
     Resurrected "resurrected" "a deleted value or a missing element came back";
     NonLinearizable "non-linearizable" "no order of the operations explains every answer";
-    Divergence "divergence" "nodes hold different data after the heal";
+    Divergence "divergence" "nodes hold different data at the end";
     OutOfOrder "out-of-order" "elements are in another order than the one in which they were added";
     PollSkip "poll-skip"
         "a consumer or a watcher missed something, but was given what came after it";

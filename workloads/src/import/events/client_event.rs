@@ -55,7 +55,7 @@ pub(crate) enum Process<'a> {
 }
 
 /// Jepsen's fault-injecting process.
-const NEMESIS: &str = "nemesis";
+pub(super) const NEMESIS: &str = "nemesis";
 
 impl<'a> Process<'a> {
     pub(super) fn from_event(position: Position, event: &Event<'a>) -> Result<Self, HistoryError> {

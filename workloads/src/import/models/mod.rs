@@ -487,6 +487,7 @@ fn calls<M: Model>(
     let mut calls: Vec<CallOf<M>> = Vec::with_capacity(raw.len());
     let mut finals = Vec::new();
     let mut unanswered = UnansweredFinals::default();
+    let mut failed_updates = Vec::new();
     for raw in raw {
         // Failed operations are dropped, but must still be well-formed.
         let encoded = encode(raw)?;
@@ -499,18 +500,29 @@ fn calls<M: Model>(
         unanswered.record(raw.client, final_read);
 
         let Some((input, output)) = encoded else { continue };
+        let call = Call { client: raw.client, input, output, began: raw.began, ended: raw.ended };
         if raw.end == Completion::Fail {
+            if !model.is_read_only(&call.input, None) {
+                failed_updates.push(call);
+            }
             continue;
         }
         if raw.is_final {
             finals.push(calls.len());
         }
-        let client = raw.client;
-        calls.push(Call { client, input, output, began: raw.began, ended: raw.ended });
+        calls.push(call);
     }
 
     let final_doubt = unanswered.doubt();
-    Ok(Calls { model, calls, finals, final_doubt, operations: raw.len(), no_pass_reason: None })
+    Ok(Calls {
+        model,
+        calls,
+        finals,
+        final_doubt,
+        failed_updates,
+        operations: raw.len(),
+        no_pass_reason: None,
+    })
 }
 
 /// Returns how a final read ended.

@@ -7,6 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use super::collections::elements;
 use super::{is_rejected, observed, written};
+use crate::checker::final_state::unanswered::UnansweredUpdates;
 use crate::checker::support::elements::multiset_difference;
 use crate::history::{History, Operation, OperationId, Operations};
 use crate::operation::{Key, Op, Outcome, Reply, Value};
@@ -25,7 +26,7 @@ pub(crate) fn extract(history: &History, anomaly: &Anomaly) -> History {
         .filter(|operation| is_on_same_object(operation, key, &proof))
         .collect();
 
-    let mut values = values_to_explain(anomaly.kind, &proof, &related);
+    let mut values = values_to_explain(history, anomaly.kind, &proof, &related);
     let operations = with_writes_of(&values, &proof, &related);
 
     // The lists that were read keep only these values and those that the proof writes (`written` gives
@@ -86,13 +87,20 @@ fn first_writers<'h>(operations: &[&'h Operation]) -> BTreeMap<Value, &'h Operat
 /// Returns the values on which an anomaly rests, of those that its `proof` returned. `related` are
 /// all operations on its object.
 fn values_to_explain(
+    history: &History,
     kind: AnomalyKind,
     proof: &[&Operation],
     related: &[&Operation],
 ) -> Vec<Value> {
     let lists: Vec<&[Value]> = proof.iter().filter_map(|read| elements(read)).collect();
     match (kind, &lists[..]) {
-        (AnomalyKind::Divergence, [first, second]) => difference(first, second),
+        (AnomalyKind::Divergence, [_, _]) => {
+            // An element that may have been added between the two reads would prove nothing.
+            let unanswered = UnansweredUpdates::new(history);
+            let first = unanswered.comparable_elements(proof[0], proof[1]);
+            let second = unanswered.comparable_elements(proof[1], proof[0]);
+            difference(&first, &second)
+        }
         (AnomalyKind::Phantom, [list]) => {
             let sent: BTreeSet<Value> = related.iter().filter_map(|add| written(add)?).collect();
             let phantom = list.iter().copied().find(|element| !sent.contains(element));

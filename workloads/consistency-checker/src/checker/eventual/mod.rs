@@ -134,13 +134,7 @@ fn fits(kind: &Kind, op: &Op) -> bool {
 
 /// Returns the value that an operation tried to write or add; `Some(None)` for a delete.
 fn written(operation: &Operation) -> Option<Option<Value>> {
-    match operation.op {
-        Op::Write { value, .. } | Op::CompareAndSet { value, .. } | Op::Append { value, .. } => {
-            Some(Some(value))
-        }
-        Op::Delete { .. } => Some(None),
-        _ => None,
-    }
+    operation.op.written_value()
 }
 
 /// Returns the value of a register that an operation returned; `Some(None)` if it was absent.

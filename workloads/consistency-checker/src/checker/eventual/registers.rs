@@ -14,6 +14,7 @@ use super::{WrongRead, add_unwritten, discarded, is_acknowledged, is_rejected, o
 use crate::checker::final_state::final_reads::FinalReads;
 use crate::checker::final_state::lost_write;
 use crate::checker::final_state::tally::Tally;
+use crate::checker::final_state::unanswered::UnansweredUpdates;
 use crate::checker::support::explanation;
 use crate::checker::support::findings::{Candidate, Findings, Rank};
 use crate::checker::support::time::begin;
@@ -136,9 +137,11 @@ fn report_unwritten<'h>(
     }
 }
 
-/// The proof that a write is lost: it had overwritten the value of every replica.
+/// The proof that a write is lost: it had overwritten the value of each of these final reads.
 struct Loss<'r, 'h> {
     reads: &'r [&'h Operation],
+    /// Whether `reads` are those of all replicas.
+    is_on_every_node: bool,
     /// One for each final value.
     overwrites: Vec<Overwrite<'h>>,
 }
@@ -149,6 +152,7 @@ pub(super) fn check_writes(history: &History, conflicts: Option<Conflicts>) -> J
     let mut audit = RegisterAudit {
         rule: Rule::new(history, conflicts.unwrap_or(Conflicts::LastWriterWins)),
         final_reads: &final_reads,
+        unanswered: UnansweredUpdates::new(history),
         tally: Tally { rule: conflicts, discarded: conflicts.and(Some(0)), ..Tally::default() },
         findings: Findings::new(),
         losses: Vec::new(),
@@ -167,6 +171,7 @@ pub(super) fn check_writes(history: &History, conflicts: Option<Conflicts>) -> J
 struct RegisterAudit<'r, 'h> {
     rule: Rule,
     final_reads: &'r FinalReads<'h>,
+    unanswered: UnansweredUpdates<'h>,
     tally: Tally,
     /// Each proof is an index into `losses`.
     findings: Findings<usize>,
@@ -186,6 +191,8 @@ impl<'r, 'h> RegisterAudit<'r, 'h> {
         };
 
         let register = Register::with_overwrites(&self.rule, operations);
+        let stale_read = self.find_stale_read(&register, reads);
+        let reads = stale_read.unwrap_or(reads);
         let Some(finals) = final_versions(&register, reads) else {
             let why = format!("the final value of {key} was never written");
             return self.tally.skip(writes.len(), why);
@@ -203,7 +210,7 @@ impl<'r, 'h> RegisterAudit<'r, 'h> {
                 continue;
             };
 
-            let loss = Loss { reads, overwrites };
+            let loss = Loss { reads, is_on_every_node: stale_read.is_none(), overwrites };
             if !is_delete(write) {
                 self.tally.lost += 1;
                 self.record_loss(AnomalyKind::LostWrite, write.id, loss);
@@ -214,6 +221,22 @@ impl<'r, 'h> RegisterAudit<'r, 'h> {
                 self.record_loss(AnomalyKind::Resurrected, write.id, loss);
             }
         }
+    }
+
+    /// Returns a final read of an overwritten value, as the only read to judge, if an unanswered write
+    /// can explain why the final reads differ. No divergence would then reveal that read.
+    fn find_stale_read(
+        &self,
+        register: &Register<'h>,
+        reads: &'r [&'h Operation],
+    ) -> Option<&'r [&'h Operation]> {
+        let first = reads.first()?;
+        let mut differing = reads.iter().filter(|read| observed(read) != observed(first));
+        if !differing.any(|read| self.unanswered.can_explain(first, read)) {
+            return None;
+        }
+
+        reads.iter().find(|read| returns_overwritten(register, read)).map(std::slice::from_ref)
     }
 
     fn record_loss(&mut self, kind: AnomalyKind, write: OperationId, loss: Loss<'r, 'h>) {
@@ -252,6 +275,11 @@ impl<'r, 'h> RegisterAudit<'r, 'h> {
 
 fn is_delete(write: &Operation) -> bool {
     written(write) == Some(None)
+}
+
+fn returns_overwritten(register: &Register<'_>, read: &Operation) -> bool {
+    let source = observed(read).and_then(|value| register.source(value, read));
+    source.is_some_and(|(_, version)| version.overwrite.is_some())
 }
 
 /// Returns the different versions that the final reads returned, with their indices. Returns `None`
@@ -322,7 +350,11 @@ fn explain(
         }
     };
 
-    let place = if conflicts.is_some() { " on every node" } else { "" };
+    let place = match conflicts {
+        None => "",
+        Some(_) if loss.is_on_every_node => " on every node",
+        Some(_) => " on one node",
+    };
     // The write overwrote each final value. The first sentence tells that for one of them.
     let explanation = vec![
         format!("{}.", loss.overwrites[0]),

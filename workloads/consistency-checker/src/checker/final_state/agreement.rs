@@ -9,6 +9,7 @@ use std::collections::BTreeMap;
 use rustc_hash::FxHashSet;
 
 use super::final_reads::{FinalOutcome, FinalReads, ObjectId, Replicas, UnansweredFinals};
+use super::unanswered::UnansweredUpdates;
 use crate::checker::support::elements::multiset_difference;
 use crate::checker::support::explanation;
 use crate::checker::support::findings::{Candidate, Findings, Rank};
@@ -37,7 +38,7 @@ pub(crate) fn is_asked(history: &History) -> bool {
 /// Compares the nodes' data. If a node was read several times, its last answer counts.
 ///
 /// The verdict is `unknown` if no final reads show what the nodes hold, if a node did not answer for some
-/// key, or if some key has no replica.
+/// key, if some key has no replica, or if an update may have come between final reads that differ.
 pub fn check(history: &History) -> Judgement {
     if let Some(unknown) = unjudged(NAME, history) {
         return unknown;
@@ -57,30 +58,49 @@ pub fn check(history: &History) -> Judgement {
     }
 
     // Only in an imported history can an update come between the reads that are compared.
-    let updates = if history.header.nodes == 0 { last_updates(history) } else { BTreeMap::new() };
+    let is_imported = history.header.nodes == 0;
+    let updates = if is_imported { last_updates(history) } else { BTreeMap::new() };
+    let unanswered = UnansweredUpdates::new(history);
     let mut findings = Findings::new();
-    let mut changed = None;
+    let mut doubt = None;
     for (object, Replicas { reads, .. }) in &finals.keys {
+        if is_imported && reads.iter().any(|read| has_several_steps(read)) {
+            doubt = Some(format!("a final read of {} has several steps", object.key));
+            continue;
+        }
+
         let updated = last_update_of(object, &updates);
         let mut current = reads.clone();
         current.retain(|read| updated.is_none_or(|at| begin(read) > at));
-        report_divergences(&current, &mut findings);
+        report_divergences(&current, &unanswered, &mut findings);
 
-        if current.len() < reads.len() && !reads.iter().all(|read| agree(reads[0], read)) {
-            changed = Some(format!("{} was updated after a final read began", object.key));
+        // Reads that differ without proving a divergence prove no agreement either.
+        if !reads.iter().all(|read| agree(reads[0], read)) {
+            let why = if current.len() < reads.len() {
+                "was updated after a final read began"
+            } else {
+                "has an unanswered update, which may have taken effect between its final reads"
+            };
+            doubt = Some(format!("{} {why}", object.key));
         }
     }
 
     // A pass needs the answers of all nodes, or in an imported history of all clients that made a final
     // read. A divergence among those that did answer fails in any case.
     let incomplete = finals.keys.values().find_map(|key| key.incomplete.clone());
-    let (verdict, summary) = match incomplete.or(changed).or_else(|| unanswered_client(history)) {
+    let (verdict, summary) = match incomplete.or(doubt).or_else(|| unanswered_client(history)) {
         Some(reason) => (Verdict::Unknown, reason),
         None => (Verdict::Pass, describe_agreement(&finals)),
     };
     findings
         .judge(NAME, verdict, summary, |candidate| explain(history, candidate))
         .with_counts(&[("keys", finals.keys.len() as u64), ("nodes", finals.nodes.len() as u64)])
+}
+
+/// Returns whether a read is a transaction of several steps. Reads are grouped by their first key and
+/// compared as a whole, so such a read can differ from another although no key does.
+fn has_several_steps(read: &Operation) -> bool {
+    matches!(read.reply(), Some(Reply::Transacted { results, .. }) if results.len() > 1)
 }
 
 /// Returns for each key when its last update was acknowledged, or if it got no answer, sent.
@@ -114,15 +134,24 @@ fn last_update_of(
 }
 
 /// Reports each final read of one key that differs from the majority. The proof is a read of the
-/// majority.
-fn report_divergences(reads: &[&Operation], findings: &mut Findings<OperationId>) {
+/// majority or, if unanswered updates explain that difference, any read from which it differs otherwise.
+fn report_divergences(
+    reads: &[&Operation],
+    unanswered: &UnansweredUpdates<'_>,
+    findings: &mut Findings<OperationId>,
+) {
     // On a tie, the lowest node wins.
     let votes = |read: &Operation| reads.iter().filter(|other| agree(read, other)).count();
     let Some(majority) = reads.iter().rev().max_by_key(|read| votes(read)) else { return };
 
     for other in reads.iter().filter(|other| !agree(majority, other)) {
-        let rank = Rank { operations: 2, span: u64::from(majority.id.0.abs_diff(other.id.0)) };
-        findings.add(AnomalyKind::Divergence, other.id, rank, majority.id);
+        let diverges =
+            |read: &Operation| !agree(read, other) && !unanswered.can_explain(read, other);
+        let mut candidates = [majority].into_iter().chain(reads);
+        let Some(proof) = candidates.find(|read| diverges(read)) else { continue };
+
+        let rank = Rank { operations: 2, span: u64::from(proof.id.0.abs_diff(other.id.0)) };
+        findings.add(AnomalyKind::Divergence, other.id, rank, proof.id);
     }
 }
 
@@ -176,16 +205,18 @@ fn explain(history: &History, candidate: &Candidate<OperationId>) -> Anomaly {
     let majority = history.operation(candidate.proof);
     let culprit = history.operation(candidate.culprit);
     let key = explanation::object_name(majority);
+    // An imported history, which has no nodes, does not say whether there was a heal.
+    let when = if history.header.nodes == 0 { "at the end" } else { "after the heal" };
 
     let explanation = match (majority.reply(), culprit.reply()) {
         (Some(Reply::Listed(expected)), Some(Reply::Listed(held))) => format!(
-            "Of {key} {} {}, after the heal, read at {}.",
+            "Of {key} {} {}, {when}, read at {}.",
             node(culprit),
             describe_difference(held, expected, &node(majority)),
             read_time(culprit)
         ),
         (Some(Reply::Read(expected)), Some(Reply::Read(held))) => format!(
-            "{} holds {key}={}, but {} holds {key}={}, after the heal, read at {} and {}.",
+            "{} holds {key}={}, but {} holds {key}={}, {when}, read at {} and {}.",
             node(culprit),
             explanation::value(*held),
             node(majority),
@@ -194,7 +225,7 @@ fn explain(history: &History, candidate: &Candidate<OperationId>) -> Anomaly {
             read_time(majority)
         ),
         (Some(Reply::Siblings(expected)), Some(Reply::Siblings(held))) => format!(
-            "{} holds {key}={held}, but {} holds {key}={expected}, after the heal, read at {} and {}.",
+            "{} holds {key}={held}, but {} holds {key}={expected}, {when}, read at {} and {}.",
             node(culprit),
             node(majority),
             read_time(culprit),

@@ -21,3 +21,4 @@ pub mod lost_write;
 pub mod sums;
 pub(crate) mod tally;
 pub(crate) mod transfers;
+pub(crate) mod unanswered;

@@ -14,7 +14,9 @@ use crate::checker::support::findings::restore_ids;
 use crate::checker::{eventual, registry, run};
 use crate::history::level::Level;
 use crate::history::{History, Kind, Operation, OperationId, Timestamp};
-use crate::operation::{ClientId, Consistency, Key, Op, Outcome, Reason, Reply, Step, StepReply};
+use crate::operation::{
+    ClientId, Consistency, Key, Op, Outcome, Reason, Reply, Step, StepReply, Value,
+};
 use crate::verdict::{Judgement, Verdict};
 
 /// A history of single operations with final reads.
@@ -41,6 +43,37 @@ impl Audit {
         };
         let (operations, ids) = single_operations(history)?;
         Some(Audit { history: history.translated(kind, operations), ids })
+    }
+
+    /// Returns the audit without what the final reads may have seen of an update that was open then and
+    /// failed later. A read of a set or a list loses those elements. A read of a register shows nothing
+    /// else, so it is no longer final, and neither are its client's earlier reads of that register.
+    pub(super) fn without_dirty_reads(&self) -> Audit {
+        let updates = UpdatesByValue::new(&self.history);
+        let mut operations = self.history.operations.to_vec();
+        let mut dirty_readers: BTreeSet<(&Key, ClientId)> = BTreeSet::new();
+
+        for read in self.history.operations.iter().rev().filter(|read| is_final_read(read)) {
+            let operation = &mut operations[read.id.0 as usize];
+            let reader = (read.op.key(), read.client);
+            if let Outcome::Ok(Reply::Listed(elements)) = &mut operation.outcome {
+                elements.retain(|element| !updates.is_dirty_element(read, *element));
+            } else if let Some(Reply::Read(value)) = read.reply()
+                && updates.may_be_dirty(read, *value)
+            {
+                dirty_readers.insert(reader);
+                operation.outcome = Outcome::Info(Reason::new("dirty"));
+            }
+            operation.is_final = !dirty_readers.contains(&reader);
+        }
+
+        let history = self.history.translated(self.history.header.kind.clone(), operations);
+        Audit { history, ids: self.ids.clone() }
+    }
+
+    /// Returns the judgement of a lost write or a wrong final state, if there is one.
+    pub(super) fn find_violation(&self, budget: Budget<'_>) -> Option<Judgement> {
+        self.find_loss(budget).or_else(|| self.find_wrong_state())
     }
 
     /// Returns the judgement of a checker that finds a lost write, if one does. Some keys may have no final
@@ -185,6 +218,42 @@ impl Audit {
     }
 }
 
+/// The updates of a history, by the key whose reads show them and their value. `None` is a delete.
+struct UpdatesByValue<'h>(BTreeMap<(&'h Key, Option<Value>), Vec<&'h Operation>>);
+
+impl<'h> UpdatesByValue<'h> {
+    fn new(history: &'h History) -> Self {
+        let prefixes = Prefixes::from_history(history);
+        let mut updates: BTreeMap<_, Vec<&Operation>> = BTreeMap::new();
+        for update in &history.operations {
+            if let Some(value) = update.op.written_value() {
+                let key = prefixes.read_key(update.op.key());
+                updates.entry((key, value)).or_default().push(update);
+            }
+        }
+        UpdatesByValue(updates)
+    }
+
+    /// Returns the updates that tried to write a value which `read` returned.
+    fn sources(&self, read: &'h Operation, value: Option<Value>) -> &[&'h Operation] {
+        self.0.get(&(read.op.key(), value)).map(Vec::as_slice).unwrap_or_default()
+    }
+
+    /// Returns whether `read` may have got `value` from an update that was open then, and failed later.
+    fn may_be_dirty(&self, read: &'h Operation, value: Option<Value>) -> bool {
+        self.sources(read, value).iter().any(|update| {
+            let is_concurrent = !is_before(update, read) && !is_before(read, update);
+            is_concurrent && matches!(update.outcome, Outcome::Fail(_))
+        })
+    }
+
+    /// Returns whether only a dirty read explains an element of `read`.
+    fn is_dirty_element(&self, read: &'h Operation, element: Value) -> bool {
+        self.may_be_dirty(read, Some(element))
+            && !self.sources(read, Some(element)).iter().any(|add| may_have_effect(add))
+    }
+}
+
 fn is_final_read(read: &Operation) -> bool {
     read.is_final && read.op.is_read() && !read.op.is_local()
 }
@@ -195,8 +264,8 @@ fn may_have_effect(update: &Operation) -> bool {
         && !update.outcome.is_unmet_condition()
 }
 
-fn is_before(update: &Operation, read: &Operation) -> bool {
-    update.ended().is_some_and(|ended| ended < read.invoked.seq)
+fn is_before(first: &Operation, second: &Operation) -> bool {
+    first.ended().is_some_and(|ended| ended < second.invoked.seq)
 }
 
 /// Splits each transaction into operations that all span it, and also returns the original of each. Returns
@@ -225,24 +294,35 @@ fn single_operations(history: &History) -> Option<(Vec<Operation>, Vec<Operation
     Some((operations, ids))
 }
 
-/// Splits a transaction into single operations, which the checkers of durability can judge: its appends
-/// and the reads that [`split_read`] keeps, followed by its last write or delete of each register. Its
-/// earlier writes are omitted, because other transactions must not see them.
-///
-/// An operation that is no transaction stays as it is. Returns `None` if a step is an increment, which no
+/// Splits a transaction into single operations, which the checkers of durability can judge. An operation
+/// that is no transaction stays as it is. Returns `None` if an increment may have taken effect, which no
 /// checker of durability knows.
 fn split(operation: &Operation) -> Option<Vec<(Op, Outcome)>> {
     let Op::Transaction(transaction) = &operation.op else {
         return Some(vec![(operation.op.clone(), operation.outcome.clone())]);
     };
-    let (steps, results) = match operation.reply() {
-        Some(Reply::Transacted { succeeded, results }) => {
-            (transaction.side(*succeeded), &results[..])
-        }
-        // Without an answer, take the steps that run if the conditions hold. They have no results.
-        _ => (transaction.side(true), &[][..]),
-    };
+    if let Some(Reply::Transacted { succeeded, results }) = operation.reply() {
+        return split_branch(operation, transaction.side(*succeeded), results);
+    }
 
+    // Without an answer, either branch may have run. A step of both still runs only once.
+    let mut parts = split_branch(operation, &transaction.then, &[])?;
+    let mut otherwise = split_branch(operation, &transaction.otherwise, &[])?;
+    otherwise.retain(|part| !parts.contains(part));
+    parts.extend(otherwise);
+    Some(parts)
+}
+
+/// Splits one branch of a transaction: its appends and the reads that [`split_read`] keeps, followed by its
+/// last write or delete of each register. Its earlier writes are omitted, because other transactions must
+/// not see them. Those of a failed transaction stay, so that a read of them is known to be dirty.
+fn split_branch(
+    operation: &Operation,
+    steps: &[Step],
+    results: &[StepReply],
+) -> Option<Vec<(Op, Outcome)>> {
+    let has_failed = matches!(operation.outcome, Outcome::Fail(_));
+    let mut replaced_writes = Vec::new();
     let mut parts = Vec::new();
     let mut last_writes = BTreeMap::new();
     for (index, step) in steps.iter().enumerate() {
@@ -250,16 +330,19 @@ fn split(operation: &Operation) -> Option<Vec<(Op, Outcome)>> {
         match step {
             Step::Write(_, value) => {
                 let outcome = step_outcome(operation, Reply::Written);
-                last_writes.insert(step.key(), (Op::Write { key, value: *value }, outcome));
+                let write = (Op::Write { key, value: *value }, outcome);
+                replaced_writes.extend(last_writes.insert(step.key(), write));
             }
             Step::Delete(_) => {
                 let outcome = step_outcome(operation, Reply::Deleted);
-                last_writes.insert(step.key(), (Op::Delete { key }, outcome));
+                let delete = (Op::Delete { key }, outcome);
+                replaced_writes.extend(last_writes.insert(step.key(), delete));
             }
             Step::Append(_, value) => {
                 let outcome = step_outcome(operation, Reply::Appended);
                 parts.push((Op::Append { key, value: *value }, outcome));
             }
+            Step::Increment(..) if has_failed => {}
             Step::Increment(..) => return None,
             Step::Read(_) | Step::ReadList(_) => {
                 let was_written = last_writes.contains_key(step.key());
@@ -268,6 +351,9 @@ fn split(operation: &Operation) -> Option<Vec<(Op, Outcome)>> {
         }
     }
 
+    if has_failed {
+        parts.extend(replaced_writes);
+    }
     parts.extend(last_writes.into_values());
     Some(parts)
 }

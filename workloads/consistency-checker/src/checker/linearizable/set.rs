@@ -17,7 +17,7 @@ use super::NAME;
 use crate::checker::support::bugs::{Bug, is_seeded};
 use crate::checker::support::elements::Prefixes;
 use crate::checker::support::explanation::{self, Times};
-use crate::checker::support::findings::{Candidate, Findings};
+use crate::checker::support::findings::{Candidate, Findings, Rank};
 use crate::checker::support::time::{ForcedOrder, Interval, LogicalTime, NEVER, begin, end};
 use crate::checker::unjudged;
 use crate::history::{History, Operation, OperationId};
@@ -65,18 +65,51 @@ pub fn check_set(history: &History) -> Judgement {
         .with_counts(&[("operations", history.client_operations() as u64), ("lists", lists)])
 }
 
-/// Returns a failure if a list holds an element twice, which no level of consistency allows.
+/// Returns a failure if a list holds an element twice, which no level of consistency allows. Unlike
+/// [`check_set`], it also judges a history with repeated adds or with other operations.
 pub(in crate::checker) fn find_duplicates(history: &History) -> Option<Judgement> {
+    let adds = first_adds(history);
+
     let mut findings = Findings::new();
-    for set in SetHistory::all(history).ok()? {
-        set.lists_by_element(&mut findings);
+    for list in history.operations.iter().filter(|list| !list.op.is_local()) {
+        let Op::List { prefix, .. } = &list.op else { continue };
+        let Some(Reply::Listed(values)) = list.reply() else { continue };
+        let mut seen = FxHashSet::default();
+        for value in values {
+            let is_repeated = !seen.insert(*value);
+            if is_repeated && let Some(add) = adds.get(&(prefix, *value)) {
+                let rank = Rank { operations: 2, span: begin(list).abs_diff(begin(add)) };
+                let proof = SetViolation::Duplicate { add: add.id, list: list.id };
+                findings.add(AnomalyKind::Duplicate, list.id, rank, proof);
+            }
+        }
     }
 
-    findings.retain(|candidate| candidate.kind == AnomalyKind::Duplicate);
     if findings.is_empty() {
         return None;
     }
     Some(findings.judge(NAME, Verdict::Fail, String::new(), |found| anomaly(history, found)))
+}
+
+/// Returns the first add of each element, by the prefix of its set and its value. Leaves out a value that
+/// was added under several keys, because a list rightly has it once for each.
+fn first_adds(history: &History) -> FxHashMap<(&Key, Value), &Operation> {
+    let prefixes = Prefixes::from_history(history);
+    let mut adds: FxHashMap<(&Key, Value), &Operation> = FxHashMap::default();
+    let mut under_several_keys = FxHashSet::default();
+
+    for add in &history.operations {
+        let Op::Write { key, value } = &add.op else { continue };
+        let Some(set) = prefixes.set_of(key) else { continue };
+        let element = (prefixes.all()[set], *value);
+        let first = adds.entry(element).or_insert(add);
+        if first.op.key() != key {
+            under_several_keys.insert(element);
+        }
+    }
+
+    adds.retain(|element, _| !under_several_keys.contains(element));
+    adds
 }
 
 /// Returns a linearization of all sets, one after the other, for

@@ -249,8 +249,9 @@ fn restrict(
     disputed: &[Value],
     are_queues_whole: bool,
 ) -> History {
+    let selected = ids.iter().map(|id| history.operation(*id));
     let mut kept: FxHashSet<Value> =
-        ids.iter().flat_map(|id| added(&history.operation(*id).op)).collect();
+        selected.flat_map(|operation| added(&operation.op, operation.reply())).collect();
     kept.extend(disputed);
 
     let mut operations = Vec::with_capacity(ids.len());
@@ -271,16 +272,15 @@ fn restrict(
     History { header: history.header.clone(), operations, complete: true }
 }
 
-/// Returns the elements that an operation may add to a set, list or queue.
-fn added(op: &Op) -> Vec<Value> {
+/// Returns the elements that an operation with this reply may add to a set, list or queue.
+fn added(op: &Op, reply: Option<&Reply>) -> Vec<Value> {
     match op {
         Op::Write { value, .. } | Op::Append { value, .. } | Op::Enqueue { value, .. } => {
             vec![*value]
         }
-        Op::Once { op, .. } => added(op),
+        Op::Once { op, .. } => added(op, reply),
         Op::Transaction(transaction) => {
-            let steps = transaction.then.iter().chain(&transaction.otherwise);
-            let appended = steps.filter_map(|step| match step {
+            let appended = transaction.possible_steps(reply).filter_map(|step| match step {
                 Step::Append(_, value) => Some(*value),
                 _ => None,
             });
@@ -332,7 +332,7 @@ fn disputed_elements(history: &History, anomaly: &Anomaly) -> Vec<Value> {
         AnomalyKind::Phantom => {
             let operations = history.operations.iter();
             let added: FxHashSet<Value> =
-                operations.flat_map(|operation| added(&operation.op)).collect();
+                operations.flat_map(|operation| added(&operation.op, operation.reply())).collect();
             let phantom = lists.flatten().find(|value| !added.contains(value));
             Vec::from_iter(phantom.copied())
         }

@@ -59,13 +59,13 @@ impl<'h> Prefixes<'h> {
 
 /// Translates a history of sets to one with a register per element. Each read of a set becomes a
 /// transaction that reads the selected elements. Operations keep their IDs. Fails if that takes more
-/// than [`READS_MAX`] reads of registers.
+/// than [`READS_MAX`] reads of registers, or if an element has several keys.
 pub(crate) fn as_registers(
     history: &History,
     is_selected: impl Fn(&Key) -> bool,
 ) -> Result<History, String> {
     let prefixes = Prefixes::from_history(history);
-    let mut sets = collect_elements(history, &prefixes);
+    let mut sets = collect_elements(history, &prefixes)?;
     for set in &mut sets {
         set.keys.retain(|_, key| is_selected(key));
         set.build_read_steps();
@@ -88,14 +88,18 @@ pub(crate) fn as_registers(
     Ok(history.translated(Kind::RwRegister, operations))
 }
 
-/// Returns the elements that were added to or read from each set, in the order of `prefixes`.
-fn collect_elements(history: &History, prefixes: &Prefixes<'_>) -> Vec<Elements> {
+/// Returns the elements that were added to or read from each set, in the order of `prefixes`. Fails if a
+/// value was added under several keys, because a read of the set does not say which of them it saw.
+fn collect_elements(history: &History, prefixes: &Prefixes<'_>) -> Result<Vec<Elements>, String> {
     let mut sets: Vec<Elements> = prefixes.all().iter().map(|_| Elements::default()).collect();
     for operation in &history.operations {
         if let Op::Write { key, value } = &operation.op
             && let Some(set) = prefixes.set_of(key)
         {
-            sets[set].keys.insert(*value, key.clone());
+            let earlier_key = sets[set].keys.insert(*value, key.clone());
+            if earlier_key.is_some_and(|earlier| earlier != *key) {
+                return Err(format!("{value} was added under several keys: undecided"));
+            }
         }
     }
 
@@ -110,7 +114,7 @@ fn collect_elements(history: &History, prefixes: &Prefixes<'_>) -> Vec<Elements>
             set.keys.entry(*value).or_insert_with(|| Key::new(format!("{prefix}{value}")));
         }
     }
-    sets
+    Ok(sets)
 }
 
 /// Returns the `elements`, in order, without one occurrence for each in `removed`.

@@ -254,8 +254,8 @@ impl<'h> Analysis<'h> {
     pub(super) fn no_pass_reason(&self) -> Option<String> {
         let txns = &self.transactions;
 
-        // If the lists that were left out are why nothing remains, that is the better explanation.
-        if txns.has_repeated_elements && (txns.answered == 0 || txns.answered_reads == 0) {
+        // If the objects that were left out are why nothing remains, that is the better explanation.
+        if txns.has_left_out_objects && (txns.answered == 0 || txns.answered_reads == 0) {
             return txns.no_pass_reason.clone();
         }
         if txns.answered == 0 {

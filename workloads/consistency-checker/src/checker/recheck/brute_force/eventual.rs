@@ -9,8 +9,10 @@ use crate::operation::{ClientId, Op, Outcome, Reply, Value};
 /// How many unanswered compare-and-sets in a row a read is followed back through.
 const SWAPS_MAX: usize = 4;
 
-/// Judges operations at `level`, which is `eventual` or `regular`, under a conflict rule.
+/// Judges operations at `level`, which is `eventual` or `regular`, under a conflict rule. `header` is the
+/// first line of their file.
 pub(crate) fn judge(
+    header: &str,
     all: &[ParsedOperation],
     level: &str,
     rule: Option<&str>,
@@ -23,7 +25,10 @@ pub(crate) fn judge(
 
     let is_regular = level == "regular";
     let rule = rule.unwrap_or(if is_regular { "last-writer-wins" } else { "any-concurrent" });
-    let definitions = Definitions { all, rule, is_regular };
+    let header: serde_json::Value =
+        serde_json::from_str(header).map_err(|error| format!("undecided: line 1: {error}"))?;
+    let is_imported = header["nodes"].as_u64() == Some(0);
+    let definitions = Definitions { all, rule, is_regular, is_imported };
 
     let mut answered = all.iter().filter(|operation| operation.reply().is_some());
     let possible = answered.all(|operation| definitions.is_legal(operation));
@@ -36,6 +41,8 @@ struct Definitions<'a> {
     /// The conflict rule.
     rule: &'a str,
     is_regular: bool,
+    /// Whether another tool recorded the history, so that nothing waited for the replicas to agree.
+    is_imported: bool,
 }
 
 impl Definitions<'_> {
@@ -47,7 +54,7 @@ impl Definitions<'_> {
 
         if self.shows_final_state(read) {
             let mut finals = self.all.iter().filter(|other| self.shows_final_state(other));
-            return self.is_current(read) && finals.all(|other| agree(read, other));
+            return self.is_current(read) && finals.all(|other| self.agree(read, other));
         }
 
         let may_be_stale = !self.is_regular || is_local(&read.op);
@@ -190,19 +197,48 @@ impl Definitions<'_> {
         });
         follows_all_nodes && !is_replaced
     }
-}
 
-/// Returns whether two final reads are of different keys, or return the same. A set has no order.
-fn agree(read: &ParsedOperation, other: &ParsedOperation) -> bool {
-    if read.op.key() != other.op.key() {
-        return true;
+    /// Returns whether two final reads are of different keys, or return the same apart from the writes that
+    /// may have come between them. A set has no order.
+    fn agree(&self, read: &ParsedOperation, other: &ParsedOperation) -> bool {
+        if read.op.key() != other.op.key() {
+            return true;
+        }
+
+        match (read.reply(), other.reply()) {
+            (Some(Reply::Listed(left)), Some(Reply::Listed(right))) => {
+                let mut own = left.clone();
+                own.retain(|element| {
+                    right.contains(element) || !self.may_be_newer(Some(*element), read, other)
+                });
+                let mut others = right.clone();
+                others.retain(|element| {
+                    left.contains(element) || !self.may_be_newer(Some(*element), other, read)
+                });
+
+                let is_set = matches!(read.op, Op::List { .. });
+                own == others || is_set && own.iter().all(|element| others.contains(element))
+            }
+            (Some(Reply::Read(left)), Some(Reply::Read(right))) => {
+                left == right
+                    || self.may_be_newer(*left, read, other)
+                    || self.may_be_newer(*right, other, read)
+            }
+            (left, right) => left == right,
+        }
     }
 
-    match (&read.op, read.reply(), other.reply()) {
-        (Op::List { .. }, Some(Reply::Listed(left)), Some(Reply::Listed(right))) => {
-            left.iter().all(|element| right.contains(element))
-        }
-        (_, left, right) => left == right,
+    /// Returns whether `read` may have got `value` from an unanswered write that took effect after `other`.
+    /// A run rules that out by repeating its final reads.
+    fn may_be_newer(
+        &self,
+        value: Option<Value>,
+        read: &ParsedOperation,
+        other: &ParsedOperation,
+    ) -> bool {
+        self.is_imported
+            && !read.precedes(other)
+            && self.sources(read, value).iter().any(|write| write.reply().is_none())
     }
 }
 

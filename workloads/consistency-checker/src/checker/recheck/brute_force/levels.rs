@@ -6,8 +6,8 @@
 //! read returns the last visible write or a later one (R. Biswas and C. Enea, "On the complexity of
 //! checking transactional consistency", 2019; A. Cerone and others, "A framework for transactional
 //! consistency models with atomic visibility", 2015). Causal memory and PRAM require one such order
-//! per client. The search also tries every subset of the transactions of unknown outcome, and every
-//! writer of a repeated value.
+//! per client. The search also tries every subset of the transactions of unknown outcome, either of
+//! their branches, and every writer of a repeated value.
 
 use std::collections::BTreeSet;
 
@@ -29,11 +29,15 @@ pub fn judge_file(contents: &str, level: &str) -> Result<BruteForceResult, Strin
     let (level, parameter) =
         level.split_once('=').map_or((level, None), |(name, rest)| (name, Some(rest)));
     if matches!(level, "eventual" | "regular") {
-        return eventual::judge(&recorded, level, parameter);
+        let header = contents.lines().next().unwrap_or_default();
+        return eventual::judge(header, &recorded, level, parameter);
     }
 
-    let ordered = recorded.iter().filter(|recorded| !is_local(&recorded.op));
-    let all = ordered.map(to_transaction).collect::<Result<Vec<_>, _>>()?;
+    let mut all = Vec::new();
+    for operation in recorded.iter().filter(|operation| !is_local(&operation.op)) {
+        all.push(to_transaction(operation)?);
+        all.extend(to_other_branch(operation)?);
+    }
     if all.len() > TRANSACTIONS_MAX {
         let count = all.len();
         return Err(format!(
@@ -188,9 +192,12 @@ impl Transaction<'_> {
     }
 }
 
+fn unsupported(op: &Op) -> String {
+    format!("\"{op}\" is no read or write of a register or a list")
+}
+
 /// Breaks an operation into steps. Fails if it is not one on registers and lists.
 fn to_transaction(recorded: &ParsedOperation) -> Result<Transaction<'_>, String> {
-    let unsupported = || format!("\"{}\" is no read or write of a register or a list", recorded.op);
     let steps = match (&recorded.op, recorded.reply()) {
         (Op::Read { consistency: Consistency::Bounded(_), .. }, _) => {
             return Err("reads that may be old are not judged by other levels".to_string());
@@ -214,24 +221,40 @@ fn to_transaction(recorded: &ParsedOperation) -> Result<Transaction<'_>, String>
             vec![(key, Access::Read(*seen)), (key, Access::Write(Some(*value)))]
         }
         (Op::Transaction(transaction), reply) => {
-            steps_of_transaction(transaction, reply).ok_or_else(unsupported)?
+            let steps = match reply {
+                Some(Reply::Transacted { succeeded, results }) => {
+                    steps_of_branch(transaction, *succeeded, results)
+                }
+                // `to_other_branch` has the case that its conditions did not hold.
+                _ => steps_of_branch(transaction, true, &[]),
+            };
+            steps.ok_or_else(|| unsupported(&recorded.op))?
         }
-        _ => return Err(unsupported()),
+        _ => return Err(unsupported(&recorded.op)),
     };
     Ok(Transaction { recorded, steps })
 }
 
-/// Returns the conditions that held as reads, and then the steps of the branch that ran; `None` if one is
-/// an increment. A transaction without a reply counts as successful.
-fn steps_of_transaction<'r>(
-    transaction: &'r crate::operation::Transaction,
-    reply: Option<&'r Reply>,
-) -> Option<Vec<(&'r Key, Access<'r>)>> {
-    let (succeeded, results) = match reply {
-        Some(Reply::Transacted { succeeded, results }) => (*succeeded, &results[..]),
-        _ => (true, &[][..]),
+/// Returns what a transaction without a reply did if a condition was false. Returns `None` if it then wrote
+/// nothing, and for any other operation.
+fn to_other_branch(recorded: &ParsedOperation) -> Result<Option<Transaction<'_>>, String> {
+    let (Op::Transaction(transaction), None) = (&recorded.op, recorded.reply()) else {
+        return Ok(None);
     };
 
+    let succeeded = false;
+    let steps = steps_of_branch(transaction, succeeded, &[]);
+    let steps = steps.ok_or_else(|| unsupported(&recorded.op))?;
+    Ok(if steps.is_empty() { None } else { Some(Transaction { recorded, steps }) })
+}
+
+/// Returns the conditions as reads if they held (`succeeded`), and then the steps of that branch; `None` if
+/// one is an increment. Reads without a result are left out.
+fn steps_of_branch<'r>(
+    transaction: &'r crate::operation::Transaction,
+    succeeded: bool,
+    results: &'r [StepReply],
+) -> Option<Vec<(&'r Key, Access<'r>)>> {
     let mut steps = Vec::new();
     if succeeded {
         for Condition(key, held) in &transaction.conditions {
@@ -304,6 +327,10 @@ fn keeps(all: &[Transaction<'_>], level: Definition, tried: &mut u64) -> Result<
             if subset >> index & 1 == 1 {
                 committed.push(transaction);
             }
+        }
+        // The two branches of a transaction are next to each other, and only one can have run.
+        if committed.windows(2).any(|pair| std::ptr::eq(pair[0].recorded, pair[1].recorded)) {
+            continue;
         }
 
         let execution = Execution { committed: &committed, failed: &failed, level };

@@ -6,15 +6,16 @@
 //! (2015) calls the two errors double launches and skipped launches.
 //!
 //! Reads list the completed runs. If no job was added or run after the last read began, a job that
-//! it lacks never ran (`lost-write`). A job that ran twice is a `duplicate`. Without any read, each
-//! acknowledged run counts as one execution, and a job with no such run or with an unanswered one
-//! is undecided. The check is linear in the jobs, runs and lengths of the reads.
+//! it lacks never ran (`lost-write`). A job that ran twice is a `duplicate`, and one that ran during
+//! or after the last read is undecided. Without any read, each acknowledged run counts as one
+//! execution, and a job with no such run or with an unanswered one is undecided. The check is linear
+//! in the jobs, runs and lengths of the reads.
 
 mod run;
 
 use std::fmt;
 
-use rustc_hash::FxHashMap;
+use rustc_hash::{FxHashMap, FxHashSet};
 
 use crate::checker::observation::{Observation, numbered, outcome};
 use crate::checker::support::findings::{Candidate, Findings, Rank};
@@ -103,7 +104,7 @@ pub fn check(operations: &[Operation]) -> Judgement {
     }
 
     let undecided = match checker.last_read {
-        Some(last_read) => checker.check_last_read(last_read),
+        Some(last_read) => checker.check_last_read(last_read) + checker.count_run_again(last_read),
         None => checker.count_undecided_without_read(),
     };
 
@@ -196,10 +197,7 @@ impl<'o> JobChecker<'o> {
     fn check_last_read(&mut self, last: OperationId) -> u64 {
         let operations = self.operations;
         let read = &operations[last.0 as usize];
-        let is_earlier = |operation: &Operation| {
-            operation.began < read.began && operation.ended.is_none_or(|ended| ended < read.began)
-        };
-        let has_work_ended = operations.iter().all(|other| is_read(other) || is_earlier(other));
+        let has_work_ended = operations.iter().all(|other| is_read(other) || precedes(other, read));
 
         let mut undecided = 0;
         for (value, job) in self.jobs.iter().filter(|(_, job)| job.last_listed_by != Some(last)) {
@@ -215,6 +213,21 @@ impl<'o> JobChecker<'o> {
             }
         }
         undecided
+    }
+
+    /// Counts the jobs that the read `last` lists, but that have a run during or after it. No read shows
+    /// whether that run did the work again.
+    fn count_run_again(&self, last: OperationId) -> u64 {
+        let read = &self.operations[last.0 as usize];
+        let mut late_jobs = FxHashSet::default();
+        for run in self.operations.iter().filter(|run| !run.is_failed && !precedes(run, read)) {
+            if let Action::Run(value) = run.what
+                && self.jobs.get(&value).is_some_and(|job| job.last_listed_by == Some(last))
+            {
+                late_jobs.insert(value);
+            }
+        }
+        late_jobs.len() as u64
     }
 
     /// Counts the jobs that may have run twice or not at all, in a history without a read.
@@ -253,6 +266,11 @@ impl Job {
 
 fn is_read(operation: &Operation) -> bool {
     matches!(operation.what, Action::Read(_))
+}
+
+/// Returns whether an operation ended before `read` began or, if it got no answer, was sent before.
+fn precedes(operation: &Operation, read: &Operation) -> bool {
+    operation.began < read.began && operation.ended.is_none_or(|ended| ended < read.began)
 }
 
 fn report(

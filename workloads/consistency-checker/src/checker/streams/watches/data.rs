@@ -20,37 +20,44 @@ pub(crate) const NAME: &str = "watched-data";
 #[derive(Default)]
 struct WatchedKey<'h> {
     /// The writes that may have taken effect, by value.
-    writes: BTreeMap<Option<Value>, &'h Operation>,
+    writes: BTreeMap<Option<Value>, Vec<&'h Operation>>,
     /// The value at each revision, and the first watch that showed it.
     events: BTreeMap<u64, (Option<Value>, &'h Operation)>,
 }
 
-impl WatchedKey<'_> {
-    /// Returns whether the events can be compared with the final value of the key: one of them showed it,
-    /// or it may be the initial absence, which has no event. Otherwise the watches may have missed the last
-    /// event.
+impl<'h> WatchedKey<'h> {
+    /// Returns whether the events can be compared with the final value of the key: the last event showed
+    /// it, or every write of it has an event, or it may be the initial absence, which has no event.
+    /// Otherwise the watches may have missed the last event.
     fn can_compare(&self, final_value: Option<Value>) -> bool {
-        let may_be_deleted = self.writes.contains_key(&None);
-        let is_initial = final_value.is_none() && (self.events.is_empty() || !may_be_deleted);
-        is_initial || self.events.values().any(|(value, _)| *value == final_value)
+        let written = self.writes.get(&final_value).map_or(0, Vec::len);
+        let shown = self.events.values().filter(|(value, _)| *value == final_value).count();
+        let last_value = self.events.last_key_value().map(|(_, (value, _))| *value);
+
+        let is_initial = final_value.is_none() && (self.events.is_empty() || written == 0);
+        is_initial || last_value == Some(final_value) || shown >= written.max(1)
+    }
+
+    /// Returns the write of `value` that may have taken effect latest. An event does not say which of
+    /// several such writes made it.
+    fn latest_write(&self, value: Option<Value>) -> Option<&'h Operation> {
+        self.writes.get(&value)?.iter().copied().max_by_key(|write| end(write))
     }
 }
 
 /// Checks that the final read of each key returns the value of its last *event*, the change with the
 /// greatest revision that a watch showed. The verdict is `unknown` if no watched key has a final read, or
-/// if no watch showed a final value although nothing was compacted.
+/// if the watches may have missed the last change of a key although nothing was compacted.
 pub(crate) fn check(history: &History) -> Judgement {
     let finals = FinalReads::for_durability(history);
     let mut findings = Findings::new();
     let mut compared = 0;
-    // The first key whose final value no watch showed.
+    // The first key whose last change the watches may have missed.
     let mut unwatched = None;
 
     for (key, watched) in watched_keys(history) {
         let Ok(&[read, ..]) = finals.reads_of(key.as_str()) else { continue };
         let Some(&Reply::Read(final_value)) = read.reply() else { continue };
-        // If no event has the final value, the watches may have missed the last change. The exception is
-        // a key that may still be absent as in the beginning, for which there is no event.
         if !watched.can_compare(final_value) {
             unwatched.get_or_insert(key);
             continue;
@@ -63,7 +70,7 @@ pub(crate) fn check(history: &History) -> Judgement {
         compared += 1;
         // A write of unknown outcome can take effect after the final read. So the last event is lost only
         // if its write was acknowledged or watched before that read began.
-        if let Some(write) = watched.writes.get(&last_value)
+        if let Some(write) = watched.latest_write(last_value)
             && last_value != final_value
             && end(write).min(end(watch)) < begin(read)
         {
@@ -77,12 +84,12 @@ pub(crate) fn check(history: &History) -> Judgement {
 }
 
 /// Returns the verdict and the summary for the case that there is no anomaly. This many keys were
-/// `compared`, and `unwatched` is a key whose final value no watch showed, which a compaction excuses.
+/// `compared`, and `unwatched` is a key whose last change may be unseen, which a compaction excuses.
 fn summarize(history: &History, compared: u64, unwatched: Option<&Key>) -> (Verdict, String) {
     if let Some(key) = unwatched
         && !is_compacted(history)
     {
-        return (Verdict::Unknown, format!("no watch showed the value that {key} has at the end"));
+        return (Verdict::Unknown, format!("the watches may have missed the last change of {key}"));
     }
     if compared == 0 {
         return (Verdict::Unknown, "no watched key has a final read".to_string());
@@ -118,10 +125,12 @@ fn watched_keys(history: &History) -> BTreeMap<&Key, WatchedKey<'_>> {
         match (&operation.op, &operation.outcome) {
             (_, Outcome::Fail(_)) => {}
             (Op::Write { key, value }, _) => {
-                keys.entry(key).or_default().writes.insert(Some(*value), operation);
+                let writes = &mut keys.entry(key).or_default().writes;
+                writes.entry(Some(*value)).or_default().push(operation);
             }
             (Op::Delete { key }, _) => {
-                keys.entry(key).or_default().writes.insert(None, operation);
+                let writes = &mut keys.entry(key).or_default().writes;
+                writes.entry(None).or_default().push(operation);
             }
             (_, Outcome::Ok(Reply::Watched(watched))) => {
                 for event in &watched.events {

@@ -130,8 +130,8 @@ pub(super) struct Transactions<'h> {
     pub(super) ambiguity: Option<String>,
     /// Why some answers were left out, so that no pass is possible.
     pub(super) no_pass_reason: Option<String>,
-    /// Whether lists were left out, because an element was appended to them twice.
-    pub(super) has_repeated_elements: bool,
+    /// Whether objects were left out, because their reads are ambiguous.
+    pub(super) has_left_out_objects: bool,
     /// The number of transactions that succeeded.
     pub(super) answered: u64,
     /// The number of reads in them.
@@ -274,8 +274,9 @@ struct Parser<'h> {
     ambiguity: Option<String>,
     /// Whether two transactions wrote the same value to a register.
     has_repeated: bool,
-    /// The lists to which an element was appended twice.
-    repeated: FxHashSet<u32>,
+    /// The objects whose reads are ambiguous: lists to which an element was appended twice, and those that
+    /// a transaction may have written without saying which of its branches ran.
+    left_out: FxHashSet<u32>,
     no_pass_reason: Option<String>,
     deleted: Vec<&'h Key>,
     answered: u64,
@@ -297,8 +298,8 @@ pub(super) fn parse<'h>(
 
     // Set aside the objects whose reads cannot identify a version.
     let mut findings = Findings::new();
-    parser.check_lists_with_repeats(&mut findings);
-    parser.leave_out_lists_with_repeats();
+    parser.check_left_out_lists(&mut findings);
+    parser.drop_left_out_steps();
     parser.mark_deleted()?;
 
     // Decide which transactions took effect, and give their writes versions.
@@ -356,7 +357,7 @@ impl<'h> Parser<'h> {
             overwritten: self.overwritten,
             ambiguity: self.ambiguity,
             no_pass_reason: self.no_pass_reason.or_else(|| history.header.no_pass_reason.clone()),
-            has_repeated_elements: !self.repeated.is_empty(),
+            has_left_out_objects: !self.left_out.is_empty(),
             answered: self.answered,
             answered_reads: self.answered_reads,
         }

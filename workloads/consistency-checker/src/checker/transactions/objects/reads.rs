@@ -341,9 +341,9 @@ impl Parser<'_> {
         writer.is_some_and(|writer| writer.by == read.reader.0 && !writer.is_intermediate)
     }
 
-    /// Finds internal inconsistencies in the lists with repeated elements.
-    pub(super) fn check_lists_with_repeats(&self, findings: &mut Findings<TxnEvidence>) {
-        if self.repeated.is_empty() {
+    /// Finds internal inconsistencies in the lists that are left out.
+    pub(super) fn check_left_out_lists(&self, findings: &mut Findings<TxnEvidence>) {
+        if self.left_out.is_empty() {
             return;
         }
 
@@ -351,7 +351,7 @@ impl Parser<'_> {
             let steps = self.steps_of(node);
             for (index, (object, step)) in steps.iter().copied().enumerate() {
                 if let MicroOp::List(values) = step
-                    && self.repeated.contains(&object)
+                    && self.left_out.contains(&object)
                     && first_difference(&steps[..index], object, values).is_some()
                 {
                     let between = [None, None];

@@ -65,7 +65,7 @@ impl<'h> Parser<'h> {
             Some(_) if failed => {}
             Some(_) if self.objects[object as usize].is_list => {
                 // Reads of this list are ambiguous, but other objects are not affected.
-                self.repeated.insert(object);
+                self.left_out.insert(object);
                 let list = &self.objects[object as usize];
                 let why = format!("{value} was appended to {} twice: undecided", list.key);
                 self.rule_out_pass(why);
@@ -137,7 +137,7 @@ impl<'h> Parser<'h> {
         Ok(())
     }
 
-    /// Records the conditions that held as reads, and then the steps of the branch that ran.
+    /// Records the conditions that held as reads, and then the steps that may have run.
     fn record_transaction(
         &mut self,
         transaction: &'h Transaction,
@@ -147,11 +147,9 @@ impl<'h> Parser<'h> {
         // A transaction of unknown outcome is included only if a read saw one of its writes. That shows that
         // its conditions held, unless its other branch writes too.
         let is_write = |step: &Step| !matches!(step, Step::Read(_) | Step::ReadList(_));
-        if matches!(outcome, Outcome::Info(_)) && transaction.otherwise.iter().any(is_write) {
-            return Err(
-                "a transaction of unknown outcome also writes if a condition is false".to_string()
-            );
-        }
+        let is_branch_unknown =
+            matches!(outcome, Outcome::Info(_)) && transaction.otherwise.iter().any(is_write);
+        let first = self.steps.len();
 
         // Without a reply, the results of its reads are unknown.
         let (succeeded, results) = match reply {
@@ -169,7 +167,7 @@ impl<'h> Parser<'h> {
             );
         }
 
-        for (index, step) in transaction.side(succeeded).iter().enumerate() {
+        for (index, step) in transaction.possible_steps(reply).enumerate() {
             match (step, results.get(index)) {
                 (Step::Append(key, value), _) => self.push(key, MicroOp::Append(*value))?,
                 (Step::Write(key, value), _) => self.push(key, MicroOp::Write(*value))?,
@@ -188,7 +186,22 @@ impl<'h> Parser<'h> {
                 }
             }
         }
+
+        if is_branch_unknown {
+            self.leave_out_written_objects(first);
+            let why = "a transaction of unknown outcome also writes if a condition is false";
+            self.rule_out_pass(why.to_string());
+        }
         Ok(())
+    }
+
+    /// Notes that the objects which the steps from the index `first` on write cannot be judged.
+    fn leave_out_written_objects(&mut self, first: usize) {
+        for (object, step) in &self.steps[first..] {
+            if matches!(step, MicroOp::Append(_) | MicroOp::Write(_)) {
+                self.left_out.insert(*object);
+            }
+        }
     }
 
     /// Records a delete, after which a read of an absent key is ambiguous.
@@ -239,9 +252,9 @@ impl<'h> Parser<'h> {
         object
     }
 
-    /// Drops the lists to which an element was appended twice, because their reads are ambiguous.
-    pub(super) fn leave_out_lists_with_repeats(&mut self) {
-        if self.repeated.is_empty() {
+    /// Drops all steps on the objects that are left out. That cannot create a violation among the others.
+    pub(super) fn drop_left_out_steps(&mut self) {
+        if self.left_out.is_empty() {
             return;
         }
 
@@ -249,7 +262,7 @@ impl<'h> Parser<'h> {
         for node in 0..self.is_included.len() {
             let own = &steps[self.starts[node]..self.starts[node + 1]];
             self.starts[node] = self.steps.len();
-            self.steps.extend(own.iter().filter(|(object, _)| !self.repeated.contains(object)));
+            self.steps.extend(own.iter().filter(|(object, _)| !self.left_out.contains(object)));
             self.is_included[node] &= self.steps.len() > self.starts[node];
         }
         *self.starts.last_mut().expect("the end of the last operation") = self.steps.len();
