@@ -58,7 +58,7 @@ fn a_register_history_with_repeated_values_gets_a_confirmed_counterexample() {
       workload    register, 3 clients
       operations  read 1 ok, 0 failed, 0 unknown; write 3 ok, 0 failed, 0 unknown
       format      knossos
-      times       none in the file; line 12 is shown at 0.012 s
+      times       none in the file; each line counts as 0.001 s
 
     CHECKERS
       linearizable  fail     1 stale read
@@ -97,7 +97,7 @@ fn a_key_value_history_is_judged_by_its_model() {
       model       key-value
       format      porcupine-kv
       operations  3
-      times       none in the file; line 12 is shown at 0.012 s
+      times       none in the file; each line counts as 0.001 s
 
     COUNTEREXAMPLE  proven by 3 operations of 3
 
@@ -137,7 +137,7 @@ fn the_report_mentions_an_index_that_does_not_order_the_events() {
       operations  transaction 2 ok, 0 failed, 0 unknown
       format      jepsen-edn
       order       that of the lines, not of :index: several events have the :index 1
-      times       none in the file; line 12 is shown at 0.012 s
+      times       none in the file; each line counts as 0.001 s
 
     CHECKERS
       list          pass     one order of 2 appends and 2 reads of 1 list exists, key by key
@@ -230,6 +230,11 @@ fn a_witness_is_written_only_for_a_pass() {
     assert_eq!(code, 1, "{stdout}");
     assert!(stdout.contains("  witness     not written: "), "{stdout}");
     assert!(!directory.path().join("none.jsonl").exists());
+    let unread = "0 :invoke :write 1\n0 :ok :write 1\n1 :invoke :read nil\n1 :info :read nil\n";
+    fs::write(directory.path().join("unread.txt"), unread).unwrap();
+    let (code, stdout, _) = check(directory.path(), &["unread.txt", "--witness", "none.jsonl"]);
+    assert_eq!(code, 3, "{stdout}");
+    assert!(!directory.path().join("none.jsonl").exists(), "{stdout}");
     let (code, _, stderr) = check(directory.path(), &["right.edn", "right.edn", "--witness", "x"]);
     assert_eq!(code, 2, "{stderr}");
     assert!(stderr.contains("--witness needs exactly one history"), "{stderr}");
@@ -273,6 +278,9 @@ fn a_history_is_checked_against_a_given_consistency_level() {
     }
     let (_, stdout, _) = judged("bounded-staleness=4ms");
     assert!(stdout.contains("Even if reads can be 4ms old"), "{stdout}");
+    assert!(stdout.contains("FAIL  not bounded-staleness=4ms: "), "{stdout}");
+    let (_, stdout, _) = judged("k-atomicity=2");
+    assert!(stdout.contains("PASS  k-atomicity=2: "), "{stdout}");
     let (code, _, stderr) =
         check(directory.path(), &["strings.txt", "--consistency", "monotonic-reads"]);
     assert_eq!(code, 3, "{stderr}");

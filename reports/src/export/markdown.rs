@@ -69,7 +69,8 @@ fn control_cell(suite: &SuiteRecord, run: &RunRecord) -> String {
 
 /// The fault-free run of a canary.
 fn fault_free<'s>(suite: &'s SuiteRecord, canary: &RunRecord) -> Option<&'s RunRecord> {
-    let is_its = |part: &Purpose| matches!(part, Purpose::FaultFree { of } if *of == canary.name);
+    let is_its =
+        |part: &Purpose| matches!(part, Purpose::FaultFree { of, .. } if *of == canary.name);
     suite.runs.iter().find(|run| is_its(&run.purpose))
 }
 

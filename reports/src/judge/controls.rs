@@ -28,7 +28,7 @@ fn decide(canary: &RunRecord, runs: &[RunRecord]) -> Decision {
                 has_control = true;
                 "control"
             }
-            Purpose::FaultFree { of } if shares_fault_free_run(canary, of, runs) => {
+            Purpose::FaultFree { of, .. } if is_fault_free_run_of(canary, run, runs) => {
                 let is_own = *of == canary.name;
                 fault_free.get_or_insert(FaultFreeRun { name: &run.name, is_own });
                 "fault-free run"
@@ -53,10 +53,16 @@ struct FaultFreeRun<'a> {
     is_own: bool,
 }
 
-/// Canaries with the same target and workload share one fault-free run.
-fn shares_fault_free_run(canary: &RunRecord, other_canary: &str, runs: &[RunRecord]) -> bool {
-    let other = runs.iter().find(|run| run.name == other_canary);
-    other.is_some_and(|other| other.target == canary.target && other.workload == canary.workload)
+/// Returns whether `run` is the fault-free run of `canary`: its own, or one that it shares.
+fn is_fault_free_run_of(canary: &RunRecord, run: &RunRecord, runs: &[RunRecord]) -> bool {
+    let Purpose::FaultFree { of, shared_with } = &run.purpose else { return false };
+    if let Some(others) = shared_with {
+        return *of == canary.name || others.contains(&canary.name);
+    }
+
+    // Older versions did not record the sharing, which needs at least the same target and workload.
+    let owner = runs.iter().find(|other| other.name == *of);
+    owner.is_some_and(|owner| owner.target == canary.target && owner.workload == canary.workload)
 }
 
 /// Names the runs that passed, as a suffix for the reason of the canary's result.

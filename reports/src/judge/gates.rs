@@ -383,7 +383,7 @@ fn metric_value(
             MetricValue::from_longest(measures.recovery(), "no request was sent after a heal")
         }
         Metric::Unavailability => {
-            MetricValue::from_longest(measures.unavailability(&run.faults), "no fault was active")
+            MetricValue::from_longest(measures.unavailability(), "no fault was active")
         }
         Metric::Availability => MetricValue::or_missing(
             measures.availability.share().map(Share),

@@ -130,6 +130,9 @@ pub fn evaluate(events: &[EventRecord], history: &History) -> Result<Evaluation,
     // about them, if at least one took effect.
     let lacks_only_faults =
         decision.result == RunResult::Undecided && trial::lacks_only_faults(&findings);
+    // A search also accepts a failure that known bugs explain, but only if nothing disturbed the run.
+    let failed_with_disturbance =
+        decision.result == RunResult::Fail && result::is_disturbed(&findings);
 
     // The anomaly that the report shows is reduced to the few operations that prove it (`minimal`), and a
     // second, brute-force checker judges those again.
@@ -150,6 +153,7 @@ pub fn evaluate(events: &[EventRecord], history: &History) -> Result<Evaluation,
         gates,
         evidence: evidence.into_iter().map(|check| check.record).collect(),
         lacks_only_faults,
+        failed_with_disturbance,
         recheck,
         ..record_measurements(run, measures, &hits, decision)
     };
@@ -207,7 +211,7 @@ fn record_measurements(
         load_began: load.from,
         checks: run.checks,
         recovery: measures.recovery().exact(),
-        unavailability: measures.unavailability(&run.faults).exact(),
+        unavailability: measures.unavailability().exact(),
         convergence: measures.convergence,
         operations: measures.operations,
         latency: measures.latency,

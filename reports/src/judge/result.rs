@@ -88,6 +88,15 @@ fn decide_as_observed(findings: &Findings<'_>) -> Decision {
     run.unproxied.correct(decision)
 }
 
+/// Returns whether a problem outside the store would keep a run from passing. The result does not show that
+/// if a violation or a crash is proven.
+pub(super) fn is_disturbed(findings: &Findings<'_>) -> bool {
+    let pass = Decision::new(Pass, String::new());
+    findings.run.panic.is_some()
+        || findings.disturbance(Pass).is_some()
+        || super::network::excuse(findings, pass).result != Pass
+}
+
 /// Quotes the evidence of each fault that promoted a node to leader, each after a semicolon. Such a fault
 /// takes effect even if the wrong node becomes leader, which may explain why an expected anomaly is
 /// missing.
@@ -295,8 +304,8 @@ impl Findings<'_> {
 
     /// Decides a run in which the user's check `name` is expected to fail.
     ///
-    /// If the run has faults, one that took effect is enough to confirm the prediction. To refute it, all
-    /// must have taken effect, because the missing one might have made the check fail.
+    /// If the run has faults, one that took effect is enough to confirm the prediction. To refute it, the
+    /// run must have tested enough, because what is missing might have made the check fail.
     fn as_canary_of_check(&self, name: &str) -> Decision {
         let faults = &self.run.faults;
         let effective = faults.iter().filter(|fault| fault.took_effect()).count();
@@ -314,18 +323,35 @@ impl Findings<'_> {
             GateOutcome::Broken => {
                 Decision::new(Pass, format!("the check {name} failed, as predicted"))
             }
-            GateOutcome::Held if effective < faults.len() => Decision::new(
-                Undecided,
-                format!("the check {name} held, but a fault had no proven effect"),
-            ),
-            GateOutcome::Held => {
-                Decision::new(Fail, format!("the check {name} held, but was expected to fail"))
-            }
+            GateOutcome::Held => match self.why_not_refuted() {
+                Some(why) => Decision::new(Undecided, format!("the check {name} held, but {why}")),
+                None => {
+                    Decision::new(Fail, format!("the check {name} held, but was expected to fail"))
+                }
+            },
         }
     }
 
+    /// Returns why a canary tested too little to refute its prediction; `None` if it tested enough.
+    fn why_not_refuted(&self) -> Option<String> {
+        // A clean run means nothing if a fault had no effect, or if a node did not come back and so could
+        // not be asked what it had lost.
+        for fault in &self.run.faults {
+            let id = fault.id.0;
+            if let Some(failure) = &fault.failure {
+                return Some(format!("after fault {id} {}", failure.summary));
+            }
+            if !fault.took_effect() {
+                return Some(format!("fault {id} had no proven effect"));
+            }
+        }
+
+        // The same holds if the store served too little, as on a starved machine.
+        self.shortfall().map(|shortfall| format!("there is {shortfall}"))
+    }
+
     /// Decides a run that was expected to show the anomaly `kind`, but did not. It fails, unless the
-    /// checkers could not decide, or it has faults and tested too little to rule the anomaly out.
+    /// checkers could not decide, or it tested too little to rule the anomaly out.
     fn anomaly_missing(&self, kind: AnomalyKind) -> Decision {
         let faults = &self.run.faults;
         match self.verdict {
@@ -336,31 +362,14 @@ impl Findings<'_> {
                 );
             }
             Verdict::Unknown => return Decision::new(Undecided, self.why_undecided()),
-            Verdict::Pass if faults.is_empty() => {
-                return Decision::new(Fail, format!("no {kind} was found"));
-            }
             Verdict::Pass => {}
         }
 
-        // A clean history means nothing if a fault had no effect, or if a node did not come back and
-        // so could not be asked what it had lost.
-        if let Some(fault) =
-            faults.iter().find(|fault| !fault.took_effect() || fault.failure.is_some())
-        {
-            let id = fault.id.0;
-            let problem = match &fault.failure {
-                Some(failure) => format!("after fault {id} {}", failure.summary),
-                None => format!("fault {id} had no proven effect"),
-            };
-            return Decision::new(Undecided, format!("no {kind} was found, but {problem}"));
+        if let Some(why) = self.why_not_refuted() {
+            return Decision::new(Undecided, format!("no {kind} was found, but {why}"));
         }
-
-        // The same holds if the store served too little, as on a starved machine.
-        if let Some(shortfall) = self.shortfall() {
-            return Decision::new(
-                Undecided,
-                format!("no {kind} was found, but there is {shortfall}"),
-            );
+        if faults.is_empty() {
+            return Decision::new(Fail, format!("no {kind} was found"));
         }
 
         // A fault that promotes a node takes effect even if the wrong node becomes leader. That may be why

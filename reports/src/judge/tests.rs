@@ -184,6 +184,23 @@ fn a_fault_without_effect_does_not_hide_other_doubts_about_a_trial() {
 }
 
 #[test]
+fn known_bugs_do_not_hide_other_doubts_about_a_trial() {
+    let known = trial::Explanation::KnownBugs(vec!["#7".to_string()]);
+    let as_trial = |edits: &[Edit], added: &[&str]| {
+        let record = judge_case("lost-write", edits, added);
+        assert_eq!(record.result, RunResult::Fail, "{}", record.why);
+        trial::decide(&record, &trial::Requirement::AnyFault, Some(&known)).result
+    };
+
+    assert_eq!(as_trial(&[], &[]), RunResult::Pass);
+    for doubt in [r#"{"stop-overdue":{"node":"n1"}}"#, r#"{"panicked":"index"}"#] {
+        assert_eq!(as_trial(&[], &[doubt]), RunResult::Undecided, "{doubt}");
+    }
+    let unmeasured_check = (r#""has_backup""#, r#""checks":["mine"],"has_backup""#);
+    assert_eq!(as_trial(&[unmeasured_check], &[]), RunResult::Undecided);
+}
+
+#[test]
 fn a_stale_probe_breaks_a_gate_unless_the_checkers_found_stale_reads() {
     let stale = r#"{"serving":{"stale":{"operation":"read r0","node":"n1","answer":"1","expected":"a delete was acknowledged"}}}"#;
 
@@ -265,6 +282,17 @@ fn a_canary_without_its_anomaly_is_undecided_with_too_little_evidence() {
 }
 
 #[test]
+fn a_canary_without_faults_fails_only_with_enough_evidence() {
+    let without_swaps = (r#""compare-and-sets":0"#, r#""compare-and-sets":10"#);
+    let enough = decision("dead-group", &[CANARY_OF_LOSS, BY_ITSELF], &[]);
+    let too_little = decision("dead-group", &[CANARY_OF_LOSS, BY_ITSELF, without_swaps], &[]);
+
+    assert_eq!(enough, "fail: no lost-write was found");
+    let expected = "undecided: no lost-write was found, but there is not enough evidence";
+    assert!(too_little.starts_with(expected), "{too_little}");
+}
+
+#[test]
 fn a_canary_passes_only_if_its_control_passes() {
     let with_control = |case| {
         let purpose = Purpose::Control { of: "case".to_string() };
@@ -275,6 +303,21 @@ fn a_canary_passes_only_if_its_control_passes() {
     };
     insta::assert_snapshot!(with_control("pass"), @"pass: found lost-write, as predicted; control passed");
     insta::assert_snapshot!(with_control("lost-write"), @"undecided: found lost-write, as predicted, but its control case-control did not pass");
+}
+
+#[test]
+fn a_canary_depends_only_on_the_fault_free_run_that_was_planned_for_it() {
+    let canary = judge_case("canary", &[], &[]);
+    let other = RunRecord { name: "other".to_string(), ..canary.clone() };
+    let result = |shared_with: Option<Vec<String>>| {
+        let purpose = Purpose::FaultFree { of: other.name.clone(), shared_with };
+        let failed = RunRecord { purpose, ..judge_case("lost-write", &[], &[]) };
+        with_controls(vec![canary.clone(), other.clone(), failed]).remove(0).result
+    };
+
+    assert_eq!(result(Some(Vec::new())), RunResult::Pass);
+    assert_eq!(result(Some(vec![canary.name.clone()])), RunResult::Undecided);
+    assert_eq!(result(None), RunResult::Undecided, "an old run has the same target and workload");
 }
 
 #[test]
@@ -378,6 +421,21 @@ fn a_check_holds_only_with_exit_code_0_and_fails_only_with_1() {
     let canary = (r#""expectation":"pass""#, r#""expectation":{"fail-check":"mine"}"#);
     assert_eq!(results("lost-write", &[canary]), [Fail, Pass, Undecided, Undecided]);
     assert_eq!(results("lost-write", &[canary, NO_EFFECT]), [Undecided; 4]);
+}
+
+#[test]
+fn a_canary_whose_check_held_fails_only_with_enough_evidence() {
+    let planned = (r#""has_backup""#, r#""checks":["mine"],"has_backup""#);
+    let canary = (r#""expectation":"pass""#, r#""expectation":{"fail-check":"mine"}"#);
+    let no_list_succeeded = (r#""lists":0"#, r#""lists":10"#);
+    let held = [r#"{"check":{"name":"mine","end":{"exited":0},"output":[]}}"#];
+
+    let enough = decision("pass", &[planned, canary], &held);
+    let too_little = decision("pass", &[planned, canary, no_list_succeeded], &held);
+
+    assert_eq!(enough, "fail: the check mine held, but was expected to fail");
+    let expected = "undecided: the check mine held, but there is not enough evidence";
+    assert!(too_little.starts_with(expected), "{too_little}");
 }
 
 #[test]

@@ -8,7 +8,7 @@ use splitbrain_workloads::verdict::Verdict;
 use super::result::{self, Decision, Findings};
 use super::{FAULTS_TOOK_EFFECT, WAITS_MET};
 use crate::record::RunResult::{Fail, Pass, Undecided};
-use crate::record::{FaultRecord, RunRecord};
+use crate::record::{FaultRecord, GateOutcome, GateRecord, RunRecord};
 
 /// The evidence that a correct store may lack because of the faults that were drawn.
 const ABOUT_FAULTS: [&str; 4] =
@@ -52,7 +52,11 @@ pub fn decide(
         Some(Explanation::KnownBugs(issues)) => {
             // Known bugs do not fail a trial, but it must still have tested enough (`is_decided`), unless
             // a node never came back from a planned crash (`is_outage`): no repetition would test more.
-            let passes = record.workloads().all(is_decided) || is_outage(record, requirement);
+            let has_tested_enough =
+                record.workloads().all(is_decided) || is_outage(record, requirement);
+            let is_disturbed = record.workloads().any(|workload| workload.failed_with_disturbance);
+            let passes = has_tested_enough && !is_disturbed;
+
             let why = format!("only known bugs: {}", issues.join(", "));
             Decision::new(if passes { Pass } else { Undecided }, why)
         }
@@ -73,10 +77,13 @@ pub fn decide(
     }
 }
 
-/// Returns whether a workload has the verdicts and the evidence to pass, if its symptoms are known bugs.
+/// Returns whether a workload has the verdicts, the measurements and the evidence to pass, if its symptoms
+/// are known bugs.
 fn is_decided(record: &RunRecord) -> bool {
+    let is_open = |gate: &GateRecord| gate.outcome == GateOutcome::NotMeasured && gate.is_missed();
     matches!(record.result, Pass | Fail)
         && record.judgements.iter().all(|judgement| judgement.verdict != Verdict::Unknown)
+        && !record.gates.iter().any(is_open)
         && !record.evidence.iter().any(|evidence| evidence.is_missed())
 }
 

@@ -119,6 +119,8 @@ pub struct FaultMeasures {
     pub fault: FaultId,
     /// Whether writes continued during the fault.
     pub service: Service,
+    /// The longest outage of the fault, without the backoff of TCP.
+    pub unavailability: LongestDuration,
     /// How long the nodes took to recover after the heal.
     pub recovery: Recovery,
     /// The lost writes attributed to the fault; `None` if the checkers did not decide.
@@ -133,14 +135,17 @@ impl RunMeasures {
         let lost = loss::lost_writes(judgements);
         let loss = lost.as_ref().and_then(|lost| loss::summarize(history, lost, faults, &cluster));
 
+        let end_of_demand = recovery::end_of_demand(history, events);
         let mut fault_measures = Vec::new();
         for fault in faults {
-            let (service, _) = recovery::worst_service(history, &cluster.groups, fault);
+            let services = recovery::services(history, &cluster.groups, end_of_demand, fault);
+            let (service, _) = recovery::worst(&services);
             let is_loss_known = lost.is_some() && Window::from_fault(fault).is_some();
             let lost_writes = loss.as_ref().map_or(0, |loss| loss.by(fault.id));
             fault_measures.push(FaultMeasures {
                 fault: fault.id,
                 service,
+                unavailability: recovery::unavailability(&services, faults),
                 recovery: recovery::recovery(history, events, faults, fault),
                 lost_writes: is_loss_known.then_some(lost_writes),
             });
@@ -165,10 +170,8 @@ impl RunMeasures {
     }
 
     /// Returns the unavailability of the run: the longest over all faults, without the backoff of TCP.
-    pub fn unavailability(&self, faults: &[FaultRecord]) -> LongestDuration {
-        LongestDuration::combine(
-            self.faults.iter().map(|measured| measured.service.without_backoff(faults).outage()),
-        )
+    pub fn unavailability(&self) -> LongestDuration {
+        LongestDuration::combine(self.faults.iter().map(|fault| fault.unavailability.clone()))
     }
 
     /// Copies the measures of each fault into its record.

@@ -67,6 +67,9 @@ pub struct RunRecord {
     /// Whether the run is undecided only because some of its faults did too little. A search accepts that.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub lacks_only_faults: bool,
+    /// Whether the run has failed, and a problem outside the store would have prevented a pass anyway.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub failed_with_disturbance: bool,
     /// The operations by kind.
     pub operations: Vec<OperationStats>,
     /// The latency over all kinds of operation.
@@ -138,6 +141,7 @@ impl RunRecord {
             checks: Vec::new(),
             evidence: Vec::new(),
             lacks_only_faults: false,
+            failed_with_disturbance: false,
             operations: Vec::new(),
             latency: LatencyRecord::default(),
             shed: 0,

@@ -132,6 +132,9 @@ pub enum Purpose {
     FaultFree {
         /// The name of the canary.
         of: String,
+        /// The names of the other canaries that it serves; `None` in runs of older versions.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        shared_with: Option<Vec<String>>,
     },
 }
 

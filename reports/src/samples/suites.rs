@@ -267,8 +267,9 @@ fn run(
         gates,
         evidence: evidence(&faults, &history),
         lacks_only_faults: false,
+        failed_with_disturbance: false,
         recovery: measures.recovery().exact(),
-        unavailability: measures.unavailability(&faults).exact(),
+        unavailability: measures.unavailability().exact(),
         operations: measures.operations,
         latency: measures.latency,
         shed,
@@ -474,7 +475,8 @@ pub(crate) fn release_gate() -> Sample {
     control.purpose = Purpose::Control { of: of() };
     let control = run(control, &builder, &events, vec![cut]);
     let mut calm = passing_test("canary-two-leaders-fault-free");
-    (calm.purpose, calm.profile) = (Purpose::FaultFree { of: of() }, "async");
+    calm.purpose = Purpose::FaultFree { of: of(), shared_with: None };
+    calm.profile = "async";
     let calm = run(calm, &register_load(|_, _| Answer::Ok), &fault_free_events(), vec![]);
     let runs = vec![first, second, canary, control, calm];
     suite("release-gate", runs, 0, "every run ended as expected and every gate held")
@@ -556,6 +558,7 @@ pub(crate) fn stale_read_checked(style: &Style) -> String {
         file: "stale.jsonl",
         foreign: None,
         history: &history,
+        requested: None,
         judgements: &judgements,
         levels: levels.as_ref(),
         recheck: recheck.as_ref(),
@@ -592,6 +595,7 @@ pub(crate) fn read_skew_checked(style: &Style) -> String {
         file: "skew.jsonl",
         foreign: None,
         history: &history,
+        requested: None,
         judgements: &judgements,
         levels: levels.as_ref(),
         recheck: recheck.as_ref(),

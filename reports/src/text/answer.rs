@@ -13,7 +13,6 @@ use splitbrain_workloads::operation::OpKind;
 use splitbrain_workloads::verdict::{AnomalyKind, Judgement, Verdict};
 
 use super::{RunDetail, scenarios, table, words};
-use crate::measure::groups::Groups;
 use crate::measure::recovery::{self, Service};
 use crate::record::{
     FaultRecord, GateOutcome, Purpose, RunRecord, RunResult, SuiteRecord, TargetRecord,
@@ -330,10 +329,9 @@ fn writes_stopped(run: &RunRecord, detail: &dyn Fn(&RunRecord) -> Option<RunDeta
 
 /// Returns the largest lower bound among the outages whose exact length is not known.
 fn outage_lower_bound(run: &RunRecord, detail: &RunDetail) -> Option<Micros> {
-    let groups = Groups::from_events(&detail.events);
     let mut longest: Option<Micros> = None;
     for fault in &run.faults {
-        let (service, _) = recovery::worst_service(&detail.history, &groups, fault);
+        let (service, _) = recovery::worst_service(&detail.history, &detail.events, fault);
         if let Service::NotRestored { at_least, .. } | Service::Sparse { at_least, .. } = service {
             longest = longest.max(Some(at_least));
         }

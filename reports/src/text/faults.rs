@@ -3,7 +3,6 @@
 use splitbrain_workloads::history::Micros;
 
 use super::{RunDetail, table, words};
-use crate::measure::groups::Groups;
 use crate::measure::recovery::{self, Recovery, Service};
 use crate::measure::schedule;
 use crate::record::{Effect, FaultRecord, GroupId, OnLinks, RunRecord, TriggerRecord};
@@ -146,7 +145,7 @@ fn stopped(fault: &FaultRecord, detail: Option<&RunDetail>) -> String {
 }
 
 fn service(detail: &RunDetail, fault: &FaultRecord) -> (Service, GroupId) {
-    recovery::worst_service(&detail.history, &Groups::from_events(&detail.events), fault)
+    recovery::worst_service(&detail.history, &detail.events, fault)
 }
 
 /// Formats how soon after the heal all nodes served again.
@@ -159,7 +158,9 @@ fn back(run: &RunRecord, fault: &FaultRecord, detail: Option<&RunDetail>) -> Str
         (None, Some(Recovery::Never { missing, .. })) => {
             format!("never: {}", words::nodes(&missing))
         }
-        (None, Some(Recovery::Served(time))) => format!("at least {}", units::duration(time)),
+        (None, Some(Recovery::Served(time) | Recovery::Unconfirmed(time))) => {
+            format!("at least {}", units::duration(time))
+        }
         (None, _) => "-".to_string(),
     }
 }

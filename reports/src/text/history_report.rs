@@ -5,6 +5,7 @@ use std::collections::BTreeSet;
 
 use splitbrain_workloads::checker::consistency::{self, LevelSummary};
 use splitbrain_workloads::history::History;
+use splitbrain_workloads::history::level::Level;
 use splitbrain_workloads::operation::{ClientId, NodeId, Op};
 use splitbrain_workloads::verdict::{Judgement, Verdict};
 
@@ -23,6 +24,8 @@ pub struct HistoryReport<'a> {
     pub foreign: Option<&'a str>,
     /// The parsed history.
     pub history: &'a History,
+    /// The level that the command line asked for, if any.
+    pub requested: Option<Level>,
     /// The result of each checker.
     pub judgements: &'a [Judgement],
     /// The consistency levels that hold, if they were checked.
@@ -61,7 +64,7 @@ fn verdict(judgements: &[Judgement]) -> Verdict {
 /// Renders the top of the report: the verdict, the consistency levels, and what the file contains.
 fn head(report: &HistoryReport<'_>) -> Vec<String> {
     let history = report.history;
-    let (word, sentence) = headline(history, report.judgements);
+    let (word, sentence) = headline(report);
     let mut lines = table::wrapped("", &format!("history {}", report.file));
     lines.extend(table::paragraph(&format!("{word}  "), &sentence));
     if let Some(levels) = report.levels {
@@ -87,8 +90,9 @@ fn head(report: &HistoryReport<'_>) -> Vec<String> {
 }
 
 /// Returns the verdict as a word, and the sentence that explains it.
-fn headline(history: &History, judgements: &[Judgement]) -> (&'static str, String) {
-    let level = |verdict| consistency::judged(history, judgements, verdict);
+fn headline(report: &HistoryReport<'_>) -> (&'static str, String) {
+    let HistoryReport { history, judgements, .. } = *report;
+    let level = |verdict| judged_level(report, verdict);
     match verdict(judgements) {
         Verdict::Pass => {
             let prefix = level(Verdict::Pass).map_or(String::new(), |level| format!("{level}: "));
@@ -110,6 +114,20 @@ fn headline(history: &History, judgements: &[Judgement]) -> (&'static str, Strin
             ("NOT JUDGED", why.to_string())
         }
         Verdict::Unknown => ("UNDECIDED", why_undecided(history).to_string()),
+    }
+}
+
+/// Names the level that has this verdict, with its bound: `k-atomicity=2`.
+fn judged_level(report: &HistoryReport<'_>, verdict: Verdict) -> Option<String> {
+    let name = consistency::judged(report.history, report.judgements, verdict)?;
+
+    // The level's judgement comes first. A later one with its name is about the bounds of single reads.
+    let own = report.judgements.iter().find(|judgement| judgement.checker == name);
+    let has_verdict = own.is_some_and(|judgement| judgement.verdict == verdict);
+
+    match report.requested.or(report.history.header.consistency) {
+        Some(level) if has_verdict && level.name() == name => Some(level.to_string()),
+        _ => Some(name.to_string()),
     }
 }
 

@@ -199,7 +199,7 @@ fn single_canary(suite: &SuiteRecord, canary: &RunRecord) -> Vec<String> {
         table::wrapped(&format!("  {}: ", canary.name), &canary_result(canary, expected));
 
     for run in &suite.runs {
-        if let Purpose::Control { of } | Purpose::FaultFree { of } = &run.purpose
+        if let Purpose::Control { of } | Purpose::FaultFree { of, .. } = &run.purpose
             && *of == canary.name
         {
             lines.extend(companion_lines(run, &single_result(run)));
@@ -299,7 +299,7 @@ fn combined_companions(suite: &SuiteRecord, canaries: &[&RunRecord]) -> Vec<Stri
     for run in &suite.runs {
         match &run.purpose {
             Purpose::Control { of } if is_canary(of) => controls.push(run),
-            Purpose::FaultFree { of } if is_canary(of) => fault_free.push(run),
+            Purpose::FaultFree { of, .. } if is_canary(of) => fault_free.push(run),
             _ => {}
         }
     }

@@ -137,7 +137,7 @@ fn check_one(source: &Source, args: &Args) -> CommandResult {
     let judged = ManuallyDrop::new(judge_file(source, args, &mut timer)?);
     let JudgedFile { file, assessment } = &*judged;
 
-    let mut written = timer.judging(|budget| output_files::write(&file.history, args, budget))?;
+    let mut written = timer.judging(|budget| output_files::write(&judged, args, budget))?;
     timer.report(args, file.history.operations());
 
     // In the report, the remarks on the history come before the rows about written files.
@@ -161,7 +161,7 @@ fn remark_row(remark: &Remark) -> Option<(&'static str, String)> {
         Remark::Initial(initial) => ("initial", initial),
         Remark::CutOff(place) => ("cut off", place),
         Remark::Unchecked(what) => ("unchecked", what),
-        Remark::NoTimes => ("times", "none in the file; line 12 is shown at 0.012 s".to_string()),
+        Remark::NoTimes => ("times", "none in the file; each line counts as 0.001 s".to_string()),
     })
 }
 
@@ -285,6 +285,7 @@ fn report_operations(
         file: &path.display().to_string(),
         foreign: is_foreign.then(|| format.name()),
         history,
+        requested: args.consistency,
         judgements,
         levels: levels.as_ref(),
         recheck: second_opinion.as_ref(),

@@ -9,7 +9,9 @@ use splitbrain_reports::units;
 use splitbrain_workloads::checker::search::Budget;
 use splitbrain_workloads::import::ParsedHistory;
 use splitbrain_workloads::import::jepsen_edn::{self, ExportSummary};
+use splitbrain_workloads::judge::JudgedFile;
 use splitbrain_workloads::judge::witness::{NoWitness, Witness};
+use splitbrain_workloads::verdict::Verdict;
 
 use super::Args;
 use crate::cli::Failure;
@@ -28,13 +30,19 @@ pub(super) struct OutputFiles {
 
 /// Writes the files that the arguments ask for.
 pub(super) fn write(
-    parsed: &ParsedHistory,
+    judged: &JudgedFile,
     args: &Args,
     budget: Budget<'_>,
 ) -> Result<OutputFiles, Failure> {
+    let parsed = &judged.file.history;
     let mut written = OutputFiles::default();
     if let Some(path) = &args.witness {
-        write_witness(parsed, path, &mut written, budget)?;
+        // An order can also exist without a pass, as when no read was answered, but then proves nothing.
+        if judged.assessment.verdict == Verdict::Pass {
+            write_witness(parsed, path, &mut written, budget)?;
+        } else {
+            written.lines.push(("witness", "not written: the history did not pass".to_string()));
+        }
     }
 
     if let Some([format, path]) = args.export.as_deref() {

@@ -254,7 +254,7 @@ fn merge_summaries(parts: &[StoredPart], directory: &Path) -> SuiteRecord {
 /// canaries that share a fault-free run in the whole suite each get one in different parts.
 fn position_in_suite(run: &RunRecord, suite_runs: &[String]) -> Option<usize> {
     let key = match &run.purpose {
-        Purpose::Control { of } | Purpose::FaultFree { of } => of,
+        Purpose::Control { of } | Purpose::FaultFree { of, .. } => of,
         Purpose::Test | Purpose::Canary => &run.name,
     };
     suite_runs.iter().position(|name| name == key)

@@ -140,6 +140,8 @@ pub fn numbered_names(name: &str, times: u32) -> impl Iterator<Item = String> {
 
 #[cfg(test)]
 pub(super) mod tests {
+    use splitbrain_reports::record::Purpose;
+
     use super::*;
     use crate::suite::tests::kinds;
 
@@ -152,13 +154,21 @@ pub(super) mod tests {
         plan::expand(suite, &kinds(), Seed(1), None).unwrap()
     }
 
+    /// Only canaries of the same part share a fault-free run.
+    fn without_sharing(mut run: PlannedRun) -> PlannedRun {
+        if let Purpose::FaultFree { shared_with, .. } = &mut run.purpose {
+            *shared_with = None;
+        }
+        run
+    }
+
     #[test]
     fn the_parts_together_have_the_plans_of_the_whole_suite() {
         let whole = builtin();
         for of in 1..=whole.runs.len() {
             let parts = (1..=of).map(|number| Part { number, of }.select(&whole).unwrap());
-            let runs: Vec<PlannedRun> = parts.flat_map(|part| plans(&part)).collect();
-            for run in plans(&whole) {
+            let runs = Vec::from_iter(parts.flat_map(|part| plans(&part)).map(without_sharing));
+            for run in plans(&whole).into_iter().map(without_sharing) {
                 assert!(runs.contains(&run), "{} of {of}", run.name);
             }
         }

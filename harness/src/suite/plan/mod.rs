@@ -155,7 +155,7 @@ pub fn expand(
         let Some(target) = run.target.as_ref().or(suite.target.as_ref()) else { continue };
         let main = plan(suite, run, target.with_defaults(kinds), kinds, seed);
         // Canaries can share a run without faults, so this looks for one among those already planned.
-        let supporting = supporting_runs(&main, &planned);
+        let supporting = supporting_runs(&main, &mut planned);
         planned.push(main);
         planned.extend(supporting);
     }
@@ -168,27 +168,27 @@ pub fn expand(
     Ok(planned)
 }
 
-/// Returns the control of a canary, and its fault-free run unless an `earlier` one serves it too. An ordinary run
-/// has neither.
-fn supporting_runs(canary: &PlannedRun, earlier: &[PlannedRun]) -> Vec<PlannedRun> {
+/// Returns the control of a canary, and its fault-free run unless an `earlier` one serves it too. That one
+/// then records the name of the canary, for the judge. An ordinary run has neither.
+fn supporting_runs(canary: &PlannedRun, earlier: &mut [PlannedRun]) -> Vec<PlannedRun> {
     let Some(protected) = &canary.control else { return Vec::new() };
     let control = plan_control(canary, protected);
-
-    let is_shared = earlier.iter().any(|run| {
-        matches!(run.purpose, Purpose::FaultFree { .. })
-            && run.target == canary.target
-            && run.workload == canary.workload
-            && run.checks == canary.checks
-            && run.consistency == canary.consistency
-            && run.regions == canary.regions
-    });
-    if is_shared || !needs_fault_free_run(canary) {
+    if !needs_fault_free_run(canary) {
         return vec![control];
+    }
+
+    for run in earlier {
+        if is_same_without_faults(run, canary)
+            && let Purpose::FaultFree { shared_with: Some(others), .. } = &mut run.purpose
+        {
+            others.push(canary.name.clone());
+            return vec![control];
+        }
     }
 
     let fault_free = PlannedRun {
         name: fault_free_name(&canary.name),
-        purpose: Purpose::FaultFree { of: canary.name.clone() },
+        purpose: Purpose::FaultFree { of: canary.name.clone(), shared_with: Some(Vec::new()) },
         duration: canary.duration.min(limits::FAULT_FREE),
         backup: None,
         faults: Vec::new(),
@@ -196,6 +196,15 @@ fn supporting_runs(canary: &PlannedRun, earlier: &[PlannedRun]) -> Vec<PlannedRu
         ..control.clone()
     };
     vec![control, fault_free]
+}
+
+/// Returns whether two runs test the same if their faults are left out.
+fn is_same_without_faults(run: &PlannedRun, other: &PlannedRun) -> bool {
+    run.target == other.target
+        && run.workload == other.workload
+        && run.checks == other.checks
+        && run.consistency == other.consistency
+        && run.regions == other.regions
 }
 
 /// Returns the same run as a canary on the `protected` target, where it must pass.

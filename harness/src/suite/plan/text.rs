@@ -25,7 +25,7 @@ impl fmt::Display for PlannedRun {
             Purpose::Test => String::new(),
             Purpose::Canary => "  (canary)".to_string(),
             Purpose::Control { of } => format!("  (control of {of})"),
-            Purpose::FaultFree { of } => format!("  (fault-free run of {of})"),
+            Purpose::FaultFree { of, .. } => format!("  (fault-free run of {of})"),
         };
         writeln!(f, "{}{purpose}", self.name)?;
 

@@ -7,7 +7,7 @@ use super::{kinds, parsed};
 use crate::config::units::Time;
 use crate::faults::AnyFault;
 use crate::suite::plan::{End, PlannedRun, Start, expand, render};
-use crate::suite::{Suite, builtin, limits, parse, write};
+use crate::suite::{Run, Suite, builtin, limits, parse, write};
 
 const SEEDS: u64 = 200;
 
@@ -133,7 +133,25 @@ fn a_canary_gets_a_control_and_shares_its_fault_free_run() {
     assert_ne!(canary.target, control.target);
     assert_eq!(fault_free.target, canary.target);
     assert!(fault_free.faults.is_empty());
+    let shared_with = Some(vec!["canary-paused-leader".to_string()]);
+    assert_eq!(fault_free.purpose, Purpose::FaultFree { of: canary.name.clone(), shared_with });
     assert_eq!(control.purpose, Purpose::Control { of: canary.name.clone() });
+}
+
+#[test]
+fn canaries_with_different_promises_or_regions_share_no_fault_free_run() {
+    let regions = r#"{ "nodes": { "eu": ["n1", "n2", "n3"] }, "round-trip": {} }"#;
+
+    assert!(shares_fault_free_run(|_| {}));
+    assert!(!shares_fault_free_run(|run| run.consistency = Some("causal".parse().unwrap())));
+    assert!(!shares_fault_free_run(|run| run.regions = serde_json::from_str(regions).unwrap()));
+}
+
+/// Returns whether a canary of the built-in suite still shares an earlier fault-free run after `change`.
+fn shares_fault_free_run(change: impl FnOnce(&mut Run)) -> bool {
+    let mut suite = parsed(builtin().1);
+    change(suite.runs.iter_mut().find(|run| run.name == "canary-paused-leader").unwrap());
+    plan(&suite, 1).iter().all(|run| run.name != "canary-paused-leader-fault-free")
 }
 
 #[test]
