@@ -18,15 +18,15 @@ use splitbrain_workloads::history::Micros;
 use splitbrain_workloads::operation::OpKind;
 use splitbrain_workloads::seed::Seed;
 
-/// Executes and judges a run against `memory_driver.py`, which answers after `delay_ms`. With
-/// `falls_silent`, it stops answering when the load ends.
-async fn run_and_judge(delay_ms: u64, run: &str, falls_silent: bool) -> RunRecord {
+/// Executes and judges a run against `memory_driver.py`, which answers after `delay_ms`. When the load ends,
+/// the driver gets the flaw of the given name.
+async fn run_and_judge(delay_ms: u64, run: &str, flaw: Option<&'static str>) -> RunRecord {
     let reaper = Reaper::start_program(Path::new(env!("CARGO_BIN_EXE_splitbrain"))).unwrap();
     let processes = Arc::new(reaper.into_async().unwrap());
     let scratch = tempfile::tempdir().unwrap();
     let directory = SuiteDirectory::at(scratch.path()).run("it");
     let (_stop, interrupt) = tokio::sync::watch::channel(false);
-    let silence = scratch.path().join("silence");
+    let flaws = scratch.path().to_path_buf();
     let driver = concat!(env!("CARGO_MANIFEST_DIR"), "/harness/tests/memory_driver.py");
     let text = format!(
         "suite: load
@@ -37,7 +37,7 @@ target:
   status: {{ driver: status }}
   leader: /leader
 runs: [{{ name: it, {run} }}]",
-        silence.display()
+        flaws.display()
     );
     let suite = suite::parse("load.yaml", &text, &KnownTargets::default()).unwrap();
     let plan = plan::expand(&suite, &KnownTargets::default(), Seed(1), None).unwrap().remove(0);
@@ -47,8 +47,10 @@ runs: [{{ name: it, {run} }}]",
         processes: processes.clone(),
         directory: directory.clone(),
         listener: Box::new(move |_, event, _| {
-            if falls_silent && event == Some(&Event::Phase(Phase::CloseClients)) {
-                std::fs::write(&silence, "").unwrap();
+            if let Some(flaw) = flaw
+                && event == Some(&Event::Phase(Phase::CloseClients))
+            {
+                std::fs::write(flaws.join(flaw), "").unwrap();
             }
         }),
         interrupt,
@@ -65,7 +67,7 @@ runs: [{{ name: it, {run} }}]",
 #[tokio::test(flavor = "multi_thread")]
 async fn arrivals_after_the_last_operation_of_the_workload_are_not_shed() {
     let run = "workload: { set: { elements: 50, lists: 5 } }, rate: 500, duration: 2s";
-    let record = run_and_judge(0, run, false).await;
+    let record = run_and_judge(0, run, None).await;
     let succeeded: u64 = record.operations.iter().map(|kind| kind.ok).sum();
     assert_eq!((succeeded, record.shed), (55, 0));
 }
@@ -75,7 +77,7 @@ async fn waiting_for_a_free_client_counts_as_latency() {
     // Two clients complete forty operations per second, and a hundred arrive.
     let run = "workload: { set: { lists: 0 } }, rate: 100, clients: 2, duration: 3s, \
                timeout: 1s, gates: { p50: \"<= 300ms\" }";
-    let record = run_and_judge(50, run, false).await;
+    let record = run_and_judge(50, run, None).await;
     let [writes] = &record.operations[..] else { panic!("{:?}", record.operations) };
     assert_eq!(writes.kind, OpKind::Write);
     let p50 = writes.p50.unwrap();
@@ -95,7 +97,7 @@ async fn the_run_ends_even_if_the_final_reads_get_no_answer() {
          liveness: 1s";
     // Without a time limit, the timeouts of all final reads would add up to nine minutes.
     let bound = Duration::from_secs(90);
-    let record = tokio::time::timeout(bound, run_and_judge(0, run, true)).await;
+    let record = tokio::time::timeout(bound, run_and_judge(0, run, Some("no-answers"))).await;
     let record = record.expect("the run ends");
     let reads = record.evidence.iter().find(|evidence| evidence.name == "final-reads").unwrap();
     assert!(reads.is_missed() && reads.observed.starts_with("0 of "), "{reads:?}");
@@ -107,7 +109,17 @@ async fn the_run_ends_even_if_the_final_reads_get_no_answer() {
 async fn final_watches_and_polls_of_a_driver_are_continued_to_the_end() {
     for workload in ["watch: { deletes: 0 }", "log: { logs: 1 }"] {
         let run = format!("workload: {{ {workload} }}, rate: 100, duration: 3s, timeout: 3s");
-        let record = run_and_judge(0, &run, false).await;
+        let record = run_and_judge(0, &run, None).await;
         assert_eq!(record.result, RunResult::Pass, "{}", record.why);
     }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn watches_that_end_at_once_must_still_show_new_changes_after_the_load() {
+    let run = "workload: { watch: { deletes: 0 } }, rate: 100, duration: 2s, liveness: 1s";
+
+    let record = run_and_judge(0, run, Some("no-events")).await;
+
+    assert_eq!(record.result, RunResult::Fail, "{}", record.why);
+    assert!(record.why.ends_with("no event for a new change"), "{}", record.why);
 }

@@ -1,6 +1,7 @@
-"""A driver that is itself a correct in-memory store: memory_driver.py DELAY_MS SILENCE_FILE
+"""A driver that is itself a correct in-memory store: memory_driver.py DELAY_MS FLAW_DIRECTORY
 
-Every operation takes DELAY_MS. Once SILENCE_FILE exists, every operation times out.
+Every operation takes DELAY_MS. A watch never waits for events. A file in FLAW_DIRECTORY turns a flaw on:
+with `no-answers` every operation times out, and with `no-events` watches do not get further writes.
 """
 
 import json
@@ -8,11 +9,15 @@ import os
 import sys
 import threading
 
-delay, silence = int(sys.argv[1]) / 1000, sys.argv[2]
+delay, flaws = int(sys.argv[1]) / 1000, sys.argv[2]
 values, events, lock = {}, [], threading.Lock()
 
 # Small pages make the harness continue its final watches and polls.
 PAGE = 20
+
+
+def has_flaw(name):
+    return os.path.exists(os.path.join(flaws, name))
 
 
 def execute(request):
@@ -22,7 +27,8 @@ def execute(request):
         return {"ok": True, "value": values.get(request["read"]["key"])}
     if "write" in request:
         values[request["write"]["key"]] = request["write"]["value"]
-        events.append({"revision": len(events) + 1, **request["write"]})
+        if not has_flaw("no-events"):
+            events.append({"revision": len(events) + 1, **request["write"]})
         return {"ok": True}
     if "watch" in request:
         prefix, start = request["watch"]["prefix"], request["watch"]["from"]
@@ -45,7 +51,7 @@ def answer(request, respond):
 for request in map(json.loads, sys.stdin):
     if "status" in request:
         answer(request, execute)
-    elif os.path.exists(silence):
+    elif has_flaw("no-answers"):
         timed_out = lambda _: {"unknown": "timeout"}
         threading.Timer(request["timeout_ms"] / 1000, answer, [request, timed_out]).start()
     else:

@@ -58,6 +58,8 @@ pub(super) struct Prober<'a> {
     /// The revision after the last event that a probe has seen at each node.
     next_revisions: BTreeMap<NodeId, u64>,
     watch_ms: u32,
+    /// The values that were written after a watch at a node had ended early. A later one must return any.
+    written_between_watches: BTreeMap<NodeId, Vec<Value>>,
 }
 
 /// An operation that did not do what the probe needs.
@@ -101,6 +103,7 @@ impl<'a> Prober<'a> {
             watchers,
             next_revisions: BTreeMap::new(),
             watch_ms: WATCH_MS_MIN,
+            written_between_watches: BTreeMap::new(),
         }
     }
 
@@ -333,8 +336,8 @@ impl<'a> Prober<'a> {
     /// because its next watch finds the change anyway.
     ///
     /// Opens a watch on `prefix`. If it is still open after half of its time, writes a new key there, which
-    /// the watch must return. If it ends sooner, no write is made: the attempt then passes if the watch
-    /// returned nothing new, and fails if it returned older events.
+    /// the watch must return. A store need not keep a watch open, though. If it ends sooner and has returned
+    /// nothing new, the key is written afterwards, and the watch of a later attempt must return it.
     ///
     /// The first attempt watches from the revision `from`, and a later one from where the last has ended.
     async fn probe_watch(&mut self, node: NodeId, prefix: &Key, from: u64) -> Result<(), Miss> {
@@ -344,22 +347,26 @@ impl<'a> Prober<'a> {
         let value = self.new_value();
         let write = Op::Write { key: Key::new(format!("{prefix}{value}")), value };
 
-        let (outcome, is_written) = self.watch_during_write(node, &op, wait_ms, write).await?;
+        let (outcome, is_written) = self.watch_during_write(node, &op, wait_ms, &write).await?;
         let Outcome::Ok(reply @ Reply::Watched(watched)) = &outcome else {
             return Err(Miss { op, node, outcome });
         };
+
         // `continuation` is the watch that begins after the returned events, or after the revisions that
         // the store reports as compacted. It is `None` if the reply did not get beyond `from`.
         if let Some(Op::Watch { from: next_revision, .. }) = op.continuation(reply) {
             self.next_revisions.insert(node, next_revision);
         } else if !is_written {
-            // A store need not keep a watch open, and then there is no notification to test.
+            self.prepare(node, write).await?;
+            self.written_between_watches.entry(node).or_default().push(value);
+        }
+
+        let written_earlier = self.written_between_watches.entry(node).or_default();
+        let mut shown = watched.events.iter().filter_map(|event| event.value);
+        if shown.any(|shown| shown == value || written_earlier.contains(&shown)) {
             return Ok(());
         }
 
-        if watched.events.iter().any(|event| event.value == Some(value)) {
-            return Ok(());
-        }
         if is_written {
             // The event may only be late, so the next attempt waits longer.
             self.watch_ms = WATCH_MS_MAX.min(2 * wait_ms);
@@ -374,7 +381,7 @@ impl<'a> Prober<'a> {
         node: NodeId,
         watch: &Op,
         wait_ms: u32,
-        write: Op,
+        write: &Op,
     ) -> Result<(Outcome, bool), Miss> {
         let half_of_wait = Duration::from_millis(wait_ms.into()) / 2;
 
@@ -384,7 +391,11 @@ impl<'a> Prober<'a> {
             let mut watching = Box::pin(watchers.at(node).call(watch, Origin::Probe));
             match tokio::time::timeout(half_of_wait, &mut watching).await {
                 Ok(outcome) => (outcome, None),
-                Err(_) => tokio::join!(watching, async { Some(self.prepare(node, write).await) }),
+                Err(_) => {
+                    let writing = self.prepare(node, write.clone());
+                    let (outcome, written) = tokio::join!(watching, writing);
+                    (outcome, Some(written))
+                }
             }
         };
         self.watchers = Some(watchers);
@@ -510,8 +521,7 @@ impl Miss {
         let reason = match &self.outcome {
             Outcome::Ok(Reply::Read(held)) => return ProbeFailure::NotAtKey(answers::shown(*held)),
             Outcome::Ok(reply) => {
-                let why =
-                    why_ineffective(reply).unwrap_or("no event for a change while it was open");
+                let why = why_ineffective(reply).unwrap_or("no event for a new change");
                 return ProbeFailure::Error(why.to_string());
             }
             Outcome::Info(reason) if self.outcome.as_invalid().is_some() => {

@@ -360,6 +360,30 @@ mod tests {
     use super::*;
 
     #[test]
+    fn no_stage_probes_a_node_that_is_not_kept() {
+        let write = Op::Write { key: Key::new("r0"), value: Value(1) };
+        let kept = [ProbeScope::Key, ProbeScope::Node(NodeId(1))];
+        let scopes = kept.into_iter().chain([ProbeScope::Node(NodeId(2))]);
+        let all: Vec<Requirement> =
+            scopes.map(|scope| Requirement::without_refusals(scope, write.clone())).collect();
+        let mut stages = Stages {
+            differences: all.clone(),
+            nodes: all.clone(),
+            last_failures: all.clone(),
+            elements: all.clone(),
+            keys_at_nodes: all,
+            ..Stages::default()
+        };
+
+        stages.keep_only(&[NodeId(1)]);
+
+        let Stages { differences, nodes, last_failures, elements, keys_at_nodes, .. } = stages;
+        for stage in [differences, nodes, last_failures, elements, keys_at_nodes] {
+            assert_eq!(Vec::from_iter(stage.iter().map(Requirement::scope)), kept);
+        }
+    }
+
+    #[test]
     fn each_kind_of_write_reaches_a_key_first_for_some_seed() {
         let key = Key::new("r0");
         let writes = [Op::Write { key: key.clone(), value: Value(1) }, Op::Delete { key }];
