@@ -7,12 +7,15 @@
 //! active faults are healed at once.
 
 mod start;
+#[cfg(test)]
+mod tests;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::Context as _;
+use futures_util::future::join_all;
 use splitbrain_reports::record::{
     Effect, Event, FaultId, FaultRecord, FaultStep, OnData, OnLinks, TargetFailure,
 };
@@ -372,6 +375,7 @@ impl FaultTask {
         let mut activation = self.begin_injection(&fault, record);
 
         let mut effects = Vec::new();
+        let mut injections = Vec::new();
         loop {
             let ended = self.inject_and_hold(&mut fault, record, &mut activation).await;
             // After a change of leader the fault only moves on, so this heal is not recorded as its end.
@@ -398,28 +402,27 @@ impl FaultTask {
             let kills = ctx.reservation.map(Reservation::kills).unwrap_or_default();
             effects.push(evidence.map(|seen| with_kills(seen, &kills)));
             record.killed_by.extend(kills);
+            injections.push(fault);
 
             if !has_leader_changed || healed.is_err() {
                 // This was the last injection. A failure of the store is returned only after the evidence
                 // is recorded.
                 self.finish_record(record, effects, healed)?;
                 ended?;
-                self.release_and_check_evidence(action, &ctx, record).await;
-                return Ok(());
-            }
-
-            // The evidence of each injection must stand its control.
-            if let Err(why) = action.control(&ctx).await {
-                effects.push(Err(why));
+                break;
             }
 
             let Some(next) = self.follow_leader(record).await else {
                 // There is no new victim, so the heal above was the final one after all.
                 self.begin_heal(record);
-                return self.finish_record(record, effects, Ok(()));
+                self.finish_record(record, effects, Ok(()))?;
+                break;
             };
             fault = next;
         }
+
+        self.release_and_check_evidence(injections, record).await;
+        Ok(())
     }
 
     /// Records that the injection begins, and allows the next fault of the plan to start.
@@ -459,16 +462,23 @@ impl FaultTask {
         Some(fault)
     }
 
-    /// Frees the victims of a healed fault, and withdraws its evidence if that also appears without the
-    /// fault.
+    /// Frees the victims of a healed fault, and withdraws its evidence if that of one of its `injections`
+    /// also appears without the fault.
     async fn release_and_check_evidence(
         &self,
-        action: &mut dyn Action,
-        ctx: &FaultContext<'_>,
+        injections: Vec<ResolvedFault>,
         record: &mut FaultRecord,
     ) {
         self.shared.reservations.release(record.id);
-        if let Err(why) = action.control(ctx).await {
+
+        // The controls run concurrently, because all must end within the time limit of one heal.
+        let mut controls = Vec::new();
+        for injection in injections {
+            controls.push(run_control(injection, self.shared.injector.testbed.clone()));
+        }
+        let results = join_all(controls).await;
+
+        if let Some(why) = results.into_iter().find_map(Result::err) {
             self.note(format!("had no effect after all: {why}"));
             record.effect = Effect::None(why);
         }
@@ -674,6 +684,15 @@ impl FaultTask {
     fn report(&self, step: FaultStep) {
         self.shared.injector.events.emit(Event::Fault { fault: self.fault.id, step });
     }
+}
+
+/// Checks that the evidence of a healed injection does not also appear without it.
+async fn run_control(
+    mut injection: ResolvedFault,
+    testbed: Arc<dyn Testbed>,
+) -> Result<(), String> {
+    let (action, ctx) = injection.on(&*testbed);
+    action.control(&ctx).await
 }
 
 /// Returns the first line of an error and its causes.
