@@ -5,7 +5,7 @@ use std::process::Command;
 
 use splitbrain::testbed::local::intercept;
 
-use crate::broken_stores::{FAIL, PASS, Toy, UNDECIDED, USAGE};
+use crate::broken_stores::{ENVIRONMENT, FAIL, PASS, Toy, UNDECIDED, USAGE};
 
 fn with_faults(faults: &str) -> Toy {
     let toy = Toy::new().flaw("data-directory").workload("set");
@@ -76,6 +76,42 @@ fn a_node_can_be_crashed_during_its_first_start() {
     let kill = format!("kill: {{ node: source, trigger: {trigger}, for: 100ms }}");
     with_faults(&kill).run("stop: after-faults").ends(PASS, &["began the write of log.jsonl"]);
     with_faults(&kill.replace("source", "all")).ends(USAGE, &["cannot hit a first start"]);
+}
+
+/// The results go to a small tmpfs in a mount namespace, and a second process fills it.
+#[test]
+fn a_fault_of_the_first_start_keeps_its_record_if_the_disk_fills_up() {
+    if !can_intercept() || !crate::namespaces::are_possible("mount") {
+        return;
+    }
+    let directory = tempfile::tempdir().unwrap();
+    let trigger = "{ during: first-start, event: file-write }";
+    let kill = format!("kill: {{ node: source, trigger: {trigger}, for: 3s }}");
+    let suite = with_faults(&kill).write_to(&directory);
+    std::fs::write(directory.path().join("suite.yaml"), suite).unwrap();
+
+    let script = r#"mkdir runs && mount -t tmpfs -o size=200m tmpfs runs || exit
+        (until grep -qs '"in-force"' runs/*/only/events.jsonl; do
+            test -e ended && exit
+            sleep 0.1
+        done
+        free=$(df --output=avail -k runs | tail -n 1)
+        fallocate -l $((free - 10000))K runs/taken) &
+        "$0" run suite.yaml --quiet
+        code=$?
+        touch ended
+        cat runs/*/only/events.jsonl
+        exit $code"#;
+    let output = Command::new("unshare")
+        .args(["--user", "--map-root-user", "--mount"])
+        .args(["sh", "-c", script, env!("CARGO_BIN_EXE_splitbrain")])
+        .current_dir(directory.path())
+        .output()
+        .unwrap();
+
+    assert_eq!(output.status.code(), Some(ENVIRONMENT), "{output:?}");
+    let printed = String::from_utf8_lossy(&output.stdout);
+    assert!(printed.contains("\"fault-ended\""), "{printed}");
 }
 
 #[test]

@@ -8,7 +8,7 @@ use std::time::Duration;
 use splitbrain_reports::record::{Event, FaultRecord, TargetFailure};
 use tokio::sync::{oneshot, watch};
 
-use super::ActiveRun;
+use super::{ActiveRun, CleanupState};
 use crate::config::units::Time;
 use crate::faults::Injection;
 use crate::faults::schedule::{FaultPlan, Start};
@@ -35,7 +35,8 @@ struct FaultProgress {
 
 /// How the launch of the cluster and the faults beside it have ended.
 struct Launch {
-    faults: Vec<FaultRecord>,
+    /// An error if a fault could not be injected or healed.
+    healed: anyhow::Result<()>,
     /// Whether the cluster became ready after the last of these faults, or why it did not start.
     readiness: anyhow::Result<bool>,
 }
@@ -43,11 +44,17 @@ struct Launch {
 impl ActiveRun<'_> {
     /// Starts the nodes while faults hit their first start or their file operations are traced, and waits
     /// until they serve. Returns `false` if there can be no load, because of an interrupt or a failure of
-    /// the store; both are recorded.
-    pub(super) async fn start_observed(&self) -> anyhow::Result<bool> {
+    /// the store; both are recorded. The faults stay in `unfinished` until they are recorded, because this
+    /// future may be dropped at any `await`.
+    pub(super) async fn start_observed(
+        &self,
+        unfinished: &mut CleanupState,
+    ) -> anyhow::Result<bool> {
         self.trace_files();
         self.cluster.start_polling().await;
-        let Launch { mut faults, readiness } = self.launch_under_faults().await?;
+        let Launch { healed, readiness } = self.launch_under_faults(unfinished).await;
+        healed?;
+        let faults = &mut unfinished.ended_faults;
 
         let serve = async {
             // False if the launch has not seen the cluster ready since the last fault ended.
@@ -58,7 +65,7 @@ impl ActiveRun<'_> {
             self.preflight().await
         };
         let mut is_serving =
-            if has_failure(&faults) { Ok(false) } else { self.unless_interrupted(serve).await };
+            if has_failure(faults) { Ok(false) } else { self.unless_interrupted(serve).await };
 
         // A cluster that does not serve is normally an error of the environment. If a fault has hit it, the
         // store has failed to recover, which is recorded with the last such fault.
@@ -74,15 +81,15 @@ impl ActiveRun<'_> {
             let of_load = self.plan.faults.iter().filter(|fault| !fault.start.is_in_first_start());
             faults.extend(of_load.map(|fault| FaultRecord::pending(fault.id, fault.fault.kind())));
         }
-        self.record_ended_faults(faults);
+        self.record_ended_faults(std::mem::take(faults));
         is_serving
     }
 
     /// Launches the cluster, and at the same time runs the faults that are planned for its first start.
-    /// Fails if a fault could not be injected or healed. An error of the launch is in
-    /// [`Launch::readiness`].
-    async fn launch_under_faults(&self) -> anyhow::Result<Launch> {
-        let mut injection = self.arm_faults().await;
+    /// Leaves their records in `unfinished`.
+    async fn launch_under_faults(&self, unfinished: &mut CleanupState) -> Launch {
+        let injection = self.arm_faults(&mut unfinished.injection).await;
+        let ended_faults = &mut unfinished.ended_faults;
         let progress = FaultProgress::default();
         let (launch_guard, launch_ended) = oneshot::channel::<()>();
 
@@ -101,21 +108,23 @@ impl ActiveRun<'_> {
             let (faults, healed) = injection.heal_all().await;
             progress.have_ended.send_replace(true);
             progress.have_failed.send_replace(healed.is_err() || has_failure(&faults));
-            healed.map(|()| faults)
+            ended_faults.extend(faults);
+            healed
         };
 
-        let (readiness, faults) = tokio::join!(launch, end_faults);
-        Ok(Launch { faults: faults?, readiness })
+        let (readiness, healed) = tokio::join!(launch, end_faults);
+        unfinished.injection = None;
+        Launch { healed, readiness }
     }
 
     /// Starts the injector of the first start, and waits until each fault has set its breakpoint, so that
-    /// it misses no system call of a node.
-    async fn arm_faults(&self) -> Injection {
+    /// it misses no system call of a node. The injection is kept in `slot`.
+    async fn arm_faults<'s>(&self, slot: &'s mut Option<Injection>) -> &'s mut Injection {
         let plan = self.first_start_plan();
         let breakpoints = self.cluster.breakpoints();
         let expected = breakpoints.map_or(0, |set| set.count() + plan.faults.len());
 
-        let injection = self.inject_plan(&plan);
+        let injection = slot.insert(self.inject_plan(&plan));
         while breakpoints.is_some_and(|set| set.count() < expected) {
             tokio::time::sleep(Duration::from_millis(1)).await;
         }

@@ -30,7 +30,7 @@ use std::sync::Arc;
 
 use anyhow::Context as _;
 use parking_lot::Mutex;
-use splitbrain_reports::record::{Event, Phase, RunSetup};
+use splitbrain_reports::record::{Event, FaultRecord, Phase, RunSetup};
 use splitbrain_workloads::history::Header;
 use tokio::sync::watch;
 
@@ -246,8 +246,11 @@ struct ActiveRun<'a> {
 /// The state that must be wound up if an error cancels the phases.
 #[derive(Default)]
 struct CleanupState {
-    /// The faults of the load, until they are healed.
+    /// The faults of the first start or of the load, until they are healed.
     injection: Option<Injection>,
+    /// The faults of the first start that have ended. They are recorded only once it is known whether the
+    /// cluster serves after them.
+    ended_faults: Vec<FaultRecord>,
     /// Whether the load has begun, and its end is not yet recorded.
     is_under_load: bool,
 }

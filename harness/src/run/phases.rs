@@ -64,7 +64,7 @@ impl ActiveRun<'_> {
     /// Goes from the started cluster to the end of the user's checks. `unfinished` always says what is
     /// left to wind up, because this future may be dropped at any `await`.
     async fn run_phases(&self, unfinished: &mut CleanupState) -> anyhow::Result<()> {
-        let is_serving = self.await_serving().await?;
+        let is_serving = self.await_serving(unfinished).await?;
         if !is_serving {
             return Ok(());
         }
@@ -111,6 +111,7 @@ impl ActiveRun<'_> {
         if unfinished.is_under_load {
             self.events.emit(Event::LoadEnded { shed: 0, background_cpu: None });
         }
+        self.record_ended_faults(unfinished.ended_faults);
         if let Some(mut injection) = unfinished.injection {
             self.heal(&mut injection).await.ok();
         }
@@ -118,9 +119,9 @@ impl ActiveRun<'_> {
 
     /// Waits until the cluster is ready and has passed the preflight. Returns `false` if there can be no
     /// load, for a reason that has been recorded.
-    async fn await_serving(&self) -> anyhow::Result<bool> {
+    async fn await_serving(&self, unfinished: &mut CleanupState) -> anyhow::Result<bool> {
         if first_start::is_observed(self.plan) {
-            return self.start_observed().await;
+            return self.start_observed(unfinished).await;
         }
 
         let prepare = async {
@@ -230,7 +231,8 @@ impl ActiveRun<'_> {
         // With `stop: after-faults`, this future ends the load early: when the store has recovered from
         // all faults, has had its time for that, or has failed.
         let outcome_is_certain = self.outcome_is_certain(injection.ended(), injection.failed());
-        *unfinished = CleanupState { injection: Some(injection), is_under_load: true };
+        unfinished.injection = Some(injection);
+        unfinished.is_under_load = true;
 
         let shed_by_workload = self.drive_clients(loads, live_check, outcome_is_certain).await?;
 
