@@ -1,6 +1,6 @@
 //! Tests of the documentation: the program accepts every command in it, and the tutorial works.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
 use std::io::Write as _;
 use std::path::{Path, PathBuf};
@@ -145,7 +145,9 @@ fn text_of_suite(name: &str) -> Option<String> {
 /// These commands are only planned, because not every machine has the stores.
 #[test]
 fn every_suite_that_the_documents_run_by_name_exists_and_takes_their_options() {
-    let (kinds, mut planned) = (crate::suites::kinds(), 0);
+    let kinds = crate::suites::kinds();
+    let mut parsed = BTreeMap::new();
+    let mut planned = 0;
     let pages = pages().into_iter().map(|page| fs::read_to_string(page).unwrap());
     for (words, _) in pages.flat_map(|page| commands(&page)) {
         let line = std::iter::once("splitbrain").chain(words.iter().map(String::as_str));
@@ -157,9 +159,13 @@ fn every_suite_that_the_documents_run_by_name_exists_and_takes_their_options() {
 
         let set: Vec<Assignment> = arguments.get_many("set").unwrap_or_default().cloned().collect();
         let only = arguments.get_one::<String>("only").map(String::as_str);
-        let suite = suite::parse(name, &text, &kinds).unwrap_or_else(|error| panic!("{error}"));
+        let parse = || suite::parse(name, &text, &kinds).unwrap_or_else(|error| panic!("{error}"));
+        let suite = parsed.entry(name.to_string()).or_insert_with(parse).clone();
         let (suite, _) = settings::apply(suite, &set, &kinds).unwrap();
-        settings::check(&suite, &kinds).unwrap_or_else(|error| panic!("{words:?}: {error}"));
+        // Without `--set`, parsing has made the same checks.
+        if !set.is_empty() {
+            settings::check(&suite, &kinds).unwrap_or_else(|error| panic!("{words:?}: {error}"));
+        }
         assert!(suite::plan::expand(&suite, &kinds, Seed(1), only).is_ok(), "{words:?}");
         planned += 1;
     }
@@ -329,7 +335,8 @@ fn every_word_of_the_reports_is_explained() {
     words.extend(splitbrain_workloads::operation::OpKind::ALL.map(|kind| kind.to_string()));
     for client in ["answer", "driver", "http", "response", "exchange"] {
         let client = source(&format!("harness/src/store/client/{client}.rs"));
-        let reasons = client.split("Reason::new(\"").skip(1);
+        let without_tests = client.split("#[cfg(test)]").next().unwrap();
+        let reasons = without_tests.split("Reason::new(\"").skip(1);
         words.extend(reasons.filter_map(|rest| Some(rest.split_once('"')?.0.to_string())));
     }
     words.insert(splitbrain_workloads::operation::Reason::NOT_OFFERED.to_string());

@@ -362,9 +362,11 @@ fn decode_answer(op: &Op, mut answer: Json, text: &str) -> Option<Outcome> {
         [Some(Json::Bool(true)), None, None, None] => {
             serde_json::from_value::<Answer>(answer).ok().map(|fields| fields.outcome(op, text))
         }
-        // `"failed":false` gives no outcome. As a failure, it could hide a write that took effect.
-        [None, Some(Json::Bool(false)), None, None] => None,
-        [None, Some(why), None, None] => Some(Outcome::Fail(reason(&why))),
+        // Any other value, such as `false` or `null`, does not say that the operation failed. As a failure,
+        // it could hide a write that took effect.
+        [None, Some(why @ (Json::String(_) | Json::Bool(true))), None, None] => {
+            Some(Outcome::Fail(reason(&why)))
+        }
         [None, None, Some(why), None] => Some(Outcome::Info(reason(&why))),
         // The store has reported success, but with this text, which the driver could not parse.
         [None, None, None, Some(Json::String(quoted))] => Some(malformed(&quoted)),
@@ -474,5 +476,32 @@ impl DriverClient {
 
     fn node_named(&self, name: &Json) -> Option<NodeId> {
         self.nodes.iter().flatten().map(|node| node.name).find(|node| *name == json!(node))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use splitbrain_workloads::operation::{Key, Value};
+
+    use super::*;
+
+    #[test]
+    fn the_answer_failed_false_is_no_definite_failure() {
+        let write = Op::Write { key: Key::new("r0"), value: Value(1) };
+        let decode = |failed: bool| decode_answer(&write, json!({ "id": 7, "failed": failed }), "");
+
+        assert_eq!(decode(false), None);
+        assert_eq!(decode(true), Some(Outcome::Fail(Reason::new("not-told"))));
+    }
+
+    #[test]
+    fn a_failure_with_a_malformed_reason_is_not_definite() {
+        let write = Op::Write { key: Key::new("r0"), value: Value(1) };
+        let decode = |why: &Json| decode_answer(&write, json!({ "id": 7, "failed": why }), "");
+
+        for why in [Json::Null, json!(0), json!([]), json!({})] {
+            assert_eq!(decode(&why), None, "{why}");
+        }
+        assert_eq!(decode(&json!("busy")), Some(Outcome::Fail(Reason::new("busy"))));
     }
 }
