@@ -29,6 +29,13 @@ const SHELLS: [&str; 6] = ["sh", "bash", "dash", "ash", "ksh", "zsh"];
 /// Programs that hand the argument of `-c` to a shell.
 const SHELL_CALLERS: [&str; 4] = ["su", "runuser", "flock", "script"];
 
+/// Programs that run their arguments as shell code.
+const EVALUATORS: [&str; 3] = ["eval", "trap", "ssh"];
+
+/// Programs that run one of their arguments as a command.
+const WRAPPERS: [&str; 9] =
+    ["command", "env", "exec", "nice", "nohup", "setsid", "sudo", "time", "timeout"];
+
 /// Marks the position of a variable. No argument or script can contain this character.
 const MARK: char = '\0';
 
@@ -214,6 +221,61 @@ struct HereDocument {
     is_code: bool,
 }
 
+/// The part of a simple command that is copied so far.
+#[derive(Default)]
+struct SimpleCommand {
+    /// The complete words, without quotes. Redirections are left out, because they can stand anywhere.
+    words: Vec<String>,
+    /// The code of the current word; empty between words.
+    word: String,
+    /// Whether the next complete word is the target of a redirection.
+    awaits_target: bool,
+    here_documents: Vec<HereDocument>,
+}
+
+impl SimpleCommand {
+    /// Adds a token: one character, with the whole construct that it opens.
+    fn push(&mut self, token: &str) {
+        let is_line_continuation = token == "\\\n";
+        if token.starts_with(['<', '>']) {
+            self.begin_redirection();
+        } else if token.starts_with(ends_word) && !token.starts_with('(') {
+            self.end_word();
+        } else if !is_line_continuation {
+            self.word.push_str(token);
+        }
+
+        // The program may follow the redirection, as in `<<END ssh host`.
+        for document in &mut self.here_documents {
+            document.is_code |= evaluates_input(&self.words);
+        }
+    }
+
+    fn begin_redirection(&mut self) {
+        // As in `2>log`.
+        let is_descriptor = self.word.chars().all(|c| c.is_ascii_digit());
+        if is_descriptor {
+            self.word.clear();
+        }
+
+        self.end_word();
+        self.awaits_target = true;
+    }
+
+    fn end_word(&mut self) {
+        if self.word.is_empty() {
+            return;
+        }
+
+        let code = std::mem::take(&mut self.word);
+        if !self.awaits_target {
+            // `shlex` does not know `$(...)`, and splits it at its spaces.
+            self.words.push(shlex::split(&code).map_or(code, |pieces| pieces.join(" ")));
+        }
+        self.awaits_target = false;
+    }
+}
+
 impl Scanner<'_> {
     fn copy_script(mut self) -> Result<String, String> {
         self.copy_commands(None)?;
@@ -246,20 +308,20 @@ impl Scanner<'_> {
     /// script. A [`MARK`] stands where a value is inserted, and becomes the next of `variables`, quoted to
     /// suit its place. Fails if a shell would run such a value as code, as in `eval echo MARK`.
     fn copy_commands(&mut self, end: Option<char>) -> Result<(), String> {
-        // The here-documents that the current line has announced with `<<`. Their texts follow the line.
-        let mut announced = Vec::new();
-        // The offset in `out` of the current simple command.
-        let mut command_start = self.out.len();
+        // The here-documents of the earlier commands of the current line. Their texts follow the line.
+        let mut announced: Vec<HereDocument> = Vec::new();
+        let mut command = SimpleCommand::default();
         // Whether the current word is read as code again, as an argument of `eval` is.
         let mut is_evaluated = false;
 
         loop {
-            let starts_word = self.out.len() == command_start || self.out.ends_with(ends_word);
+            let starts_word = command.word.is_empty();
             if starts_word {
-                is_evaluated = evaluates(&self.words_from(command_start), self.rest);
+                is_evaluated = evaluates(&command.words, self.rest);
             }
 
             // Copy one character, and with it the whole construct that it opens.
+            let token_start = self.out.len();
             let variables_before = self.variables.len();
             let Some(c) = self.copy_char(Quoting::Unquoted) else { return Ok(()) };
             match c {
@@ -276,21 +338,26 @@ impl Scanner<'_> {
                 // Two more make `<<<`, a here-string, which needs no special treatment.
                 '<' if self.accept("<<") => {}
                 // One more makes `<<`, a here-document.
-                '<' if self.accept("<") => announced.push(self.parse_delimiter(command_start)),
+                '<' if self.accept("<") => command.here_documents.push(self.parse_delimiter()),
                 // In a redirection such as `2>&1`, the next character does not end the command.
                 '<' | '>' => _ = self.accept("&") || self.accept("|"),
-                '\n' => announced.drain(..).try_for_each(|next| self.copy_here_document(&next))?,
                 _ => {}
             }
+            command.push(&self.out[token_start..]);
 
             // Copying a mark removes its variable from the queue.
             let has_copied_variable = self.variables.len() < variables_before;
             let is_redirection = c == '&' && self.rest.starts_with('>');
             let ends_command = ";&|)\n".contains(c) && !is_redirection;
             if ends_command {
-                command_start = self.out.len();
+                announced.append(&mut command.here_documents);
+                command = SimpleCommand::default();
             } else if is_evaluated && has_copied_variable {
                 return Err(misplaced("code for `eval`, `trap`, `ssh` or another shell"));
+            }
+
+            if c == '\n' {
+                announced.drain(..).try_for_each(|next| self.copy_here_document(&next))?;
             }
         }
     }
@@ -309,11 +376,6 @@ impl Scanner<'_> {
                 break;
             }
         }
-    }
-
-    /// Returns the words that were copied since an offset.
-    fn words_from(&self, start: usize) -> Vec<String> {
-        shlex::split(&self.out[start..]).unwrap_or_default()
     }
 
     /// Copies the code after an opening parenthesis: commands, or arithmetic after a second one.
@@ -349,17 +411,14 @@ impl Scanner<'_> {
         Ok(())
     }
 
-    /// Parses the delimiter after `<<`, in the command that begins at `start`.
-    fn parse_delimiter(&self, start: usize) -> HereDocument {
-        let word = self.rest.strip_prefix('-').unwrap_or(self.rest).trim_start_matches([' ', '\t']);
+    /// Copies the `-` of `<<-`, and parses the delimiter that follows without copying it.
+    fn parse_delimiter(&mut self) -> HereDocument {
+        self.accept("-");
+
+        let word = self.rest.trim_start_matches([' ', '\t']);
         let word = word.split(ends_word).next().unwrap_or_default();
         let delimiter = word.replace(['\'', '"', '\\'], "");
-
-        let command = self.words_from(start);
-        let reader = command.iter().rfind(|word| !word.starts_with(['-', '<']));
-        let is_code =
-            reader.is_some_and(|word| is_one_of(word, &SHELLS)) || evaluates(&command, "");
-        HereDocument { is_quoted: delimiter != word, delimiter, is_code }
+        HereDocument { is_quoted: delimiter != word, delimiter, is_code: false }
     }
 
     /// Copies the text of a here-document, up to and including the line with its delimiter.
@@ -390,23 +449,55 @@ impl Scanner<'_> {
 
 /// Returns whether the next argument of a command is evaluated as shell code.
 fn evaluates(command: &[String], next: &str) -> bool {
-    const KEYWORDS: [&str; 9] = ["!", "{", "if", "then", "else", "elif", "while", "until", "do"];
-    const EVALUATORS: [&str; 3] = ["eval", "trap", "ssh"];
-    /// Programs that run one of their arguments as a command.
-    const WRAPPERS: [&str; 9] =
-        ["command", "env", "exec", "nice", "nohup", "setsid", "sudo", "time", "timeout"];
+    runs_evaluator(command) || is_script_after(command, next)
+}
 
-    let is_assignment = |word: &str| word.contains('=');
-    let mut words =
-        command.iter().skip_while(|word| KEYWORDS.contains(&word.as_str()) || is_assignment(word));
-    let is_evaluator = match words.next() {
-        Some(program) if is_one_of(program, &WRAPPERS) => {
-            words.any(|word| is_one_of(word, &EVALUATORS))
+/// Returns whether the standard input of a command may be evaluated as shell code.
+fn evaluates_input(command: &[String]) -> bool {
+    let reader = command.iter().rfind(|word| !word.starts_with('-'));
+    reader.is_some_and(|word| is_one_of(word, &SHELLS)) || evaluates(command, "")
+}
+
+/// Returns whether a command may run one of the [`EVALUATORS`].
+fn runs_evaluator(command: &[String]) -> bool {
+    match without_prefix(command) {
+        [program, arguments @ ..] if is_one_of(program, &WRAPPERS) => {
+            wraps_evaluator(program, arguments)
         }
-        Some(program) => is_one_of(program, &EVALUATORS),
-        None => false,
+        [program, ..] => is_one_of(program, &EVALUATORS),
+        [] => false,
+    }
+}
+
+/// Returns whether one of the [`WRAPPERS`] may run one of the [`EVALUATORS`] with these arguments.
+fn wraps_evaluator(wrapper: &str, arguments: &[String]) -> bool {
+    let command = match arguments {
+        [duration, rest @ ..] if is_one_of(wrapper, &["timeout"]) && !is_option(duration) => rest,
+        _ => arguments,
     };
-    is_evaluator || is_script_after(command, next)
+    let Some(first) = without_prefix(command).first() else { return false };
+
+    // An option may have an argument, and an expansion may hold options, so any word may be the program.
+    if is_option(first) || first.contains(['$', '`']) {
+        return command.iter().any(|word| is_one_of(word, &EVALUATORS));
+    }
+    // The program may be a wrapper that is not listed, as in `sudo chroot /mnt ssh`.
+    runs_evaluator(command) || command.iter().any(|word| is_usual_evaluator_name(word))
+}
+
+/// Returns whether a word is like `ssh` or `/usr/bin/ssh`, and unlike the directory `/etc/ssh`.
+fn is_usual_evaluator_name(word: &str) -> bool {
+    EVALUATORS.contains(&word.rsplit("bin/").next().unwrap_or(word))
+}
+
+/// Returns a command without the keywords and assignments before its program.
+fn without_prefix(command: &[String]) -> &[String] {
+    const KEYWORDS: [&str; 9] = ["!", "{", "if", "then", "else", "elif", "while", "until", "do"];
+
+    let is_assignment = |word: &str| word.contains('=') && !is_option(word);
+    let is_prefix = |word: &str| KEYWORDS.contains(&word) || is_assignment(word);
+    let length = command.iter().take_while(|word| is_prefix(word)).count();
+    &command[length..]
 }
 
 fn ends_word(c: char) -> bool {
@@ -479,6 +570,45 @@ mod tests {
         for template in nested {
             assert!(filled(template, "$(touch x)").is_err(), "{template}");
             assert!(filled(template, "plain").is_ok(), "{template}");
+        }
+    }
+
+    #[test]
+    fn a_redirection_does_not_hide_an_evaluator() {
+        let templates = [
+            "2>/dev/null eval echo @",
+            ">log ssh host @",
+            "> 'a b' 2>&1 <in eval echo @",
+            "&>log eval echo @",
+            ">$(mktemp -d)/log eval echo @",
+            "eval>log echo @",
+            "sh 2>log -c \\\n  @",
+            "<<END ssh host\necho @\nEND",
+            "bash >log <<- END\necho @\nEND",
+        ];
+        for template in templates {
+            assert!(filled(template, "$(touch x)").is_err(), "{template}");
+        }
+        assert!(filled(">ssh echo @", "$(touch x)").is_ok());
+    }
+
+    #[test]
+    fn a_wrapper_is_refused_only_if_it_may_run_an_evaluator() {
+        for template in ["sudo cp -r /etc/ssh @", "timeout 5 env A=1 cp -r /etc/ssh @"] {
+            assert!(filled(template, "$(touch x)").is_ok(), "{template}");
+        }
+
+        let templates = [
+            "sudo env A=1 /opt/ssh host @",
+            "sudo -u admin /opt/ssh host @",
+            "sudo $OPTIONS /opt/ssh host @",
+            "timeout $LIMIT /opt/ssh host @",
+            "timeout --signal=KILL 5 /opt/ssh host @",
+            "sudo chroot /mnt ssh host @",
+            "sudo chroot /mnt /usr/bin/ssh host @",
+        ];
+        for template in templates {
+            assert!(filled(template, "$(touch x)").is_err(), "{template}");
         }
     }
 
