@@ -14,6 +14,10 @@ use crate::testbed::host::ExitStatus;
 /// A worker's sockets are read at each of this many first surveys, and then once in as many.
 const YOUNG: u32 = 16;
 
+/// The age from which a listener counts. A child that was forked for another job holds the socket for a
+/// moment too, so one survey is not enough.
+const LISTENER_AGE: u32 = 2;
+
 /// The exit of a worker.
 pub(super) struct Ended {
     pub pid: u32,
@@ -92,7 +96,7 @@ impl Workers {
             // checked at every survey, and an older one only now and then.
             let is_due = worker.age < YOUNG || worker.age.is_multiple_of(YOUNG);
             // No check is needed of a known listener, or once the workers are a pool (see below).
-            let is_settled = worker.listens || self.is_pool;
+            let is_settled = (worker.listens && worker.age > LISTENER_AGE) || self.is_pool;
             if is_settled || !is_due {
                 continue;
             }
@@ -123,15 +127,16 @@ impl Workers {
             .map(|(pid, worker)| Ended {
                 pid,
                 status: worker.exit_status(),
-                // A child that was forked for another job holds the socket for a moment too.
-                was_server: servers.contains(&pid) && worker.age > 1,
+                was_server: servers.contains(&pid),
             })
             .collect()
     }
 
-    /// Returns the listening workers that have no listening child.
+    /// Returns the listening workers that have no listening child. Only those of [`LISTENER_AGE`] or
+    /// older count.
     fn innermost_listeners(&self) -> Vec<u32> {
-        let listeners = self.known.values().filter(|worker| worker.listens);
+        let listeners =
+            self.known.values().filter(|worker| worker.listens && worker.age >= LISTENER_AGE);
         let parents: Vec<u32> = listeners.clone().map(|worker| worker.stat.parent).collect();
         listeners.map(|worker| worker.stat.pid).filter(|pid| !parents.contains(pid)).collect()
     }
@@ -155,4 +160,89 @@ fn listeners(pid: u32, table: &str) -> impl Iterator<Item = (u16, u32)> {
         let [_, local, _, LISTEN, _, _, _, _, _, inode, ..] = fields[..] else { return None };
         Some((u16::from_str_radix(local.split_once(':')?.1, 16).ok()?, inode.parse().ok()?))
     })
+}
+
+#[cfg(test)]
+mod tests {
+    use std::net::TcpListener;
+    use std::os::fd::OwnedFd;
+    use std::process::{Child, Command};
+
+    use super::*;
+
+    /// A process that holds a listening socket, and is killed when this is dropped.
+    struct Holder {
+        child: Child,
+        stat: ProcessStat,
+    }
+
+    impl Holder {
+        /// Starts the process. Its `stat` names `parent`, although it is a child of the test.
+        fn start(socket: &TcpListener, parent: u32) -> Holder {
+            let copy = OwnedFd::from(socket.try_clone().unwrap());
+            let child = Command::new("sleep").arg("600").stdin(copy).spawn().unwrap();
+            let stat = ProcessStat { parent, ..ProcessStat::read(child.id()).unwrap() };
+            Holder { child, stat }
+        }
+    }
+
+    impl Drop for Holder {
+        fn drop(&mut self) {
+            self.child.kill().ok();
+            self.child.wait().ok();
+        }
+    }
+
+    fn listen() -> (TcpListener, Workers) {
+        let socket = TcpListener::bind("127.0.0.1:0").unwrap();
+        let workers = Workers::new(socket.local_addr().unwrap().port());
+        (socket, workers)
+    }
+
+    fn ended_servers(workers: &mut Workers) -> usize {
+        workers.take_ended().iter().filter(|ended| ended.was_server).count()
+    }
+
+    #[test]
+    fn two_children_that_hold_the_socket_in_one_survey_are_no_pool() {
+        let (socket, mut workers) = listen();
+        let server = Holder::start(&socket, 1);
+        let first = Holder::start(&socket, server.stat.pid);
+        let second = Holder::start(&socket, server.stat.pid);
+        workers.survey([server.stat].into_iter());
+        workers.survey([server.stat, first.stat, second.stat].into_iter());
+
+        drop((first, second));
+        assert_eq!(ended_servers(&mut workers), 0);
+        drop(server);
+        assert_eq!(ended_servers(&mut workers), 1);
+    }
+
+    #[test]
+    fn a_child_that_has_closed_the_socket_does_not_hide_the_server() {
+        let (socket, mut workers) = listen();
+        let server = Holder::start(&socket, 1);
+        // The process of this test plays the child.
+        let own = ProcessStat::read(std::process::id()).unwrap();
+        let child = ProcessStat { parent: server.stat.pid, ..own };
+
+        workers.survey([server.stat, child].into_iter());
+        drop(socket);
+        workers.survey([server.stat, child].into_iter());
+
+        drop(server);
+        assert_eq!(ended_servers(&mut workers), 1);
+    }
+
+    #[test]
+    fn workers_that_keep_listening_side_by_side_have_no_server() {
+        let (socket, mut workers) = listen();
+        let first = Holder::start(&socket, 1);
+        let second = Holder::start(&socket, 1);
+        workers.survey([first.stat, second.stat].into_iter());
+        workers.survey([first.stat, second.stat].into_iter());
+
+        drop(first);
+        assert_eq!(ended_servers(&mut workers), 0);
+    }
 }
