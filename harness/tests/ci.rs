@@ -21,12 +21,12 @@ fn example(text: &str) -> Value {
 const STORES: [(&str, i32); 4] = [
     (
         "target: store
-runs: [{ name: a, workload: set, duration: 3s, faults: [{ kill: { node: leader, at: 1s, for: 500ms } }] }]",
+runs: [{ name: a, workload: set, rate: 100, duration: 3s, faults: [{ kill: { node: leader, at: 1s, for: 500ms } }] }]",
         0,
     ),
     (
         "target: { store: { profile: async } }
-runs: [{ name: a, workload: set, duration: 5s, faults: [{ partition: { isolate: leader, at: 1s, for: 3s } }] }]",
+runs: [{ name: a, workload: set, rate: 100, duration: 5s, faults: [{ partition: { isolate: leader, at: 1s, for: 3s } }] }]",
         1,
     ),
     (

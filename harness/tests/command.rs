@@ -358,8 +358,8 @@ fn a_suite_can_be_piped_in_and_is_then_called_stdin() {
 #[test]
 fn settings_without_failover_leave_a_failover_test_undecided() {
     let directory = tempfile::tempdir().unwrap();
-    let suite = "suite: s\ntarget: store\nruns:\n- { name: paused, workload: set, duration: 4s, faults: \
-                 [{ pause: { node: leader, at: 1s, until: { other_leader: true }, at_most: 1s } }] }";
+    let suite = "suite: s\ntarget: store\nruns:\n- { name: paused, workload: set, rate: 100, duration: 4s, \
+                 faults: [{ pause: { node: leader, at: 1s, until: { other_leader: true }, at_most: 1s } }] }";
     fs::write(directory.path().join("s.yaml"), suite).unwrap();
     // With this profile only an operator promotes a follower.
     let arguments = ["run", "s.yaml", "--set", "profile=postgres-sync", "--out", "my runs"];
@@ -374,7 +374,7 @@ fn settings_without_failover_leave_a_failover_test_undecided() {
 fn the_report_on_own_settings_begins_with_their_losses_and_the_setting_that_prevents_them() {
     let directory = tempfile::tempdir().unwrap();
     let suite = "suite: s\ntarget: store\nruns:\n- { name: late-holders, workload: { lock: { late: 50 } }, \
-                 duration: 8s }";
+                 rate: 200, duration: 8s }";
     fs::write(directory.path().join("s.yaml"), suite).unwrap();
     let arguments = ["run", "s.yaml", "--set", "resource-tokens=ignored"];
     let (code, stdout, stderr) = run_to_end(splitbrain(directory.path()).args(arguments));

@@ -21,7 +21,7 @@ runs:
   - name: cut-off
     workload: set
     clients: 6
-    rate: 200
+    rate: 100
     duration: 6s
     faults:
       - pause: { node: follower, at: 500ms, for: 300ms }

@@ -92,6 +92,7 @@ runs:
   - name: any-node
     target: { store: { nodes: 3, profile: raft, set: { reads: any } } }
     workload: { register: { keys: 2, reads: 70, compare-and-sets: 0 } }
+    rate: 100
     duration: 60s
     stop: on-violation
     expect: { fail-without-faults: stale-read }

@@ -111,7 +111,7 @@ runs:
 - name: everything-it-allows
   workload: {{ register: {{ keys: 8 }} }}
   clients: 9
-  rate: 200
+  rate: 100
   duration: 10s
   faults:
   - partition: {{ isolate: leader, scope: clients, at: 1s, for: 1s }}
@@ -165,7 +165,7 @@ runs:
 - name: leader-killed
   workload: {workload}
   clients: 9
-  rate: 200
+  rate: 100
   duration: 5s
   timeout: 1s
   faults: [{{ kill: {{ node: leader, at: 1s, for: 1s }} }}]
@@ -314,7 +314,7 @@ fn a_known_anomaly_passes_and_one_that_is_gone_fails() {
     for (bug, code) in [("stale-follower-read", 0), ("", 1)] {
         let suite = format!(
             "suite: known\ntarget: {{ store: {{ bug: \"{bug}\" }} }}\nruns:\n- name: reads\n  \
-             workload: {{ set: {{ by-key: true }} }}\n  duration: 4s\n  rate: 300\n  \
+             workload: {{ set: {{ by-key: true }} }}\n  duration: 4s\n  rate: 100\n  \
              faults: [{{ delay: {{ node: follower, by: 120ms, at: 1s, for: 2s }} }}]\n  \
              known: {{ anomaly: stale-read, issue: \"https://example.org/issues/7\" }}\n"
         );

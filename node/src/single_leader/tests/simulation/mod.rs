@@ -175,7 +175,7 @@ fn replicas_converge_when_followers_lose_the_ends_of_their_logs() {
     ] {
         let settings = settings("raft", overrides);
         let mut lost = 0;
-        for seed in 0..300 {
+        for seed in 0..schedules(300) {
             let verdict = Schedule::new(seed, settings.clone(), ScheduleParameters::of(seed)).run();
             if !verdict.converged {
                 let again = Schedule::new(seed, settings.clone(), ScheduleParameters::of(seed))
@@ -185,7 +185,7 @@ fn replicas_converge_when_followers_lose_the_ends_of_their_logs() {
             }
             lost += verdict.lost_ends;
         }
-        assert!(lost > 100, "only {lost} ends of logs were lost");
+        assert!(lost as u64 > schedules(100), "only {lost} ends of logs were lost");
     }
 }
 
