@@ -316,6 +316,7 @@ impl Scan {
         segment: &Segment,
         bytes: &[u8],
     ) -> Result<(usize, FrameDefect), LogError> {
+        // The first page is the header of the segment.
         let mut at = PAGE_BYTES as usize;
         let mut last_start = None;
         let flaw = loop {

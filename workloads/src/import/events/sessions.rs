@@ -291,6 +291,7 @@ fn without_invocation<'a>(
         error: None,
         error_value: Edn::Nil,
         consumer: ConsumerFields::default(),
+        // It is set when the event completes this operation.
         is_final: false,
         number,
         began,

@@ -128,6 +128,7 @@ fn summarize_levels<'h>(
     };
     let mut summary = match summary {
         Some(summary) => summary,
+        // The standard summary does not cover sets.
         None if history.header.kind == Kind::Set => {
             let strongest =
                 [&level::SEQUENTIAL, &level::CAUSAL].into_iter().find(|&spec| holds(spec));

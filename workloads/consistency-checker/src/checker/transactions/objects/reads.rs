@@ -379,8 +379,8 @@ impl Parser<'_> {
     }
 
     /// Checks `element` against the next one that its transaction appended to the same list, and
-    /// returns the evidence if the longest read has them in the opposite order. `later_writes` are the
-    /// transaction's writes after `element`.
+    /// returns the evidence if the longest read has that one without `element` before it. `later_writes`
+    /// are the transaction's writes after `element`.
     fn swapped_with_next(
         &self,
         element: Version,
@@ -404,7 +404,7 @@ impl Parser<'_> {
         let next = later.find(|version| self.versions[*version as usize].object == object)?;
 
         // Version numbers grow along the list. That order is certain only for the first `known` versions,
-        // which the longest read has shown.
+        // which the longest read has shown. Elements that it lacks have higher numbers.
         let is_swapped = next < element && list.order[..list.known].contains(&next);
         if !is_swapped {
             return None;
