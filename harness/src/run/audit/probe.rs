@@ -29,6 +29,9 @@ use super::retry::Attempt;
 const WATCH_MS_MIN: u32 = 400;
 const WATCH_MS_MAX: u32 = 8_000;
 
+/// How many watches of one attempt may return older events.
+const WATCHES_MAX: u32 = 20;
+
 /// What the probes of a run share.
 pub(super) struct ProbeContext {
     pub next_value: AtomicI64,
@@ -67,6 +70,13 @@ struct Miss {
     op: Op,
     node: NodeId,
     outcome: Outcome,
+}
+
+/// Why a watch did not show that a node reports new changes.
+enum WatchMiss {
+    /// It ended early, with changes from before its start.
+    OlderEvents(Miss),
+    Other(Miss),
 }
 
 #[async_trait]
@@ -335,30 +345,47 @@ impl<'a> Prober<'a> {
     /// Tries once whether `node` notifies an open watch. The load would not notice a store that fails to,
     /// because its next watch finds the change anyway.
     ///
+    /// A watch that returns older events tests nothing, so the next one follows at once. In a later attempt
+    /// it would again find events: those that the probes of other nodes have caused since.
+    async fn probe_watch(&mut self, node: NodeId, prefix: &Key, from: u64) -> Result<(), Miss> {
+        let mut watches = 1;
+        loop {
+            match self.await_new_event(node, prefix, from).await {
+                Ok(()) => return Ok(()),
+                Err(WatchMiss::OlderEvents(_)) if watches < WATCHES_MAX => watches += 1,
+                Err(WatchMiss::OlderEvents(miss) | WatchMiss::Other(miss)) => return Err(miss),
+            }
+        }
+    }
+
     /// Opens a watch on `prefix`. If it is still open after half of its time, writes a new key there, which
     /// the watch must return. A store need not keep a watch open, though. If it ends sooner and has returned
     /// nothing new, the key is written afterwards, and the watch of a later attempt must return it.
     ///
-    /// The first attempt watches from the revision `from`, and a later one from where the last has ended.
-    async fn probe_watch(&mut self, node: NodeId, prefix: &Key, from: u64) -> Result<(), Miss> {
+    /// The first watch at `node` begins at the revision `from`, and a later one where the last has ended.
+    async fn await_new_event(
+        &mut self,
+        node: NodeId,
+        prefix: &Key,
+        from: u64,
+    ) -> Result<(), WatchMiss> {
         let wait_ms = self.watch_ms;
         let from = self.next_revisions.get(&node).copied().unwrap_or(from);
         let op = Op::Watch { prefix: prefix.clone(), from, wait_ms };
         let value = self.new_value();
         let write = Op::Write { key: Key::new(format!("{prefix}{value}")), value };
 
-        let (outcome, is_written) = self.watch_during_write(node, &op, wait_ms, &write).await?;
+        let answered = self.watch_during_write(node, &op, wait_ms, &write).await;
+        let (outcome, is_written) = answered.map_err(WatchMiss::Other)?;
         let Outcome::Ok(reply @ Reply::Watched(watched)) = &outcome else {
-            return Err(Miss { op, node, outcome });
+            return Err(WatchMiss::Other(Miss { op, node, outcome }));
         };
 
         // `continuation` is the watch that begins after the returned events, or after the revisions that
         // the store reports as compacted. It is `None` if the reply did not get beyond `from`.
-        if let Some(Op::Watch { from: next_revision, .. }) = op.continuation(reply) {
+        let continuation = op.continuation(reply);
+        if let Some(Op::Watch { from: next_revision, .. }) = continuation {
             self.next_revisions.insert(node, next_revision);
-        } else if !is_written {
-            self.prepare(node, write).await?;
-            self.written_between_watches.entry(node).or_default().push(value);
         }
 
         let written_earlier = self.written_between_watches.entry(node).or_default();
@@ -367,11 +394,17 @@ impl<'a> Prober<'a> {
             return Ok(());
         }
 
+        let miss = Miss { op, node, outcome };
         if is_written {
             // The event may only be late, so the next attempt waits longer.
             self.watch_ms = WATCH_MS_MAX.min(2 * wait_ms);
+        } else if continuation.is_some() {
+            return Err(WatchMiss::OlderEvents(miss));
+        } else {
+            self.prepare(node, write).await.map_err(WatchMiss::Other)?;
+            self.written_between_watches.entry(node).or_default().push(value);
         }
-        Err(Miss { op, node, outcome })
+        Err(WatchMiss::Other(miss))
     }
 
     /// Opens `watch`, and sends `write` if it is still open after half of its `wait_ms`. Returns the outcome
