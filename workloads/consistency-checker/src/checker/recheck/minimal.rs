@@ -250,8 +250,8 @@ fn restrict(
     are_queues_whole: bool,
 ) -> History {
     let selected = ids.iter().map(|id| history.operation(*id));
-    let mut kept: FxHashSet<Value> =
-        selected.flat_map(|operation| added(&operation.op, operation.reply())).collect();
+    let adds = selected.flat_map(|operation| added(&operation.op, operation.reply()));
+    let mut kept: FxHashSet<Value> = adds.map(|(_, value)| value).collect();
     kept.extend(disputed);
 
     let mut operations = Vec::with_capacity(ids.len());
@@ -272,16 +272,17 @@ fn restrict(
     History { header: history.header.clone(), operations, complete: true }
 }
 
-/// Returns the elements that an operation with this reply may add to a set, list or queue.
-fn added(op: &Op, reply: Option<&Reply>) -> Vec<Value> {
+/// Returns the elements that an operation with this reply may add to a set, list or queue, each with
+/// the key that it writes.
+fn added<'o>(op: &'o Op, reply: Option<&Reply>) -> Vec<(&'o Key, Value)> {
     match op {
         Op::Write { value, .. } | Op::Append { value, .. } | Op::Enqueue { value, .. } => {
-            vec![*value]
+            vec![(op.key(), *value)]
         }
         Op::Once { op, .. } => added(op, reply),
         Op::Transaction(transaction) => {
             let appended = transaction.possible_steps(reply).filter_map(|step| match step {
-                Step::Append(_, value) => Some(*value),
+                Step::Append(key, value) => Some((key, *value)),
                 _ => None,
             });
             appended.collect()
@@ -330,14 +331,45 @@ fn disputed_elements(history: &History, anomaly: &Anomaly) -> Vec<Value> {
             _ => Vec::new(),
         },
         AnomalyKind::Phantom => {
-            let operations = history.operations.iter();
-            let added: FxHashSet<Value> =
-                operations.flat_map(|operation| added(&operation.op, operation.reply())).collect();
-            let phantom = lists.flatten().find(|value| !added.contains(value));
-            Vec::from_iter(phantom.copied())
+            let mut reads = anomaly.operations.iter().map(|id| history.operation(*id));
+            let phantom = reads.find_map(|read| first_phantom(history, &read.op, read.reply()?));
+            Vec::from_iter(phantom)
         }
         _ => Vec::new(),
     }
+}
+
+/// Returns the first element in a reply that no operation adds to the set, list or queue from which it was
+/// read. An add of the same value under another key does not explain it.
+fn first_phantom(history: &History, op: &Op, reply: &Reply) -> Option<Value> {
+    match (op, reply) {
+        (Op::Once { op, .. }, _) => first_phantom(history, op, reply),
+        (Op::List { prefix, .. }, Reply::Listed(values)) => {
+            first_not_added(history, values, |key| key.as_str().starts_with(prefix.as_str()))
+        }
+        (_, Reply::Listed(values)) => first_not_added(history, values, |key| key == op.key()),
+        (Op::Transaction(transaction), Reply::Transacted { succeeded, results }) => {
+            let mut steps = transaction.side(*succeeded).iter().zip(results);
+            steps.find_map(|(step, result)| match result {
+                StepReply::Listed(list) => first_not_added(history, list, |key| key == step.key()),
+                _ => None,
+            })
+        }
+        _ => None,
+    }
+}
+
+/// Returns the first of `values` that no operation adds under a key that `is_read` accepts.
+fn first_not_added(
+    history: &History,
+    values: &[Value],
+    is_read: impl Fn(&Key) -> bool,
+) -> Option<Value> {
+    let operations = history.operations.iter();
+    let adds = operations.flat_map(|operation| added(&operation.op, operation.reply()));
+    let elements: FxHashSet<Value> =
+        adds.filter(|(key, _)| is_read(key)).map(|(_, value)| value).collect();
+    values.iter().copied().find(|value| !elements.contains(value))
 }
 
 /// Returns an element that one of two lists lacks, or else the first two that they order differently.
