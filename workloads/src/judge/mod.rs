@@ -204,7 +204,7 @@ fn confirmed(
         && let Some(reduced) = impossible_cas::without_effects(history)
         && !passes(&check(&reduced))
     {
-        let why = "a value that was read is explained only by an unanswered compare-and-set whose \
+        let why = "a value that was read is explained only by a compare-and-set whose \
                    expected value no write can have produced";
         return vec![Judgement::unknown(CAVEAT, why)];
     }
