@@ -70,8 +70,8 @@ impl ResponseSummary {
 
     /// Returns the line of an indeterminate operation that may have written any value.
     fn unknown_effect(&self) -> Option<u64> {
-        let unknown_write = self.nil_write.filter(|_| self.has_late_values);
-        let unknown_delete = self.keyless_delete.filter(|_| self.has_late_delete_keys);
+        let unknown_write = if self.has_late_values { self.nil_write } else { None };
+        let unknown_delete = if self.has_late_delete_keys { self.keyless_delete } else { None };
         self.unknown_effect.or(unknown_write).or(unknown_delete)
     }
 

@@ -223,8 +223,8 @@ impl CounterCalls {
         Err(violation(self.classify_wrong_sum(added), read, Vec::new(), sentence))
     }
 
-    /// Names the anomaly of a wrong final sum. `added` is that sum less the initial value. If no subset of
-    /// the additions gives it, then lost additions do not explain it.
+    /// Names the anomaly of a wrong final sum. `added` is that sum less the initial value. It is a phantom
+    /// if no subset of the additions has that sum, because lost writes cannot explain it then.
     fn classify_wrong_sum(&self, added: i128) -> AnomalyKind {
         let amounts: Vec<i64> = self.additions.iter().map(|(_, amount)| *amount).collect();
         let is_phantom = SubsetSums::from_amounts(&amounts).contains(added) == Some(false);

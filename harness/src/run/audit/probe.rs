@@ -74,7 +74,7 @@ struct Miss {
 
 /// Why a watch did not show that a node reports new changes.
 enum WatchMiss {
-    /// It ended early, with changes from before its start.
+    /// The watch returned older events before the probe could write a new one.
     OlderEvents(Miss),
     Other(Miss),
 }
