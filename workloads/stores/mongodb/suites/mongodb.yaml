@@ -6,10 +6,10 @@ defaults: { clients: 12, rate: 40, duration: 27s, timeout: 2s }
 runs:
   - name: primary-killed
     workload: { set: { lists: 0 } }
-    duration: 19s
+    duration: 40s
     stop: after-faults
     faults:
-      - kill: { node: leader, at: 1500ms, until: { other_leader: true, acknowledged: 10 }, at_most: 16s }
+      - kill: { node: leader, at: 1500ms, until: { other_leader: true, acknowledged: 10 }, at_most: 36s }
 
   - name: primary-paused
     workload: { set: { lists: 0 } }

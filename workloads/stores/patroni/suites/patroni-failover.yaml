@@ -17,9 +17,10 @@ runs:
   - name: primary-killed
     target: { set: { synchronous-mode: true, synchronous-mode-strict: true } }
     workload: { register: { keys: 8 } }
-    duration: 21s
+    duration: 40s
+    stop: after-faults
     faults:
-      - kill: { node: leader, at: 1s, until: { other_leader: true, acknowledged: 50 }, at_most: 18s }
+      - kill: { node: leader, at: 1s, until: { other_leader: true, acknowledged: 50 }, at_most: 36s }
     gates: { lost-writes: "= 0" }
 
   # The primary reaches the other nodes, but not etcd. It demotes itself before its key expires.

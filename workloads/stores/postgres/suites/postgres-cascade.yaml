@@ -25,7 +25,9 @@ runs:
   - name: primary-killed
     target: { set: { synchronous: "ANY 1 (n1, n2, n3)" } }
     workload: { set: { lists: 0 } }
+    duration: 30s
+    stop: after-faults
     faults:
-      - kill: { node: n1, at: 2s, until: { trigger: { event: fault-healed, match: promote } }, at_most: 7s }
+      - kill: { node: n1, at: 2s, until: { trigger: { event: fault-healed, match: promote } }, at_most: 26s }
       - promote: { node: follower, at: 2500ms, for: 2s }
     gates: { lost-writes: "= 0" }

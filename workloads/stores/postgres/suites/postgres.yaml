@@ -42,9 +42,10 @@ runs:
   - name: primary-killed
     target: { set: { synchronous: "ANY 1 (n1, n2, n3)" } }
     workload: { register: { keys: 8 } }
-    duration: 10s
+    duration: 30s
+    stop: after-faults
     faults:
-      - kill: { node: n1, at: 2s, until: { trigger: { event: fault-healed, match: promote } }, at_most: 7s }
+      - kill: { node: n1, at: 2s, until: { trigger: { event: fault-healed, match: promote } }, at_most: 26s }
       - promote: { node: follower, at: 2500ms, for: 2s }
     gates: { lost-writes: "= 0" }
 
@@ -53,9 +54,10 @@ runs:
   - name: primary-killed-in-transactions
     target: { set: { synchronous: "ANY 1 (n1, n2, n3)" } }
     workload: { append: { steps: 4, reads: 85 } }
-    duration: 10s
+    duration: 30s
+    stop: after-faults
     faults:
-      - kill: { node: n1, at: 2s, until: { trigger: { event: fault-healed, match: promote } }, at_most: 7s }
+      - kill: { node: n1, at: 2s, until: { trigger: { event: fault-healed, match: promote } }, at_most: 26s }
       - promote: { node: follower, at: 2500ms, for: 2s }
 
   # With the default isolation, read committed, a transaction can read a row and then write it without

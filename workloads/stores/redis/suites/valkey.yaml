@@ -5,20 +5,22 @@ target:
   like: redis
   set: { program: { default: valkey } }
   install: "install it: scripts/install-targets.sh valkey"
-defaults: { clients: 9, rate: 200, duration: 12s, timeout: 1s }
+defaults: { clients: 9, rate: 200, duration: 30s, timeout: 1s }
 runs:
   - name: canary-master-killed
     target: { set: { appendonly: "yes" } }
     workload: { set: { lists: 0 } }
+    stop: after-faults
     faults:
-      - kill: { node: leader, at: 1s, until: { other_leader: true, acknowledged: 100 }, at_most: 10s }
+      - kill: { node: leader, at: 1s, until: { other_leader: true, acknowledged: 100 }, at_most: 26s }
     expect: { fail: lost-write }
     control: { set: { wait: 1 } }
 
   - name: canary-master-paused
     target: { set: { appendonly: "yes" } }
     workload: { set: { lists: 0 } }
+    stop: after-faults
     faults:
-      - pause: { node: leader, at: 1s, until: { other_leader: true, acknowledged: 100 }, at_most: 10s }
+      - pause: { node: leader, at: 1s, until: { other_leader: true, acknowledged: 100 }, at_most: 26s }
     expect: { fail: lost-write }
     control: { set: { wait: 1 } }
