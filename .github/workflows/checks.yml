@@ -23,6 +23,13 @@ jobs:
         with: { go-version: stable, cache: false }
       - uses: mamba-org/setup-micromamba@v2
         with: { init-shell: none }
+      - id: rust
+        run: echo "version=$(rustc -V | cut -d ' ' -f 2)" >>"$GITHUB_OUTPUT"
+      # What .ci/dependencies.sh keeps.
+      - uses: actions/cache@v4
+        with:
+          path: ~/.cache/splitbrain-ci
+          key: dependencies-${{ hashFiles('**/Cargo.lock', '**/Cargo.toml') }}-${{ steps.rust.outputs.version }}
       - run: rustup component add clippy rustfmt
       - run: apt-get update -qq && apt-get install -y -qq cmake fuse3
       - if: github.event_name == 'pull_request'
