@@ -166,7 +166,10 @@ impl ActiveRun<'_> {
             rejection.describe(&subject),
             trial.name
         );
-        Diagnostic::new(message, format!("{help}; a slow store needs a longer `timeouts.settle`"))
+        // The attempts share the time and each has its own write, so no write is awaited for all of it.
+        let advice = "a slow store needs a longer `timeouts.settle`: up to three times as long as \
+                      a write takes to reach reads and watches";
+        Diagnostic::new(message, format!("{help}; {advice}"))
     }
 
     /// Waits until the driver has exited or violated the protocol, and says how.
