@@ -275,8 +275,7 @@ impl ResponseSummary {
     }
 
     /// Checks that `answer` has the function and the key of the invoked `step`, `[function key value]`. A
-    /// key of nil matches any answer. For a read, records in the summary whether it returned nil or a
-    /// value.
+    /// key of nil matches any key. For a read, records in the summary whether it returned nil or a value.
     ///
     /// Returns a replacement for `answer` if the step is a write and the two values differ. The replacement
     /// has the value that was really written.
@@ -289,7 +288,12 @@ impl ResponseSummary {
         arena: &'a Bump,
     ) -> Result<Option<Edn<'a>>, HistoryError> {
         let [function, key, rest @ ..] = step.items() else { return Ok(None) };
-        if *key != Edn::Nil && !answer.items().starts_with(&[*function, *key]) {
+        // Only a complete answer shows which of its parts is the key that the invocation left open.
+        let key = match answer.items() {
+            [_, named, others @ ..] if *key == Edn::Nil && others.len() >= rest.len() => named,
+            _ => key,
+        };
+        if !answer.items().starts_with(&[*function, *key]) {
             return Err(other_answer(raw, step, answer));
         }
 
@@ -310,8 +314,6 @@ impl ResponseSummary {
         {
             let written = written_value(raw, *invoked, answered, choices, arena);
             self.has_late_values |= *invoked == Edn::Nil && written != Edn::Nil;
-            // The invocation may have left the key open too.
-            let key = answer.items().get(1).unwrap_or(key);
             return Ok(Some(Edn::Sequence(arena.alloc([*function, *key, written]))));
         }
         Ok(None)
