@@ -75,6 +75,15 @@ impl Groups {
         all
     }
 
+    /// Returns the groups that never owned a key of the load, such as one that holds metadata.
+    pub fn without_keys(&self) -> BTreeSet<GroupId> {
+        let mut groups: BTreeSet<GroupId> = self.all().into_keys().collect();
+        for (_, owner) in self.owners.values().flatten() {
+            groups.remove(owner);
+        }
+        groups
+    }
+
     /// Returns the nodes of each group at a time. A node that is down remains a member.
     pub fn members(&self, at: Micros) -> BTreeMap<GroupId, Vec<NodeId>> {
         let mut members = BTreeMap::<_, Vec<_>>::new();
@@ -103,11 +112,12 @@ impl Groups {
     /// Returns the operations of the load by group. A transaction can be in several.
     ///
     /// An operation on a key that may have moved already is left out. Otherwise the first success at each
-    /// key's new owner would count for the old one, and hide that it serves nothing.
+    /// key's new owner would count for the old one, and hide that it serves nothing. So is one that the
+    /// target does not offer, because it was never sent.
     pub fn operations<'h>(&self, history: &'h History) -> BTreeMap<GroupId, Vec<&'h Operation>> {
         let mut by_group = BTreeMap::<_, Vec<_>>::new();
         for operation in history.operations.iter().filter(|operation| !operation.is_final) {
-            if self.may_have_moved(operation) {
+            if self.may_have_moved(operation) || operation.outcome.is_not_offered() {
                 continue;
             }
             for group in self.of_operation(operation) {

@@ -88,6 +88,17 @@ pub(super) fn writes_blocked_from(
     needed.into_iter().filter_map(|group| blocked_from(others, groups, group, healed)).min()
 }
 
+/// Like [`blocked_from`], but for any group that owns no key. It may hold metadata that all other groups
+/// need, or just no key of the load.
+pub(super) fn metadata_blocked_from(
+    others: &[&FaultRecord],
+    groups: &Groups,
+    healed: Micros,
+) -> Option<Micros> {
+    let candidates = groups.without_keys().into_iter();
+    candidates.filter_map(|group| blocked_from(others, groups, group, healed)).min()
+}
+
 /// Returns from when those of the `others` that last beyond the heal at `healed` can keep a group from
 /// serving; `None` if they never can. What happens after that belongs to those faults.
 ///

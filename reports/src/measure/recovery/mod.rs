@@ -18,7 +18,9 @@
 //! In a sharded store the outage is that of the group with the longest one, and recovery also lasts until
 //! every group that failed a write after the heal has accepted one. A group may get few writes: if
 //! it got none for [`PAUSE_MAX`] within an outage, only bounds of that outage are known. A group is counted
-//! only until another fault can block it, or a group with which it shares a failed transaction.
+//! only until another fault can block it, or a group with which it shares a failed transaction. If
+//! another fault can block a group that owns no key, a recovery that lasts beyond its start is only a lower
+//! bound.
 
 mod excuses;
 mod nodes;

@@ -6,7 +6,9 @@ use splitbrain_workloads::history::{History, Micros, Operation};
 use splitbrain_workloads::operation::NodeId;
 
 use super::excuses::{self, SilentVictims};
-use super::{LongestDuration, NO_POSITIONS, PAUSE_MAX, ended_at, last_write, succeeded_at};
+use super::{
+    LongestDuration, NO_POSITIONS, PAUSE_MAX, STRETCH_MIN, ended_at, last_write, succeeded_at,
+};
 use crate::measure::Window;
 use crate::measure::groups::Groups;
 use crate::record::{Event, EventRecord, FaultRecord, Settling};
@@ -21,8 +23,8 @@ pub enum Recovery {
     /// Every node served after this time, but none is known to have caught up: the target reports
     /// no positions.
     Served(Micros),
-    /// Every node served after this time, but a group is not known to have: its writes failed at a node
-    /// that another fault had taken out.
+    /// The recovery took at least this time, and another fault hides the rest: it took out the node at
+    /// which the writes to a group failed, or could block a group that may hold metadata.
     Unconfirmed(Micros),
     /// Some nodes got requests after the heal, but served no client or did not catch up.
     Never {
@@ -39,7 +41,7 @@ impl Recovery {
             Recovery::After(time) => LongestDuration::Exactly(*time),
             Recovery::Served(time) => LongestDuration::AtLeast(*time, NO_POSITIONS.to_string()),
             Recovery::Unconfirmed(time) => {
-                let why = "the writes to a group went to a node that another fault had taken out";
+                let why = "another fault may have kept a group from serving";
                 LongestDuration::AtLeast(*time, why.to_string())
             }
             Recovery::Never { missing, at_least } => {
@@ -115,6 +117,15 @@ pub fn recovery(
     // The groups of a sharded store must recover too.
     if groups.is_sharded() {
         tally.add_groups(history, &groups, &others, healed);
+    }
+
+    // It is unknown whether the store needs a group without keys, so a delay after another fault could
+    // block one is neither charged nor excused.
+    if let Some(blocked) = excuses::metadata_blocked_from(&others, &groups, healed) {
+        let certain = Window { from: tally.since, to: blocked }.length();
+        if tally.slowest.max(tally.missing_for) > certain + STRETCH_MIN {
+            return Recovery::Unconfirmed(certain);
+        }
     }
 
     // A single node has nothing to catch up with.

@@ -136,6 +136,27 @@ fn a_fault_on_a_leader_excuses_only_its_groups_and_those_that_share_a_failed_tra
 }
 
 #[test]
+fn a_delay_beside_a_fault_on_a_group_without_keys_is_neither_charged_nor_excused() {
+    let replica = |group| ReplicaRecord { group, role: Role::Follower, epoch: None, leader: None };
+    let replicas = Vec::from(["g0", "meta"].map(GroupId::named).map(replica));
+    let hosted = Event::Replicas { node: NodeId(1), replicas };
+    let mut events = two_shards([3_000_000; 5]);
+    events.push(EventRecord { us: Micros(0), event: hosted });
+
+    let first = fault(1, "pause", &[5], 2_000_000, 3_000_000);
+    let others = [long_pause(1, &["meta"])];
+    let measure =
+        |builder: &HistoryBuilder| super::recovery(&builder.history(), &events, &others, &first);
+
+    let mut builder = steady(5, 9_000_000, |_, _| false);
+    assert_eq!(measure(&builder), Recovery::After(Micros(2_500)));
+
+    builder.write_unknown(10, 3, "r1", 1, 3_000_000, 6_000_000, "timeout");
+    builder.write(11, 3, "r1", 2, 6_000_000, 6_500_000);
+    assert_eq!(measure(&builder), Recovery::Unconfirmed(Micros(0)));
+}
+
+#[test]
 fn faults_on_half_of_a_group_excuse_it_only_if_they_overlap() {
     let mut builder = steady(5, 9_000_000, |_, _| false);
     builder.write_unknown(10, 3, "r1", 1, 3_000_000, 6_000_000, "timeout");
