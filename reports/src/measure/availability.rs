@@ -28,8 +28,11 @@ impl Availability {
         (self.asked > 0).then(|| self.ok as f64 / self.asked as f64)
     }
 
-    /// Counts one requested operation.
+    /// Counts an operation, unless the target does not offer it, so that it was never sent.
     fn count(&mut self, operation: &Operation) {
+        if operation.outcome.is_not_offered() {
+            return;
+        }
         self.asked += 1;
         self.ok += u64::from(matches!(operation.outcome, Outcome::Ok(_)));
     }
@@ -110,6 +113,14 @@ mod tests {
         };
         assert_eq!(percent(2_000_000, 3_000_000), Some(66));
         assert_eq!(percent(500_000, 9_000_000), None);
+    }
+
+    #[test]
+    fn an_operation_that_the_target_does_not_offer_is_not_counted() {
+        let mut builder = HistoryBuilder::new("register", 3);
+        builder.write(0, 1, "r0", 1, 1_000_000, 1_001_000);
+        builder.read_failed(1, 2, "r0", 2_000_000, 2_001_000, "not-offered");
+        assert_eq!(over_load(&builder.history(), LOAD, 0), Availability { ok: 1, asked: 1 });
     }
 
     #[test]

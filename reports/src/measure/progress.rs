@@ -298,6 +298,7 @@ fn waits(operations: &[&Operation], demand: &MajorityWindow) -> Vec<Window> {
 /// Returns whether an operation is a write of the load that shows whether the majority makes progress.
 fn is_relevant_write(operation: &Operation, demand: &MajorityWindow) -> bool {
     !operation.is_final
+        && !operation.outcome.is_not_offered()
         && !operation.op.is_read()
         && !operation.outcome.is_unmet_condition()
         && operation.first_node().is_some_and(|node| demand.reachable.contains(&node))

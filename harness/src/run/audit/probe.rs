@@ -41,6 +41,8 @@ pub(super) struct ProbeContext {
     pub ttl_ms: Option<u32>,
     /// Whether a write may rightly lose a conflict with an earlier one that its node had not yet received.
     pub has_conflicts: bool,
+    /// Whether the target offers a compare-and-set that expects an absent key.
+    pub offers_create: bool,
     pub written: Mutex<WrittenKeys>,
     /// The first answer that a linearizable store cannot give.
     pub stale_read: OnceLock<StaleProbe>,
@@ -165,9 +167,9 @@ impl<'a> Prober<'a> {
         }
     }
 
-    /// Makes sure that `op` will take effect when it is sent, by adapting it to the current data, or for a
-    /// delete by giving its key a value. An operation without effect proves nothing: even a read-only store
-    /// can report the mismatch of a compare-and-set.
+    /// Makes sure that `op` will take effect when it is sent, by adapting it to the current data, or by
+    /// giving its key a value if it needs one. An operation without effect proves nothing: even a read-only
+    /// store can report the mismatch of a compare-and-set.
     ///
     /// `scope` says what is under test: the key of `op`, or only its kind or a node, for which any key will
     /// do.
@@ -187,6 +189,12 @@ impl<'a> Prober<'a> {
                     // The key exists by now, so the probe creates another one.
                     Reply::Read(Some(_)) if must_create => {
                         *key = Key::new(format!("{key}-{value}"));
+                    }
+                    Reply::Read(None) if !self.context.offers_create => {
+                        *expect = Some(self.write_new_value(node, key).await?);
+                        // The read-back accepts any greater value, so with a smaller one than that of the
+                        // write it would not notice a swap without effect.
+                        *value = self.new_value();
                     }
                     Reply::Read(held) => *expect = held,
                     _ => {}
@@ -219,8 +227,14 @@ impl<'a> Prober<'a> {
             return Ok(());
         }
 
-        let write = Op::Write { key: key.clone(), value: self.new_value() };
-        self.prepare(node, write).await.map(drop)
+        self.write_new_value(node, key).await.map(drop)
+    }
+
+    /// Prepares a probe by writing a new value to a key, and returns that value.
+    async fn write_new_value(&mut self, node: NodeId, key: &Key) -> Result<Value, Miss> {
+        let value = self.new_value();
+        self.prepare(node, Op::Write { key: key.clone(), value }).await?;
+        Ok(value)
     }
 
     /// Sends a read to two nodes, which must answer alike.

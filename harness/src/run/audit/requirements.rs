@@ -123,7 +123,7 @@ fn one_write_per_kind_and_key(history: &History) -> BTreeMap<(OpKind, &Key), Op>
 
     // The store may not support a kind of write that it has never acknowledged.
     let supported_kinds: BTreeSet<OpKind> = writes.keys().map(|(kind, _)| *kind).collect();
-    let unserved = load(history).filter(|operation| !is_served(operation));
+    let unserved = load(history).filter(|operation| has_failed(operation));
     for write in unserved.filter(|operation| supported_kinds.contains(&operation.op.kind())) {
         let is_outcome_unknown = matches!(write.outcome, Outcome::Info(_));
         for (key, op) in writes_by_key(&write.op) {
@@ -466,7 +466,26 @@ fn is_answered(operation: &Operation) -> bool {
 
 #[cfg(test)]
 mod tests {
+    use splitbrain_workloads::history::jsonl;
+
     use super::*;
+
+    #[test]
+    fn a_write_that_was_not_offered_is_no_example_for_a_probe() {
+        let text = r#"{"history":1,"workload":"register","nodes":1}
+{"seq":1,"us":1,"client":0,"invoke":{"compare-and-set":{"key":"r0","expect":1,"value":2}}}
+{"seq":2,"us":2,"client":0,"ok":{"compared":{"swapped":true,"observed":1}}}
+{"seq":3,"us":3,"client":0,"invoke":{"compare-and-set":{"key":"r1","expect":null,"value":3}}}
+{"seq":4,"us":4,"client":0,"fail":"not-offered"}
+{"seq":5,"us":5,"client":0,"invoke":{"compare-and-set":{"key":"r2","expect":null,"value":4}}}
+{"seq":6,"us":6,"client":0,"fail":"read-only"}
+"#;
+        let history = jsonl::read(text.as_bytes()).unwrap();
+
+        let probes = of_keys(&history);
+        let keys: Vec<&str> = probes.iter().map(|probe| probe.example.key().as_str()).collect();
+        assert_eq!(keys, ["r0", "r2"]);
+    }
 
     #[test]
     fn without_operations_before_the_faults_a_node_is_compared_with_the_others() {

@@ -238,6 +238,7 @@ impl ActiveRun<'_> {
             set: (history.header.kind == Kind::Set).then(|| elements::by_key(history)),
             ttl_ms,
             has_conflicts: is_weak && !self.target.description().general.leaders.is_one(),
+            offers_create: self.target.description().offers_create(),
             written: Mutex::new(written),
             stale_read: OnceLock::new(),
         }

@@ -152,6 +152,12 @@ impl Description {
             .collect()
     }
 
+    /// Returns whether the store's clients can send a compare-and-set that expects an absent key.
+    pub fn offers_create(&self) -> bool {
+        let request = self.client.http.get(&OpKind::CompareAndSet);
+        self.client.driver.is_some() || request.is_some_and(|request| request.create.is_some())
+    }
+
     /// Returns `name`, or else the name of the node program.
     pub fn name(&self) -> String {
         let name = self.general.name.clone().or_else(|| self.program_name());
