@@ -150,10 +150,12 @@ impl RecoveredState {
         let last = snapshot.last;
         let mut log = log.unwrap_or_else(|| Log::starting_after(last));
 
-        // Make the log continue right after the snapshot. Of a purged entry, only the index can be
-        // compared.
+        // The base of a log is the entry before its first. If that one was purged, only its index is known.
+        let follows_snapshot = log.base() == purged_id(last.index);
+
+        // Make the log continue right after the snapshot.
         let mut needs_reset = false;
-        if log.contains(last) || log.base() == purged_id(last.index) {
+        if log.contains(last) || follows_snapshot {
             log.compact(last);
         } else if received {
             // The node crashed between saving a snapshot from its leader and resetting the log, or it has

@@ -57,33 +57,8 @@ pub fn check(history: &History) -> Judgement {
         return Judgement::unknown(NAME, why);
     }
 
-    // Only in an imported history can an update come between the reads that are compared.
-    let is_imported = history.header.nodes == 0;
-    let updates = if is_imported { last_updates(history) } else { BTreeMap::new() };
-    let unanswered = UnansweredUpdates::new(history);
     let mut findings = Findings::new();
-    let mut doubt = None;
-    for (object, Replicas { reads, .. }) in &finals.keys {
-        if is_imported && reads.iter().any(|read| has_several_steps(read)) {
-            doubt = Some(format!("a final read of {} has several steps", object.key));
-            continue;
-        }
-
-        let updated = last_update_of(object, &updates);
-        let mut current = reads.clone();
-        current.retain(|read| updated.is_none_or(|at| begin(read) > at));
-        report_divergences(&current, &unanswered, &mut findings);
-
-        // Reads that differ without proving a divergence prove no agreement either.
-        if !reads.iter().all(|read| agree(reads[0], read)) {
-            let why = if current.len() < reads.len() {
-                "was updated after a final read began"
-            } else {
-                "has an unanswered update, which may have taken effect between its final reads"
-            };
-            doubt = Some(format!("{} {why}", object.key));
-        }
-    }
+    let doubt = compare_all(history, &finals, &mut findings);
 
     // A pass needs the answers of all nodes, or in an imported history of all clients that made a final
     // read. A divergence among those that did answer fails in any case.
@@ -97,8 +72,45 @@ pub fn check(history: &History) -> Judgement {
         .with_counts(&[("keys", finals.keys.len() as u64), ("nodes", finals.nodes.len() as u64)])
 }
 
-/// Returns whether a read is a transaction of several steps. Reads are grouped by their first key and
-/// compared as a whole, so such a read can differ from another although no key does.
+/// Reports the divergences of all keys. Returns a reason why some key is not known to agree, which matters
+/// only if there is no divergence.
+fn compare_all(
+    history: &History,
+    finals: &FinalReads<'_>,
+    findings: &mut Findings<OperationId>,
+) -> Option<String> {
+    // Only in an imported history can an update come between the reads that are compared.
+    let is_imported = history.header.nodes == 0;
+    let updates = if is_imported { last_updates(history) } else { BTreeMap::new() };
+    let unanswered = UnansweredUpdates::new(history);
+
+    let mut doubt = None;
+    for (object, Replicas { reads, .. }) in &finals.keys {
+        // Reads are grouped by their first key and compared as a whole. So imported transactions with
+        // different further steps would differ although no key does.
+        if is_imported && reads.iter().any(|read| has_several_steps(read)) {
+            doubt = Some(format!("a final read of {} has several steps", object.key));
+            continue;
+        }
+
+        let updated = last_update_of(object, &updates);
+        let mut current = reads.clone();
+        current.retain(|read| updated.is_none_or(|at| begin(read) > at));
+        report_divergences(&current, &unanswered, findings);
+
+        // If a difference was not reported, either a read was left out or an unanswered update explains it.
+        if !reads.iter().all(|read| agree(reads[0], read)) {
+            let why = if current.len() < reads.len() {
+                "was updated after a final read began"
+            } else {
+                "has an unanswered update, which may have taken effect between its final reads"
+            };
+            doubt = Some(format!("{} {why}", object.key));
+        }
+    }
+    doubt
+}
+
 fn has_several_steps(read: &Operation) -> bool {
     matches!(read.reply(), Some(Reply::Transacted { results, .. }) if results.len() > 1)
 }

@@ -388,7 +388,8 @@ fn classify(tenures: &[TenureSummary], index: usize, conflict: Conflict) -> Succ
             // If this tenure can have ended (`until` is its earliest end) before the other one began, only
             // their tokens are wrong. Otherwise they overlap: one holder got a new token while its old one
             // was still valid, or two clients held the lock.
-            let fits_before_other = tenure.until <= other.first.end;
+            let latest_start_of_other = other.first.end;
+            let fits_before_other = tenure.until <= latest_start_of_other;
             let kind = if fits_before_other {
                 AnomalyKind::TokenOrder
             } else if other.holder == holder {
