@@ -18,7 +18,9 @@
 //! possible. Otherwise it is undecided.
 //!
 //! Written values must be unique. A successful compare-and-set counts as a write, and a refused one
-//! that reports the value as a read. The check takes O(n log n) time.
+//! that reports the value as a read. That can prove a violation but no pass, because it ignores the
+//! expected values, so a history with compare-and-sets passes only if it is linearizable. Apart from
+//! that, the check takes O(n log n) time.
 
 use crate::checker::linearizable;
 use crate::checker::search::Budget;
@@ -29,7 +31,7 @@ use crate::checker::support::versions::{
     ABSENT, InvalidObservation, VersionId, Versions, beyond_registers, by_key,
 };
 use crate::history::{History, Micros, Operation, OperationId};
-use crate::operation::Reply;
+use crate::operation::{Op, Reply};
 use crate::verdict::{Anomaly, AnomalyKind, Judgement, Verdict};
 
 pub(crate) const NAME: &str = "k-atomicity";
@@ -99,11 +101,19 @@ fn decide_pass(
         return (Verdict::Unknown, "nothing was read, so nothing can be checked".to_string());
     }
 
-    let has_order = keys.iter().all(|versions| is_within(versions, versions_allowed))
-        || linearizable::check_registers(history, budget).verdict == Verdict::Pass;
-    if has_order {
+    // `is_within` ignores what a compare-and-set expected, so its order proves nothing about one.
+    let has_compare_and_set = history.operations.iter().any(is_compare_and_set);
+    let has_simple_order =
+        !has_compare_and_set && keys.iter().all(|versions| is_within(versions, versions_allowed));
+    if has_simple_order || linearizable::check_registers(history, budget).verdict == Verdict::Pass {
         let summary = format!("each read returned one of the last {versions_allowed} writes");
         return (Verdict::Pass, summary);
+    }
+
+    if has_compare_and_set {
+        let why = "a history with compare-and-sets passes this level only if it is linearizable, \
+                   and this one is not proven to be";
+        return (Verdict::Unknown, why.to_string());
     }
 
     let why = format!(
@@ -112,6 +122,10 @@ fn decide_pass(
         statistics.writes
     );
     (Verdict::Unknown, why)
+}
+
+fn is_compare_and_set(operation: &Operation) -> bool {
+    matches!(operation.op, Op::CompareAndSet { .. })
 }
 
 /// Returns whether every read returns one of the last `k` writes, if each write takes effect when
@@ -418,27 +432,24 @@ mod tests {
     use super::*;
     use crate::checker::consistency;
     use crate::checker::testing::{self, Model, file};
-    use crate::operation::{Op, Outcome, Value};
+    use crate::operation::{Outcome, Value};
     use crate::seed::Seed;
 
     #[test]
-    fn every_reported_violation_is_one_in_all_orders() {
+    fn every_verdict_agrees_with_a_search_of_all_orders() {
         let mut stream = Seed(20_261_121).stream("k-atomicity");
         let (mut proven, mut missed) = (0, 0);
         for _ in 0..3000 {
             let history = testing::random(&mut stream, Model::Registers { keys: 1 });
             for versions in [2, 3] {
-                let is_broken = consistency::judge(
-                    &history,
-                    format!("k-atomicity={versions}").parse().unwrap(),
-                    Default::default(),
-                )
-                .verdict
-                    == Verdict::Fail;
+                let level = format!("k-atomicity={versions}").parse().unwrap();
+                let verdict = consistency::judge(&history, level, Default::default()).verdict;
+                let is_broken = verdict == Verdict::Fail;
                 let mut is_done = vec![false; history.operations.len()];
                 let is_possible =
                     any_order(&history, versions as usize, &mut is_done, &mut vec![None]);
                 assert!(!(is_broken && is_possible), "{versions}: {}", file(&history));
+                assert!(is_possible || verdict != Verdict::Pass, "{versions}: {}", file(&history));
                 proven += usize::from(is_broken);
                 missed += usize::from(!is_broken && !is_possible);
             }

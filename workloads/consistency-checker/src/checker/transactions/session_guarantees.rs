@@ -97,11 +97,41 @@ pub(super) fn check(txns: &Transactions<'_>, guarantee: Guarantee) -> GuaranteeR
         initial: count_initial(txns.history),
     };
 
-    match guarantee {
+    let mut result = match guarantee {
         Guarantee::ReadYourWrites => checker.read_your_writes(),
         Guarantee::MonotonicReads => checker.monotonic_reads(),
         Guarantee::MonotonicWrites => checker.monotonic_writes(),
+    };
+
+    // The values of such a cycle have no order, so it is not known which of them is older.
+    result.is_complete &= !has_compare_and_set_cycle(txns);
+    result
+}
+
+/// Whether compare-and-sets replaced each other's values in a cycle, such as 2 by 3 and 3 by 2.
+fn has_compare_and_set_cycle(txns: &Transactions<'_>) -> bool {
+    let mut replaced: FxHashMap<Version, Version> = FxHashMap::default();
+    for node in txns.nodes().filter(|node| txns.is_cas(*node)) {
+        if let Some(written) = txns.writes.get(node).first()
+            && let Some(read) = txns.reads.get(node).first()
+        {
+            replaced.insert(*written, *read);
+        }
     }
+
+    // A walk ends at a version that an earlier walk has visited, which keeps the time linear.
+    let mut visited_from: FxHashMap<Version, Version> = FxHashMap::default();
+    for start in replaced.keys().copied() {
+        let mut version = start;
+        while let Some(older) = replaced.get(&version) {
+            match visited_from.insert(version, start) {
+                Some(walk) if walk == start => return true,
+                Some(_) => break,
+                None => version = *older,
+            }
+        }
+    }
+    false
 }
 
 /// Maps a written version to one that is certainly older: the version that was replaced by the latest
