@@ -7,7 +7,6 @@ mod calls;
 mod file;
 mod final_elements;
 mod final_sums;
-mod impossible_cas;
 mod phantoms;
 pub mod witness;
 
@@ -144,8 +143,7 @@ fn dispatch(subject: Subject<'_>, options: Options<'_>) -> Assessment {
     let (parsed, level) = match subject {
         Subject::Imported(parsed, level) => (parsed, level),
         Subject::Run(history) => {
-            let check = |history: &History| checker::run_all(history, budget);
-            let judgements = confirmed(history, history.header.consistency, check);
+            let judgements = checker::run_all(history, budget);
             let levels = if summarize_levels {
                 consistency::summarize_run(history, &judgements, budget)
             } else {
@@ -159,23 +157,14 @@ fn dispatch(subject: Subject<'_>, options: Options<'_>) -> Assessment {
     let only = |judgement| Assessment::new(vec![judgement], None);
     match (parsed, level) {
         (ParsedHistory::Operations(history), Some(level)) => {
-            let check = |history: &History| imported::judge_level(history, level, budget);
-            Assessment::new(confirmed(history, Some(level), check), None)
+            Assessment::new(imported::judge_level(history, level, budget), None)
         }
         (ParsedHistory::Operations(history), None) => {
             // `Register` is also the model of every kind of history that has none of its own, such as
             // `sessions`. With `--model register`, these get the checkers of registers, not their own.
             let is_register = model == ModelName::Register;
             let kind = if is_register { &Kind::Register } else { &history.header.kind };
-            let (judgements, mut levels) = imported::judge(history, kind, summarize_levels, budget);
-
-            // The summary must not claim `eventual` if that may rest on an impossible compare-and-set.
-            if let Some(summary) = &mut levels
-                && summary.proven.contains(&Level::EVENTUAL.name())
-                && impossible_cas::without_effects(history).is_some()
-            {
-                summary.proven.retain(|name| *name != Level::EVENTUAL.name());
-            }
+            let (judgements, levels) = imported::judge(history, kind, summarize_levels, budget);
             Assessment::new(judgements, levels)
         }
         (ParsedHistory::KeyValue(calls), _) => calls::judge(calls, model, level, options),
@@ -187,28 +176,6 @@ fn dispatch(subject: Subject<'_>, options: Options<'_>) -> Assessment {
         (ParsedHistory::Jobs(operations), _) => only(jobs::check(operations)),
         (ParsedHistory::Watch(operations), _) => only(watches::check(operations)),
     }
-}
-
-/// Returns the judgements of `check`. At a convergent level, a pass becomes undecided if it rests on a
-/// compare-and-set that cannot have taken effect.
-fn confirmed(
-    history: &History,
-    level: Option<Level>,
-    check: impl Fn(&History) -> Vec<Judgement>,
-) -> Vec<Judgement> {
-    let passes = |all: &[Judgement]| all.iter().all(|judgement| judgement.verdict == Verdict::Pass);
-    let judgements = check(history);
-
-    if level.is_some_and(|level| level.is_convergent())
-        && passes(&judgements)
-        && let Some(reduced) = impossible_cas::without_effects(history)
-        && !passes(&check(&reduced))
-    {
-        let why = "a value that was read is explained only by a compare-and-set whose \
-                   expected value no write can have produced";
-        return vec![Judgement::unknown(CAVEAT, why)];
-    }
-    judgements
 }
 
 /// Judges a log whose consumers read only committed messages, unless the level is `read-uncommitted`.

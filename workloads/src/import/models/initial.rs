@@ -139,10 +139,35 @@ pub(super) fn infer(
     let writes_zero = |access: &Access<'_>| access.is_write && access.value == Some(ZERO);
     if (!has_nil_reads || choices.options.nil_read.is_some())
         && let Some(line) = first_read(operations, Some(ZERO), Began::Before, writes_zero)
+            .or_else(|| first_unanswered_swap_from_zero(operations, writes_zero))
     {
         choices.ask_initial_zero(line);
     }
     None
+}
+
+/// Returns the line of the first unanswered compare-and-set from 0 that began before a write of 0 to its
+/// register had ended. It may have found an initial value.
+fn first_unanswered_swap_from_zero(
+    operations: &[Operation],
+    writes_zero: impl Fn(&Access<'_>) -> bool,
+) -> Option<u64> {
+    let mut zero_from: FxHashMap<&Key, u64> = FxHashMap::default();
+    each_access(operations, |access| {
+        if let Some(ended) = access.operation.ended()
+            && writes_zero(&access)
+        {
+            let earliest = zero_from.entry(access.key).or_insert(ended);
+            *earliest = ended.min(*earliest);
+        }
+    });
+
+    let swap = operations.iter().find(|operation| {
+        let Op::CompareAndSet { key, expect: Some(ZERO), .. } = &operation.op else { return false };
+        let is_early = zero_from.get(key).is_none_or(|ended| operation.invoked.seq < *ended);
+        is_early && matches!(operation.outcome, Outcome::Info(_))
+    })?;
+    Some(line(swap.invoked.seq))
 }
 
 /// Prepends a write of the initial value to every key.

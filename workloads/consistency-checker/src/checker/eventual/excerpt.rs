@@ -6,9 +6,11 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::collections::elements;
-use super::{is_rejected, observed, written};
+use super::possible::possible_writes;
+use super::{expected, is_rejected, observed, written};
 use crate::checker::final_state::unanswered::UnansweredUpdates;
 use crate::checker::support::elements::multiset_difference;
+use crate::checker::support::time::{begin, end};
 use crate::history::{History, Operation, OperationId, Operations};
 use crate::operation::{Key, Op, Outcome, Reply, Value};
 use crate::verdict::{Anomaly, AnomalyKind};
@@ -19,7 +21,8 @@ use crate::verdict::{Anomaly, AnomalyKind};
 pub(crate) fn extract(history: &History, anomaly: &Anomaly) -> History {
     let proof: Vec<&Operation> =
         anomaly.operations.iter().map(|id| history.operation(*id)).collect();
-    let key = history.operation(anomaly.culprit).op.key();
+    let culprit = history.operation(anomaly.culprit);
+    let key = culprit.op.key();
     let related: Vec<&Operation> = history
         .operations
         .iter()
@@ -27,7 +30,11 @@ pub(crate) fn extract(history: &History, anomaly: &Anomaly) -> History {
         .collect();
 
     let mut values = values_to_explain(history, anomaly.kind, &proof, &related);
-    let operations = with_writes_of(&values, &proof, &related);
+    let mut operations = with_writes_of(&values, &proof, &related);
+    if anomaly.kind == AnomalyKind::Phantom {
+        let candidates = candidate_writes(culprit, &related);
+        operations.extend(candidates.into_iter().map(|write| (write.id, write.clone())));
+    }
 
     // The lists that were read keep only these values and those that the proof writes (`written` gives
     // none for a read or a delete). Other elements have no write in the excerpt.
@@ -52,15 +59,41 @@ fn with_writes_of(
     related: &[&Operation],
 ) -> BTreeMap<OperationId, Operation> {
     let writers = first_writers(related);
-    let proof_writers = first_writers(proof);
+    let written_by_proof: BTreeSet<Value> = proof
+        .iter()
+        .filter(|write| !is_rejected(write))
+        .filter_map(|write| written(write)?)
+        .collect();
+
     let mut operations: BTreeMap<OperationId, Operation> =
         proof.iter().map(|operation| (operation.id, (*operation).clone())).collect();
-    for value in values.iter().filter(|value| !proof_writers.contains_key(*value)) {
+    for value in values.iter().filter(|value| !written_by_proof.contains(value)) {
         if let Some(writer) = writers.get(value) {
             operations.entry(writer.id).or_insert_with(|| unconditional(writer));
         }
     }
     operations
+}
+
+/// Returns the writes that were sent in time to explain what `read` returned from a register: those of
+/// its value and, in turn, of the values that they expect. The second checker decides whether one does.
+fn candidate_writes<'h>(read: &Operation, related: &[&'h Operation]) -> Vec<&'h Operation> {
+    let mut by_value: BTreeMap<Value, Vec<&Operation>> = BTreeMap::new();
+    for &write in related.iter().filter(|write| !is_rejected(write) && begin(write) < end(read)) {
+        if let Some(value) = written(write).flatten() {
+            by_value.entry(value).or_default().push(write);
+        }
+    }
+
+    let mut candidates = Vec::new();
+    let mut needed = Vec::from_iter(observed(read).flatten());
+    while let Some(value) = needed.pop() {
+        for write in by_value.remove(&value).unwrap_or_default() {
+            needed.extend(expected(write));
+            candidates.push(write);
+        }
+    }
+    candidates
 }
 
 /// Returns whether an operation is on `key`, or on an element of a set that `proof` reads.
@@ -73,19 +106,19 @@ fn is_on_same_object(operation: &Operation, key: &Key, proof: &[&Operation]) -> 
     own_key == key || proof.iter().any(reads_its_set)
 }
 
-/// Returns the first write of each value that may have taken effect.
+/// Returns for each value the write that can have produced it first.
 fn first_writers<'h>(operations: &[&'h Operation]) -> BTreeMap<Value, &'h Operation> {
     let mut writers = BTreeMap::new();
-    for write in operations.iter().copied().filter(|write| !is_rejected(write)) {
-        if let Some(value) = written(write).flatten() {
-            writers.entry(value).or_insert(write);
+    for possible in possible_writes(operations) {
+        if let Some(value) = possible.value {
+            writers.entry(value).or_insert(possible.write);
         }
     }
     writers
 }
 
-/// Returns the values on which an anomaly rests, of those that its `proof` returned. `related` are
-/// all operations on its object.
+/// Returns the values on which an anomaly rests, of those that its `proof` returned or expected.
+/// `related` are all operations on its object.
 fn values_to_explain(
     history: &History,
     kind: AnomalyKind,
@@ -106,8 +139,15 @@ fn values_to_explain(
             let phantom = list.iter().copied().find(|element| !sent.contains(element));
             phantom.into_iter().collect()
         }
-        _ => proof.iter().filter_map(|read| observed(read)?).collect(),
+        // The phantom of a register gets all its `candidate_writes` instead.
+        (AnomalyKind::Phantom, _) => Vec::new(),
+        _ => proof.iter().filter_map(|operation| value_needed(operation)).collect(),
     }
+}
+
+/// Returns the value that an operation returned or, if it is an unanswered compare-and-set, expected.
+fn value_needed(operation: &Operation) -> Option<Value> {
+    observed(operation).unwrap_or_else(|| expected(operation))
 }
 
 /// Returns an element that one list has more often, or else the first two that differ in order.
@@ -125,7 +165,7 @@ fn difference(first: &[Value], second: &[Value]) -> Vec<Value> {
 }
 
 /// Turns a compare-and-set into a write, so that its expected value needs no write of its own.
-fn unconditional(write: &Operation) -> Operation {
+pub(crate) fn unconditional(write: &Operation) -> Operation {
     let mut write = write.clone();
     if let Op::CompareAndSet { key, value, .. } = write.op {
         write.op = Op::Write { key, value };

@@ -13,7 +13,9 @@ mod collections;
 mod discarded;
 pub(crate) mod excerpt;
 mod overwrites;
+mod possible;
 mod registers;
+mod successors;
 #[cfg(test)]
 mod tests;
 
@@ -76,8 +78,14 @@ fn check_reads(name: &str, history: &History, regular: Option<Conflicts>) -> Jud
         Err(unknown) => return *unknown,
     };
 
-    let (verdict, summary) = match (&history.header.no_pass_reason, counted(reads, "read")) {
-        (Some(why), _) => (Verdict::Unknown, why.clone()),
+    let stale_swap = regular.and_then(|rule| registers::find_read_of_stale_swap(history, rule));
+    let doubt = history.header.no_pass_reason.clone().or_else(|| {
+        let saw = explanation::saw(stale_swap?);
+        Some(format!("{saw}, which only a compare-and-set from an overwritten value explains"))
+    });
+
+    let (verdict, summary) = match (doubt, counted(reads, "read")) {
+        (Some(why), _) => (Verdict::Unknown, why),
         _ if reads == 0 => (Verdict::Unknown, "no read was answered".to_string()),
         (_, reads) if regular.is_some() => {
             (Verdict::Pass, format!("{reads} missed no write that was acknowledged before"))
@@ -137,6 +145,15 @@ fn written(operation: &Operation) -> Option<Option<Value>> {
     operation.op.written_value()
 }
 
+/// Returns the value that a compare-and-set needs. One that expects an absent key needs none, because
+/// every key is absent at first.
+fn expected(operation: &Operation) -> Option<Value> {
+    match operation.op {
+        Op::CompareAndSet { expect, .. } => expect,
+        _ => None,
+    }
+}
+
 /// Returns the value of a register that an operation returned; `Some(None)` if it was absent.
 fn observed(operation: &Operation) -> Option<Option<Value>> {
     match operation.reply()? {
@@ -159,6 +176,9 @@ fn is_acknowledged(write: &Operation) -> bool {
 enum WrongRead<'h> {
     /// No write of this value can have taken effect before the read ended.
     Unwritten(Option<Value>, Option<&'h Operation>),
+    /// Only this compare-and-set, or others like it, had sent the value, and its own expected value cannot
+    /// have existed before the read ended.
+    ImpossibleSwap(&'h Operation),
     /// The read returned an element twice.
     Duplicate(&'h Operation),
     /// The read lacks the element of this add.
@@ -199,6 +219,12 @@ fn explain_read(history: &History, found: &Candidate<WrongRead<'_>>) -> Anomaly 
             let sent = explanation::later(write);
             let when = if is_rejected(write) { "" } else { "only later " };
             (vec![write], format!("{saw}, and so saw {value}, but {when}{sent}."))
+        }
+        WrongRead::ImpossibleSwap(swap) => {
+            let sent = explanation::later(swap);
+            let expected = explanation::value(expected(swap));
+            let why = format!("no write can have produced {expected} by then");
+            (vec![swap], format!("{saw}. Before that, {sent}, but {why}."))
         }
         WrongRead::Duplicate(add) => {
             let added = collections::added(add, read);

@@ -21,7 +21,8 @@ use std::fmt;
 
 use rustc_hash::FxHashMap;
 
-use super::{is_acknowledged, is_rejected, observed, written};
+use super::possible::{PossibleWrite, possible_writes, possible_writes_with};
+use super::{is_acknowledged, observed, written};
 use crate::checker::support::explanation;
 use crate::checker::support::time::{LogicalTime, NEVER, begin, end};
 use crate::history::level::{Conflicts, REGULAR};
@@ -146,6 +147,8 @@ pub(super) struct Version<'h> {
     pub(super) value: Option<Value>,
     /// The writer's invocation; 0 for the initial absence.
     pub(super) begin: LogicalTime,
+    /// The earliest time at which it can exist. A compare-and-set may have to wait for its expected value.
+    possible_from: LogicalTime,
     pub(super) writer: Option<&'h Operation>,
     /// Of the writes that overwrote it, the one that was acknowledged first.
     pub(super) overwrite: Option<Overwrite<'h>>,
@@ -154,8 +157,23 @@ pub(super) struct Version<'h> {
 }
 
 impl<'h> Version<'h> {
-    fn new(value: Option<Value>, writer: Option<&'h Operation>) -> Self {
-        Version { value, begin: writer.map_or(0, begin), writer, overwrite: None, longest_lived: 0 }
+    const INITIAL_ABSENCE: Self = Version {
+        value: None,
+        begin: 0,
+        possible_from: 0,
+        writer: None,
+        overwrite: None,
+        longest_lived: 0,
+    };
+
+    fn new(PossibleWrite { write, value, from }: PossibleWrite<'h>) -> Self {
+        Version {
+            value,
+            begin: begin(write),
+            possible_from: from,
+            writer: Some(write),
+            ..Version::INITIAL_ABSENCE
+        }
     }
 
     /// Returns the time from which no read may return this version.
@@ -197,7 +215,7 @@ impl fmt::Display for Overwrite<'_> {
 
 /// The versions of one register.
 pub(super) struct Register<'h> {
-    /// Sorted by value and invocation. The first is the initial absence.
+    /// Sorted by value and by `possible_from`. The first is the initial absence.
     versions: Vec<Version<'h>>,
     /// The acknowledged writes, sorted by site and invocation. All are also under `Anywhere`.
     writes: Vec<(Site, &'h Operation)>,
@@ -207,14 +225,14 @@ pub(super) struct Register<'h> {
 impl<'h> Register<'h> {
     /// Collects the versions from the operations of one key. None of them is overwritten.
     pub(super) fn new(operations: &[&'h Operation]) -> Self {
-        let mut versions = vec![Version::new(None, None)];
-        for &write in operations.iter().filter(|write| !is_rejected(write)) {
-            if let Some(value) = written(write) {
-                versions.push(Version::new(value, Some(write)));
-            }
-        }
+        Register::from_writes(possible_writes(operations))
+    }
 
-        versions.sort_unstable_by_key(|version| (version.value, version.begin));
+    fn from_writes(writes: Vec<PossibleWrite<'h>>) -> Self {
+        let mut versions = vec![Version::INITIAL_ABSENCE];
+        versions.extend(writes.into_iter().map(Version::new));
+
+        versions.sort_unstable_by_key(|version| (version.value, version.possible_from));
         for (index, version) in versions.iter_mut().enumerate() {
             version.longest_lived = index;
         }
@@ -224,23 +242,43 @@ impl<'h> Register<'h> {
     /// Like [`Register::new`], and finds the write that overwrote each version.
     pub(super) fn with_overwrites(rule: &Rule, operations: &[&'h Operation]) -> Self {
         let mut register = Register::new(operations);
+        register.find_overwrites(rule, operations);
+        register
+    }
+
+    /// Returns this register as it is if no compare-and-set has found an overwritten value.
+    pub(super) fn without_stale_swaps(&self, rule: &Rule, operations: &[&'h Operation]) -> Self {
+        let id = |writer: Option<&Operation>| writer.map(|writer| writer.id);
+        let times: FxHashMap<_, _> = self
+            .versions
+            .iter()
+            .map(|version| (id(version.writer), version.overwritten_at()))
+            .collect();
+
+        let writes = possible_writes_with(operations, |writer| times[&id(writer)]);
+        let mut register = Register::from_writes(writes);
+        register.find_overwrites(rule, operations);
+        register
+    }
+
+    /// Sets [`Version::overwrite`] of all versions.
+    fn find_overwrites(&mut self, rule: &Rule, operations: &[&'h Operation]) {
         for &write in operations.iter().filter(|write| is_acknowledged(write)) {
-            register.writes.push((Site::Anywhere, write));
+            self.writes.push((Site::Anywhere, write));
             let site = rule.site(write);
             if site != Site::Anywhere {
-                register.writes.push((site, write));
+                self.writes.push((site, write));
             }
         }
-        register.writes.sort_unstable_by_key(|(site, write)| (*site, write.id));
+        self.writes.sort_unstable_by_key(|(site, write)| (*site, write.id));
 
-        register.windows = register.open_windows(rule, operations);
-        for window in &register.windows {
-            let overwrite = register.first_overwrite(window);
-            register.versions[window.version].overwrite = overwrite;
+        self.windows = self.open_windows(rule, operations);
+        for window in &self.windows {
+            let overwrite = self.first_overwrite(window);
+            self.versions[window.version].overwrite = overwrite;
         }
 
-        register.find_longest_lived();
-        register
+        self.find_longest_lived();
     }
 
     /// Returns the overwrite of a window's version that was acknowledged first: a write that was
@@ -371,16 +409,17 @@ impl<'h> Register<'h> {
         Overwrite { writer, seen, chain: window.chain, by }
     }
 
-    /// Returns the indices of the versions with this value that were sent before `read` ended.
+    /// Returns the indices of the versions with this value that can exist before `read` ends.
     fn sources(&self, value: Option<Value>, read: &Operation) -> std::ops::Range<usize> {
         let before = |time| {
-            self.versions.partition_point(|version| (version.value, version.begin) < (value, time))
+            self.versions
+                .partition_point(|version| (version.value, version.possible_from) < (value, time))
         };
         before(0)..before(end(read))
     }
 
     /// Returns the version that best explains why `read` returned `value`: the one that was
-    /// overwritten last. Returns `None` if the value had not been sent.
+    /// overwritten last. Returns `None` if no write can have produced the value in time.
     pub(super) fn source(
         &self,
         value: Option<Value>,

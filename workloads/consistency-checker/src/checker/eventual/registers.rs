@@ -5,11 +5,13 @@
 //! weakest multi-writer regularity (C. Shao, E. Pierce and J. Welch, "Multi-writer consistency
 //! conditions for shared memory objects", 2003). `eventual` asks it only of the final state.
 //!
-//! Two compare-and-sets from the same value may both succeed. They are concurrent writes.
+//! Two compare-and-sets from the same value may both succeed. They are concurrent writes. That
+//! does not hold for the final state of a store with one order of writes (see [`super::successors`]).
 
 use rustc_hash::FxHashMap;
 
 use super::overwrites::{Overwrite, Register, Rule, Version};
+use super::successors::Successors;
 use super::{WrongRead, add_unwritten, discarded, is_acknowledged, is_rejected, observed, written};
 use crate::checker::final_state::final_reads::FinalReads;
 use crate::checker::final_state::lost_write;
@@ -17,7 +19,7 @@ use crate::checker::final_state::tally::Tally;
 use crate::checker::final_state::unanswered::UnansweredUpdates;
 use crate::checker::support::explanation;
 use crate::checker::support::findings::{Candidate, Findings, Rank};
-use crate::checker::support::time::begin;
+use crate::checker::support::time::{begin, end};
 use crate::history::level::Conflicts;
 use crate::history::{History, Operation, OperationId};
 use crate::operation::{Op, Reply, Value};
@@ -82,6 +84,36 @@ pub(super) fn check_reads<'h>(
     reads
 }
 
+/// Returns a read that meets `regular` only if a compare-and-set has found an overwritten value, which
+/// that level forbids. The compare-and-set itself is not reported if it got no answer, or if it may have
+/// written the value that it found.
+pub(super) fn find_read_of_stale_swap(
+    history: &History,
+    conflicts: Conflicts,
+) -> Option<&Operation> {
+    let rule = Rule::new(history, conflicts);
+    let is_swap = |operation: &&Operation| matches!(operation.op, Op::CompareAndSet { .. });
+
+    for operations in by_key(history).iter().filter(|operations| operations.iter().any(is_swap)) {
+        let lenient = Register::with_overwrites(&rule, operations);
+        let strict = lenient.without_stale_swaps(&rule, operations);
+        let mut reads = operations.iter().copied();
+        let found = reads.find(|read| explains(&lenient, read) && !explains(&strict, read));
+        if found.is_some() {
+            return found;
+        }
+    }
+    None
+}
+
+/// Returns whether a version explains what `read` returned. It must not be overwritten, unless the read
+/// is a local one before the end.
+fn explains(register: &Register<'_>, read: &Operation) -> bool {
+    let may_be_stale = read.op.is_local() && !read.is_final;
+    let source = observed(read).and_then(|value| register.source(value, read));
+    source.is_some_and(|(_, version)| may_be_stale || version.overwritten_at() >= begin(read))
+}
+
 /// Reports a compare-and-set whose result contradicts the value that it saw.
 fn check_comparison(
     operation: &Operation,
@@ -112,8 +144,8 @@ fn check_freshness<'h>(
     }
 }
 
-/// Reports the reads of values that no write explains. Each is shown with a rejected or later write
-/// of its value, if the `operations` on its key have one.
+/// Reports the reads of values that no write explains. Each is shown with a write of its value, if the
+/// `operations` on its key have one: an impossible compare-and-set, or else a rejected or later write.
 fn report_unwritten<'h>(
     operations: &[&'h Operation],
     reads: &[(&Operation, Option<Value>)],
@@ -123,27 +155,51 @@ fn report_unwritten<'h>(
         return;
     }
 
-    // Of several writes of one value, the last in this order is kept.
-    let (rejected, others): (Vec<&Operation>, Vec<_>) =
-        operations.iter().copied().partition(|write| is_rejected(write));
-    let writes: FxHashMap<_, _> = others
-        .into_iter()
-        .chain(rejected)
-        .filter_map(|write| Some((written(write)?, write)))
-        .collect();
+    let mut first_rejected = FxHashMap::default();
+    let mut first_other = FxHashMap::default();
+    for &write in operations {
+        let Some(value) = written(write) else { continue };
+        let first = if is_rejected(write) { &mut first_rejected } else { &mut first_other };
+        first.entry(value).or_insert(write);
+    }
 
     for &(read, value) in reads {
-        add_unwritten(findings, read, value, writes.get(&value).copied());
+        let other = first_other.get(&value).copied();
+        // Any other write that was sent in time would have explained the read.
+        if let Some(swap) = other.filter(|write| begin(write) < end(read)) {
+            let proof = WrongRead::ImpossibleSwap(swap);
+            findings.add(AnomalyKind::Phantom, read.id, Rank::operations(2), proof);
+        } else {
+            add_unwritten(findings, read, value, first_rejected.get(&value).copied().or(other));
+        }
     }
 }
 
-/// The proof that a write is lost: it had overwritten the value of each of these final reads.
+/// The proof that a write is lost: the value of each of these final reads cannot have come after it.
 struct Loss<'r, 'h> {
     reads: &'r [&'h Operation],
     /// Whether `reads` are those of all replicas.
     is_on_every_node: bool,
-    /// One for each final value.
-    overwrites: Vec<Overwrite<'h>>,
+    cause: Cause<'h>,
+}
+
+/// Why the final values cannot have come after a write.
+enum Cause<'h> {
+    /// The write overwrote them. There is one proof for each final value.
+    Overwrote(Vec<Overwrite<'h>>),
+    /// No later updates lead from its value to them. These are the writes that they came from instead.
+    NoSuccessor(Vec<&'h Operation>),
+}
+
+impl<'h> Cause<'h> {
+    fn operations(&self) -> Vec<&'h Operation> {
+        match self {
+            Cause::Overwrote(overwrites) => {
+                overwrites.iter().flat_map(|overwrite| overwrite.operations()).collect()
+            }
+            Cause::NoSuccessor(sources) => sources.clone(),
+        }
+    }
 }
 
 /// Judges the final state. `conflicts` is `None` if writes have one order, in which the later one wins.
@@ -199,18 +255,23 @@ impl<'r, 'h> RegisterAudit<'r, 'h> {
         };
 
         let mut proofs_of_loss = overwrote_all(&register, &finals);
+        // Without a conflict rule all writes have one order, which can prove more losses.
+        if proofs_of_loss.is_empty() && self.tally.rule.is_none() {
+            proofs_of_loss = without_successor(operations, reads, &finals);
+        }
+
         // These two only decide how a write that is not lost is counted: whether a conflict discarded it,
         // and whether an absent key verifies a delete.
         let in_conflict = discarded::in_conflict(&register, operations);
         let last_write = writes.last().map(|write| write.id);
         let mut has_reported_delete = false;
         for write in writes {
-            let Some(overwrites) = proofs_of_loss.remove(&write.id) else {
+            let Some(cause) = proofs_of_loss.remove(&write.id) else {
                 self.count_not_lost(write, &finals, last_write, &in_conflict);
                 continue;
             };
 
-            let loss = Loss { reads, is_on_every_node: stale_read.is_none(), overwrites };
+            let loss = Loss { reads, is_on_every_node: stale_read.is_none(), cause };
             if !is_delete(write) {
                 self.tally.lost += 1;
                 self.record_loss(AnomalyKind::LostWrite, write.id, loss);
@@ -240,8 +301,7 @@ impl<'r, 'h> RegisterAudit<'r, 'h> {
     }
 
     fn record_loss(&mut self, kind: AnomalyKind, write: OperationId, loss: Loss<'r, 'h>) {
-        let operations = loss.overwrites.iter().flat_map(|overwrite| overwrite.operations());
-        let rank = Rank::operations(operations.count() as u64);
+        let rank = Rank::operations(loss.cause.operations().len() as u64);
         self.findings.add(kind, write, rank, self.losses.len());
         self.losses.push(loss);
     }
@@ -302,10 +362,10 @@ fn final_versions<'v, 'h>(
 fn overwrote_all<'h>(
     register: &Register<'h>,
     versions: &[(usize, &Version<'h>)],
-) -> FxHashMap<OperationId, Vec<Overwrite<'h>>> {
+) -> FxHashMap<OperationId, Cause<'h>> {
     let mut proofs: FxHashMap<OperationId, Vec<Overwrite<'h>>> = FxHashMap::default();
     if versions.iter().any(|(_, version)| version.overwrite.is_none()) {
-        return proofs;
+        return FxHashMap::default();
     }
 
     for (done, (version, _)) in versions.iter().enumerate() {
@@ -319,7 +379,23 @@ fn overwrote_all<'h>(
     }
 
     proofs.retain(|_, proof| proof.len() == versions.len());
-    proofs
+    proofs.into_iter().map(|(write, proof)| (write, Cause::Overwrote(proof))).collect()
+}
+
+/// Returns the acknowledged writes from which no later updates lead to a value of the final `reads`.
+/// `finals` are the versions that these returned.
+fn without_successor<'h>(
+    operations: &[&'h Operation],
+    reads: &[&Operation],
+    finals: &[(usize, &Version<'h>)],
+) -> FxHashMap<OperationId, Cause<'h>> {
+    let successors = Successors::new(operations, reads);
+    let final_writers = finals.iter().filter_map(|(_, version)| version.writer);
+    let sources: Vec<&'h Operation> = final_writers.chain(successors.unconditional_write).collect();
+
+    let writes = operations.iter().filter(|write| is_acknowledged(write));
+    let lost = writes.filter(|write| !successors.can_follow(write));
+    lost.map(|write| (write.id, Cause::NoSuccessor(sources.clone()))).collect()
 }
 
 /// Turns a lost write or delete into an anomaly that says what the key holds at the end, and why the
@@ -330,7 +406,8 @@ fn explain(
     found: &Candidate<usize>,
     loss: &Loss<'_, '_>,
 ) -> Anomaly {
-    let key = history.operation(found.culprit).op.key();
+    let write = history.operation(found.culprit);
+    let key = write.op.key();
     let mut values: Vec<_> = loss.reads.iter().filter_map(|read| observed(read)).collect();
     values.sort_unstable();
     values.dedup();
@@ -339,6 +416,10 @@ fn explain(
 
     let is_absent = values == [None];
     let why = match (found.kind, conflicts) {
+        _ if matches!(loss.cause, Cause::NoSuccessor(_)) => {
+            let value = explanation::value(written(write).flatten());
+            format!("no later writes or compare-and-sets lead from {value} to {held}")
+        }
         (AnomalyKind::Resurrected, _) => "a deleted value must not come back".to_string(),
         _ if is_absent => "no delete explains that".to_string(),
         (_, None) => "the later write must win".to_string(),
@@ -355,13 +436,14 @@ fn explain(
         Some(_) if loss.is_on_every_node => " on every node",
         Some(_) => " on one node",
     };
-    // The write overwrote each final value. The first sentence tells that for one of them.
-    let explanation = vec![
-        format!("{}.", loss.overwrites[0]),
-        format!("At the end {key} is {held}{place}, but {why}."),
-    ];
+    let what_happened = match &loss.cause {
+        // The write overwrote each final value. The sentence tells that for one of them.
+        Cause::Overwrote(overwrites) => format!("{}.", overwrites[0]),
+        Cause::NoSuccessor(_) => format!("{}.", explanation::changed(write)),
+    };
+    let explanation = vec![what_happened, format!("At the end {key} is {held}{place}, but {why}.")];
 
-    let proof = loss.overwrites.iter().flat_map(|overwrite| overwrite.operations());
+    let proof = loss.cause.operations().into_iter();
     let operations = proof.chain(loss.reads.iter().copied()).map(|operation| operation.id);
     found.anomaly(key, operations, explanation)
 }

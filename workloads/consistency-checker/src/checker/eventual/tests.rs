@@ -14,6 +14,9 @@ use crate::history::{History, Operations};
 use crate::seed::{Seed, Stream};
 use crate::verdict::{AnomalyKind, Verdict};
 
+/// A register with few values and many unanswered compare-and-sets, of which some cannot take effect.
+const SWAPS: &str = "swaps";
+
 /// Returns a few overlapping operations on one key or set, followed by final reads.
 fn random_history(workload: &str, random: &mut Stream) -> History {
     let count = random.random_range(2..9);
@@ -27,12 +30,20 @@ fn random_history(workload: &str, random: &mut Stream) -> History {
     for (client, times) in times.chunks(2).enumerate() {
         let (began, ended) = (times[0].min(times[1]), times[0].max(times[1]));
         let mut ended = ended.to_string();
-        let is_repeated = workload == "deletes" && random.random_ratio(1, 6);
-        let value = if is_repeated { 1 } else { client + 1 };
+        let value = match workload {
+            "deletes" if random.random_ratio(1, 6) => 1,
+            SWAPS => random.random_range(1..5),
+            _ => client + 1,
+        };
         let mut request = match (workload, random.random_range(0..10)) {
             (_, 0..3) => read(workload, &sent, random),
             ("set", _) => format!("write s/{value}={value}"),
             ("append", _) => format!("append x={value}"),
+            (SWAPS, 3..5) => format!("cas x {}>{value}", recent(&sent, random)),
+            (SWAPS, 5..7) => {
+                ended = "?".to_string();
+                format!("cas x {}>{value}", random.random_range(1..5))
+            }
             ("deletes", 3..5) => "delete x".to_string(),
             (_, 5) => format!("cas x {}>{value}", recent(&sent, random)),
             (_, 6) => format!("cas x 99>{value} saw {}", recent(&sent, random)),
@@ -40,7 +51,7 @@ fn random_history(workload: &str, random: &mut Stream) -> History {
         };
         match random.random_range(0..14) {
             0 => ended = "?".to_string(),
-            1 => request.push_str(" fail"),
+            1 if ended != "?" => request.push_str(" fail"),
             _ => {}
         }
         let is_write = ["write", "append", "cas"].iter().any(|name| request.starts_with(name));
@@ -62,6 +73,7 @@ fn random_history(workload: &str, random: &mut Stream) -> History {
         let began = 100 + 2 * step;
         lines.push(format!("c{} n{node} {began}-{} final {local} {answer}", 20 + node, began + 1));
     }
+    let workload = if workload == SWAPS { "register" } else { workload };
     let mut history = testing::history(workload, &lines.join("\n"));
     if is_imported {
         let mut operations = history.operations.into_vec();
@@ -151,6 +163,11 @@ fn registers_agree_with_the_brute_force() {
 #[test]
 fn deletes_and_repeated_values_agree_with_the_brute_force() {
     agrees_with_the_brute_force("deletes", &[AnomalyKind::Resurrected, AnomalyKind::LostWrite]);
+}
+
+#[test]
+fn unanswered_compare_and_sets_agree_with_the_brute_force() {
+    agrees_with_the_brute_force(SWAPS, &OF_ALL_TYPES);
 }
 
 #[test]

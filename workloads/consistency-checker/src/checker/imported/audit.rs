@@ -45,26 +45,44 @@ impl Audit {
         Some(Audit { history: history.translated(kind, operations), ids })
     }
 
-    /// Returns the audit without what the final reads may have seen of an update that was open then and
-    /// failed later. A read of a set or a list loses those elements. A read of a register shows nothing
-    /// else, so it is no longer final, and neither are its client's earlier reads of that register.
-    pub(super) fn without_dirty_reads(&self) -> Audit {
+    /// Returns the audit without what the final reads may have seen of an update that was open then, and
+    /// that failed or was replaced by its own transaction in the `original` history. A read of a set or a
+    /// list loses those elements. A read of a register shows nothing else, so it is no longer final, and
+    /// neither are its client's earlier reads of that register.
+    pub(super) fn without_dirty_reads(&self, original: &History) -> Audit {
         let updates = UpdatesByValue::new(&self.history);
+        let intermediate = UpdatesByValue::of_intermediate_writes(original);
         let mut operations = self.history.operations.to_vec();
         let mut dirty_readers: BTreeSet<(&Key, ClientId)> = BTreeSet::new();
 
         for read in self.history.operations.iter().rev().filter(|read| is_final_read(read)) {
             let operation = &mut operations[read.id.0 as usize];
             let reader = (read.op.key(), read.client);
+            let whole = original.operation(self.ids[read.id.0 as usize]);
+            let may_be_intermediate = |value: Option<Value>| {
+                let writers = intermediate.sources(read, value);
+                writers.iter().any(|writer| writer.id != whole.id && is_concurrent(writer, whole))
+            };
+
             if let Outcome::Ok(Reply::Listed(elements)) = &mut operation.outcome {
                 elements.retain(|element| !updates.is_dirty_element(read, *element));
             } else if let Some(Reply::Read(value)) = read.reply()
-                && updates.may_be_dirty(read, *value)
+                && (updates.may_be_dirty(read, *value) || may_be_intermediate(*value))
             {
                 dirty_readers.insert(reader);
                 operation.outcome = Outcome::Info(Reason::new("dirty"));
             }
             operation.is_final = !dirty_readers.contains(&reader);
+        }
+
+        // A compare-and-set reads too, and so may have found its expected value in such an update.
+        for swap in &self.history.operations {
+            if let Op::CompareAndSet { expect, .. } = swap.op
+                && may_have_effect(swap)
+                && updates.may_be_dirty(swap, expect)
+            {
+                operations[swap.id.0 as usize] = eventual::excerpt::unconditional(swap);
+            }
         }
 
         let history = self.history.translated(self.history.header.kind.clone(), operations);
@@ -91,14 +109,11 @@ impl Audit {
         let mut history = self.with_only_final_answers();
         history.header.consistency = Some(Level::EVENTUAL);
 
-        let mut values = eventual::check_values(&history);
-        if values.anomalies.iter().any(|anomaly| !history.operation(anomaly.culprit).op.is_read()) {
-            values.verdict = Verdict::Unknown;
-        }
+        let values = eventual::check_values(&history);
         self.first_failure([values, agreement::check(&history)].into_iter())
     }
 
-    /// Returns the history in which only the reads of [`Audit::final_answers`] are answered. They are
+    /// Returns the history in which only the reads of [`Audit::final_answers`] return a value. They are
     /// final unless their key is unsettled.
     fn with_only_final_answers(&self) -> History {
         let answers = self.final_answers();
@@ -112,6 +127,17 @@ impl Audit {
             operation.is_final = is_answer && !unsettled.contains(key);
             if !is_answer && operation.op.is_read() {
                 operation.outcome = Outcome::Info(Reason::new("ignored"));
+            }
+
+            // An answered compare-and-set returns a value too, and the level decides which it may see.
+            match original.reply() {
+                Some(Reply::Compared { swapped: true, .. }) => {
+                    *operation = eventual::excerpt::unconditional(operation);
+                }
+                Some(Reply::Compared { .. }) => {
+                    operation.outcome = Outcome::Fail(Reason::new("ignored"));
+                }
+                _ => {}
             }
         }
         self.history.translated(self.history.header.kind.clone(), operations)
@@ -197,6 +223,7 @@ impl Audit {
                 operation.outcome = Outcome::Info(Reason::new("late"));
             } else if let Op::Write { key, value } = &original.op
                 && let Some(Reply::Read(held)) = final_read.reply()
+                && *held != Some(*value)
                 && self.transaction_saw_same_answer(original, final_read)
             {
                 // The write's transaction had read the final value before it wrote, so the write replaced
@@ -234,6 +261,20 @@ impl<'h> UpdatesByValue<'h> {
         UpdatesByValue(updates)
     }
 
+    /// Returns the transactions by the values that they wrote to a register and then replaced themselves.
+    fn of_intermediate_writes(history: &'h History) -> Self {
+        let mut writers: BTreeMap<_, Vec<&Operation>> = BTreeMap::new();
+        for operation in &history.operations {
+            let Op::Transaction(transaction) = &operation.op else { continue };
+            let mut writes = intermediate_writes(&transaction.then);
+            writes.extend(intermediate_writes(&transaction.otherwise));
+            for write in writes {
+                writers.entry(write).or_default().push(operation);
+            }
+        }
+        UpdatesByValue(writers)
+    }
+
     /// Returns the updates that tried to write a value which `read` returned.
     fn sources(&self, read: &'h Operation, value: Option<Value>) -> &[&'h Operation] {
         self.0.get(&(read.op.key(), value)).map(Vec::as_slice).unwrap_or_default()
@@ -241,10 +282,8 @@ impl<'h> UpdatesByValue<'h> {
 
     /// Returns whether `read` may have got `value` from an update that was open then, and failed later.
     fn may_be_dirty(&self, read: &'h Operation, value: Option<Value>) -> bool {
-        self.sources(read, value).iter().any(|update| {
-            let is_concurrent = !is_before(update, read) && !is_before(read, update);
-            is_concurrent && matches!(update.outcome, Outcome::Fail(_))
-        })
+        let mut sources = self.sources(read, value).iter();
+        sources.any(|update| is_concurrent(update, read) && has_failed(update))
     }
 
     /// Returns whether only a dirty read explains an element of `read`.
@@ -254,14 +293,37 @@ impl<'h> UpdatesByValue<'h> {
     }
 }
 
+/// Returns the key and value of each write or delete among `steps` that a later one replaces.
+fn intermediate_writes(steps: &[Step]) -> Vec<(&Key, Option<Value>)> {
+    let mut last_values = BTreeMap::new();
+    let mut writes = Vec::new();
+    for step in steps {
+        let value = match step {
+            Step::Write(_, value) => Some(*value),
+            Step::Delete(_) => None,
+            _ => continue,
+        };
+        if let Some(replaced) = last_values.insert(step.key(), value) {
+            writes.push((step.key(), replaced));
+        }
+    }
+    writes
+}
+
 fn is_final_read(read: &Operation) -> bool {
     read.is_final && read.op.is_read() && !read.op.is_local()
 }
 
 fn may_have_effect(update: &Operation) -> bool {
-    !update.op.is_read()
-        && !matches!(update.outcome, Outcome::Fail(_))
-        && !update.outcome.is_unmet_condition()
+    !update.op.is_read() && !has_failed(update) && !update.outcome.is_unmet_condition()
+}
+
+fn has_failed(operation: &Operation) -> bool {
+    matches!(operation.outcome, Outcome::Fail(_))
+}
+
+fn is_concurrent(first: &Operation, second: &Operation) -> bool {
+    !is_before(first, second) && !is_before(second, first)
 }
 
 fn is_before(first: &Operation, second: &Operation) -> bool {
@@ -321,7 +383,6 @@ fn split_branch(
     steps: &[Step],
     results: &[StepReply],
 ) -> Option<Vec<(Op, Outcome)>> {
-    let has_failed = matches!(operation.outcome, Outcome::Fail(_));
     let mut replaced_writes = Vec::new();
     let mut parts = Vec::new();
     let mut last_writes = BTreeMap::new();
@@ -342,7 +403,7 @@ fn split_branch(
                 let outcome = step_outcome(operation, Reply::Appended);
                 parts.push((Op::Append { key, value: *value }, outcome));
             }
-            Step::Increment(..) if has_failed => {}
+            Step::Increment(..) if has_failed(operation) => {}
             Step::Increment(..) => return None,
             Step::Read(_) | Step::ReadList(_) => {
                 let was_written = last_writes.contains_key(step.key());
@@ -351,7 +412,7 @@ fn split_branch(
         }
     }
 
-    if has_failed {
+    if has_failed(operation) {
         parts.extend(replaced_writes);
     }
     parts.extend(last_writes.into_values());

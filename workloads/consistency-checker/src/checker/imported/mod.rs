@@ -25,20 +25,20 @@ pub fn judge_level(history: &History, level: Level, budget: Budget<'_>) -> Vec<J
         return vec![judgement];
     }
 
-    let objection = Audit::new(history).and_then(|audit| find_objection(&audit, level, budget));
-    [judgement].into_iter().chain(objection).collect()
+    [judgement].into_iter().chain(find_objection(history, level, budget)).collect()
 }
 
 /// Returns why the final reads prevent a pass, if they do.
-fn find_objection(audit: &Audit, level: Level, budget: Budget<'_>) -> Option<Judgement> {
+fn find_objection(history: &History, level: Level, budget: Budget<'_>) -> Option<Judgement> {
+    let audit = Audit::new(history)?;
     if let Some(violation) = audit.find_violation(budget) {
         if level != Level::READ_UNCOMMITTED {
             return Some(violation);
         }
 
         // This level lets a read see an update that is still open. That does not show the final state.
-        let why = "a final read may have seen an update that failed only after the read began";
-        let proven = audit.without_dirty_reads().find_violation(budget);
+        let why = "a final read may have seen an update that was still open, and did not last";
+        let proven = audit.without_dirty_reads(history).find_violation(budget);
         return Some(proven.unwrap_or_else(|| Judgement::unknown(lost_write::NAME, why)));
     }
 

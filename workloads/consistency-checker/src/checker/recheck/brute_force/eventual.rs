@@ -61,13 +61,28 @@ impl Definitions<'_> {
         may_be_stale || self.is_current(read)
     }
 
-    /// Returns the writes of a value that `read` can have seen.
-    fn sources(&self, read: &ParsedOperation, value: Option<Value>) -> Vec<&ParsedOperation> {
+    /// Returns the writes that were sent in time for `read`, and were not rejected.
+    fn sent_for(&self, read: &ParsedOperation) -> Vec<&ParsedOperation> {
         let may_apply = |write: &ParsedOperation| {
             is_acknowledged(write) || matches!(write.outcome, None | Some(Outcome::Info(_)))
         };
         let writes = self.all.iter().filter(|write| concerns(read, write) && may_apply(write));
-        writes.filter(|write| wrote(write) == Some(value) && !read.precedes(write)).collect()
+        writes.filter(|write| wrote(write).is_some() && !read.precedes(write)).collect()
+    }
+
+    /// Returns the writes of a value that `read` can have seen. A compare-and-set is one only if it was
+    /// acknowledged before `read` was, or if other such writes lead to the value that it expects.
+    fn sources(&self, read: &ParsedOperation, value: Option<Value>) -> Vec<&ParsedOperation> {
+        let is_certain =
+            |write: &&ParsedOperation| is_acknowledged(write) && write.ended < read.ended;
+        let (mut possible, mut waiting): (Vec<_>, Vec<_>) =
+            self.sent_for(read).into_iter().partition(is_certain);
+        while let Some(next) = waiting.iter().position(|write| can_follow(write, &possible)) {
+            possible.push(waiting.remove(next));
+        }
+
+        possible.retain(|write| wrote(write) == Some(value));
+        possible
     }
 
     fn returns_what_was_sent(&self, read: &ParsedOperation) -> bool {
@@ -236,9 +251,21 @@ impl Definitions<'_> {
         read: &ParsedOperation,
         other: &ParsedOperation,
     ) -> bool {
+        let mut unanswered =
+            self.sent_for(read).into_iter().filter(|write| write.reply().is_none());
         self.is_imported
             && !read.precedes(other)
-            && self.sources(read, value).iter().any(|write| write.reply().is_none())
+            && unanswered.any(|write| wrote(write) == Some(value))
+    }
+}
+
+/// Returns whether `write` is unconditional, expects an absent key, or expects a value of `earlier`.
+fn can_follow(write: &ParsedOperation, earlier: &[&ParsedOperation]) -> bool {
+    match write.op {
+        Op::CompareAndSet { expect: Some(expected), .. } => {
+            earlier.iter().any(|other| wrote(other) == Some(Some(expected)))
+        }
+        _ => true,
     }
 }
 
