@@ -289,8 +289,8 @@ impl Context {
         }
     }
 
-    /// Replaces log and state with a saved snapshot. The old entries after index `shared` are archived in
-    /// lost+found.
+    /// Replaces log and state with a leader's snapshot, which is already saved. The old log can match the
+    /// leader's only up to the index `shared`, so its later entries are archived in lost+found.
     pub(crate) fn reset_to(&mut self, snapshot: Arc<Snapshot>, shared: u64) {
         let last = snapshot.last;
         self.archive_after(shared, self.hard.leader_id());
@@ -315,6 +315,8 @@ impl Context {
 
         self.counters.snapshots_installed += 1;
         self.report(Event::SnapshotInstalled(last));
+
+        // The old entries are still on disk, where the saved snapshot has made them unnecessary.
         self.purge_upto(last.index);
         self.mark_durable_after_sync(last);
     }

@@ -414,20 +414,16 @@ fn explain(
     let held =
         values.iter().map(|value| explanation::value(*value)).collect::<Vec<_>>().join(" or ");
 
-    let is_absent = values == [None];
-    let why = match (found.kind, conflicts) {
-        _ if matches!(loss.cause, Cause::NoSuccessor(_)) => {
+    let (what_happened, why) = match &loss.cause {
+        // The write overwrote each final value. The sentence tells that for one of them.
+        Cause::Overwrote(overwrites) => {
+            let is_absent = values == [None];
+            (overwrites[0].to_string(), why_it_must_win(found.kind, conflicts, is_absent))
+        }
+        Cause::NoSuccessor(_) => {
             let value = explanation::value(written(write).flatten());
-            format!("no later writes or compare-and-sets lead from {value} to {held}")
-        }
-        (AnomalyKind::Resurrected, _) => "a deleted value must not come back".to_string(),
-        _ if is_absent => "no delete explains that".to_string(),
-        (_, None) => "the later write must win".to_string(),
-        (_, Some(rule @ Conflicts::LastWriterWins)) => {
-            format!("under {rule} the later write must win")
-        }
-        (_, Some(rule)) => {
-            format!("the later write had seen that value, so under {rule} it must win")
+            let why = format!("no later writes or compare-and-sets lead from {value} to {held}");
+            (explanation::changed(write), why)
         }
     };
 
@@ -436,14 +432,28 @@ fn explain(
         Some(_) if loss.is_on_every_node => " on every node",
         Some(_) => " on one node",
     };
-    let what_happened = match &loss.cause {
-        // The write overwrote each final value. The sentence tells that for one of them.
-        Cause::Overwrote(overwrites) => format!("{}.", overwrites[0]),
-        Cause::NoSuccessor(_) => format!("{}.", explanation::changed(write)),
-    };
-    let explanation = vec![what_happened, format!("At the end {key} is {held}{place}, but {why}.")];
+    let explanation =
+        vec![format!("{what_happened}."), format!("At the end {key} is {held}{place}, but {why}.")];
 
     let proof = loss.cause.operations().into_iter();
     let operations = proof.chain(loss.reads.iter().copied()).map(|operation| operation.id);
     found.anomaly(key, operations, explanation)
+}
+
+/// Says why a write that overwrote the final value had to last. `is_absent` means that the key is gone.
+fn why_it_must_win(kind: AnomalyKind, conflicts: Option<Conflicts>, is_absent: bool) -> String {
+    if kind == AnomalyKind::Resurrected {
+        return "a deleted value must not come back".to_string();
+    }
+    if is_absent {
+        return "no delete explains that".to_string();
+    }
+
+    match conflicts {
+        None => "the later write must win".to_string(),
+        Some(rule @ Conflicts::LastWriterWins) => format!("under {rule} the later write must win"),
+        Some(rule @ (Conflicts::AnyConcurrent | Conflicts::Siblings)) => {
+            format!("the later write had seen that value, so under {rule} it must win")
+        }
+    }
 }

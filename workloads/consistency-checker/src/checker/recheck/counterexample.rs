@@ -38,6 +38,7 @@ pub fn level_judged(history: &History, judgement: &Judgement) -> Option<Level> {
 }
 
 /// Returns a minimal history that still shows `anomaly`, which `judgement` must have found in `history`.
+/// It is the input of the second checker, whose brute force can judge only a few operations.
 ///
 /// # Errors
 ///
@@ -55,7 +56,8 @@ pub fn minimal(
         return Ok(excerpt);
     }
 
-    // No level means linearizability, or strict serializability for transactions.
+    // The checkers of a kind of history need no level: they judge linearizability, or strict
+    // serializability for transactions. Any other judgement without a level has no such excerpt.
     let Some(level) = level_judged(history, judgement) else {
         let checker = registered_checker(history, judgement)
             .ok_or("the level of consistency needs no single order of all operations")?;
@@ -69,7 +71,7 @@ pub fn minimal(
         return Err("the second checker does not know the weaker levels of sets");
     }
 
-    // For the other levels, extract the proof, and make sure that it still fails by itself.
+    // At the other levels, a proof can rest on operations that it does not name, and then passes by itself.
     let mut part = recheck::minimal::for_level(history, anomaly);
     part.header.consistency = Some(level);
     match consistency::judge(&part, level, Budget::default()).verdict {
