@@ -80,7 +80,7 @@ Cause     a wrong clock or a wrong log position in the store. If another tool
             }
             AnomalyKind::Phantom => {
                 "\
-A read returned a value that no client ever sent in this run.
+A read returned a value that no client ever wrote in this run.
 
 Cause     damaged data that was not detected; data of another cluster or of an
           earlier run; or a counter that shows a sum which no set of increments

@@ -80,7 +80,7 @@ anomalies! {
     StaleRead "stale-read" "a read returned a value that was overwritten before the read began";
     FlipFlop "flip-flop" "reads alternate between two values, although each was written only once";
     FutureRead "future-read" "a read returned a value before its write began";
-    Phantom "phantom" "a client was given a value that no client ever sent";
+    Phantom "phantom" "a client was given a value that no client ever wrote";
     MalformedAnswer "malformed-answer"
         "the store reported success, but its answer cannot be parsed or lacks a field";
     AbortedRead "aborted-read" "a read returned a value whose write had certainly failed";
