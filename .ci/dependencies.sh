@@ -7,10 +7,9 @@
 set -eu -o pipefail
 cd "$(dirname "$0")/.."
 
-workspaces=(. workloads/drivers scripts/bench/checker scripts/bench/load)
 cache=${XDG_CACHE_HOME:-$HOME/.cache}/splitbrain-ci
 # Cargo decides what it can reuse. The key only keeps old versions from piling up.
-key=$({ rustc -vV && cat "${workspaces[@]/%//Cargo.toml}" "${workspaces[@]/%//Cargo.lock}"; } | sha256sum)
+key=$({ rustc -vV && cat Cargo.toml Cargo.lock; } | sha256sum)
 entry=$cache/${key:0:16}
 
 restore() {
@@ -34,9 +33,7 @@ save() {
   mkdir "$partial/debug"
   cp -a target/CACHEDIR.TAG "$partial"
   cp -a target/debug/{.fingerprint,build,deps} "$partial/debug"
-  for workspace in "${workspaces[@]}"; do
-    cargo clean --quiet --locked --workspace --manifest-path "$workspace/Cargo.toml" --target-dir "$partial"
-  done
+  cargo clean --quiet --locked --workspace --target-dir "$partial"
   chmod 755 "$partial"
   mv -T "$partial" "$entry"
   echo "saved the compiled dependencies in $entry"

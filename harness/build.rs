@@ -1,4 +1,4 @@
-//! Sets the version string, and embeds `workloads/stores/` for `src/config/embedded.rs`.
+//! Sets the version string, and embeds the data of `workloads/` for `src/config/embedded.rs`.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -6,7 +6,7 @@ use std::process::Command;
 
 fn main() {
     println!("cargo::rustc-env=SPLITBRAIN_VERSION={}", version());
-    embed_stores();
+    embed_workloads();
 }
 
 /// Returns a version such as `0.1.0 (1a2b3c4, x86_64)`. Dev builds omit the commit, so that committing
@@ -30,32 +30,40 @@ fn commit() -> Option<String> {
     git(&["rev-parse", "--short", "HEAD"])
 }
 
-/// Writes `stores.rs`: an array of the path and the contents of every file that a store needs at run time.
-fn embed_stores() {
-    let root = Path::new(&env("CARGO_MANIFEST_DIR")).join("../workloads/stores");
-    println!("cargo::rerun-if-changed={}", root.display());
+/// Writes `workloads.rs`: an array of the path and the contents of every file that the program carries.
+fn embed_workloads() {
+    let root = Path::new(&env("CARGO_MANIFEST_DIR")).join("../workloads");
+
     let mut array = String::from("&[\n");
-    for store in entries(&root) {
-        let mut suites = entries(&store.join("suites"));
-        suites.sort_by_key(|suite| suite.with_extension(""));
-        for file in [entries(&store), suites].concat() {
+    for directory in ["stores", "suites", "drivers", "examples"].map(|name| root.join(name)) {
+        println!("cargo::rerun-if-changed={}", directory.display());
+        for file in files_below(&directory) {
             let name = file.strip_prefix(&root).expect("the file is below the root");
-            // Editors leave hidden files, which need not be UTF-8.
-            if file.is_file() && !name.to_string_lossy().contains("/.") {
-                array += &format!("({name:?}, include_str!({file:?})),\n");
-            }
+            array += &format!("({name:?}, include_str!({file:?})),\n");
         }
     }
-    fs::write(Path::new(&env("OUT_DIR")).join("stores.rs"), array + "]")
+
+    fs::write(Path::new(&env("OUT_DIR")).join("workloads.rs"), array + "]")
         .expect("OUT_DIR is writable");
 }
 
-/// Returns the sorted entries of a directory; none if there is no such directory.
-fn entries(directory: &Path) -> Vec<PathBuf> {
-    let entries = fs::read_dir(directory).into_iter().flatten();
+/// Returns the files below a directory, sorted so that `NAME.yaml` precedes `NAME-more.yaml`.
+fn files_below(directory: &Path) -> Vec<PathBuf> {
+    let entries = fs::read_dir(directory).expect("readable directory");
     let mut paths: Vec<_> = entries.map(|entry| entry.expect("readable entry").path()).collect();
-    paths.sort();
-    paths
+    paths.retain(|path| is_carried(path));
+    paths.sort_by_key(|path| (path.with_extension(""), path.clone()));
+
+    let expand = |path: PathBuf| if path.is_dir() { files_below(&path) } else { vec![path] };
+    paths.into_iter().flat_map(expand).collect()
+}
+
+/// Leaves out what editors and tools create, which need not be UTF-8, and the library's example, which
+/// builds only inside the repository.
+fn is_carried(path: &Path) -> bool {
+    let name = path.file_name().expect("an entry has a name").to_string_lossy();
+    let is_generated = ["target", "runs", "__pycache__"].contains(&name.as_ref());
+    !name.starts_with('.') && !is_generated && !path.ends_with("examples/turmoil")
 }
 
 fn env(name: &str) -> String {

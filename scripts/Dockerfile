@@ -1,15 +1,14 @@
-# Splitbrain with the Docker client, for machines without Linux. docs/guides/compose.md shows how to use it.
-#
-#   docker build -t splitbrain -f scripts/Dockerfile .
-FROM rust:1-bookworm AS build
-WORKDIR /source
-COPY . .
-RUN cargo build --release --locked
+# Splitbrain with its drivers, kubectl and the Docker client. scripts/image.sh prepares the build context.
 
-FROM docker:cli AS client
+# Any image with the C library of Debian 12 or later. This one has CA certificates and curl.
+ARG BASE=buildpack-deps:bookworm-curl
+ARG DOCKER_CLIENT=docker:cli
 
-FROM debian:bookworm-slim
-COPY --from=client /usr/local/bin/docker /usr/local/bin/
-COPY --from=client /usr/local/libexec/docker/cli-plugins /usr/local/libexec/docker/cli-plugins
-COPY --from=build /source/target/release/splitbrain /usr/local/bin/
-ENTRYPOINT ["splitbrain"]
+FROM $DOCKER_CLIENT AS docker-client
+
+FROM $BASE
+COPY --from=docker-client /usr/local/bin/docker /usr/local/bin/
+COPY --from=docker-client /usr/local/libexec/docker/cli-plugins /usr/local/libexec/docker/cli-plugins
+COPY bin/ /usr/local/bin/
+WORKDIR /work
+ENTRYPOINT ["/usr/local/bin/splitbrain"]

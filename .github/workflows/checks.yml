@@ -1,18 +1,21 @@
-# Runs the checks of `.ci/run` on every pull request, and on main.
+# Runs `.ci/run` on every pull request and on main, and `.ci/run --all` every night.
 name: checks
 on:
   pull_request:
   push:
     branches: [main]
+  schedule:
+    - cron: "17 3 * * *"
+  workflow_dispatch:
 permissions:
   contents: read
 concurrency:
-  group: checks-${{ github.ref }}
+  group: checks-${{ github.event_name }}-${{ github.ref }}
   cancel-in-progress: true
 jobs:
   checks:
     runs-on: ubuntu-24.04
-    timeout-minutes: 90
+    timeout-minutes: 180
     # The stores come from Debian 12. Namespaces, FUSE, ptrace and the tests of Compose need the privileges.
     container:
       image: rust:1-bookworm
@@ -32,7 +35,7 @@ jobs:
           key: dependencies-${{ hashFiles('**/Cargo.lock', '**/Cargo.toml') }}-${{ steps.rust.outputs.version }}
       - run: rustup component add clippy rustfmt
       - run: apt-get update -qq && apt-get install -y -qq cmake fuse3
-      - if: github.event_name == 'pull_request'
+      - if: github.event_name == 'pull_request' || github.event_name == 'push'
         run: .ci/run
-      - if: github.event_name == 'push'
+      - if: github.event_name == 'schedule' || github.event_name == 'workflow_dispatch'
         run: .ci/run --all

@@ -1,7 +1,8 @@
 //! The harness: it starts clusters, injects faults, records histories, and is the command.
 //!
 //! The modules are layers, and each imports only those after it: [`cli`] parses and prints,
-//! [`search`] chooses plans to run, [`run`] executes them, [`suite`] reads and plans suites,
+//! [`install`] installs stores, [`search`] chooses plans to run, [`run`] executes them, [`suite`] reads and
+//! plans suites,
 //! [`faults`] breaks the cluster, [`testbed`] runs it, [`store`] describes and calls the store,
 //! [`results`] owns the run directory, and [`config`] reads YAML. ARCHITECTURE.md follows one run
 //! through them.
@@ -13,6 +14,7 @@ pub const VERSION: &str = env!("SPLITBRAIN_VERSION");
 pub mod cli;
 pub mod config;
 pub mod faults;
+pub mod install;
 pub mod results;
 pub mod run;
 pub mod search;

@@ -15,6 +15,7 @@ fn writes_that_are_dropped_only_after_the_load_has_ended_are_lost() {
 }
 
 #[test]
+#[cfg_attr(not(long_tests), ignore = "long")]
 fn a_write_to_a_retired_key_must_take_effect() {
     for workload in ["register", "counter"] {
         let toy = Toy::new().target("timeouts: { settle: 5s }").workload(workload);
@@ -24,6 +25,7 @@ fn a_write_to_a_retired_key_must_take_effect() {
 }
 
 #[test]
+#[cfg_attr(not(long_tests), ignore = "long")]
 fn each_kind_of_write_of_the_audit_must_take_effect() {
     for (workload, kind) in [("register", "compare-and-set"), ("deletes", "delete")] {
         let toy = Toy::new().target("timeouts: { settle: 5s }").workload(workload);
@@ -40,6 +42,7 @@ fn one_stale_read_of_the_audit_fails_a_linearizable_store() {
 }
 
 #[test]
+#[cfg_attr(not(long_tests), ignore = "long")]
 fn a_write_of_the_audit_does_not_repair_a_key_for_another_kind_of_write() {
     for (workload, kind) in [("register", "compare-and-set"), ("deletes", "delete")] {
         let toy = killed_until_the_end(1).workload(workload);
@@ -49,11 +52,13 @@ fn a_write_of_the_audit_does_not_repair_a_key_for_another_kind_of_write() {
 }
 
 #[test]
+#[cfg_attr(not(long_tests), ignore = "long")]
 fn a_pass_says_that_only_one_kind_of_write_can_reach_a_key_first() {
     killed_until_the_end(1).workload("register").ends(PASS, &["Not checked:", "write-order"]);
 }
 
 #[test]
+#[cfg_attr(not(long_tests), ignore = "long")]
 fn a_replica_that_is_behind_while_another_node_is_down_is_no_divergence() {
     for toy in [Toy::new(), Toy::new().with_positions()] {
         let toy = toy.nodes(3).flaw("slow-replica=1.5").flaw("panic-after-pause");
@@ -65,6 +70,7 @@ fn a_replica_that_is_behind_while_another_node_is_down_is_no_divergence() {
 }
 
 #[test]
+#[cfg_attr(not(long_tests), ignore = "long")]
 fn an_append_of_the_audit_must_keep_the_older_elements() {
     let toy = killed_until_the_end(1).workload("append").flaw("replaces-in-audit");
 
@@ -72,6 +78,7 @@ fn an_append_of_the_audit_must_keep_the_older_elements() {
 }
 
 #[test]
+#[cfg_attr(not(long_tests), ignore = "long")]
 fn a_compare_and_set_must_still_create_keys() {
     let toy = killed_until_the_end(1).workload("register").flaw("no-creation-after-restart");
 
@@ -79,6 +86,7 @@ fn a_compare_and_set_must_still_create_keys() {
 }
 
 #[test]
+#[cfg_attr(not(long_tests), ignore = "long")]
 fn a_store_that_can_create_no_more_keys_does_not_serve() {
     let toy = Toy::new().target("timeouts: { settle: 5s }").flaw("keys-max=14");
 
@@ -86,6 +94,7 @@ fn a_store_that_can_create_no_more_keys_does_not_serve() {
 }
 
 #[test]
+#[cfg_attr(not(long_tests), ignore = "long")]
 fn one_element_that_is_listed_but_has_moved_to_another_key_does_not_pass() {
     killed_until_the_end(1)
         .workload("set")
@@ -99,11 +108,13 @@ fn with_a_follower_that_hides_a_key() -> Toy {
 }
 
 #[test]
+#[cfg_attr(not(long_tests), ignore = "long")]
 fn a_follower_must_return_each_listed_element_by_its_key() {
     with_a_follower_that_hides_a_key().workload("set").ends(FAIL, &["not at its key"]);
 }
 
 #[test]
+#[cfg_attr(not(long_tests), ignore = "long")]
 fn a_follower_must_end_with_the_answers_of_the_leader_even_if_stale_reads_are_allowed() {
     with_a_follower_that_hides_a_key()
         .run("consistency: sequential")
@@ -111,6 +122,7 @@ fn a_follower_must_end_with_the_answers_of_the_leader_even_if_stale_reads_are_al
 }
 
 #[test]
+#[cfg_attr(not(long_tests), ignore = "long")]
 fn a_follower_must_serve_every_key_also_in_a_run_without_faults() {
     with_a_follower_that_hides_a_key()
         .flaw("hides-with=corrupt")
@@ -118,6 +130,7 @@ fn a_follower_must_serve_every_key_also_in_a_run_without_faults() {
 }
 
 #[test]
+#[cfg_attr(not(long_tests), ignore = "long")]
 fn a_pass_names_a_follower_that_refuses_a_key_for_a_usual_reason() {
     with_a_follower_that_hides_a_key()
         .flaw("throttles")
@@ -126,6 +139,7 @@ fn a_pass_names_a_follower_that_refuses_a_key_for_a_usual_reason() {
 }
 
 #[test]
+#[cfg_attr(not(long_tests), ignore = "long")]
 fn a_pass_says_that_followers_answered_no_final_read() {
     let toy = Toy::new().nodes(2).with_positions().flaw("refuse");
 
@@ -139,21 +153,25 @@ fn with_short_lists_after(refusals: u32) -> Toy {
 }
 
 #[test]
+#[cfg_attr(not(long_tests), ignore = "long")]
 fn a_follower_that_refuses_a_final_read_once_is_asked_again() {
     with_short_lists_after(1).ends(FAIL, &["two nodes answered a read differently"]);
 }
 
 #[test]
+#[cfg_attr(not(long_tests), ignore = "long")]
 fn a_follower_that_answers_a_final_read_only_when_it_is_probed_is_still_compared() {
     with_short_lists_after(5).ends(FAIL, &["two nodes answered a read differently"]);
 }
 
 #[test]
+#[cfg_attr(not(long_tests), ignore = "long")]
 fn a_pass_names_the_elements_that_were_not_read_by_their_keys() {
     Toy::new().workload("{ set: { key-reads: 3 } }").ends(PASS, &["beyond 3 elements of a list"]);
 }
 
 #[test]
+#[cfg_attr(not(long_tests), ignore = "long")]
 fn a_follower_that_never_read_an_element_by_its_key_is_not_blamed() {
     let toy = Toy::new().nodes(2).with_positions().workload("set").flaw("refuse-reads");
 
@@ -161,6 +179,7 @@ fn a_follower_that_never_read_an_element_by_its_key_is_not_blamed() {
 }
 
 #[test]
+#[cfg_attr(not(long_tests), ignore = "long")]
 fn a_follower_that_cannot_read_a_retired_key_does_not_serve() {
     killed_until_the_end(2)
         .with_positions()
@@ -169,6 +188,7 @@ fn a_follower_that_cannot_read_a_retired_key_does_not_serve() {
 }
 
 #[test]
+#[cfg_attr(not(long_tests), ignore = "long")]
 fn followers_are_not_blamed_for_a_refusal_that_the_description_does_not_list() {
     killed_until_the_end(3)
         .workload("{ register: { keys: 2 } }")

@@ -1,9 +1,9 @@
-//! Runs the scripts of the examples in docs/guides/ci.md unchanged, the way their CI systems would.
+//! Runs the GitHub Action and the examples in docs/guides/ci.md unchanged, the way their CI systems would.
 
 use std::fs;
 use std::os::unix::fs::{PermissionsExt, symlink};
 use std::path::Path;
-use std::process::{Command, Output};
+use std::process::Command;
 
 use serde_yaml::Value;
 
@@ -41,6 +41,23 @@ runs: [{ name: a, workload: { register: { compare-and-sets: 0 } } }]",
     ),
 ];
 
+/// The directory of the release, below the runner's home.
+const RELEASE: &str = "owner/splitbrain/releases/download/v0.1.0";
+
+/// Prints a `file://` address, or copies several into `--output-dir`.
+const CURL: &str = r#"#!/bin/sh
+for argument; do
+    [ "${previous:-}" != --output-dir ] || directory=$argument
+    previous=$argument
+    case $argument in file://*) ;; *) continue ;; esac
+    if [ -n "${directory:-}" ]; then cp "${argument#file://}" "$directory"; else cat "${argument#file://}"; fi
+done
+"#;
+
+fn archive_name() -> String {
+    format!("splitbrain-{}-unknown-linux-gnu.tar.gz", std::env::consts::ARCH)
+}
+
 /// A simulated CI runner with a checked-out repository.
 struct Runner {
     directory: tempfile::TempDir,
@@ -48,37 +65,80 @@ struct Runner {
 }
 
 impl Runner {
-    /// Creates a runner with a suite, an archive of Splitbrain, and stand-ins for `make` and
-    /// `curl`.
+    /// Creates a runner with a suite, the release v0.1.0 of Splitbrain, and stand-ins for `make` and `curl`.
     fn with(suite: &str) -> Runner {
         let directory = tempfile::tempdir().unwrap();
         let file = |name: &str| directory.path().join(name);
         fs::write(file("my-store.yaml"), format!("suite: my\n{suite}\n")).unwrap();
-        fs::write(file("Makefile"), "all:\n").unwrap();
+
         fs::create_dir_all(file("archive/splitbrain/bin")).unwrap();
-        let program = file("archive/splitbrain/bin/splitbrain");
-        symlink(env!("CARGO_BIN_EXE_splitbrain"), program).unwrap();
-        let mut tar = Command::new("tar");
-        tar.args(["czf", "splitbrain.tar.gz", "-C", "archive", "splitbrain"]);
-        assert!(tar.current_dir(directory.path()).status().unwrap().success());
+        symlink(env!("CARGO_BIN_EXE_splitbrain"), file("archive/splitbrain/bin/splitbrain"))
+            .unwrap();
+
         fs::create_dir(file("else")).unwrap();
-        for (name, script) in
-            [("make", "#!/bin/sh\n"), ("curl", "#!/bin/sh\ncat \"${2#file://}\"\n")]
-        {
+        for (name, script) in [("make", "#!/bin/sh\n"), ("curl", CURL)] {
             let path = file("else").join(name);
             fs::write(&path, script).unwrap();
             fs::set_permissions(&path, fs::Permissions::from_mode(0o755)).unwrap();
         }
+
+        // The real programs come first, if this machine has them.
         let path = format!("{}:{}", std::env::var("PATH").unwrap(), file("else").display());
-        Runner { directory, path }
+        let runner = Runner { directory, path };
+        let publish = format!(
+            "echo all: >Makefile && mkdir -p {RELEASE} && cd {RELEASE} && \
+             tar czf {0} -C ~/archive splitbrain && sha256sum {0} >{0}.sha256",
+            archive_name()
+        );
+        assert!(runner.shell(&["-e"], &publish).output().unwrap().status.success());
+        runner
     }
 
-    fn shell(&self, options: &[&str], script: &str) -> Output {
-        let archive = format!("file://{}/splitbrain.tar.gz", self.directory.path().display());
+    fn shell(&self, options: &[&str], script: &str) -> Command {
+        let home = self.directory.path();
+        let archive = format!("file://{}/{RELEASE}/{}", home.display(), archive_name());
+
         let mut shell = Command::new("bash");
-        shell.args(options).args(["-c", script]).current_dir(self.directory.path());
-        shell.env("PATH", &self.path).env("HOME", self.directory.path()).env("SPLITBRAIN", archive);
-        shell.env("GITHUB_PATH", "path").env("GITHUB_STEP_SUMMARY", "summary").output().unwrap()
+        shell.args(options).args(["-c", script]).current_dir(home);
+        shell.env("PATH", &self.path).env("HOME", home).env("SPLITBRAIN", archive);
+        shell
+    }
+
+    /// Runs the shell steps of the action until one fails. Returns the exit code and the output.
+    fn run_action(&mut self, command: &str) -> (i32, String) {
+        let directory = concat!(env!("CARGO_MANIFEST_DIR"), "/.github/actions/splitbrain");
+        let action = fs::read_to_string(format!("{directory}/action.yml")).unwrap();
+        let action: Value = serde_yaml::from_str(&action).unwrap();
+        let evaluate = |expression: &Value| match expression.as_str().unwrap() {
+            "${{ github.action_repository }}" => "owner/splitbrain",
+            "${{ github.action_ref }}" => "v0.1.0",
+            "${{ inputs.install }}" => "",
+            "${{ inputs.command }}" => command,
+            other => panic!("the test does not know {other}"),
+        };
+
+        let home = self.directory.path().to_path_buf();
+        let mut log = String::new();
+        for step in action["runs"]["steps"].as_sequence().unwrap() {
+            let Some(script) = step["run"].as_str() else { continue };
+            let mut shell = self.shell(&["-e"], script);
+            shell.env("GITHUB_ACTION_PATH", directory).env("RUNNER_TEMP", &home);
+            shell.env("GITHUB_SERVER_URL", format!("file://{}", home.display()));
+            shell.env("GITHUB_PATH", "path").env("GITHUB_STEP_SUMMARY", "summary");
+            // The action changes a setting of a hosted runner, on which this test may be running.
+            shell.env_remove("RUNNER_ENVIRONMENT");
+            for (name, expression) in step["env"].as_mapping().into_iter().flatten() {
+                shell.env(name.as_str().unwrap(), evaluate(expression));
+            }
+
+            let output = shell.output().unwrap();
+            log += &String::from_utf8([output.stdout, output.stderr].concat()).unwrap();
+            if !output.status.success() {
+                return (output.status.code().unwrap(), log);
+            }
+            self.path = format!("{}:{}", self.read("path").trim(), self.path);
+        }
+        (0, log)
     }
 
     fn read(&self, name: &str) -> String {
@@ -87,31 +147,21 @@ impl Runner {
 }
 
 #[test]
-fn the_github_job_exits_with_the_verdict_and_writes_a_summary() {
-    let workflow = example("name: Show the result");
+fn the_github_action_exits_with_the_verdict_and_writes_a_summary() {
+    let workflow = example("builds your store");
     let steps = workflow["jobs"]["splitbrain"]["steps"].as_sequence().unwrap();
-    let job = |(suite, code): (&str, i32)| {
+    let command = steps.last().unwrap()["with"]["command"].as_str().unwrap();
+
+    let job = |(suite, expected_code): (&str, i32)| {
         let mut runner = Runner::with(suite);
-        let (mut exit_code, mut log) = (0, String::new());
-        for step in steps {
-            let Some(script) = step["run"].as_str() else { continue };
-            if exit_code != 0 && step["if"] != "always()" {
-                continue;
-            }
-            let output = runner.shell(&["-e"], script);
-            log += &format!("{output:?}\n");
-            if exit_code == 0 {
-                exit_code = output.status.code().unwrap();
-            } else {
-                assert!(output.status.success(), "{log}");
-            }
-            runner.path = format!("{}:{}", runner.read("path").trim(), runner.path);
-        }
-        assert_eq!(exit_code, code, "{suite}\n{log}");
+        let (code, log) = runner.run_action(command);
+        assert_eq!(code, expected_code, "{suite}\n{log}");
+        assert_eq!(log.contains("runs once more"), code == 3, "{log}");
+
         let summary = runner.read("summary");
-        let expected = ["**PASS** ", "**FAIL** ", "", "**UNDECIDED** ", ""][code as usize];
-        assert!(summary.starts_with(expected), "{summary}");
-        assert_eq!(summary.is_empty(), expected.is_empty(), "{summary}");
+        let expected =
+            ["**PASS** ", "**FAIL** ", "", "**UNDECIDED** ", "Splitbrain exited with code 4"];
+        assert!(summary.starts_with(expected[code as usize]), "{summary}");
     };
     std::thread::scope(|scope| {
         for store in STORES {
@@ -121,6 +171,47 @@ fn the_github_job_exits_with_the_verdict_and_writes_a_summary() {
 }
 
 #[test]
+#[cfg_attr(not(long_tests), ignore = "long")]
+fn the_github_action_summarizes_a_search() {
+    let mut runner = Runner::with(STORES[1].0);
+    let (code, log) = runner.run_action("explore 'my-store.yaml' --budget 10s --no-shrink");
+
+    // So short a search can end with any verdict.
+    assert!([0, 1, 3].contains(&code), "{log}");
+    let report = runner.read("runs/latest/report.txt");
+    assert!(!report.is_empty() && runner.read("summary").contains(report.trim()), "{log}");
+}
+
+#[test]
+fn the_github_action_refuses_a_damaged_archive() {
+    let mut runner = Runner::with(STORES[0].0);
+    let damage = format!("echo >>{RELEASE}/{}", archive_name());
+    assert!(runner.shell(&[], &damage).status().unwrap().success());
+
+    let (code, log) = runner.run_action("run my-store.yaml");
+    assert!(code != 0 && log.contains("did NOT match"), "{log}");
+}
+
+#[test]
+fn an_empty_part_counts_as_done() {
+    let runner = Runner::with(STORES[0].0);
+    let splitbrain = |arguments: &str| {
+        let line = format!("archive/splitbrain/bin/splitbrain {arguments}");
+        let output = runner.shell(&[], &line).output().unwrap();
+        (output.status.code().unwrap(), String::from_utf8(output.stdout).unwrap())
+    };
+
+    let (code, screen) = splitbrain("run my-store.yaml --part 2/2 --seed 7 --out 2");
+    assert!(code == 0 && screen.starts_with("DONE  part 2/2 is empty"), "{screen}");
+    assert_eq!(splitbrain("merge 2/latest").0, 3, "the empty part alone has tested nothing");
+
+    assert_eq!(splitbrain("run my-store.yaml --part 1/2 --seed 7 --out 1").0, 0);
+    let (code, screen) = splitbrain("merge 2/latest 1/latest");
+    assert!(code == 0 && screen.starts_with("PASS"), "{screen}");
+}
+
+#[test]
+#[cfg_attr(not(long_tests), ignore = "long")]
 fn the_gitlab_job_exits_with_the_verdict_and_writes_a_junit_report() {
     let job = &example("after_script:")["splitbrain"];
     let lines = |key: &str| {
@@ -130,9 +221,9 @@ fn the_gitlab_job_exits_with_the_verdict_and_writes_a_junit_report() {
     for (suite, code) in [STORES[1], STORES[3]] {
         let runner = Runner::with(suite);
         let options = ["-e", "-o", "pipefail"];
-        let output = runner.shell(&options, &lines("script"));
+        let output = runner.shell(&options, &lines("script")).output().unwrap();
         assert_eq!(output.status.code(), Some(code), "{suite}\n{output:?}");
-        let output = runner.shell(&options, &lines("after_script"));
+        let output = runner.shell(&options, &lines("after_script")).output().unwrap();
         assert!(output.status.success(), "{output:?}");
         // There is no report if the store was not tested.
         let report = runner.read(job["artifacts"]["reports"]["junit"].as_str().unwrap());
@@ -142,6 +233,7 @@ fn the_gitlab_job_exits_with_the_verdict_and_writes_a_junit_report() {
 }
 
 #[test]
+#[cfg_attr(not(long_tests), ignore = "long")]
 fn the_parts_of_the_kubernetes_job_merge_and_a_missing_one_is_detected() {
     let job = example("completionMode: Indexed");
     let container = &job["spec"]["template"]["spec"]["containers"][0];

@@ -97,6 +97,7 @@ fn nothing_survives(signal: Signal, pattern: &str, times: usize) -> Option<i32> 
 }
 
 #[test]
+#[cfg_attr(not(long_tests), ignore = "long")]
 fn nothing_survives_a_killed_harness_at_any_moment() {
     for (pattern, times) in [
         // As soon as there is a process.
@@ -126,6 +127,7 @@ fn start_traced(directory: &Path) -> KillOnDrop {
 }
 
 #[test]
+#[cfg_attr(not(long_tests), ignore = "long")]
 fn no_traced_process_survives_a_killed_harness() {
     if crate::traced::can_trace() {
         let directory = tempfile::tempdir().unwrap();
@@ -138,6 +140,7 @@ fn no_traced_process_survives_a_killed_harness() {
 }
 
 #[test]
+#[cfg_attr(not(long_tests), ignore = "long")]
 fn a_killed_tracer_ends_the_run_and_is_not_blamed_on_the_store() {
     if !crate::traced::can_trace() {
         return;
@@ -159,6 +162,7 @@ fn a_killed_tracer_ends_the_run_and_is_not_blamed_on_the_store() {
 }
 
 #[test]
+#[cfg_attr(not(long_tests), ignore = "long")]
 fn a_command_fault_is_healed_once_even_if_the_harness_is_killed() {
     for (lasts, signal) in [("100s", Some(Signal::SIGKILL)), ("500ms", None)] {
         let directory = tempfile::tempdir().unwrap();
@@ -207,6 +211,7 @@ fn an_external_node_is_resumed_if_the_harness_is_killed() {
 }
 
 #[test]
+#[cfg_attr(not(long_tests), ignore = "long")]
 fn no_network_namespace_outlives_the_harness() {
     if !crate::namespaces::are_possible("net") {
         return;
@@ -266,6 +271,7 @@ fn a_service_exits_with_the_harness() {
 }
 
 #[test]
+#[cfg_attr(not(long_tests), ignore = "long")]
 fn the_service_of_a_run_exits_before_that_of_the_next_starts() {
     let directory = tempfile::tempdir().unwrap();
     let text = format!(
@@ -291,6 +297,7 @@ fn the_service_of_a_run_exits_before_that_of_the_next_starts() {
 }
 
 #[test]
+#[cfg_attr(not(long_tests), ignore = "long")]
 fn the_data_of_a_killed_harness_is_swept_by_the_next_one() {
     let directory = tempfile::tempdir().unwrap();
     let mut harness = KillOnDrop(start(directory.path(), "store"));
@@ -341,6 +348,7 @@ fn report_in(directory: &Path) -> String {
 
 /// A closed terminal sends SIGHUP, and nothing can be printed afterwards.
 #[test]
+#[cfg_attr(not(long_tests), ignore = "long")]
 fn a_closed_terminal_interrupts_the_run_and_the_report_is_written() {
     let directory = tempfile::tempdir().unwrap();
     std::fs::write(directory.path().join("busy.yaml"), busy("store")).unwrap();
@@ -367,6 +375,7 @@ fn a_closed_terminal_interrupts_the_run_and_the_report_is_written() {
 /// Uses a small tmpfs in a mount namespace, which needs no privilege where user namespaces are
 /// allowed.
 #[test]
+#[cfg_attr(not(long_tests), ignore = "long")]
 fn a_full_disk_ends_the_run_as_environment_and_nothing_survives() {
     let own_mounts = ["--user", "--map-root-user", "--mount"];
     if !crate::namespaces::are_possible("mount") {
@@ -419,6 +428,7 @@ impl Drop for KillOnDrop {
 }
 
 #[test]
+#[cfg_attr(not(long_tests), ignore = "long")]
 fn cluster_up_serves_until_it_is_interrupted() {
     let directory = tempfile::tempdir().unwrap();
     let suite = "suite: left\ntarget: store\nruns:\n  - { name: first, workload: set }\n  \
@@ -484,7 +494,7 @@ fn a_signal_before_the_first_run_ends_the_command_with_its_exit_code() {
         let program = directory.path().join("etcd");
         std::fs::write(&program, SLOW_TO_START).unwrap();
         std::fs::set_permissions(&program, std::fs::Permissions::from_mode(0o755)).unwrap();
-        let suite = "suite: slow\ntarget: etcd\nruns:\n  - { name: it, workload: set }\n";
+        let suite = "suite: slow\ntarget: { like: etcd, package: null }\nruns:\n  - { name: it, workload: set }\n";
         std::fs::write(directory.path().join("slow.yaml"), suite).unwrap();
         let path = std::env::var("PATH").unwrap();
         let harness = Command::new(env!("CARGO_BIN_EXE_splitbrain"))

@@ -40,6 +40,7 @@ fn the_wall_clock_jumps_in_a_static_program_behind_a_script_without_an_environme
 }
 
 #[test]
+#[cfg_attr(not(long_tests), ignore = "long")]
 fn a_wrong_clock_stays_wrong_across_a_pause_and_a_restart() {
     if can_trace() {
         let healed =
@@ -59,6 +60,7 @@ fn a_wrong_clock_stays_wrong_across_a_pause_and_a_restart() {
 }
 
 #[test]
+#[cfg_attr(not(long_tests), ignore = "long")]
 fn a_strobe_steps_the_wall_clock_many_times() {
     if can_trace() {
         let strobe = "{ clock-strobe: { node: n1, by: 1h, period: 70ms, at: 1s, for: 3s } }";
@@ -70,6 +72,7 @@ fn a_strobe_steps_the_wall_clock_many_times() {
 }
 
 #[test]
+#[cfg_attr(not(long_tests), ignore = "long")]
 fn a_fast_clock_ends_waits_that_began_before_it() {
     if can_trace() {
         // Without the fault, none of these waits ends within the run.
@@ -82,6 +85,7 @@ fn a_fast_clock_ends_waits_that_began_before_it() {
 }
 
 #[test]
+#[cfg_attr(not(long_tests), ignore = "long")]
 fn no_wait_ends_early_by_a_slow_clock() {
     if can_trace() {
         let slow = "{ clock-drift: { node: n1, rate: 20%, at: 1s, for: 3s } }";
@@ -97,6 +101,7 @@ fn no_wait_ends_early_by_a_slow_clock() {
 }
 
 #[test]
+#[cfg_attr(not(long_tests), ignore = "long")]
 fn a_wrong_clock_that_only_a_helper_reads_has_no_effect() {
     if can_trace() {
         let script = "while date >/dev/null; do sleep 0.1; done & ./server $1 $2 idle";
@@ -105,6 +110,7 @@ fn a_wrong_clock_that_only_a_helper_reads_has_no_effect() {
 }
 
 #[test]
+#[cfg_attr(not(long_tests), ignore = "long")]
 fn a_wrong_clock_that_only_short_lived_children_read_has_an_effect() {
     if can_trace() {
         server("exec ./server $1 $2 children", HOUR_BACK).run(PASS, "n1 read its wall clock");
@@ -112,6 +118,7 @@ fn a_wrong_clock_that_only_short_lived_children_read_has_an_effect() {
 }
 
 #[test]
+#[cfg_attr(not(long_tests), ignore = "long")]
 fn a_server_whose_first_thread_has_exited_is_not_down() {
     if can_trace() {
         let stop_and_go = "{ pause: { node: n1, at: 1s, for: 200ms } }";

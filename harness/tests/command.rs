@@ -126,6 +126,7 @@ fn disk_faults_without_the_device_they_need_end_as_environment() {
 }
 
 #[test]
+#[cfg_attr(not(long_tests), ignore = "long")]
 fn a_closed_pipe_does_not_change_the_exit_code_but_a_full_disk_does() {
     let smoke = Smoke::get();
     let report = |stdout: std::process::Stdio| {
@@ -356,6 +357,7 @@ fn a_suite_can_be_piped_in_and_is_then_called_stdin() {
 }
 
 #[test]
+#[cfg_attr(not(long_tests), ignore = "long")]
 fn settings_without_failover_leave_a_failover_test_undecided() {
     let directory = tempfile::tempdir().unwrap();
     let suite = "suite: s\ntarget: store\nruns:\n- { name: paused, workload: set, rate: 100, duration: 4s, \
@@ -371,6 +373,7 @@ fn settings_without_failover_leave_a_failover_test_undecided() {
 }
 
 #[test]
+#[cfg_attr(not(long_tests), ignore = "long")]
 fn the_report_on_own_settings_begins_with_their_losses_and_the_setting_that_prevents_them() {
     let directory = tempfile::tempdir().unwrap();
     let suite = "suite: s\ntarget: store\nruns:\n- { name: late-holders, workload: { lock: { late: 50 } }, \
@@ -456,10 +459,11 @@ fn a_target_that_is_not_installed_is_an_environment_error_with_the_line_that_ins
     let suite = root().join("workloads/stores/etcd/suites/etcd.yaml");
     let mut command = splitbrain(directory.path());
     command.env("PATH", directory.path()).arg("run").arg(suite);
+    crate::installer::without_installed_stores(&mut command, directory.path());
     let (code, stdout, stderr) = run_to_end(&mut command);
     assert_eq!(code, 4, "{stderr}");
     assert_eq!(stdout, "");
-    assert!(stderr.contains("scripts/install-targets.sh etcd"), "{stderr}");
+    assert!(stderr.contains("run `splitbrain install etcd`"), "{stderr}");
 }
 
 #[test]
@@ -547,6 +551,7 @@ fn with_open_files(limits: &str) -> (i32, String, String, tempfile::TempDir) {
 }
 
 #[test]
+#[cfg_attr(not(long_tests), ignore = "long")]
 fn a_low_soft_limit_of_open_files_is_raised() {
     let (code, stdout, stderr, _directory) = with_open_files("ulimit -S -n 200");
     assert_eq!(code, 0, "{stdout}{stderr}");
@@ -575,6 +580,7 @@ fn limit_open_files(pid: u32, soft: Option<u64>) {
 }
 
 #[test]
+#[cfg_attr(not(long_tests), ignore = "long")]
 fn running_out_of_file_descriptors_is_an_environment_error() {
     let directory = tempfile::tempdir().unwrap();
     // The clients reconnect constantly, and a failed connection would break the gate.
@@ -605,6 +611,7 @@ fn running_out_of_file_descriptors_is_an_environment_error() {
 }
 
 #[test]
+#[cfg_attr(not(long_tests), ignore = "long")]
 fn every_heading_of_a_report_can_be_explained() {
     let samples = fs::read_dir(root().join("reports/samples")).unwrap();
     let samples = samples.map(|sample| fs::read_to_string(sample.unwrap().path()).unwrap());

@@ -24,10 +24,9 @@ struct Engine {
 
 impl Engine {
     fn start() -> Option<Engine> {
-        let has_etcd = Command::new("etcd").arg("--version").output().is_ok();
+        let is_root = nix::unistd::geteuid().is_root();
         let packages = std::env::var_os("SPLITBRAIN_TEST_ENGINE");
-        let Some(packages) = packages.filter(|_| has_etcd && nix::unistd::geteuid().is_root())
-        else {
+        let (true, Some(packages), Some(etcd)) = (is_root, packages, crate::etcd::program()) else {
             let line = "SKIPPED compose: it needs root, etcd and SPLITBRAIN_TEST_ENGINE; see scripts/dev/engine.sh";
             // The test runner would capture `eprintln!`.
             let mut stderr = std::io::stderr();
@@ -39,11 +38,12 @@ impl Engine {
         fs::copy(SPLITBRAIN, directory.path().join("splitbrain")).unwrap();
         let example = root().join("workloads/examples/compose/compose.yaml");
         fs::copy(example, directory.path().join("compose.yaml")).unwrap();
-        let import = r#"programs=$(which etcd bash sleep ip)
+        let import = r#"PATH=${0%/*}:$PATH
+            programs=$(which etcd bash sleep ip)
             tar -ch $programs $(ldd $programs | grep -o '[[:space:]]/[^ ]*' | sort -u) 2>/dev/null |
             docker import --change "ENV PATH=$PATH" - etcd-example && exec cat"#;
         let mut script = Command::new(root().join("scripts/dev/engine.sh"));
-        script.arg("run").arg(packages).arg(directory.path()).args(["sh", "-c", import]);
+        script.arg("run").arg(packages).arg(directory.path()).args(["sh", "-c", import]).arg(etcd);
         let mut script = script.stdin(Stdio::piped()).stdout(Stdio::piped()).spawn().unwrap();
         let mut image = String::new();
         BufReader::new(script.stdout.as_mut().unwrap()).read_line(&mut image).unwrap();
@@ -172,6 +172,7 @@ fn faults_hit_containers_and_only_our_leftovers_are_removed() {
 }
 
 #[test]
+#[cfg_attr(not(long_tests), ignore = "long")]
 fn an_address_that_a_container_gives_itself_makes_a_cut_undecided() {
     let Some(engine) = Engine::start() else { return };
     let (only_the_cut, _) = SUITE.split_once("      - kill").unwrap();
@@ -184,6 +185,7 @@ fn an_address_that_a_container_gives_itself_makes_a_cut_undecided() {
 }
 
 #[test]
+#[cfg_attr(not(long_tests), ignore = "long")]
 fn the_switch_between_containers_behaves_like_a_bridge() {
     let Some(engine) = Engine::start() else { return };
     crate::probes::write_to(engine.directory.path());
@@ -191,6 +193,7 @@ fn the_switch_between_containers_behaves_like_a_bridge() {
 }
 
 #[test]
+#[cfg_attr(not(long_tests), ignore = "long")]
 fn nothing_is_left_after_the_harness_is_killed() {
     let Some(engine) = Engine::start() else { return };
     let written = engine.output("./splitbrain init --compose compose.yaml");

@@ -43,6 +43,7 @@ fn gossip(arguments: &str, target: &str, run: &[&str], code: i32, expected: &[&s
 }
 
 #[test]
+#[cfg_attr(not(long_tests), ignore = "long")]
 fn a_correct_store_passes_although_it_replicates_slowly() {
     let run = [REGISTER, CUT_OFF, "conflicts: last-writer-wins", "gates: { convergence: <= 30s }"];
     let report = gossip("3 none", MANY, &run, PASS, &["convergence held", "keys differ"]);
@@ -50,6 +51,7 @@ fn a_correct_store_passes_although_it_replicates_slowly() {
 }
 
 #[test]
+#[cfg_attr(not(long_tests), ignore = "long")]
 fn writes_that_leave_a_queue_late_delay_the_convergence_and_are_not_lost() {
     let report = gossip("0.2 queued", MANY, &[SET], PASS, &["lost-write pass"]);
 
@@ -61,6 +63,7 @@ fn writes_that_leave_a_queue_late_delay_the_convergence_and_are_not_lost() {
 }
 
 #[test]
+#[cfg_attr(not(long_tests), ignore = "long")]
 fn nodes_that_never_agree_have_diverged_and_lost_nothing() {
     gossip(
         "0.2 isolated",
@@ -73,6 +76,7 @@ fn nodes_that_never_agree_have_diverged_and_lost_nothing() {
 }
 
 #[test]
+#[cfg_attr(not(long_tests), ignore = "long")]
 fn a_write_that_no_node_has_is_lost() {
     let target = "leaders: many\n  convergence-timeout: 8s";
     let report = gossip("0.2 drops", target, &[SET, CUT_OFF], FAIL, &["acknowledged writes lost"]);
@@ -80,6 +84,7 @@ fn a_write_that_no_node_has_is_lost() {
 }
 
 #[test]
+#[cfg_attr(not(long_tests), ignore = "long")]
 fn a_leader_must_accept_writes_while_it_is_cut_off() {
     let run = [SET, "duration: 9s", "faults: [{ partition: { isolate: n1, at: 1s, for: 8s } }]"];
     gossip("0.2 needs-peers", MANY, &run, FAIL, &["gate progress", "no write succeeded: n1 in"]);
@@ -87,6 +92,7 @@ fn a_leader_must_accept_writes_while_it_is_cut_off() {
 }
 
 #[test]
+#[cfg_attr(not(long_tests), ignore = "long")]
 fn a_node_whose_ordinary_reads_stay_old_fails() {
     let suite = format!(
         "suite: gossip\ntarget:\n  run: {COMMAND} 0.2 cached\n  {}\n  {IMPATIENT}\n  \
@@ -98,6 +104,7 @@ fn a_node_whose_ordinary_reads_stay_old_fails() {
 }
 
 #[test]
+#[cfg_attr(not(long_tests), ignore = "long")]
 fn the_final_write_is_tried_although_the_set_is_full() {
     let run = ["workload: { set: { lists: 0, elements: 10 } }", "liveness: 4s"];
     gossip("0.2 full", MANY, &run, FAIL, &["serving BROKEN"]);
@@ -110,11 +117,13 @@ fn discarded_writes_can_be_limited() {
 }
 
 #[test]
+#[cfg_attr(not(long_tests), ignore = "long")]
 fn without_local_reads_convergence_is_not_measured() {
     gossip("0.2 none", "leaders: none", &[SET], UNDECIDED, &["convergence not measured"]);
 }
 
 #[test]
+#[cfg_attr(not(long_tests), ignore = "long")]
 fn a_wiped_node_gets_its_data_from_the_others() {
     // Writes that only n2 had are overwritten by the end of the load.
     let run = [REGISTER, "duration: 10s", "faults: [{ wipe: { node: n2, at: 2s, for: 1s } }]"];
@@ -122,6 +131,7 @@ fn a_wiped_node_gets_its_data_from_the_others() {
 }
 
 #[test]
+#[cfg_attr(not(long_tests), ignore = "long")]
 fn a_node_can_be_wiped_while_its_clients_are_cut_off() {
     let faults = "faults:
       - partition: { isolate: all, scope: clients, at: 1s, until: { trigger: { event: fault-active, match: wipe } }, at_most: 8s }
@@ -131,6 +141,7 @@ fn a_node_can_be_wiped_while_its_clients_are_cut_off() {
 }
 
 #[test]
+#[cfg_attr(not(long_tests), ignore = "long")]
 fn a_description_that_expects_one_leader_is_told_of_leaders_many() {
     let target = "status: { GET: /status }\n  role: /role";
     let expected = ["3 nodes say that they lead", "add `leaders: many`"];

@@ -47,6 +47,7 @@ fn a_sweep_finds_the_one_point_after_which_a_node_does_not_start() {
 }
 
 #[test]
+#[cfg_attr(not(long_tests), ignore = "long")]
 fn a_correct_store_passes_and_the_report_says_what_was_not_tried() {
     if can_intercept() {
         let expected = ["1 load write of log.jsonl pass pass", "Loss of power was not tried"];
@@ -55,6 +56,7 @@ fn a_correct_store_passes_and_the_report_says_what_was_not_tried() {
 }
 
 #[test]
+#[cfg_attr(not(long_tests), ignore = "long")]
 fn a_sweep_without_a_point_does_not_pass() {
     if can_intercept() {
         sweep(Toy::new(), "load", UNDECIDED, &["load has no file operation of its own"]);
@@ -62,6 +64,7 @@ fn a_sweep_without_a_point_does_not_pass() {
 }
 
 #[test]
+#[cfg_attr(not(long_tests), ignore = "long")]
 fn a_known_crash_point_passes_only_beside_one_that_was_verified() {
     if !can_intercept() {
         return;

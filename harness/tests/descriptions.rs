@@ -330,6 +330,7 @@ fn a_failed_start_shows_its_cause() {
 }
 
 #[test]
+#[cfg_attr(not(long_tests), ignore = "long")]
 fn a_driver_without_writes_is_explained_before_the_load() {
     let driver = Project::with_target("{ like: store, nodes: 1, driver: sh refusing.sh }");
     driver.write("refusing.sh", REFUSING);

@@ -7,6 +7,7 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 
 use clap::error::ErrorKind;
+use splitbrain::store::installed::Package;
 use splitbrain::suite;
 use splitbrain::suite::settings::{self, Assignment};
 use splitbrain_workloads::operation::NodeId;
@@ -125,20 +126,51 @@ fn every_command_in_the_documents_is_one_that_the_program_takes() {
     assert!(parsed > 100, "only {parsed} commands were found");
 }
 
+/// Returns the words of a text that are paths into the repository, or into its build directory.
+fn repository_paths(text: &str) -> Vec<&str> {
+    const DIRECTORIES: [&str; 8] =
+        ["harness/", "node/", "reports/", "scripts/", "workloads/", "docs/", ".ci/", "target/"];
+    let is_path = |word: &&str| {
+        let relative = word.trim_start_matches("$PWD/").trim_start_matches("./");
+        DIRECTORIES.iter().any(|directory| relative.starts_with(directory))
+    };
+    text.split(|c: char| c.is_whitespace() || "=:'\"".contains(c)).filter(is_path).collect()
+}
+
+#[test]
+fn no_command_for_users_needs_the_repository() {
+    assert_eq!(repository_paths("PATH=$PWD/target/debug:$PATH ./scripts/a.sh runs/a").len(), 2);
+
+    let mut for_users = pages_below(&root().join("docs/guides"));
+    for_users.extend(["README.md", "docs/tutorial.md"].map(|file| root().join(file)));
+
+    let mut wrong = Vec::new();
+    for page in pages() {
+        let text = fs::read_to_string(&page).unwrap();
+        let mut code: Vec<String> =
+            commands(&text).iter().map(|(words, _)| words.join(" ")).collect();
+        // The other pages also tell maintainers how to run the scripts of the repository.
+        if for_users.contains(&page) {
+            code.extend(text.replace("```", "`").split('`').skip(1).step_by(2).map(String::from));
+        }
+
+        let paths = code.iter().flat_map(|code| repository_paths(code));
+        wrong.extend(paths.map(|path| format!("{}: {path}", page.display())));
+    }
+    assert!(wrong.is_empty(), "{}", wrong.join("\n"));
+}
+
 /// Returns `None` for the reader's own files, and for placeholders. Panics if the suite does not exist.
 fn text_of_suite(name: &str) -> Option<String> {
     if name.contains(char::is_uppercase) {
         return None;
     }
-    if name.starts_with("workloads/suites/") {
-        let text = fs::read_to_string(root().join(name));
-        return Some(text.unwrap_or_else(|error| panic!("{name}: {error}")));
-    }
     if name.ends_with(".yaml") {
         return None;
     }
 
-    let (_, text) = suite::named(name).unwrap_or_else(|| panic!("no suite {name}"));
+    let (_, text) =
+        suite::named(&Package::parse(name).name).unwrap_or_else(|| panic!("no suite {name}"));
     Some(text.to_string())
 }
 
@@ -263,12 +295,14 @@ fn execute(page: &str) -> usize {
 }
 
 #[test]
+#[cfg_attr(not(long_tests), ignore = "long")]
 fn the_tutorial_does_what_it_says() {
     let checked = execute(&fs::read_to_string(root().join("docs/tutorial.md")).unwrap());
     assert!(checked >= 3, "only {checked} outputs were compared");
 }
 
 #[test]
+#[cfg_attr(not(long_tests), ignore = "long")]
 fn a_split_brain_by_hand_loses_a_write_as_its_page_says() {
     assert_eq!(execute(&fs::read_to_string(root().join("docs/guides/by-hand.md")).unwrap()), 2);
 }
@@ -281,7 +315,7 @@ fn every_concept_has_a_command() {
 
     for row in rows.skip(1) {
         let command = row.rsplit(" | `").next().and_then(|rest| rest.split('`').next()).unwrap();
-        assert!(command.starts_with("splitbrain ") || root().join(command).is_file(), "{row}");
+        assert!(command.starts_with("splitbrain "), "{row}");
     }
 }
 
@@ -325,6 +359,7 @@ fn printed(report: &str) -> BTreeSet<String> {
 }
 
 #[test]
+#[cfg_attr(not(long_tests), ignore = "long")]
 fn every_word_of_the_reports_is_explained() {
     let samples = fs::read_dir(root().join("reports/samples")).unwrap();
     let texts = samples.map(|file| fs::read_to_string(file.unwrap().path()).unwrap());

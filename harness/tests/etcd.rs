@@ -1,14 +1,23 @@
-//! Tests against a real etcd. They are skipped if etcd is not on PATH; CI installs it.
+//! Tests against a real etcd. They are skipped if etcd is missing; CI installs it.
 
 use std::fs;
 use std::io::Write;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::process::Command;
 
+use splitbrain::store::installed::Package;
+
+/// Returns the etcd that `splitbrain install` has unpacked, or else the one on `PATH`.
+pub(crate) fn program() -> Option<PathBuf> {
+    let path = std::env::var_os("PATH").unwrap_or_default();
+    let mut on_path = std::env::split_paths(&path).map(|directory| directory.join("etcd"));
+    Package::parse("etcd").program().or_else(|| on_path.find(|program| program.is_file()))
+}
+
 fn is_installed() -> bool {
-    let installed = Command::new("etcd").arg("--version").output().is_ok();
+    let installed = program().is_some();
     if !installed {
-        let line = "SKIPPED etcd: it is not on PATH; install it: scripts/install-targets.sh etcd";
+        let line = "SKIPPED etcd: it is not installed; run `splitbrain install etcd`";
         // The test runner would capture `eprintln!`.
         let mut stderr = std::io::stderr();
         writeln!(stderr, "{line}").unwrap();
@@ -17,6 +26,7 @@ fn is_installed() -> bool {
 }
 
 #[test]
+#[cfg_attr(not(long_tests), ignore = "long")]
 fn etcd_survives_a_partition_of_its_leader_and_its_status_shows_it() {
     if !is_installed() {
         return;
@@ -60,6 +70,7 @@ fn etcd_survives_a_partition_of_its_leader_and_its_status_shows_it() {
 }
 
 #[test]
+#[cfg_attr(not(long_tests), ignore = "long")]
 fn a_store_is_reached_over_tls_and_with_a_login() {
     if !is_installed() {
         return;

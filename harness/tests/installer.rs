@@ -1,54 +1,175 @@
-//! Tests of `scripts/install-targets.sh`, with a script in place of the package manager.
+//! Tests of `splitbrain install`, with a script in place of Go, which "builds" a stand-in for etcd.
+//! `.ci/run` installs the real stores.
 
 use std::fs;
 use std::os::unix::fs::PermissionsExt as _;
-use std::path::Path;
-use std::process::{Command, Output};
+use std::path::{Path, PathBuf};
+use std::process::{Command, Output, Stdio};
+use std::time::{Duration, Instant};
 
-/// Creates the program of the package, and then fails unless the file `online` exists.
-const MICROMAMBA: &str = r#"#!/bin/sh
-mkdir -p "$4/bin" && install -m 755 /dev/null "$4/bin/kv"
-[ -e online ] || { echo "connection timed out"; exit 7; }
+use nix::sys::signal::{Signal, kill};
+use nix::unistd::Pid;
+
+/// Knows three releases. Its builds copy the file `server`, unless the file `build` replaces them.
+const GO: &str = r#"#!/bin/sh
+case $1 in
+list) echo "$4 v3.5.9 v3.5.21 v3.6.0 v3.7.0-rc.1" ;;
+build)
+    [ ! -e "$HOME/build" ] || . "$HOME/build"
+    while [ "$1" != -o ]; do shift; done
+    install -D "$HOME/server" "$2" ;;
+esac
 "#;
 
-/// Creates a copy of the installer that knows one store, `kv`.
-fn create_project(root: &Path) {
-    let installer = Path::new(env!("CARGO_MANIFEST_DIR")).join("scripts/install-targets.sh");
-    for directory in ["scripts", "bin", "workloads/stores/kv"] {
-        fs::create_dir_all(root.join(directory)).unwrap();
-    }
-    fs::copy(installer, root.join("scripts/install-targets.sh")).unwrap();
-    fs::write(root.join("workloads/stores/kv/install-kv.sh"), "need_from_conda_forge kv 1.0 kv")
-        .unwrap();
+/// Answers the status request, in which n1 always leads.
+const SERVER: &str = r#"#!/usr/bin/env python3
+import http.server, json, sys
+if "--version" in sys.argv:
+    print("etcd Version:", sys.argv[0].split("@")[1].split("/")[0])
+    sys.exit()
+option = lambda name: sys.argv[sys.argv.index(name) + 1]
+class Status(http.server.BaseHTTPRequestHandler):
+    def do_POST(self):
+        self.rfile.read(int(self.headers["Content-Length"]))
+        status = {"header": {"member_id": option("--name")}, "leader": "n1", "raftTerm": 1, "raftIndex": 1, "raftAppliedIndex": 1}
+        self.send_response(200)
+        self.end_headers()
+        self.wfile.write(json.dumps(status).encode())
+host, port = option("--listen-client-urls").removeprefix("http://").split(":")
+http.server.ThreadingHTTPServer((host, int(port)), Status).serve_forever()
+"#;
 
-    let micromamba = root.join("bin/micromamba");
-    fs::write(&micromamba, MICROMAMBA).unwrap();
-    fs::set_permissions(micromamba, fs::Permissions::from_mode(0o755)).unwrap();
+/// A user who has installed nothing.
+struct Home(tempfile::TempDir);
+
+impl Home {
+    fn new() -> Home {
+        let home = Home(tempfile::tempdir().unwrap());
+        fs::create_dir(home.path("bin")).unwrap();
+        for (name, text) in [("bin/go", GO), ("bin/curl", "#!/bin/sh\n"), ("server", SERVER)] {
+            fs::write(home.path(name), text).unwrap();
+            fs::set_permissions(home.path(name), fs::Permissions::from_mode(0o755)).unwrap();
+        }
+        home
+    }
+
+    fn path(&self, name: &str) -> PathBuf {
+        self.0.path().join(name)
+    }
+
+    fn command(&self, line: &str) -> Command {
+        let path = format!("{}:{}", self.path("bin").display(), std::env::var("PATH").unwrap());
+        let mut command = Command::new(env!("CARGO_BIN_EXE_splitbrain"));
+        command.args(line.split(' ')).current_dir(self.0.path()).env("HOME", self.0.path());
+        command.env("PATH", path).env("TMPDIR", self.0.path());
+        without_installed_stores(&mut command, self.0.path());
+        command
+    }
+
+    /// Runs Splitbrain, checks its exit code, and returns all that it printed.
+    fn run(&self, line: &str, code: i32) -> String {
+        expect(self.command(line).output().unwrap(), code)
+    }
+
+    fn assert_not_installed(&self, package: &str) {
+        let error = self.run(&format!("run {package}"), 4);
+        assert!(error.contains(&format!("help: run `splitbrain install {package}`")), "{error}");
+    }
 }
 
-fn install(root: &Path) -> Output {
-    let path = format!("{}:{}", root.join("bin").display(), std::env::var("PATH").unwrap());
-    let mut command = Command::new("bash");
-    command.arg(root.join("scripts/install-targets.sh")).arg("kv");
-    command.env("PATH", path).env("XDG_DATA_HOME", root.join("data")).output().unwrap()
+/// Gives a command an empty data directory below `directory`, so that it finds no installed store.
+pub(crate) fn without_installed_stores(command: &mut Command, directory: &Path) {
+    command
+        .env("XDG_DATA_HOME", directory.join("data"))
+        .env("XDG_DATA_DIRS", directory.join("none"));
+}
+
+fn expect(output: Output, code: i32) -> String {
+    let text = String::from_utf8([output.stdout, output.stderr].concat()).unwrap();
+    assert_eq!(output.status.code(), Some(code), "{text}");
+    text
 }
 
 #[test]
 fn a_failed_step_is_named_with_its_output_and_the_next_call_repeats_it() {
-    let project = tempfile::tempdir().unwrap();
-    let root = project.path();
-    create_project(root);
+    let home = Home::new();
+    fs::write(home.path("build"), "echo connection timed out >&2; exit 7").unwrap();
 
-    let failed = install(root);
-    let error = String::from_utf8_lossy(&failed.stderr);
-    assert_eq!(failed.status.code(), Some(4), "{error}");
-    assert!(error.contains("exit code 7: [1/1] kv=1.0"), "{error}");
-    assert!(error.contains("| connection timed out"), "{error}");
+    let error = home.run("install etcd@3.5", 4);
+    assert!(error.contains("step [1/2] install etcd 3.5 from its Go modules failed"), "{error}");
+    assert!(error.contains("go failed (exit code 7)\n  | connection timed out"), "{error}");
+    home.assert_not_installed("etcd@3.5");
 
-    fs::write(root.join("online"), "").unwrap();
-    let repeated = install(root);
-    assert!(repeated.status.success());
-    assert!(String::from_utf8_lossy(&repeated.stdout).contains("[1/1] kv=1.0"));
+    fs::remove_file(home.path("build")).unwrap();
+    let installed = home.run("install etcd@3.5", 0);
+    assert!(installed.contains("ok: etcd 3.5.21 is installed and starts"), "{installed}");
 
-    assert_eq!(String::from_utf8_lossy(&install(root).stdout), "already installed: kv\n");
+    let again = home.run("install --dry-run etcd@3.5.21", 0);
+    assert!(again.ends_with("\n[1/1] check that etcd@3.5.21 starts\n"), "{again}");
+    let commands = home.run("cluster show etcd@3.5", 0);
+    assert!(commands.contains("stores/etcd@3.5.21/bin/etcd --name n1"), "{commands}");
+    home.assert_not_installed("etcd@3.6");
+}
+
+#[test]
+fn a_store_that_does_not_start_is_not_installed() {
+    let home = Home::new();
+    fs::write(
+        home.path("server"),
+        "#!/bin/sh\n[ $1 = --version ] || { echo no such module; exit 1; }",
+    )
+    .unwrap();
+
+    let error = home.run("install etcd@3.6", 4);
+    assert!(error.contains("step [2/2] check that etcd@3.6 starts failed"), "{error}");
+    assert!(error.contains("no such module"), "{error}");
+    home.assert_not_installed("etcd@3.6");
+    assert!(!home.path("data/splitbrain/stores/etcd@3.6.0").exists());
+}
+
+#[test]
+fn an_interrupted_installation_stops_its_tools_and_leaves_nothing_installed() {
+    let home = Home::new();
+    let hang = "echo $$ >~/pid.new; mv ~/pid.new ~/pid; exec sleep 1000";
+    fs::write(home.path("build"), hang).unwrap();
+
+    let mut command = home.command("install etcd@3.6");
+    let installer = command.stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().unwrap();
+    let deadline = Instant::now() + Duration::from_secs(60);
+    while !home.path("pid").exists() && Instant::now() < deadline {
+        std::thread::sleep(Duration::from_millis(10));
+    }
+    let second = home.command("install etcd@3.5").output().unwrap();
+
+    kill(Pid::from_raw(installer.id() as i32), Signal::SIGINT).unwrap();
+    let printed = expect(installer.wait_with_output().unwrap(), 130);
+    assert!(printed.contains("interrupted in step [1/2]"), "{printed}");
+    assert!(expect(second, 4).contains("another `splitbrain install`"));
+
+    let tool = fs::read_to_string(home.path("pid")).unwrap();
+    assert!(!Path::new("/proc").join(tool.trim()).exists());
+    home.assert_not_installed("etcd@3.6");
+}
+
+#[test]
+fn an_unknown_version_is_refused_with_those_that_exist() {
+    let home = Home::new();
+    let error = home.run("install etcd@3.7", 2);
+    assert!(error.contains("etcd 3.7 is not available"), "{error}");
+    assert!(error.contains("3.6.0, 3.5.21\n"), "{error}");
+
+    assert!(home.run("install etcd@newest", 2).contains("`newest` is not a version number"));
+    assert!(home.run("install galera@4", 2).contains("only one version of galera"));
+}
+
+#[test]
+fn a_dry_run_and_a_missing_tool_change_nothing() {
+    let home = Home::new();
+    let steps = home.run("install --dry-run etcd@3.6", 0);
+    assert!(steps.contains("[1/2] install etcd 3.6 from its Go modules"), "{steps}");
+
+    let mut without_tools = home.command("install valkey");
+    let error = expect(without_tools.env("PATH", home.path("bin")).output().unwrap(), 4);
+    assert!(error.contains("micromamba is needed, but is not on PATH"), "{error}");
+    assert!(!home.path("data").exists());
 }

@@ -23,6 +23,7 @@ fn with_data_channel(host: &str, fault: &str, check: &str) -> Toy {
 }
 
 #[test]
+#[cfg_attr(not(long_tests), ignore = "long")]
 fn data_that_goes_directly_to_another_node_is_partitioned() {
     if !are_possible("net") {
         return;
@@ -35,6 +36,7 @@ fn data_that_goes_directly_to_another_node_is_partitioned() {
 }
 
 #[test]
+#[cfg_attr(not(long_tests), ignore = "long")]
 fn lost_packets_make_the_sender_retransmit() {
     if are_possible("net") {
         let loss = "packet: { links: [n2->n1], loss: 20%, duplicate: 20%, at: 500ms, for: 2500ms }";
@@ -43,6 +45,7 @@ fn lost_packets_make_the_sender_retransmit() {
 }
 
 #[test]
+#[cfg_attr(not(long_tests), ignore = "long")]
 fn a_store_that_needs_a_service_of_the_machine_gets_proxies_or_the_cause() {
     if !are_possible("net") {
         return;
@@ -62,6 +65,7 @@ fn a_store_that_needs_a_service_of_the_machine_gets_proxies_or_the_cause() {
 }
 
 #[test]
+#[cfg_attr(not(long_tests), ignore = "long")]
 fn a_packet_fault_without_packets_has_no_effect() {
     if are_possible("net") {
         // The followers talk only to n1.
@@ -73,6 +77,7 @@ fn a_packet_fault_without_packets_has_no_effect() {
 }
 
 #[test]
+#[cfg_attr(not(long_tests), ignore = "long")]
 fn a_node_that_looks_for_its_peer_at_localhost_is_not_blamed() {
     if !are_possible("net") {
         return;
@@ -90,6 +95,7 @@ fn a_node_that_looks_for_its_peer_at_localhost_is_not_blamed() {
 }
 
 #[test]
+#[cfg_attr(not(long_tests), ignore = "long")]
 fn nodes_can_be_given_the_real_addresses_of_their_peers() {
     if are_possible("net") {
         Toy::new()

@@ -8,7 +8,17 @@ use crate::architecture::{CHECKER, sources};
 const LAYERS: [(&str, &[&str]); 5] = [
     (
         "harness",
-        &["cli", "search", "run", "suite", "faults", "testbed", "store", "results", "config"],
+        &[
+            "cli",
+            "install search",
+            "run",
+            "suite",
+            "faults",
+            "testbed",
+            "store",
+            "results",
+            "config",
+        ],
     ),
     ("reports", &["export", "text", "judge", "measure", "record", "diagnostic units"]),
     ("workloads", &["judge", "workload", "import", "seed"]),

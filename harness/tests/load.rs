@@ -83,6 +83,7 @@ runs: [{{ name: it, {run} }}]",
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[cfg_attr(not(long_tests), ignore = "long")]
 async fn arrivals_after_the_last_operation_of_the_workload_are_not_shed() {
     let run = "workload: { set: { elements: 50, lists: 5 } }, rate: 500, duration: 2s";
     let record = run_and_judge(0, run, None).await;
@@ -110,6 +111,7 @@ async fn waiting_for_a_free_client_counts_as_latency() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[cfg_attr(not(long_tests), ignore = "long")]
 async fn the_run_ends_even_if_the_final_reads_get_no_answer() {
     let run = "workload: { register: { keys: 30, compare-and-sets: 0 } }, duration: 2s, timeout: 1s, \
          liveness: 1s";
@@ -124,6 +126,7 @@ async fn the_run_ends_even_if_the_final_reads_get_no_answer() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[cfg_attr(not(long_tests), ignore = "long")]
 async fn final_watches_and_polls_of_a_driver_are_continued_to_the_end() {
     for workload in ["watch: { deletes: 0 }", "log: { logs: 1 }"] {
         let run = format!("workload: {{ {workload} }}, rate: 100, duration: 3s, timeout: 3s");
@@ -133,6 +136,7 @@ async fn final_watches_and_polls_of_a_driver_are_continued_to_the_end() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[cfg_attr(not(long_tests), ignore = "long")]
 async fn watches_that_end_at_once_must_still_show_new_changes_at_each_node() {
     let run = "workload: { watch: { deletes: 0 } }, rate: 100, duration: 2s, liveness: 1s";
 

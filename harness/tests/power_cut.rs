@@ -76,6 +76,7 @@ fn a_node_creates_its_data_directory_and_keeps_what_syncfs_has_synced() {
 }
 
 #[test]
+#[cfg_attr(not(long_tests), ignore = "long")]
 fn a_sync_before_the_load_keeps_the_files_of_the_first_start_but_not_those_of_the_load() {
     if !is_possible() {
         return;
@@ -90,6 +91,7 @@ fn a_sync_before_the_load_keeps_the_files_of_the_first_start_but_not_those_of_th
 }
 
 #[test]
+#[cfg_attr(not(long_tests), ignore = "long")]
 fn a_power_cut_that_begins_during_a_restart_does_not_cancel_the_previous_one() {
     if !is_possible() {
         return;
@@ -128,6 +130,7 @@ fn a_program_on_the_file_layer_can_listen_on_a_unix_socket() {
 const UNDER_THE_LAYER: &str = "SPLITBRAIN_TEST_UNDER_THE_LAYER";
 
 #[test]
+#[cfg_attr(not(long_tests), ignore = "long")]
 fn a_write_is_visible_while_other_threads_open_the_file() {
     if std::env::var_os(UNDER_THE_LAYER).is_some() {
         return write_while_others_open_and_read(Path::new("data/log"));

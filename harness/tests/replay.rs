@@ -64,6 +64,7 @@ fn row(text: &str, word: &str) -> String {
 }
 
 #[test]
+#[cfg_attr(not(long_tests), ignore = "long")]
 fn a_replay_keeps_the_order_of_many_faults_and_reports_their_offsets() {
     let directory = tempfile::tempdir().unwrap();
     let directory = directory.path();

@@ -81,6 +81,7 @@ fn a_replay_has_the_recorded_order_and_the_same_binary() {
 }
 
 #[test]
+#[cfg_attr(not(long_tests), ignore = "long")]
 fn a_replay_needs_no_summary() {
     // Copy only two files of the run, as if they came from another machine.
     let copy = tempfile::tempdir().unwrap();
@@ -119,6 +120,7 @@ fn junit_names_the_anomaly_and_gate_fails_for_a_failed_suite() {
 }
 
 #[test]
+#[cfg_attr(not(long_tests), ignore = "long")]
 fn a_suite_can_be_repeated_split_into_parts_and_merged() {
     let suite = "suite: two\ntarget: store\ndefaults: { duration: 1s, rate: 100 }\nruns:\n\
                  - { name: one, workload: set }\n- { name: two, workload: register }\n";
@@ -155,11 +157,7 @@ fn a_suite_can_be_repeated_split_into_parts_and_merged() {
     assert_eq!(code, 2);
     assert!(stderr.contains("first/latest is not a part of a suite"), "{stderr}");
 
-    for (part, why) in [
-        ("3/3", "part 3/3 is empty: expected at least 3 runs, got 2"),
-        ("2/1", "expected a part such as `2/5`"),
-        ("2/2", "--part needs a seed"),
-    ] {
+    for (part, why) in [("2/1", "expected a part such as `2/5`"), ("2/2", "--part needs a seed")] {
         let (code, _, stderr) = splitbrain(directory(), &[&run[..], &[part]].concat());
         assert_eq!(code, 2);
         assert!(stderr.contains(why), "{stderr}");
@@ -167,6 +165,7 @@ fn a_suite_can_be_repeated_split_into_parts_and_merged() {
 }
 
 #[test]
+#[cfg_attr(not(long_tests), ignore = "long")]
 fn a_path_without_a_recorded_run_is_refused_with_help() {
     let directory = directory();
     let (code, _, stderr) = splitbrain(directory, &["replay", "."]);
@@ -179,6 +178,7 @@ fn a_path_without_a_recorded_run_is_refused_with_help() {
 }
 
 #[test]
+#[cfg_attr(not(long_tests), ignore = "long")]
 fn parallel_replays_give_a_failure_rate_and_all_are_saved() {
     let arguments = ["replay", "first/latest", "-n", "3", "-j", "2", "--out", "rate", "--fresh"];
     let (code, stdout, stderr) = splitbrain(directory(), &arguments);
@@ -208,6 +208,7 @@ fn parallel_replays_give_a_failure_rate_and_all_are_saved() {
 }
 
 #[test]
+#[cfg_attr(not(long_tests), ignore = "long")]
 fn a_failing_run_shrinks_to_the_fault_that_breaks_it_and_the_search_can_be_resumed() {
     // With this budget only the recorded plan is run.
     let shrink = ["shrink", "first/latest", "-j", "2", "--out", "small", "--budget"];
@@ -267,6 +268,7 @@ fn a_run_that_did_not_fail_is_not_shrunk() {
 }
 
 #[test]
+#[cfg_attr(not(long_tests), ignore = "long")]
 fn interrupted_replays_print_the_rate_so_far() {
     let mut command = Command::new(env!("CARGO_BIN_EXE_splitbrain"));
     command.args(["replay", "first/latest", "-n", "100", "--out", "stopped"]);
@@ -287,6 +289,7 @@ fn interrupted_replays_print_the_rate_so_far() {
 }
 
 #[test]
+#[cfg_attr(not(long_tests), ignore = "long")]
 fn explore_confirms_a_finding_and_its_parts_can_be_resumed_and_merged() {
     let explore = |more: &[&str]| {
         // With the delay, the bug shows in every plan that reads.

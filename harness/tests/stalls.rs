@@ -26,6 +26,7 @@ fn only_a_thread_that_is_late_between_a_check_and_its_use_shows_the_race() {
 }
 
 #[test]
+#[cfg_attr(not(long_tests), ignore = "long")]
 fn a_function_that_does_not_run_has_no_effect_and_an_unknown_one_is_an_error() {
     if can_trace() {
         server(&stall("never_called")).run(UNDECIDED, "no thread of n1 entered never_called");
@@ -34,6 +35,7 @@ fn a_function_that_does_not_run_has_no_effect_and_an_unknown_one_is_an_error() {
 }
 
 #[test]
+#[cfg_attr(not(long_tests), ignore = "long")]
 fn a_kill_ends_a_stall() {
     if can_trace() {
         let stall = "{ stall: { node: n1, function: act_in, at: 1s, for: 50s } }";
@@ -44,6 +46,7 @@ fn a_kill_ends_a_stall() {
 }
 
 #[test]
+#[cfg_attr(not(long_tests), ignore = "long")]
 fn a_sweep_names_the_function_of_the_race_and_a_replay_aims_at_it() {
     if !can_trace() {
         return;
@@ -59,6 +62,7 @@ fn a_sweep_names_the_function_of_the_race_and_a_replay_aims_at_it() {
 }
 
 #[test]
+#[cfg_attr(not(long_tests), ignore = "long")]
 fn a_sweep_passes_only_if_it_has_tried_a_function() {
     if can_trace() {
         let server = server("");
@@ -76,6 +80,7 @@ fn a_sweep_passes_only_if_it_has_tried_a_function() {
 }
 
 #[test]
+#[cfg_attr(not(long_tests), ignore = "long")]
 fn a_part_without_points_passes_if_another_part_has_them() {
     if can_trace() {
         let server = server("");
@@ -87,6 +92,7 @@ fn a_part_without_points_passes_if_another_part_has_them() {
 }
 
 #[test]
+#[cfg_attr(not(long_tests), ignore = "long")]
 fn a_store_in_python_is_refused() {
     if can_trace() {
         let directory = tempfile::tempdir().unwrap();

@@ -139,6 +139,7 @@ exec \"$SPLITBRAIN\" \"$@\"
 ";
 
 #[test]
+#[cfg_attr(not(long_tests), ignore = "long")]
 fn a_hang_after_a_restart_fails_the_run_and_every_fault_is_recorded() {
     let scratch = tempfile::tempdir().unwrap();
     let program = scratch.path().join("starts-once");

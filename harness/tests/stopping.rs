@@ -84,6 +84,7 @@ fn a_stopped_run_keeps_a_copy_of_the_data_and_reports_what_it_skipped() {
 }
 
 #[test]
+#[cfg_attr(not(long_tests), ignore = "long")]
 fn a_canary_stops_at_its_anomaly_but_its_control_runs_to_the_end() {
     // The live check has the lowest priority, so it is slow while other tests run.
     let suite = "\

@@ -96,6 +96,7 @@ const REQUESTS: &str = r#"
 "#;
 
 #[test]
+#[cfg_attr(not(long_tests), ignore = "long")]
 fn an_external_cluster_is_cut_off_from_clients_killed_and_paused() {
     let cluster = ExternalCluster::start();
     let host = &cluster.host;
@@ -151,6 +152,7 @@ fn with_driver(directory: &Path, driver: &str) -> String {
 }
 
 #[test]
+#[cfg_attr(not(long_tests), ignore = "long")]
 fn drivers_in_python_run_registers_and_transactions_on_lists() {
     let directory = tempfile::tempdir().unwrap();
     for (driver, can, workload) in [
@@ -199,6 +201,7 @@ fn final_reads_are_marked_for_the_driver() {
 }
 
 #[test]
+#[cfg_attr(not(long_tests), ignore = "long")]
 fn a_broken_driver_is_blamed_and_not_the_store() {
     let directory = tempfile::tempdir().unwrap();
     for (driver, expected) in [
@@ -280,6 +283,7 @@ fn init_writes_a_valid_suite() {
 }
 
 #[test]
+#[cfg_attr(not(long_tests), ignore = "long")]
 fn the_suite_of_init_sees_wrong_answers_that_come_late() {
     let read = r#"POST /read {"key":"{key}"}"#;
     let write = r#"POST /write {"key":"{key}","value":"{value}"}"#;
@@ -298,6 +302,54 @@ fn the_suite_of_init_sees_wrong_answers_that_come_late() {
 }
 
 #[test]
+fn init_writes_a_driver_that_works_and_never_replaces_it() {
+    let directory = tempfile::tempdir().unwrap();
+    let run = "{splitbrain} node --id {node} --data-dir {data} --client-listen {client} \
+               --peer-listen {peer} --peer={others.node}={others.dial}...";
+    let args = ["init", "--run", run, "--driver", "driver.py", "--force"];
+
+    let (code, text) = splitbrain(directory.path(), &args);
+    assert!(code == 0 && text.contains("a value that was written could be read"), "{text}");
+    let (code, text) = splitbrain(directory.path(), &["validate", "suite.yaml"]);
+    assert_eq!(code, 0, "{text}");
+
+    let edited = "import sys; sys.exit('not finished')";
+    fs::write(directory.path().join("driver.py"), edited).unwrap();
+    let (code, text) = splitbrain(directory.path(), &args);
+    assert!(code == 4 && text.contains("| not finished"), "{text}");
+    assert_eq!(fs::read_to_string(directory.path().join("driver.py")).unwrap(), edited);
+}
+
+#[test]
+#[cfg_attr(not(long_tests), ignore = "long")]
+fn init_says_that_the_driver_must_be_edited_for_another_store() {
+    let directory = tempfile::tempdir().unwrap();
+    let run = "python3 -m http.server --bind {client.host} {client.port}";
+
+    let (code, text) =
+        splitbrain(directory.path(), &["init", "--run", run, "--driver", "driver.py"]);
+
+    assert!(code == 0 && text.contains("does not work with your store yet"), "{text}");
+    assert!(text.contains("next: edit driver.py"), "{text}");
+    assert!(directory.path().join("suite.yaml").exists());
+}
+
+#[test]
+fn the_examples_work_without_the_repository() {
+    let directory = tempfile::tempdir().unwrap();
+    for (line, expected_code) in [
+        ("init --example sharded-store", 0),
+        ("validate sharded-store/suite.yaml", 0),
+        ("init --example sharded-store", 2),
+        ("check write-skew", 1),
+        ("check write-skew --consistency snapshot-isolation", 0),
+    ] {
+        let (code, text) = splitbrain(directory.path(), &Vec::from_iter(line.split(' ')));
+        assert_eq!(code, expected_code, "{line}: {text}");
+    }
+}
+
+#[test]
 fn init_refuses_a_missing_directory_before_it_starts_a_node() {
     let directory = tempfile::tempdir().unwrap();
     let args = ["init", "--run", "false", "--read", "GET /{key}", "--write", "PUT /{key} {value}"];
@@ -309,6 +361,7 @@ fn init_refuses_a_missing_directory_before_it_starts_a_node() {
 }
 
 #[test]
+#[cfg_attr(not(long_tests), ignore = "long")]
 fn a_known_anomaly_passes_and_one_that_is_gone_fails() {
     let directory = tempfile::tempdir().unwrap();
     for (bug, code) in [("stale-follower-read", 0), ("", 1)] {
@@ -323,6 +376,7 @@ fn a_known_anomaly_passes_and_one_that_is_gone_fails() {
 }
 
 #[test]
+#[cfg_attr(not(long_tests), ignore = "long")]
 fn a_service_that_exits_during_the_start_is_named() {
     let directory = tempfile::tempdir().unwrap();
     let description = "like: store\nservices: { cache: { run: 'false' } }\n";
@@ -351,6 +405,7 @@ fn a_sidecar_and_a_service_can_be_hit_alone() {
 
 /// `n4` is the sidecar of `n1`, `n5` that of `n2`, and `n6` that of `n3`.
 #[test]
+#[cfg_attr(not(long_tests), ignore = "long")]
 fn faults_on_a_node_and_on_its_sidecar_follow_each_other() {
     let directory = tempfile::tempdir().unwrap();
     let description = "like: store\nsidecars: { agent: sleep 1000 }\n";
@@ -383,6 +438,7 @@ fn without_namespaces(directory: &Path) -> (i32, String) {
 
 /// The nodes know each other by their listen addresses, and all use the same ports.
 #[test]
+#[cfg_attr(not(long_tests), ignore = "long")]
 fn links_between_nodes_in_namespaces_can_be_cut() {
     if !crate::namespaces::are_possible("net") {
         return;

@@ -21,6 +21,7 @@ pub(crate) fn can_intercept() -> bool {
 }
 
 #[test]
+#[cfg_attr(not(long_tests), ignore = "long")]
 fn a_kill_at_a_held_write_finds_a_store_that_acknowledges_first() {
     if !can_intercept() {
         return;
@@ -32,6 +33,7 @@ fn a_kill_at_a_held_write_finds_a_store_that_acknowledges_first() {
 }
 
 #[test]
+#[cfg_attr(not(long_tests), ignore = "long")]
 fn a_system_call_can_be_delayed() {
     if can_intercept() {
         with_faults("syscall: { trigger: { event: file-write }, for: 300ms }")
@@ -40,6 +42,7 @@ fn a_system_call_can_be_delayed() {
 }
 
 #[test]
+#[cfg_attr(not(long_tests), ignore = "long")]
 fn a_trigger_that_never_fires_makes_the_run_undecided() {
     if can_intercept() {
         with_faults("kill: { node: n1, trigger: { event: file-write, match: other }, for: 1s }")
@@ -48,6 +51,7 @@ fn a_trigger_that_never_fires_makes_the_run_undecided() {
 }
 
 #[test]
+#[cfg_attr(not(long_tests), ignore = "long")]
 fn a_trigger_that_never_fires_is_undecided_beside_other_faults_and_in_a_replay() {
     let directory = tempfile::tempdir().unwrap();
     let trigger =
@@ -68,6 +72,7 @@ fn a_trigger_that_never_fires_is_undecided_beside_other_faults_and_in_a_replay()
 }
 
 #[test]
+#[cfg_attr(not(long_tests), ignore = "long")]
 fn a_node_can_be_crashed_during_its_first_start() {
     if !can_intercept() {
         return;
@@ -80,6 +85,7 @@ fn a_node_can_be_crashed_during_its_first_start() {
 
 /// The results go to a small tmpfs in a mount namespace, and a second process fills it.
 #[test]
+#[cfg_attr(not(long_tests), ignore = "long")]
 fn a_fault_of_the_first_start_keeps_its_record_if_the_disk_fills_up() {
     if !can_intercept() || !crate::namespaces::are_possible("mount") {
         return;

@@ -24,6 +24,7 @@ shutil.copy(f'{run}/history.jsonl', copy)";
 }
 
 #[test]
+#[cfg_attr(not(long_tests), ignore = "long")]
 fn only_exit_code_1_fails_the_run() {
     for (command, code, expected) in [
         (r#"sh -c "echo two rows differ >&2; exit 1""#, FAIL, "| two rows differ"),
@@ -36,6 +37,7 @@ fn only_exit_code_1_fails_the_run() {
 }
 
 #[test]
+#[cfg_attr(not(long_tests), ignore = "long")]
 fn a_check_that_hangs_is_killed_with_its_children() {
     let directory = tempfile::tempdir().unwrap();
     let pid = directory.path().join("pid");
@@ -49,6 +51,7 @@ fn a_check_that_hangs_is_killed_with_its_children() {
 }
 
 #[test]
+#[cfg_attr(not(long_tests), ignore = "long")]
 fn a_failed_check_is_expected_by_a_canary_and_found_again_by_check_and_replay() {
     let directory = tempfile::tempdir().unwrap();
     let suite = "suite: s

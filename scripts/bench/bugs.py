@@ -89,11 +89,9 @@ BUGS = [
     Published("etcd/20221", "etcd", ("nonmonotonic-poll",)),
     Published("etcd/18089", "etcd", ("poll-skip",), unless=("divergence",), plan="name: compact"),
     Published("etcd/12578", "etcd --set nodes=1", ("came-back",), why="failed to publish", is_swept=True),
-    Published("etcd/14685", "etcd --set program=etcd-3.5.1", ("inconsistent-offsets", "duplicate"), plan="name: defragment"),
-    Published("nats/7567", "nats --set program=nats-2.12.1", ("lost-write",), plan="disk-(loss|torn):"),
-    # The server of version 12.3 must be first on PATH. Bugs with the same arguments share a
-    # search, so the setting gives this one its own.
-    Published("postgres-12.3/write-skew", "postgres --set commit=on", ("g2",)),
+    Published("etcd/14685", "etcd@3.5.1", ("inconsistent-offsets", "duplicate"), plan="name: defragment"),
+    Published("nats/7567", "nats@2.12.1", ("lost-write",), plan="disk-(loss|torn):"),
+    Published("postgres-12.3/write-skew", "postgres@12.3", ("g2",)),
     Published("postgres/long-fork", "postgres", ("g-nonadjacent",), plan="clients: stay"),
     Published("pysyncobj/166", "pysyncobj", ("monotonic-commit",), unless=(*LOST, "monotonic-epoch", "election-safety")),
     Published("pysyncobj/201", "pysyncobj", ("monotonic-epoch", "election-safety")),

@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # Measures what the tracer costs: a reading of a false clock, a wait with a timeout, and one stall of a sweep.
-# Takes a minute and a half, and needs `scripts/install-targets.sh hashicorp-raft`. Exit 1 above a limit.
+# Takes a minute and a half, and needs `splitbrain install hashicorp-raft`. Exit 1 above a limit.
 #
 #   scripts/bench/tracer.sh [PROGRAM]
 #

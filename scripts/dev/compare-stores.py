@@ -3,7 +3,7 @@
 
 Usage: scripts/dev/compare-stores.py DIRECTORY [STORE...]
 
-Without a STORE it runs all that are in the table. The runs stay in DIRECTORY. Only the rows of the stores
+A STORE can be NAME@VERSION. Without a STORE it runs all that are in the table. The runs stay in DIRECTORY. Only the rows of the stores
 that ran are replaced. SPLITBRAIN=FILE names the program, and JOBS=N runs N stores at a time (2).
 """
 import json
@@ -36,13 +36,17 @@ FAULTS = {
 SHORT_NAMES = {"lost-write": "**lost**", "divergence": "**diverged**", "stale-read": "stale"}
 
 
+def base_name(store):
+    return store.partition("@")[0]
+
+
 def suite(store, runs):
-    return json.dumps({"suite": store, "target": store, "defaults": LOAD, "runs": runs})
+    return json.dumps({"suite": base_name(store), "target": store, "defaults": LOAD, "runs": runs})
 
 
 def supported_runs(store):
     """Yields a run for each fault that the store supports in some form."""
-    workload = OTHER_WORKLOADS.get(store, WORKLOAD)
+    workload = OTHER_WORKLOADS.get(base_name(store), WORKLOAD)
     for name, forms in FAULTS.items():
         for fault in forms:
             run = {"name": name, "workload": workload, "faults": [fault], "sync_before_load": name == "power-cut"}
@@ -83,10 +87,10 @@ def run_store(store, directory):
 
 
 def row(store, runs):
-    has_page = (ROOT / f"workloads/stores/{store}/README.md").exists()
-    name = f"[{store}](../workloads/stores/{store}/README.md)" if has_page else store
+    has_page = (ROOT / f"workloads/stores/{base_name(store)}/README.md").exists()
+    name = f"[{store}](../workloads/stores/{base_name(store)}/README.md)" if has_page else store
     version = re.search(r"\d[\d.]*", runs[0]["target"].get("version", ""))
-    if version:
+    if version and "@" not in store:
         name += f" {version.group()}"
 
     cells = dict.fromkeys(FAULTS, "not run") | {run["name"]: cell(run) for run in runs}
@@ -98,7 +102,7 @@ def main():
         sys.exit(__doc__)
     before, _, rest = PAGE.read_text().partition(HEADER)
     table = re.match(r"(\|.*\n)*", rest).group()
-    rows = {re.search(r"[\w-]+", line).group(): line for line in table.splitlines(keepends=True)}
+    rows = {re.search(r"[\w@.-]+", line).group(): line for line in table.splitlines(keepends=True)}
 
     stores = sys.argv[2:] or list(rows)
     with ThreadPoolExecutor(int(os.environ.get("JOBS", 2))) as pool:

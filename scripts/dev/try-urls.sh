@@ -4,7 +4,7 @@
 # wrong password, CA or port must be a clear error. PostgreSQL also gets failovers.
 #
 # Usage: scripts/dev/try-urls.sh [postgres|mysql|mariadb|redis|mongodb|etcd ...]      all by default
-# It needs openssl and the stores (scripts/install-targets.sh), and for mongodb Python with pymongo.
+# It needs openssl and the stores (splitbrain install), and for mongodb Python with pymongo.
 # SPLITBRAIN=FILE uses that binary and the drivers beside it instead of building them.
 # Exit 1 if a check fails.
 #
@@ -20,15 +20,16 @@ helpers=$PWD/scripts/dev/try-urls
 for name in "$@"; do
   [ -f "$helpers/$name.sh" ] || { echo "unknown store $name" >&2; exit 2; }
 done
-if [ -z "${SPLITBRAIN:-}" ]; then
-  cargo build --quiet --locked
-  cargo build --quiet --locked --manifest-path workloads/drivers/Cargo.toml --target-dir target \
-    --features 'postgres mariadb redis mongodb etcd'
-fi
+[ -n "${SPLITBRAIN:-}" ] || cargo build --quiet --locked
 splitbrain=$(realpath "${SPLITBRAIN:-target/debug/splitbrain}")
+"$splitbrain" install --driver-only "${@/#mariadb/mysql}"
+# This script starts the servers itself, so it needs the search paths that a run would get.
+for name in "$@"; do
+  # shellcheck disable=SC2163 # The variable holds an assignment.
+  while read -r assignment; do export "$assignment"; done < <("$splitbrain" cluster show "$name" |
+    sed -nE 's/^env: (PATH|LD_LIBRARY_PATH)=/\1=/p' | sort -u)
+done
 PATH=$PATH:/usr/sbin
-# shellcheck disable=SC2034 # The files of the stores use it.
-installed=${XDG_DATA_HOME:-~/.local/share}/splitbrain
 unset SPLITBRAIN_PASSWORD "${!PG@}" MYSQL_PWD REDISCLI_AUTH "${!ETCD@}"
 
 work=$(mktemp -d)

@@ -55,8 +55,9 @@ pub(super) fn main(args: &Args, verbose: bool) -> CommandResult {
 
 /// A target wins over a shipped suite of the same name.
 fn load_target(path: &Path, kinds: &KnownTargets) -> Result<TargetSpec, Failure> {
-    if let Some(kind) = path.to_str().and_then(|name| kinds.get(name)) {
-        return Ok(TargetSpec::named(kind.name()));
+    let named = TargetSpec::named_with_version(&path.to_string_lossy());
+    if kinds.get(&named.kind).is_some() {
+        return Ok(named);
     }
     if let Some(text) = standalone::text_of(path) {
         return standalone::parse(path, &text, kinds)

@@ -1,16 +1,19 @@
 //! `splitbrain init`: asks how to start and call a store, probes it, and writes a first suite.
 
+use std::collections::BTreeSet;
 use std::io::{BufRead, IsTerminal, Write};
 use std::path::{Path, PathBuf};
 
 use anyhow::Context as _;
+use clap::builder::PossibleValuesParser;
 use serde_json::{Value as Json, json};
 use splitbrain_reports::Diagnostic;
 use splitbrain_reports::judge::ExitCode;
 
 use super::{CommandResult, Failure, eprint, number, print, with_pool};
+use crate::config::embedded;
 use crate::results::directory;
-use crate::run::probe::store::{Pointers, first_suite, probe};
+use crate::run::probe::store::{Findings, first_suite, probe};
 use crate::store;
 use crate::testbed::compose::project::Project;
 
@@ -43,6 +46,10 @@ pub(super) struct Args {
     /// Request that writes a key, such as 'PUT /keys/{key} {"value":"{value}"}'
     #[arg(long, value_name = "REQUEST")]
     write: Option<String>,
+    /// Python driver to use instead of --read and --write, for a store without HTTP. If the file does not
+    /// exist, a small working driver is written there, for you to edit
+    #[arg(long, value_name = "FILE", conflicts_with_all = ["read", "write", "like"])]
+    driver: Option<PathBuf>,
     /// Request for the status of a node, such as 'GET /status'
     #[arg(long, value_name = "REQUEST")]
     status: Option<String>,
@@ -52,9 +59,16 @@ pub(super) struct Args {
     /// Replace the file if it exists
     #[arg(long)]
     force: bool,
+    /// Instead, copy a complete example into a new directory with its name
+    #[arg(long, value_name = "NAME", exclusive = true, value_parser = PossibleValuesParser::new(example_names()))]
+    example: Option<String>,
 }
 
 pub(super) fn main(args: &Args) -> CommandResult {
+    if let Some(name) = &args.example {
+        return copy_example(name);
+    }
+
     let given_target = target_from_options(args)?;
     if args.file.symlink_metadata().is_ok() && !args.force {
         let file = args.file.display();
@@ -69,15 +83,55 @@ pub(super) fn main(args: &Args) -> CommandResult {
         return Err(Failure::usage(Diagnostic::new(message, "create it, or name another file")));
     }
 
+    if let Some(driver) = &args.driver {
+        write_driver_if_absent(driver)?;
+    }
+
     with_pool(1, &|pool| {
         // The probe adds what it learns about the store to the target.
         let mut target = given_target.clone();
-        let pointers = probe(pool, &mut target)?;
+        let findings = probe(pool, &mut target)?;
 
         directory::write(&args.file, first_suite(&target))?;
-        print(&describe_probe(&target, &pointers, &args.file));
+        print(&describe_probe(&target, &findings, args));
         Ok(ExitCode::Pass)
     })
+}
+
+/// Returns the names of the embedded examples that are directories.
+fn example_names() -> BTreeSet<&'static str> {
+    embedded::below("examples").filter_map(|(path, _)| Some(path.split_once('/')?.0)).collect()
+}
+
+fn copy_example(name: &str) -> CommandResult {
+    let directory = Path::new(name);
+    if directory.symlink_metadata().is_ok() {
+        let help = "remove it, or run this command in another directory";
+        return Err(Failure::usage(Diagnostic::new(format!("{name} exists"), help)));
+    }
+
+    let example = format!("examples/{name}");
+    embedded::unpack(&example, directory).with_context(|| format!("cannot write to {name}"))?;
+    for (file, _) in embedded::below(&example) {
+        print(&format!("wrote {name}/{file}\n"));
+    }
+    Ok(ExitCode::Pass)
+}
+
+/// Writes the template of a driver. An existing file is the user's own, so even `--force` keeps it.
+fn write_driver_if_absent(file: &Path) -> anyhow::Result<()> {
+    if file.symlink_metadata().is_err() {
+        directory::write(file, embedded::text("drivers/register.py").expect("it is embedded"))?;
+        print(&format!("wrote {}\n", file.display()));
+    }
+    Ok(())
+}
+
+/// Returns the path by which the suite refers to `file`. A suite resolves a relative path from its own
+/// directory, so a suite that is written to another directory needs the absolute path.
+fn path_in_suite(file: &Path, args: &Args) -> anyhow::Result<PathBuf> {
+    let is_here = args.file.parent().is_none_or(|parent| parent.as_os_str().is_empty());
+    if is_here { Ok(file.into()) } else { std::path::absolute(file).context("no such path") }
 }
 
 /// Returns the `target` of a suite as the options describe it. Asks the user for what they leave out.
@@ -91,7 +145,11 @@ fn target_from_options(args: &Args) -> Result<Json, Failure> {
         }
     };
 
-    if target.get("like").is_none() {
+    if let Some(driver) = &args.driver {
+        let path = path_in_suite(driver, args)?.display().to_string();
+        let line = shlex::try_join(["python3", &path]).context("the driver's path is invalid")?;
+        target["driver"] = json!(line);
+    } else if target.get("like").is_none() {
         let read = or_prompt(&args.read, "Request that reads a key", "GET /keys/{key}")?;
         let example = r#"PUT /keys/{key} {"value":"{value}"}"#;
         let write = or_prompt(&args.write, "Request that writes a key", example)?;
@@ -103,15 +161,18 @@ fn target_from_options(args: &Args) -> Result<Json, Failure> {
     Ok(target)
 }
 
-/// Says what the probe has tested and found, and how to run the suite in `file`.
-fn describe_probe(target: &Json, pointers: &Pointers, file: &Path) -> String {
-    let tested = match target["like"].as_str() {
-        Some(like) => format!("became ready as `{like}`"),
-        None => "a value that was written could be read".to_string(),
+/// Says what the probe has tested and found, and what to do next.
+fn describe_probe(target: &Json, findings: &Findings, args: &Args) -> String {
+    let started = format!("ok: {} nodes were started", target["nodes"]);
+    let mut text = match (target["like"].as_str(), &findings.driver_error) {
+        (Some(like), _) => format!("{started}, and became ready as `{like}`\n"),
+        (None, None) => format!("{started}, and a value that was written could be read\n"),
+        (None, Some(why)) => {
+            format!("{started}\nthe driver does not work with your store yet: {why}\n")
+        }
     };
-    let mut text = format!("ok: {} nodes were started, and {tested}\n", target["nodes"]);
 
-    for (key, pointer) in pointers {
+    for (key, pointer) in &findings.pointers {
         text += &match pointer {
             Some(pointer) => format!("  {key:9}  at {pointer:?} in the answer\n"),
             None => format!("  {key:9}  not found; see docs/reference/targets.md\n"),
@@ -122,8 +183,14 @@ fn describe_probe(target: &Json, pointers: &Pointers, file: &Path) -> String {
                  `consistency: eventual`\n";
     }
 
-    let file = file.display();
-    text + &format!("wrote {file}\nnext: splitbrain run {file}\n")
+    let file = args.file.display();
+    let edit = match (&args.driver, &findings.driver_error) {
+        (Some(driver), Some(_)) => {
+            format!("edit {} so that it talks to your store, then ", driver.display())
+        }
+        _ => String::new(),
+    };
+    text + &format!("wrote {file}\nnext: {edit}splitbrain run {file}\n")
 }
 
 /// Begins the description of a store that a Compose `file` starts: which services are its nodes, their
@@ -144,11 +211,7 @@ fn compose_target(file: &str, args: &Args) -> Result<Json, Failure> {
         return Err(Failure::usage(Diagnostic::new(message, "add --client-port")));
     };
 
-    // A suite resolves a relative path from its own directory, so a suite that is written to another
-    // directory needs the absolute path.
-    let is_here = args.file.parent().is_none_or(|parent| parent.as_os_str().is_empty());
-    let path =
-        if is_here { file.into() } else { std::path::absolute(file).context("no such path")? };
+    let path = path_in_suite(Path::new(file), args)?;
     let mut target =
         json!({ "compose": path, "services": nodes, "nodes": nodes.len(), "client-port": port });
 
@@ -159,6 +222,7 @@ fn compose_target(file: &str, args: &Args) -> Result<Json, Failure> {
         target["like"] = json!(like);
     } else if let Some(known) = known
         && args.read.is_none()
+        && args.driver.is_none()
     {
         target["like"] = json!(known);
     }
@@ -193,7 +257,7 @@ fn or_prompt(option: &Option<String>, question: &str, example: &str) -> Result<S
     }
     if !std::io::stdin().is_terminal() {
         return Err(Failure::usage(Diagnostic::new(
-            "expected --run or --compose, --read and --write",
+            "expected --run or --compose, and --read and --write or --driver",
             "splitbrain init --help",
         )));
     }

@@ -41,6 +41,10 @@ enum Category {
 
 const SUITES_TITLE: &str = "suites: `splitbrain run NAME`";
 
+/// The suites of the built-in store that the short list has.
+const MAIN_SUITES: [&str; 6] =
+    ["release", "multi-leader", "leaderless", "shards", "seeded-bugs", "protections"];
+
 /// A name and its description.
 pub(super) struct Row {
     pub(super) name: String,
@@ -177,28 +181,26 @@ fn section(category: Category) -> Result<Section, Failure> {
     })
 }
 
-/// Returns the short list of suites, which fits one screen: those of the built-in store, and for each
-/// other store the suite that has its name.
+/// Returns the short list of suites, which fits one screen: the main ones of the built-in store, and for
+/// each other store the suite that has its name.
 fn main_suites() -> Section {
-    let stores = stores_with_suites();
-    let mut rows = Vec::new();
-    for (file, text) in suite::shipped() {
-        let row = suite_row(file, text);
-        let is_of_built_in_store = embedded::suites().all(|(other, _)| other != file);
-        if is_of_built_in_store || stores.contains(&row.name.as_str()) {
-            rows.push(row);
-        }
-    }
+    let names = MAIN_SUITES.into_iter().chain(stores_with_suites());
+    let rows = names.filter_map(suite::named).map(|(file, text)| suite_row(file, text)).collect();
     Section { title: SUITES_TITLE, rows, overflow: Overflow::Cut }
 }
 
 /// Returns all suites in the directory of a store.
 fn suites_of_store(store: &str) -> Result<Section, Failure> {
+    if store == catalog::BUILTIN {
+        let rows = embedded::below("suites").map(|(file, text)| suite_row(file, text));
+        return Ok(Section::new(SUITES_TITLE, rows));
+    }
+
     let stores = stores_with_suites();
     if !stores.contains(&store) {
         return Err(Failure::usage(Diagnostic::new(
             format!("unknown store \"{store}\""),
-            format!("expected one of {}", stores.join(", ")),
+            format!("expected one of {}, {}", catalog::BUILTIN, stores.join(", ")),
         )));
     }
 
@@ -311,7 +313,7 @@ mod tests {
     #[test]
     fn every_shipped_suite_is_in_the_short_list_or_in_that_of_a_store_named_there() {
         let short = names(&list(Category::Suites, None).unwrap());
-        let mut reached = short.clone();
+        let mut reached = names(&list(Category::Suites, Some(catalog::BUILTIN)).unwrap());
         for name in &short {
             if let Ok(of_store) = list(Category::Suites, Some(name.as_str())) {
                 reached.extend(names(&of_store));

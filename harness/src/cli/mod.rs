@@ -13,6 +13,7 @@ mod explore;
 mod final_code;
 mod gate;
 mod init;
+mod install;
 mod list;
 mod merge;
 mod output;
@@ -71,7 +72,7 @@ struct Cli {
 const SHORT_EPILOG: &str = "\
 Examples:
   splitbrain run                           test the built-in store with the built-in suite
-  splitbrain list suites                   list the suites for other stores, to run by name
+  splitbrain list suites                   list the other stores, to install and run by name
   splitbrain report runs/latest            print the last report again";
 
 const LONG_EPILOG: &str = "\
@@ -94,7 +95,7 @@ Exit codes:
 
 /// The sections of `--help`. Each command that is not hidden must be in exactly one.
 const GROUPS: [(&str, &[&str]); 6] = [
-    ("Test a store", &["run", "explore", "cluster", "check"]),
+    ("Test a store", &["install", "run", "explore", "cluster", "check"]),
     ("Write a suite", &["init", "validate", "plan", "schema", "driver"]),
     ("Investigate a failure", &["report", "replay", "shrink"]),
     ("Manage results", &["gate", "merge", "runs", "prune"]),
@@ -104,6 +105,8 @@ const GROUPS: [(&str, &[&str]); 6] = [
 
 #[derive(Subcommand)]
 enum Command {
+    /// Install stores and their drivers, without root
+    Install(install::Args),
     /// Run suites, or test the built-in store if no suite is given
     Run(run::Args),
     /// Search for faults and workloads under which a store breaks a promise
@@ -232,7 +235,16 @@ type CommandResult = Result<ExitCode, Failure>;
 
 /// Runs a command that starts clusters, and kills all their processes afterwards.
 fn with_pool(workers: u32, command: &dyn Fn(&Pool) -> CommandResult) -> CommandResult {
-    let pool = Pool::start(workers, eprint)?;
+    with_notifying_pool(workers, eprint, command)
+}
+
+/// Like [`with_pool`]. `notify` gets the notice that a signal has arrived.
+fn with_notifying_pool(
+    workers: u32,
+    notify: fn(&str),
+    command: &dyn Fn(&Pool) -> CommandResult,
+) -> CommandResult {
+    let pool = Pool::start(workers, notify)?;
     let result = match command(&pool) {
         Err(Failure { code: ExitCode::Interrupted, .. }) => Ok(ExitCode::Undecided),
         result => result,
@@ -327,6 +339,7 @@ fn account_for_own_errors(code: ExitCode) -> ExitCode {
 
 fn dispatch(Cli { verbose, command }: Cli) -> CommandResult {
     match command {
+        Command::Install(args) => install::main(&args),
         Command::Run(args) => run::main(&args, verbose > 0),
         Command::Explore(args) => explore::main(&args),
         Command::Check(args) => check::main(&args),

@@ -32,7 +32,8 @@ const LARGE: u64 = 1 << 30;
 
 #[derive(clap::Args)]
 pub(super) struct Args {
-    /// Suite files, or names from `splitbrain list suites`; by default the built-in release suite
+    /// Suite files, or names from `splitbrain list suites`, also as NAME@VERSION; by default the built-in
+    /// release suite
     suite: Vec<PathBuf>,
     /// Run only the runs whose name matches; `*` matches any text. A canary includes its control
     /// and its fault-free run
@@ -166,7 +167,7 @@ fn prepare(
     // `--part` keeps only its share of the runs, but records the runs of all parts, which `merge` needs.
     let mut part_record = None;
     if let Some(part) = args.part {
-        let selected = part.select(&suite)?;
+        let selected = part.select(&suite);
         if fixed_seed.is_none() {
             return Err(part_needs_seed(part));
         }

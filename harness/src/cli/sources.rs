@@ -9,11 +9,12 @@ use splitbrain_workloads::seed::Seed;
 
 use crate::config::FILE_MAX;
 use crate::results::hash::{hexadecimal, sha256};
-use crate::store;
+use crate::store::installed::Package;
+use crate::store::{self, KnownTargets};
 use crate::suite::plan::{self, PlannedRun};
-use crate::suite::{self, Suite};
+use crate::suite::{self, Suite, settings};
 
-use super::{Failure, style};
+use super::Failure;
 
 /// A suite and the SHA-256 of its file.
 pub(super) struct HashedSuite {
@@ -35,6 +36,8 @@ struct SuiteText {
     /// The name of its file in error messages.
     name: String,
     text: String,
+    /// The version of the store, if the suite was given as `NAME@VERSION`.
+    version: Option<String>,
 }
 
 /// Loads and validates suites, by default the built-in release suite. Reports the errors of all
@@ -84,38 +87,35 @@ pub(super) fn load_valid(paths: &[PathBuf]) -> Result<LoadedSuites, Failure> {
     let kinds = store::kinds()?;
     let mut loaded = LoadedSuites::default();
 
-    let mut texts = Vec::new();
-    if paths.is_empty() {
-        let (name, text) = suite::builtin();
-        texts.push(SuiteText { name: name.to_string(), text: text.to_string() });
-    }
-    for path in paths {
-        match read(path) {
-            Ok(text) => texts.push(text),
+    let default = [PathBuf::from("release")];
+    for path in if paths.is_empty() { &default } else { paths } {
+        match read(path).and_then(|text| parse(text, &kinds)) {
+            Ok(suite) => loaded.valid.push(suite),
             Err(failure) => loaded.errors.push(failure.text),
-        }
-    }
-
-    for SuiteText { name, text } in texts {
-        match suite::parse(&name, &text, &kinds) {
-            Ok(suite) => {
-                let sha256 = hexadecimal(&sha256(&text));
-                loaded.valid.push(HashedSuite { suite, sha256 });
-            }
-            Err(error) => loaded.errors.push(error.render(style::stderr_color())),
         }
     }
     Ok(loaded)
 }
 
-/// Reads the shipped suite of this name, else stdin for `-`, else a file.
+fn parse(source: SuiteText, kinds: &KnownTargets) -> Result<HashedSuite, Failure> {
+    let SuiteText { name, text, version } = source;
+    let mut suite =
+        suite::parse(&name, &text, kinds).map_err(|error| Failure::invalid_document(&error))?;
+    if let Some(version) = version {
+        settings::select_version(&mut suite, &version, kinds).map_err(Failure::usage)?;
+    }
+    Ok(HashedSuite { suite, sha256: hexadecimal(&sha256(&text)) })
+}
+
+/// Reads the shipped suite `NAME` or `NAME@VERSION`, else stdin for `-`, else a file.
 fn read(path: &Path) -> Result<SuiteText, Failure> {
-    if let Some((name, text)) = path.to_str().and_then(suite::named) {
-        Ok(SuiteText { name: name.to_string(), text: text.to_string() })
+    let Package { name, version } = Package::parse(&path.to_string_lossy());
+    if let Some((file, text)) = suite::named(&name) {
+        Ok(SuiteText { name: file.to_string(), text: text.to_string(), version })
     } else if path == Path::new("-") {
-        Ok(SuiteText { name: "stdin".to_string(), text: read_stdin()? })
+        Ok(SuiteText { name: "stdin".to_string(), text: read_stdin()?, version: None })
     } else {
-        Ok(SuiteText { name: path.display().to_string(), text: read_file(path)? })
+        Ok(SuiteText { name: path.display().to_string(), text: read_file(path)?, version: None })
     }
 }
 

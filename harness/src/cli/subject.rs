@@ -10,14 +10,15 @@ use super::{Failure, sources};
 use crate::config::Document;
 use crate::search::subject::{Given, Subject};
 use crate::store::KnownTargets;
+use crate::store::loading::spec::TargetSpec;
 use crate::suite::settings::{self, Assignment};
 use crate::suite::{self, Suite};
 
 /// The arguments that name the store.
 #[derive(clap::Args)]
 pub(super) struct SubjectArgs {
-    /// Name of a target, file with a description, or suite. A suite also fixes the workload and the
-    /// number of nodes
+    /// Name of a target, also as NAME@VERSION, file with a description, or suite. A suite also fixes the
+    /// workload and the number of nodes
     #[arg(default_value = "store")]
     target: PathBuf,
     /// With a suite: name of the run to start from; by default its first run
@@ -116,7 +117,8 @@ fn suite_with_workload(
 /// Returns whether `path` names a suite. A target wins over a shipped suite of the same name.
 pub(super) fn is_suite(path: &Path, kinds: &KnownTargets) -> bool {
     let name = path.display().to_string();
-    if kinds.names().any(|known| known == name) {
+    let without_version = TargetSpec::named_with_version(&name).kind;
+    if kinds.names().any(|known| known == without_version) {
         return false;
     }
 
@@ -124,6 +126,6 @@ pub(super) fn is_suite(path: &Path, kinds: &KnownTargets) -> bool {
         Document::parse(&name, &text).is_ok_and(|document| document.root.get("runs").is_some())
     };
     name == "-"
-        || suite::named(&name).is_some()
+        || suite::named(&without_version).is_some()
         || std::fs::read_to_string(path).is_ok_and(has_runs)
 }

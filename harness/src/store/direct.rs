@@ -13,7 +13,6 @@ use super::RequestError::{self, Permanent, Transient};
 use super::client::exchange;
 use super::description::request::{Request, Response};
 use super::names::Names;
-use super::program::find_program;
 use super::{Question, Target, Topology, template};
 use crate::results::secret;
 
@@ -110,7 +109,8 @@ impl DirectRequest<'_> {
             None => command.to_string(),
         };
         let words = self.names.words(&line).map_err(Permanent)?;
-        find_program(&words[0]).map_err(|missing| Permanent(secret::masked(&missing.message)))?;
+        let program = self.target.programs.find(&words[0]);
+        program.map_err(|missing| Permanent(secret::masked(&missing.message)))?;
 
         let ended = launcher.run(&words, self.limit).await;
         let (status, text) = ended.map_err(|error| Transient(format!("{error:#}")))?;

@@ -8,6 +8,7 @@
 //! - [`description`] has the keys of a description.
 //! - [`loading`] finds, resolves and validates descriptions.
 //! - `template` has the syntax of their placeholders, and `names` the values for one node.
+//! - [`installed`] finds what `splitbrain install` has unpacked, and `programs` a target's programs.
 //! - [`client`] sends the operations of a workload, over HTTP or through a driver.
 //! - `direct` sends the harness's own requests, and `status_probe` interprets a node's status.
 //! - [`disk`] and `layer_call` are the protocols of a node's disk fault layer.
@@ -16,12 +17,14 @@ pub mod client;
 pub mod description;
 mod direct;
 pub mod disk;
+pub mod installed;
 mod launcher;
 pub(crate) mod layer_call;
 pub mod loading;
 mod members;
 mod names;
 pub(crate) mod program;
+pub(crate) mod programs;
 mod remote;
 pub(crate) mod role;
 mod status;

@@ -59,7 +59,6 @@ impl Names<'_> {
             "nodes" => Some(self.spec.nodes.to_string()),
             "member" => self.member.map(|node| node.to_string()),
             "user" => Some(user()),
-            "installed" => Some(installed()?.display().to_string()),
             "splitbrain" => Some(std::env::current_exe().ok()?.display().to_string()),
             _ => self.process_value(name),
         }
@@ -454,16 +453,6 @@ fn user() -> String {
     let account = User::from_uid(geteuid()).ok().flatten().map(|user| user.name);
     let name = account.or_else(|| std::env::var("USER").ok().filter(|name| !name.is_empty()));
     name.unwrap_or_else(|| geteuid().to_string())
-}
-
-/// Returns the directory into which `scripts/install-targets.sh` puts stores that have no Debian
-/// package. It follows the XDG Base Directory Specification.
-fn installed() -> Option<std::path::PathBuf> {
-    let data = match std::env::var_os("XDG_DATA_HOME").filter(|path| !path.is_empty()) {
-        Some(path) => path.into(),
-        None => std::env::home_dir()?.join(".local/share"),
-    };
-    Some(data.join("splitbrain"))
 }
 
 /// Returns the environment variable from which a script can read a placeholder, so that the value is not

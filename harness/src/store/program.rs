@@ -1,5 +1,7 @@
-//! Finds the programs of a target, and runs the commands that precede the cluster.
+//! Finds a program by its name, and runs the commands that precede the cluster.
 
+use std::collections::BTreeMap;
+use std::ffi::OsString;
 use std::fs::File;
 use std::io::{self, Read, Seek};
 use std::path::{Path, PathBuf};
@@ -8,17 +10,26 @@ use std::time::{Duration, Instant};
 
 use splitbrain_reports::Diagnostic;
 
+use super::installed;
 use crate::results::secret;
 
 /// The time limit for `version` and `check`. A Java program on a busy machine takes several
 /// seconds.
 const BOUND: Duration = Duration::from_secs(60);
 
-/// Finds a program by its path, on `PATH`, or in splitbrain's own directory, which contains the
-/// drivers.
+/// Finds a program by its path, on `PATH`, in splitbrain's own directory, where a release has its drivers,
+/// or among the drivers that `splitbrain install` has built.
 pub(crate) fn find_program(word: &str) -> Result<PathBuf, Diagnostic> {
+    find_program_in(word, &BTreeMap::new())
+}
+
+/// Like [`find_program`], but uses the `PATH` in `environment` if it has one.
+pub(crate) fn find_program_in(
+    word: &str,
+    environment: &BTreeMap<String, String>,
+) -> Result<PathBuf, Diagnostic> {
     let is_path = word.contains('/');
-    let candidate = if is_path { Some(PathBuf::from(word)) } else { on_path(word) };
+    let candidate = if is_path { Some(PathBuf::from(word)) } else { by_name(word, environment) };
     if let Some(candidate) = candidate
         && let Ok(program) = std::path::absolute(candidate)
         && program.is_file()
@@ -29,27 +40,32 @@ pub(crate) fn find_program(word: &str) -> Result<PathBuf, Diagnostic> {
     let message = if is_path {
         format!("there is no program {word}")
     } else {
-        format!("{word} is neither on PATH nor beside splitbrain")
+        format!("{word} is not on PATH")
     };
     let help = "install it, or give its path; a path begins where splitbrain is started";
     Err(Diagnostic::new(message, help))
 }
 
-fn on_path(program: &str) -> Option<PathBuf> {
-    let path = std::env::var_os("PATH").unwrap_or_default();
+fn by_name(program: &str, environment: &BTreeMap<String, String>) -> Option<PathBuf> {
+    let given = environment.get("PATH").map(OsString::from);
+    let path = given.or_else(|| std::env::var_os("PATH")).unwrap_or_default();
     let own = std::env::current_exe().ok().and_then(|own| own.parent().map(Path::to_path_buf));
     std::env::split_paths(&path)
         .chain(own)
         .map(|directory| directory.join(program))
         .find(|candidate| candidate.is_file())
+        .or_else(|| installed::built_driver(program))
 }
 
 /// Runs a command and returns its standard output. The error quotes the output of a failed command.
-pub(super) fn output(words: &[String]) -> Result<String, String> {
+pub(super) fn output(
+    words: &[String],
+    environment: &BTreeMap<String, String>,
+) -> Result<String, String> {
     let name = &words[0];
-    let program = find_program(name).map_err(|error| error.message)?;
+    let program = find_program_in(name, environment).map_err(|error| error.message)?;
     let Finished { status, stdout, stderr } =
-        run(&program, &words[1..]).map_err(|error| format!("{name}: {error}"))?;
+        run(&program, &words[1..], environment).map_err(|error| format!("{name}: {error}"))?;
     if status.success() {
         return Ok(stdout);
     }
@@ -67,12 +83,17 @@ struct Finished {
     stderr: String,
 }
 
-fn run(program: &Path, arguments: &[String]) -> io::Result<Finished> {
+fn run(
+    program: &Path,
+    arguments: &[String],
+    environment: &BTreeMap<String, String>,
+) -> io::Result<Finished> {
     // Files instead of pipes, which a surviving grandchild would keep open.
     let stdout = tempfile::tempfile()?;
     let stderr = tempfile::tempfile()?;
     let mut child = Command::new(program)
         .args(arguments)
+        .envs(environment)
         .stdin(Stdio::null())
         .stdout(stdout.try_clone()?)
         .stderr(stderr.try_clone()?)

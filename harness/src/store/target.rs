@@ -27,7 +27,7 @@ use super::description::request::{Request, Response, ResponseCheck};
 use super::description::{Description, Launch, Status, VARS_FILE, keys, to_json};
 use super::loading::spec::TargetSpec;
 use super::names::Names;
-use super::program::{find_program, output};
+use super::programs::Programs;
 use super::template::{self, shell};
 use super::{Client, MemberChange, Members, RequestError, Sidecar, Topology};
 use crate::results::nofollow::Dir;
@@ -38,6 +38,7 @@ pub struct Target {
     spec: TargetSpec,
     settings: Arc<BTreeMap<String, String>>,
     description: Arc<Description>,
+    pub(super) programs: Programs,
     program: PathBuf,
     version: String,
     progress: bool,
@@ -52,15 +53,21 @@ impl Target {
     pub(super) fn open(spec: &TargetSpec, description: &Description) -> Result<Target, Diagnostic> {
         let settings = spec.all_settings();
         let patched = description.with(&settings).map_err(unusable)?;
-        let description = patched.with_constants(&settings).map_err(unusable)?;
+        let programs = Programs::locate(spec, &patched)?;
+        let located = programs.expand(patched).map_err(unusable)?;
+        let description = located.with_constants(&settings).map_err(unusable)?;
 
-        let program = find_programs(spec, &description)?;
-        let version = read_version(spec, &description)?;
+        // The driver comes last, because the command that installs a missing store also builds it.
+        let program = find_node_programs(spec, &description, &programs)?;
+        let version = read_version(spec, &description, &programs)?;
+        if let Some(line) = &description.client.driver {
+            find_first_word(line, spec, &programs)?;
+        }
 
         // `check` may print what the store promises with these settings. `{"progress": true}` adds the
         // promise to keep serving without an operator, and `{"invariants": false}` withdraws those about
         // its status, such as one leader per epoch.
-        let promises = run_check(spec, &description)?;
+        let promises = run_check(spec, &description, &programs)?;
         let has_many_leaders = description.general.leaders == Leaders::Many;
         let declares_progress = description.admin.progress.unwrap_or(has_many_leaders);
         let progress = declares_progress || promises.find("/progress") == Json::Bool(true);
@@ -75,6 +82,7 @@ impl Target {
             spec: spec.clone(),
             settings: Arc::new(settings),
             description: Arc::new(description),
+            programs,
             program,
             version,
             progress,
@@ -206,7 +214,7 @@ impl Target {
         }
 
         let program = words.first_mut().context("there is no command that starts a node")?;
-        *program = find_program(program)?.display().to_string();
+        *program = self.programs.find(program)?.display().to_string();
         Ok(words)
     }
 
@@ -226,7 +234,12 @@ impl Target {
         let names = self.names(topology, topology.parent(node));
         let env = self.description.launch.env.iter();
         let own = env.map(|(name, text)| (name.clone(), names.expand(text).join(",")));
-        topology.environment().into_iter().chain(own).collect()
+        self.command_environment(topology).into_iter().chain(own).collect()
+    }
+
+    /// Returns the environment variables of the description's commands and of the driver.
+    pub fn command_environment(&self, topology: &Topology) -> BTreeMap<String, String> {
+        self.programs.environment().clone().into_iter().chain(topology.environment()).collect()
     }
 
     /// Expands a command line template for a node.
@@ -439,43 +452,49 @@ fn unusable(message: String) -> Diagnostic {
     Diagnostic::new(secret::masked(&message), help)
 }
 
-/// Replaces the help of an error by the description's `install`, if it has one.
-fn with_install_help(error: Diagnostic, description: &Description) -> Diagnostic {
-    let Diagnostic { message, help } = error;
-    Diagnostic { message, help: description.general.install.clone().unwrap_or(help) }
-}
-
-/// Checks that the programs of all nodes and of the driver exist, and returns that of the first node.
-fn find_programs(spec: &TargetSpec, description: &Description) -> Result<PathBuf, Diagnostic> {
-    let find = |line: &str| -> Result<PathBuf, Diagnostic> {
-        let words = expand_early(line, spec).map_err(unusable)?;
-        find_program(&words[0]).map_err(|error| with_install_help(error, description))
-    };
-
-    let mut programs = Vec::new();
-    for line in description.node_commands() {
-        programs.push(find(line)?);
-    }
-    if let Some(line) = &description.client.driver {
-        find(line)?;
-    }
+/// Checks that the programs of all nodes exist, and returns the first node's.
+fn find_node_programs(
+    spec: &TargetSpec,
+    description: &Description,
+    programs: &Programs,
+) -> Result<PathBuf, Diagnostic> {
+    let found = description.node_commands().map(|line| find_first_word(line, spec, programs));
+    let found = found.collect::<Result<Vec<_>, _>>()?;
 
     // An external cluster has no program.
-    Ok(programs.into_iter().next().unwrap_or_default())
+    Ok(found.into_iter().next().unwrap_or_default())
+}
+
+/// Finds the program of a command line.
+fn find_first_word(
+    line: &str,
+    spec: &TargetSpec,
+    programs: &Programs,
+) -> Result<PathBuf, Diagnostic> {
+    let words = expand_early(line, spec).map_err(unusable)?;
+    programs.find(&words[0])
 }
 
 /// Runs `version` and returns the version number; it is empty if there is no such command.
-fn read_version(spec: &TargetSpec, description: &Description) -> Result<String, Diagnostic> {
+fn read_version(
+    spec: &TargetSpec,
+    description: &Description,
+    programs: &Programs,
+) -> Result<String, Diagnostic> {
     let Some(line) = &description.general.version else { return Ok(String::new()) };
-    let printed = run_early(line, spec, description)
-        .map_err(|why| with_install_help(unusable(why), description))?;
+    let printed = run_early(line, spec, description, programs)
+        .map_err(|why| programs.with_remedy(unusable(why)))?;
     Ok(version_in(&printed))
 }
 
 /// Runs `check` and returns its output; it is empty if there is no such command.
-fn run_check(spec: &TargetSpec, description: &Description) -> Result<Response, Diagnostic> {
+fn run_check(
+    spec: &TargetSpec,
+    description: &Description,
+    programs: &Programs,
+) -> Result<Response, Diagnostic> {
     let Some(line) = &description.general.check else { return Ok(Response::default()) };
-    match run_early(line, spec, description) {
+    match run_early(line, spec, description, programs) {
         Ok(printed) => Ok(Response::new(0, printed)),
         Err(why) => {
             Err(unusable(format!("the target `{}` refuses these settings: {why}", spec.kind)))
@@ -491,27 +510,33 @@ fn version_in(text: &str) -> String {
     line.split([' ', '\t', '=']).find(is_version).unwrap_or(line).to_string()
 }
 
-/// Runs the `check` command of a description, if it has one. If a setting comes from the
-/// environment, the check is left until the target is opened.
+/// Runs the `check` command of a description, if it has one. If a setting comes from the environment, or
+/// the store is not installed, the check is left until the target is opened.
 pub(crate) fn check(spec: &TargetSpec, description: &Description) -> Result<(), String> {
+    let Some(line) = &description.general.check else { return Ok(()) };
     let is_known = spec.all_settings().values().all(|value| template::names(value).is_empty());
-    match &description.general.check {
-        Some(line) if is_known => run_early(line, spec, description).map(drop),
+    match Programs::locate(spec, description) {
+        Ok(programs) if is_known => run_early(line, spec, description, &programs).map(drop),
         _ => Ok(()),
     }
 }
 
 /// Runs `version` or `check`, before any node exists, and returns its output. Here `{folder}` is a
 /// temporary directory with those `files` that have no placeholders.
-fn run_early(line: &str, spec: &TargetSpec, description: &Description) -> Result<String, String> {
+fn run_early(
+    line: &str,
+    spec: &TargetSpec,
+    description: &Description,
+    programs: &Programs,
+) -> Result<String, String> {
     if !template::names(line).contains(&"folder") {
-        return output(&expand_early(line, spec)?);
+        return programs.output(&expand_early(line, spec)?);
     }
 
     let directory = write_constant_files(description)
         .map_err(|error| format!("cannot write temporary files: {error}"))?;
     let line = line.replace("{folder}", &template::of_path(directory.path()));
-    output(&expand_early(&line, spec)?)
+    programs.output(&expand_early(&line, spec)?)
 }
 
 /// Expands a command line before any node exists, when only settings have values.

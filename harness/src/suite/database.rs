@@ -56,12 +56,17 @@ pub fn suite(test: &Test, kinds: &KnownTargets) -> Result<Suite, String> {
     super::parse("--url", &super::write(&suite, &[]), kinds).map_err(|error| error.to_string())
 }
 
+/// Returns a store's part of the description; `None` if the store cannot be tested by URL.
+pub(crate) fn description(store: &str) -> Option<Description> {
+    let (own, _) =
+        config::parse(FILE, embedded::file(store, FILE)?).expect("an embedded file is well-formed");
+    Some(own)
+}
+
 fn target(test: &Test) -> Result<Json, String> {
-    let text = embedded::file(&test.store, FILE).ok_or_else(|| {
+    let own = description(&test.store).ok_or_else(|| {
         format!("--url: expected one of {} before it, got \"{}\"", stores().join(", "), test.store)
     })?;
-    let (own, _) =
-        config::parse::<Description>(FILE, text).expect("an embedded file is well-formed");
     let driver = own.client.driver.as_deref().expect("a database has a driver");
 
     let mut target = to_json(&own);

@@ -419,20 +419,13 @@ pub fn named(name: &str) -> Option<(&'static str, &'static str)> {
     shipped().find(|(file, _)| file.strip_suffix(".yaml") == Some(name))
 }
 
-/// Returns the file names and texts of the suites that can be run by name.
+/// Returns the file names and texts of the suites that can be run by name: the built-in store's, such as
+/// `shards.yaml` and `faults/kill.yaml`, and then the real stores'.
 pub fn shipped() -> impl Iterator<Item = (&'static str, &'static str)> {
-    let of_the_built_in_store = [
-        builtin(),
-        ("multi-leader.yaml", include_str!("../../../workloads/suites/multi-leader.yaml")),
-        ("leaderless.yaml", include_str!("../../../workloads/suites/leaderless.yaml")),
-        ("shards.yaml", include_str!("../../../workloads/suites/shards.yaml")),
-        ("seeded-bugs.yaml", include_str!("../../../workloads/suites/seeded-bugs.yaml")),
-        ("protections.yaml", include_str!("../../../workloads/suites/protections.yaml")),
-    ];
-    of_the_built_in_store.into_iter().chain(embedded::suites())
+    embedded::below("suites").chain(embedded::suites())
 }
 
 /// Returns the file name and the text of the default suite.
 pub fn builtin() -> (&'static str, &'static str) {
-    ("release.yaml", include_str!("../../../workloads/suites/release.yaml"))
+    named("release").expect("the default suite is embedded")
 }

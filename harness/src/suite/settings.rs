@@ -16,6 +16,7 @@ use super::validate::validate;
 use super::{Run, Suite, limits};
 use crate::config::{Problem, Step};
 use crate::store::KnownTargets;
+use crate::store::installed::{self, VERSION};
 use crate::store::loading::spec::TargetSpec;
 
 /// One argument of `--set`, written `NAME=VALUE`.
@@ -90,6 +91,30 @@ pub fn apply(
         *target = change.clone().over(target, kinds);
     }
     Ok((suite, alternatives))
+}
+
+/// Makes every target of a suite use one version of its store, for `NAME@VERSION`. Unlike with `--set`,
+/// canaries stay canaries.
+pub fn select_version(
+    suite: &mut Suite,
+    version: &str,
+    kinds: &KnownTargets,
+) -> Result<(), Diagnostic> {
+    let name = suite.suite.clone();
+    if installed::version_numbers(version).is_none() {
+        let message = format!("`{version}` is not a version number");
+        return Err(Diagnostic::new(message, format!("write only numbers, as in {name}@3.6.5")));
+    }
+
+    let of_runs = suite.runs.iter_mut().flat_map(|run| [&mut run.target, &mut run.control]);
+    for target in of_runs.chain([&mut suite.target]).flatten() {
+        if !target.kind_in(kinds).is_some_and(|kind| kind.general.set.contains_key(VERSION)) {
+            let message = format!("only one version of {} can be installed", target.kind);
+            return Err(Diagnostic::new(message, format!("write {name} without @{version}")));
+        }
+        target.settings.insert(VERSION.to_string(), version.to_string());
+    }
+    Ok(())
 }
 
 /// Returns the assignments as a change of a target. Its `nodes` is 0 if they do not change that.

@@ -416,6 +416,7 @@ async fn disk_faults_are_proven_and_lose_no_acknowledged_write() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[cfg_attr(not(long_tests), ignore = "long")]
 async fn no_op_disk_faults_have_no_effect() {
     for (fault, _, reason) in FAULTS {
         let store = StoreNode::start(false, true).await;
@@ -427,6 +428,7 @@ async fn no_op_disk_faults_have_no_effect() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[cfg_attr(not(long_tests), ignore = "long")]
 async fn without_a_file_layer_the_kernel_makes_writes_fail() {
     let fault = "disk-full: { node: n1, refuses: writes, at: 1s, for: 1s }";
     for (applies_changes, expected) in [

@@ -66,6 +66,7 @@ async fn network_faults_are_proven_by_the_traffic_counters() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[cfg_attr(not(long_tests), ignore = "long")]
 async fn no_op_network_faults_have_no_effect() {
     let cluster = SleepCluster::start(false).await;
     let clients = start_client(&cluster).await;
@@ -130,6 +131,7 @@ async fn a_cut_is_proven_by_the_packets_that_it_dropped() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[cfg_attr(not(long_tests), ignore = "long")]
 async fn client_traffic_does_not_prove_a_fault_between_nodes() {
     let cluster = SleepCluster::start(true).await;
     let clients = start_client(&cluster).await;

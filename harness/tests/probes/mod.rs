@@ -62,11 +62,13 @@ fn the_switch_behaves_like_a_bridge() {
 }
 
 #[test]
+#[cfg_attr(not(long_tests), ignore = "long")]
 fn the_proxies_behave_like_a_bridge_or_say_where_they_do_not() {
     succeeds(Command::new("python3").args(["compare.py", "proxies", SPLITBRAIN]));
 }
 
 #[test]
+#[cfg_attr(not(long_tests), ignore = "long")]
 fn hosts_behave_like_a_bridge_or_say_where_they_do_not() {
     let directory = tempfile::tempdir().unwrap();
     write_to(directory.path());

@@ -17,7 +17,7 @@ start() {
   cat server.pem server.key >"$dir/both.pem"
   (umask 077 && openssl rand -hex 32 >"$dir/members.key")
   # Only a replica set has transactions.
-  "$installed/mongodb/bin/mongod" --replSet rs --bind_ip 127.0.0.1 --port "$port" --dbpath "$dir/data" \
+  mongod --replSet rs --bind_ip 127.0.0.1 --port "$port" --dbpath "$dir/data" \
     --nounixsocket --wiredTigerCacheSizeGB 0.25 --oplogSize 64 --keyFile "$dir/members.key" \
     --tlsMode requireTLS --tlsCertificateKeyFile "$dir/both.pem" --tlsCAFile "$dir/ca.pem" \
     --tlsAllowConnectionsWithoutCertificates >"$dir/log" 2>&1 &

@@ -3,12 +3,12 @@
 store=mysql password_variable=MYSQL_PWD refusal='access denied'
 
 sql() {
-  env -u MYSQL_PWD "$installed/mysql/bin/mysql" --no-defaults -S "$dir/socket" -u root -N -B "$@"
+  env -u MYSQL_PWD mysql --no-defaults -S "$dir/socket" -u root -N -B "$@"
 }
 
 # Starts the server with an empty data directory. The arguments are more options for it.
 serve() {
-  local mysqld=("$installed/mysql/bin/mysqld" --no-defaults --user="$(id -un)" --datadir="$dir/data"
+  local mysqld=(mysqld --no-defaults --user="$(id -un)" --datadir="$dir/data"
     --innodb-redo-log-capacity=32M --auto-generate-certs=OFF)
   "${mysqld[@]}" --initialize-insecure >"$dir/init.log" 2>&1
   "${mysqld[@]}" --mysqlx=OFF --performance-schema=OFF "$@" >"$dir/log" 2>&1 &

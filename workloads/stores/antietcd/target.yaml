@@ -8,7 +8,7 @@ run: >-
   --cluster_key {cluster} --cluster {all.node}=http://{all.dial}
   --stale_read {stale-reads} --election_timeout 1000 --heartbeat_timeout 200 --leadership_timeout 600
 set: { stale-reads: 0 }
-install: "install it: npm install antietcd@1.3, and put node_modules/.bin on PATH"
+package: antietcd
 crash: ["Error: BUG:"]
 
 status: { POST: /v3/maintenance/status, body: {} }

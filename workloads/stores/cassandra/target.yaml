@@ -5,6 +5,7 @@ name: cassandra
 about: Cassandra; no leader, and any node coordinates a request
 leaders: none
 set:
+  version: { about: "an installed release other than the default; NAME@VERSION sets this" }
   reads: { default: one, values: [one, quorum, all], about: "the consistency level of reads" }
   writes: { default: one, values: [one, quorum, all], about: "the consistency level of writes" }
   lwt:
@@ -42,11 +43,11 @@ start-timeout: 180s
 convergence-timeout: 45s
 exits: [143]
 on-disk: { log: "commitlog/*.log", data: "data/splitbrain/*/*-Data.db" }
-version: java -cp {installed}/cassandra/lib/* org.apache.cassandra.tools.GetVersion
-install: "install it: scripts/install-targets.sh cassandra"
+version: java -cp {installed}/lib/* org.apache.cassandra.tools.GetVersion
+package: cassandra
 
 include: [start.sh, cassandra.yaml, jvm.options, logback.xml]
-vars: { DIR: "{folder}", DATA: "{data}", JARS: "{installed}/cassandra/lib", SYNC: "{sync}" }
+vars: { DIR: "{folder}", DATA: "{data}", JARS: "{installed}/lib", SYNC: "{sync}" }
 
 ready: { driver: status }
 after: [{ driver: prepare }]

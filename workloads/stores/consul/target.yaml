@@ -4,7 +4,8 @@
 name: consul
 about: Consul's key-value store and locks, replicated by Raft
 set:
-  program: { default: conda-forge, about: "the agent, such as `/usr/bin/consul`; `conda-forge` is the one from scripts/install-targets.sh" }
+  version: { about: "an installed release other than the default; NAME@VERSION sets this" }
+  program: { default: consul, about: "the agent, such as `/usr/bin/consul`" }
   reads:
     default: default
     values: [default, consistent, stale]
@@ -19,11 +20,6 @@ set:
     values: [checked, ignored]
     about: "whether the resource behind a lock refuses a write with an old fencing token"
 run: "{program} agent -config-file {folder}/consul.hcl [-retry-join {others.gossip}]..."
-when:
-  program:
-    conda-forge:
-      run: "{installed}/consul/bin/consul agent -config-file {folder}/consul.hcl [-retry-join {others.gossip}]..."
-      version: "{installed}/consul/bin/consul version"
 ports: [gossip]
 links: namespaces
 include: [consul.hcl, probes.sh]
@@ -32,7 +28,7 @@ crash: ["panic:", "fatal error:"]
 on-disk: { log: raft/raft.db, snapshot: "raft/snapshots/*/state.bin" }
 version: "{program} version"
 console: curl http://{client}/v1/kv/?recurse
-install: "install it: scripts/install-targets.sh consul; or name your own with --set program=/usr/bin/consul"
+package: consul
 
 status: { GET: /v1/agent/self }
 role: /Stats/raft/state

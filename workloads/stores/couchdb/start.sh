@@ -2,4 +2,4 @@
 # Starts a server. The arguments are options for the Erlang VM.
 . "${0%/*}/vars.sh"
 mkdir -p "$DATA"
-exec "$PROGRAM" "$@"
+exec couchdb "$@"

@@ -3,6 +3,7 @@
 name: couchdb
 about: CouchDB servers that replicate from each other; every server takes writes
 set:
+  version: { about: "an installed release other than the default; NAME@VERSION sets this" }
   conflicts:
     default: ignore
     values: [ignore, resolve]
@@ -23,9 +24,9 @@ start-timeout: 150s
 convergence-timeout: 90s
 exits: [0]
 on-disk: { data: "shards/*/splitbrain.*.couch" }
-version: sh {folder}/version.sh {installed}/couchdb/bin/couchdb
+version: sh {folder}/version.sh
 console: curl -u splitbrain:{cluster.password} http://{client}/splitbrain/_all_docs
-install: "install it: scripts/install-targets.sh couchdb"
+package: couchdb
 
 ready: { GET: /_up }
 driver: splitbrain-couchdb --conflicts {conflicts}
@@ -42,7 +43,6 @@ files:
     [cluster]
     n = 1
 vars:
-  PROGRAM: "{installed}/couchdb/bin/couchdb"
   DATA: "{data}"
   NODES: "{nodes}"
   PASSWORD: "{cluster.password}"

@@ -1,3 +1,4 @@
 #!/bin/sh
-# Prints the version of the program $1, which has no option for that.
-cut -d ' ' -f 2 "$(dirname "$(readlink -f "$1")")/../releases/start_erl.data"
+# Prints the version of CouchDB, which has no option for that.
+server=$(command -v couchdb) || { echo "couchdb is not on PATH" >&2; exit 1; }
+cut -d ' ' -f 2 "$(dirname "$(readlink -f "$server")")/../releases/start_erl.data"

@@ -6,7 +6,7 @@ run: dqlite-demo --api {client} --db {peer} --dir {data} [--join {seed.peer}]
 links: namespaces
 one-by-one: true
 before: ["mkdir -p {data}"]
-install: "install it: scripts/install-targets.sh dqlite-demo"
+package: dqlite-demo
 ready: { GET: /none, ok: { text: no rows in result set } }
 http:
   read: { GET: "/{key}", absent: { text: no rows in result set } }

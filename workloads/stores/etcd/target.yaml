@@ -1,9 +1,10 @@
 # etcd 3.4 and later, through the JSON gateway of its v3 API. Sources: the API reference (`/v3/kv`,
 # `/v3/maintenance/status`) and `etcd --help`. A member advertises one address to all its peers.
 name: etcd
-about: etcd, through its v3 JSON gateway; the program etcd must be on PATH
+about: etcd, through its v3 JSON gateway
 set:
-  program: { default: etcd, about: "the server, such as `etcd-3.5`" }
+  version: { about: "an installed release other than the default; NAME@VERSION sets this" }
+  program: { default: etcd, about: "the server, such as `/opt/bin/etcd`" }
   options: { about: "more options for etcd, such as `--heartbeat-interval=50 --election-timeout=500`" }
   snapshot:
     default: caught-up
@@ -25,8 +26,7 @@ spare: >-
   --listen-client-urls http://{client} --advertise-client-urls http://{client}
   --initial-cluster-token {cluster} --initial-cluster-state existing --logger zap [{options}...]
 version: "{program} --version"
-install: >-
-  install it: scripts/install-targets.sh etcd (or etcd-3.5), or put etcd 3.4 or later on PATH
+package: etcd
 progress: true
 on-disk: { log: "member/wal/*.wal", data: member/snap/db, snapshot: "member/snap/*.snap" }
 # A leader keeps the 5000 entries before its snapshot in memory, but not across a restart.

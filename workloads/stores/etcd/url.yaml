@@ -2,4 +2,3 @@
 name: etcd
 driver: splitbrain-etcd
 # Every member takes writes, so roles do not matter.
-install: "build it: cargo install --path workloads/drivers --features etcd"

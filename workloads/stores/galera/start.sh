@@ -1,17 +1,20 @@
 #!/bin/sh
 # Starts a server. The arguments are options for mariadbd.
 if [ "$(id -u)" = 0 ]; then
-    exec setpriv --reuid=mysql --regid=mysql --init-groups --pdeathsig=KILL sh "$0" "$@"
+    exec setpriv --reuid=nobody --regid="$(id -g nobody)" --clear-groups --pdeathsig=KILL sh "$0" "$@"
 fi
 . "${0%/*}/vars.sh"
 cd "$DIR" || exit
+# The packages may have been unpacked anywhere.
+base=$(dirname "$(command -v mariadbd)")/..
+provider=--wsrep-provider=$base/lib/galera/libgalera_smm.so
 address=--wsrep-cluster-address=gcomm://$MEMBERS
 if [ -e data/grastate.dat ]; then
     # After a crash, only InnoDB knows the last committed position.
-    output=$(mariadbd --defaults-file="$DIR/my.cnf" "$address" --wsrep-recover --disable-log-error 2>&1)
+    output=$(mariadbd --defaults-file="$DIR/my.cnf" "$provider" "$address" --wsrep-recover --disable-log-error 2>&1)
     position=$(echo "$output" | sed -n 's/.*Recovered position: *//p')
     # A server that starts without its position can lose commits.
     [ -n "$position" ] || { echo "$output" >&2; exit 1; }
     set -- --wsrep-start-position="$position" "$@"
 fi
-exec mariadbd --defaults-file="$DIR/my.cnf" "$address" "$@"
+exec mariadbd --defaults-file="$DIR/my.cnf" "$provider" "$address" "$@"

@@ -32,7 +32,7 @@ start-timeout: 50s
 on-disk: { log: "ib_logfile*", data: "splitbrain/*.ibd", metadata: grastate.dat }
 version: mariadbd --version
 console: env MYSQL_PWD={cluster.password} mariadb -h {client.host} -P {client.port} -u splitbrain splitbrain
-install: "install it: scripts/install-targets.sh galera"
+package: galera
 
 ready: { driver: status }
 driver: splitbrain-mariadb --transaction-reads {transaction-reads}

@@ -5,11 +5,11 @@ set:
   snapshot-entries: { default: "8192", about: "the entries between two snapshots, and those that the log keeps before one" }
   heartbeat-fast-path: { default: "true", values: ["true", "false"], about: whether heartbeats are handled outside the main thread }
 run: >-
-  {installed}/hashicorp-raft/raft-kv --id {node} --client {client} --peer {peer} --data {data}
+  raft-kv --id {node} --client {client} --peer {peer} --data {data}
   --members {all.node}={all.advertised} --snapshot-entries {snapshot-entries}
   --heartbeat-fast-path={heartbeat-fast-path}
-version: "{installed}/hashicorp-raft/raft-kv --version"
-install: "install it: scripts/install-targets.sh hashicorp-raft"
+version: raft-kv --version
+package: hashicorp-raft
 progress: true
 on-disk: { log: raft.db, snapshot: "snapshots/*/state.bin", metadata: "snapshots/*/meta.json" }
 snapshots: { set: { snapshot-entries: "50" } }

@@ -7,6 +7,7 @@ kinds:
   - { name: broker }
   - { name: controller, nodes: 1, clients: false, data: false, ready: { log: Kafka Server started } }
 set:
+  version: { about: "an installed release other than the default; NAME@VERSION sets this" }
   acks: { default: all, values: [all, "1"], about: "acks: whether the leader waits for the in-sync replicas" }
   min-in-sync: { default: "1", about: "min.insync.replicas: with fewer in-sync replicas, `acks: all` is refused" }
   unclean-election:
@@ -27,12 +28,11 @@ before: ["sh {folder}/format.sh"]
 start-timeout: 120s
 exits: [143]
 on-disk: { log: "splitbrain-*/*.log", metadata: "__cluster_metadata-0/*.log" }
-version: sh -c "basename {installed}/kafka/lib/kafka_2.13-*.jar .jar | cut -d- -f2"
-check: ls {installed}/kafka/bootstrap.checkpoint
-install: "install it: scripts/install-targets.sh kafka"
+version: sh -c "basename {installed}/lib/kafka_2.13-*.jar .jar | cut -d- -f2"
+package: kafka
 
 include: [start.sh, format.sh, jvm.options, broker.properties, controller.properties]
-vars: { DIR: "{folder}", DATA: "{data}", KAFKA: "{installed}/kafka", ID: "{id}" }
+vars: { DIR: "{folder}", DATA: "{data}", KAFKA: "{installed}", ID: "{id}" }
 
 after: [{ driver: prepare }]
 status: { driver: status }

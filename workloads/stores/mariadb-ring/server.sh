@@ -3,10 +3,12 @@
 set -eu
 . "${0%/*}/vars.sh"
 if [ "$(id -u)" = 0 ]; then
-    chown -h mysql "$DIR/tables.sql" "$DIR"
-    exec setpriv --reuid=mysql --regid=mysql --init-groups --pdeathsig=KILL sh "$0" "$@"
+    chown -h nobody "$DIR/tables.sql" "$DIR"
+    exec setpriv --reuid=nobody --regid="$(id -g nobody)" --clear-groups --pdeathsig=KILL sh "$0" "$@"
 fi
 cd "$DIR"
+# The packages may have been unpacked anywhere.
+base=$(dirname "$(command -v mariadbd)")/..
 
 query() {
     printf '%s\n' "$1" | MYSQL_PWD=$PASSWORD mariadb --no-defaults --connect-timeout=2 -h "$HOST" -P "$PORT" -u operator
@@ -17,7 +19,7 @@ prepare)
     mkdir tmp
     if [ "$NODE" = n1 ]; then
         # A starting server deletes all temporary tables in TMPDIR, including those of other servers.
-        TMPDIR=$DIR/tmp mariadb-install-db --no-defaults --datadir="$DIR/new" --skip-test-db --innodb-log-file-size=16M
+        TMPDIR=$DIR/tmp mariadb-install-db --no-defaults --basedir="$base" --datadir="$DIR/new" --skip-test-db --innodb-log-file-size=16M
     fi
     cp -r "$FIRST_DIR/new" data
     case $PRIMARY_KEY in

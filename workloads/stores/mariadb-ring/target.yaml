@@ -27,7 +27,7 @@ convergence-timeout: 10s
 on-disk: { log: "ib_logfile*", data: "splitbrain/*.ibd", metadata: ibdata1 }
 version: mariadbd --version
 console: env MYSQL_PWD={cluster.password} mariadb -h {client.host} -P {client.port} -u splitbrain splitbrain
-install: "install it: scripts/install-targets.sh mariadb-ring"
+package: mariadb
 refuses:
   wipe: an operator would have to copy the data of another server
 

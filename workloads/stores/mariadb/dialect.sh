@@ -1,10 +1,12 @@
 # shellcheck shell=sh
 # The commands in which MariaDB differs from MySQL. Sourced by the other scripts, after vars.sh.
 if [ "$(id -u)" = 0 ]; then
-    chown -h mysql "$DIR/tables.sql" "$DIR"
-    exec setpriv --reuid=mysql --regid=mysql --init-groups --pdeathsig=KILL sh "$0" "$@"
+    chown -h nobody "$DIR/tables.sql" "$DIR"
+    exec setpriv --reuid=nobody --regid="$(id -g nobody)" --clear-groups --pdeathsig=KILL sh "$0" "$@"
 fi
 export MYSQL_PWD="$PASSWORD"
+# The packages may have been unpacked anywhere.
+base=$(dirname "$(command -v mariadbd)")/..
 
 # query HOST PORT STATEMENTS: prints the result without its header line.
 query() {
@@ -15,7 +17,7 @@ query() {
 initialize() {
     if [ "$NODE" = n1 ]; then
         # A starting server deletes all temporary tables in TMPDIR, including those of other servers.
-        TMPDIR=$DIR/tmp mariadb-install-db --no-defaults --datadir="$DIR/new" --skip-test-db
+        TMPDIR=$DIR/tmp mariadb-install-db --no-defaults --basedir="$base" --datadir="$DIR/new" --skip-test-db
     else
         cp -r "$FIRST_DIR/new" new
     fi

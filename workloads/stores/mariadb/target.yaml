@@ -22,7 +22,7 @@ before: ["sh {folder}/operator.sh prepare"]
 on-disk: { log: "ib_logfile*", data: "splitbrain/*.ibd", metadata: ibdata1 }
 version: mariadbd --version
 console: env MYSQL_PWD={cluster.password} mariadb -h {client.host} -P {client.port} -u splitbrain splitbrain
-install: "install it: scripts/install-targets.sh mariadb"
+package: mariadb
 
 status: { driver: status }
 role: /role

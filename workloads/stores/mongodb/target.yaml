@@ -4,9 +4,8 @@
 name: mongodb
 about: a MongoDB replica set; its members elect the primary
 set:
-  program:
-    default: conda-forge
-    about: "the server, such as `/usr/bin/mongod`; `conda-forge` and `conda-forge-4.2` are from scripts/install-targets.sh"
+  version: { about: "an installed release other than the default; NAME@VERSION sets this" }
+  program: { default: mongod, about: "the server, such as `/usr/bin/mongod`" }
   write-concern:
     default: default
     values: [default, majority, "1", "2", "3"]
@@ -41,7 +40,7 @@ start-timeout: 150s
 exits: [0]
 on-disk: { log: "journal/WiredTigerLog.*", data: "collection-*.wt", metadata: WiredTiger.wt }
 version: "{program} --version"
-install: "install it: scripts/install-targets.sh mongodb (or mongodb-4.2); or name your own with --set program=/usr/bin/mongod"
+package: mongodb
 
 # A server has no status before it is a member.
 ready: { log: "aiting for connections" }
@@ -76,13 +75,6 @@ conformance:
   - { nodes: 3, set: { write-concern: "3" }, loads: [set] }
 
 when:
-  program:
-    conda-forge:
-      vars: { PROGRAM: "{installed}/mongodb/bin/mongod" }
-      version: "{installed}/mongodb/bin/mongod --version"
-    conda-forge-4.2:
-      vars: { PROGRAM: "{installed}/mongodb-4.2/bin/mongod" }
-      version: "{installed}/mongodb-4.2/bin/mongod --version"
   read-preference:
     nearest: { routing: stay, redirect: driver }
 

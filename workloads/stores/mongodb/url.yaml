@@ -2,4 +2,3 @@
 name: mongodb
 driver: splitbrain-mongodb
 role: /role
-install: "build it: cargo install --path workloads/drivers --features mongodb"

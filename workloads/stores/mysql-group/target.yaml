@@ -26,7 +26,6 @@ check: null
 before: ["sh {folder}/member.sh prepare"]
 after: [{ command: "sh {folder}/member.sh formed" }]
 links: namespaces
-install: "install it: scripts/install-targets.sh mysql-group; or name your own with --set program=/usr/sbin/mysqld"
 
 epoch: /view
 seconds-behind: null

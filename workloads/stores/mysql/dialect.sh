@@ -21,8 +21,9 @@ initialize() {
         exit 1
         ;;
     esac
-    empty=$CACHE/$(echo "$version" | cksum | tr ' ' -)
-    mkdir -p "$CACHE"
+    cache=${XDG_CACHE_HOME:-$HOME/.cache}/splitbrain/mysql-empty-data
+    empty=$cache/$(echo "$version" | cksum | tr ' ' -)
+    mkdir -p "$cache"
     (
         flock 9
         [ ! -d "$empty" ] || exit 0
@@ -32,7 +33,7 @@ initialize() {
         # Otherwise all servers would have the same server_uuid.
         rm "$empty.new/auto.cnf"
         mv "$empty.new" "$empty"
-    ) 9>"$CACHE/lock"
+    ) 9>"$cache/lock"
     ln -s "$empty" new
 }
 

@@ -4,7 +4,8 @@ name: mysql
 like: mariadb
 about: MySQL with GTIDs and, if wanted, semi-synchronous replication; an operator promotes replicas
 set:
-  program: { default: conda-forge, about: "the server, such as `/usr/sbin/mysqld`; `conda-forge` is the one from scripts/install-targets.sh" }
+  version: { about: "an installed release other than the default; NAME@VERSION sets this" }
+  program: { default: mysqld, about: "the server, such as `/usr/sbin/mysqld`" }
   wait-point:
     default: AFTER_SYNC
     values: [AFTER_SYNC, AFTER_COMMIT]
@@ -28,8 +29,8 @@ set:
 start-timeout: 90s
 on-disk: { log: "#innodb_redo/#ib_redo*" }
 version: "{program} --version"
-console: env MYSQL_PWD={cluster.password} {installed}/mysql/bin/mysql -h {client.host} -P {client.port} -u splitbrain splitbrain
-install: "install it: scripts/install-targets.sh mysql; or name your own with --set program=/usr/sbin/mysqld"
+console: env MYSQL_PWD={cluster.password} mysql -h {client.host} -P {client.port} -u splitbrain splitbrain
+package: mysql
 
 committed: /applied
 backup: null
@@ -45,16 +46,11 @@ files: { backup.sh: null }
 vars:
   PROGRAM: "{program}"
   POSITION: "{position}"
-  CACHE: "{installed}/mysql-empty-data"
   FIRST_DIR: null
   BACKUP_OF: null
   REPLICA_HOST: null
   REPLICA_PORT: null
 
 when:
-  program:
-    conda-forge:
-      version: "{installed}/mysql/bin/mysqld --version"
-      vars: { PROGRAM: "{installed}/mysql/bin/mysqld" }
   # A replica that has skipped transactions would look behind forever, and its data would not be compared.
   position: { file-offset: { epoch: null, applied: null, committed: null } }

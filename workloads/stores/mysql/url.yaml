@@ -2,4 +2,3 @@
 name: mysql
 driver: splitbrain-mariadb
 role: /role
-install: "build it: cargo install --path workloads/drivers --features mariadb"

@@ -3,7 +3,8 @@
 name: nats
 about: a key-value bucket of NATS JetStream, replicated by Raft
 set:
-  program: { default: nats-server, about: "the server, such as `nats-2.10`" }
+  version: { about: "an installed release other than the default; NAME@VERSION sets this" }
+  program: { default: nats-server, about: "the server, such as `/opt/bin/nats-server`" }
   sync: { values: [always], about: "`always` syncs every write (sync_interval, since 2.10); the default is every 2 minutes" }
   reads: { default: any, values: [any, leader], about: "who answers reads; the client libraries make buckets with `any`" }
 run: >-
@@ -14,7 +15,7 @@ files: { sync.conf: "jetstream: { }" }
 when: { sync: { always: { files: { sync.conf: "jetstream: { sync_interval: always }" } } } }
 version: "{program} --version"
 on-disk: { log: "*/_js_/*.blk", data: "*/streams/*.blk", snapshot: "*/snapshots/*", metadata: "*/meta.inf" }
-install: "install it: scripts/install-targets.sh nats (or nats-2.10)"
+package: nats
 # If servers of version 2.10 start simultaneously, half of the clusters fail to place the bucket.
 one-by-one: true
 ready: { log: Server is ready }
@@ -27,8 +28,8 @@ driver: splitbrain-nats --reads {reads}
 can: [compare-and-set, delete]
 conformance:
   # The bucket has three replicas. Version 2.9 loses compare-and-sets itself (nats-compare-and-set).
-  - { nodes: 3, set: { program: nats-2.10, reads: leader }, loads: [compare-and-set, deletes] }
-  - { nodes: 3, set: { program: nats-2.10 }, consistency: read-committed, loads: [register] }
+  - { nodes: 3, set: { version: 2.10.27, reads: leader }, loads: [compare-and-set, deletes] }
+  - { nodes: 3, set: { version: 2.10.27 }, consistency: read-committed, loads: [register] }
 
 explore:
   set: { reads: leader }

@@ -1,6 +1,8 @@
 # An example of `services`: stateless nodes in front of one SeaweedFS.
 name: object-store
 about: stateless nodes that keep every value in SeaweedFS
+set:
+  version: { about: "an installed release other than the default; NAME@VERSION sets this" }
 services:
   objects:
     # `weed server` would connect its parts through Unix sockets in /tmp, where concurrent runs meet each other.
@@ -16,7 +18,8 @@ status: { GET: /ready }
 http:
   read: { GET: "/{cluster}-{key}", value: "" }
   write: { PUT: "/{cluster}-{key}", body: "{value}" }
-install: "install Python 3, and SeaweedFS from https://github.com/seaweedfs/seaweedfs/releases"
+version: weed version
+package: object-store
 include: [node.py]
 
 explore:

@@ -3,12 +3,14 @@
 set -eu
 . "${0%/*}/vars.sh"
 PATH=$PATH:/usr/sbin
+# The packages may have been unpacked anywhere.
+root=$(dirname "$(command -v slapd)")/../..
 mkdir -p "$DATA/main" "$DATA/log"
 umask 077
 {
     cat <<END
-include /etc/ldap/schema/core.schema
-modulepath /usr/lib/ldap
+include "$root/etc/ldap/schema/core.schema"
+modulepath "$root/usr/lib/ldap"
 moduleload back_mdb
 moduleload syncprov
 moduleload accesslog

@@ -14,7 +14,7 @@ run: sh {folder}/start.sh
 before: ["sh {folder}/prepare.sh"]
 version: sh -c "PATH=$PATH:/usr/sbin; slapd -VV 2>&1 | grep -o 'slapd [0-9.]*'"
 console: ldapsearch -x -H ldap://{client} -D cn=admin,o=test -w {cluster.password} -b o=test
-install: "install it: scripts/install-targets.sh openldap"
+package: openldap
 
 include: [start.sh, prepare.sh]
 vars:

@@ -3,8 +3,8 @@
 . "${0%/*}/vars.sh"
 # PostgreSQL refuses to run as root.
 if [ "$(id -u)" = 0 ]; then
-    chown -h postgres "$DIR/patroni.yml" "$DIR"
-    exec setpriv --reuid=postgres --regid=postgres --init-groups --pdeathsig=KILL sh "$0"
+    chown -h nobody "$DIR/patroni.yml" "$DIR"
+    exec setpriv --reuid=nobody --regid="$(id -g nobody)" --clear-groups --pdeathsig=KILL sh "$0"
 fi
 # The first node creates the cluster, and the others copy it.
 until [ "$NODE" = n1 ] || [ -e "$FIRST_DIR/data" ]; do

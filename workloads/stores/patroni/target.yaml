@@ -43,7 +43,7 @@ refuses:
   disk-slow: the agent starts PostgreSQL, and sidecars do not run on the file layer
 version: "{program} --version"
 console: env PGPASSWORD={cluster.password} psql -h {client.host} -p {client.port} -U postgres
-install: "install it: scripts/install-targets.sh patroni"
+package: patroni
 
 status: { driver: status }
 role: /role

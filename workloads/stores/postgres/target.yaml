@@ -4,6 +4,7 @@
 name: postgres
 about: PostgreSQL with streaming replication; an operator promotes standbys
 set:
+  version: { about: "an installed release other than the default; NAME@VERSION sets this" }
   synchronous:
     about: "synchronous_standby_names, such as `ANY 1 (n1, n2, n3)`; replication is asynchronous without it"
   commit:
@@ -50,7 +51,7 @@ exits-by-design: { disk-error: [SIGABRT] }
 on-disk: { log: "pg_wal/0*", data: "base/5/*", metadata: global/pg_control }
 version: sh {folder}/version.sh
 console: env PGPASSWORD={cluster.password} psql -h {client.host} -p {client.port} -U postgres
-install: "install it: scripts/install-targets.sh postgres"
+package: postgres
 
 status: { driver: status }
 role: /role

@@ -2,4 +2,3 @@
 name: postgres
 driver: splitbrain-postgres
 role: /role
-install: "build it: cargo install --path workloads/drivers --features postgres"

@@ -3,19 +3,12 @@
 name: pysyncobj
 about: a key-value store on the Raft library PySyncObj
 set:
-  release: { default: debian, values: [debian, "0.3.17"], about: "the version of the library; Debian 12 has 0.3.11" }
+  version: { about: "an installed release other than the default; NAME@VERSION sets this" }
   snapshot-entries: { default: "5000", about: the length of the log at which a node makes a snapshot }
 run: /usr/bin/python3 {folder}/server.py {client} {peer} {advertised} {others.advertised} {data} {snapshot-entries}
 include: [server.py]
 version: /usr/bin/python3 -c "import pysyncobj.version as v; print(v.VERSION)"
-when:
-  release:
-    "0.3.17":
-      env: { PYTHONPATH: "{installed}/pysyncobj-0.3.17" }
-      version: >-
-        /usr/bin/python3 -c "import runpy, sys; print(runpy.run_path(sys.argv[1])['VERSION'])"
-        {installed}/pysyncobj-0.3.17/pysyncobj/version.py
-install: "install it: scripts/install-targets.sh pysyncobj (or pysyncobj-0.3.17)"
+package: pysyncobj
 progress: true
 on-disk: { log: journal, snapshot: dump, metadata: journal.meta }
 snapshots: { set: { snapshot-entries: "50" } }

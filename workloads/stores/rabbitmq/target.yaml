@@ -4,6 +4,7 @@
 name: rabbitmq
 about: RabbitMQ with a quorum queue or a classic queue; clients publish with confirms
 set:
+  version: { about: "an installed release other than the default; NAME@VERSION sets this" }
   queue: { default: quorum, values: [quorum, classic], about: "the type of the queue; a classic queue is on one node" }
   messages: { default: persistent, values: [persistent, transient], about: "whether publishers ask for messages that survive a restart" }
 links: namespaces
@@ -31,7 +32,7 @@ start-timeout: 150s
 exits: [0]
 on-disk: { log: "*/quorum/*.wal", data: "*/quorum/*.segment", metadata: "*/quorum/*.dets" }
 version: sh {folder}/version.sh
-install: "install it: scripts/install-targets.sh rabbitmq"
+package: rabbitmq
 
 driver: splitbrain-rabbitmq --queue {queue} --messages {messages}
 can: [atomic-list, list-append]

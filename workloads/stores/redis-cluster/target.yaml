@@ -4,6 +4,7 @@ name: redis-cluster
 about: Redis Cluster, three shards with a master and a replica each; acknowledged writes can be lost
 nodes: 6
 set:
+  version: { about: "an installed release other than the default; NAME@VERSION sets this" }
   program: { default: redis, about: "what stands before `-server` and `-cli`, such as `/opt/bin/redis`" }
   wait: { default: "0", values: ["0", "1"], about: "how many replicas must have a write before it counts (the command WAIT)" }
   options: { about: "more options for the servers, such as `--cluster-require-full-coverage no`" }
@@ -21,7 +22,7 @@ ready: { command: "sh {folder}/cluster.sh ping" }
 on-disk: { log: "*.incr.aof", snapshot: "*.rdb", metadata: nodes.conf }
 version: "{program}-server --version"
 console: "env REDISCLI_AUTH={cluster.password} {program}-cli -c -h {client.host} -p {client.port}"
-install: "install it: scripts/install-targets.sh redis-cluster"
+package: redis
 
 include: [cluster.sh, redis.conf]
 vars:

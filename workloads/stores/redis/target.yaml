@@ -3,6 +3,7 @@
 name: redis
 about: Redis with Sentinel, or Valkey; replication is asynchronous, so acknowledged writes can be lost
 set:
+  version: { about: "an installed release other than the default; NAME@VERSION sets this" }
   program: { default: redis, about: "what stands before `-server` and `-cli`, such as `valkey` or `/opt/bin/redis`" }
   wait: { default: "0", counts: others, about: "how many replicas must have a write before it counts (the command WAIT)" }
   options: { about: "more options for the servers, such as `--repl-timeout 5`" }
@@ -22,7 +23,7 @@ on-disk: { log: "*.incr.aof", snapshot: "*.rdb", metadata: "*.manifest" }
 snapshots: { set: { rewrite-size: 2kb } }
 version: "{program}-server --version"
 console: "env REDISCLI_AUTH={cluster.password} {program}-cli -h {client.host} -p {client.port}"
-install: "install it: scripts/install-targets.sh redis"
+package: redis
 
 backup: sh {folder}/backup.sh
 refuses:

@@ -2,4 +2,3 @@
 name: redis
 driver: splitbrain-redis
 role: /role
-install: "build it: cargo install --path workloads/drivers --features redis"

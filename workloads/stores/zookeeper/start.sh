@@ -5,6 +5,6 @@ set -eu
 mkdir -p "$DATA"
 echo "$ID" >"$DATA/myid"
 exec java -Xmx128m -XX:+UseSerialGC -XX:TieredStopAtLevel=1 -Djava.net.preferIPv4Stack=true "$@" \
-    -Dorg.slf4j.simpleLogger.showDateTime=true \
-    -cp /usr/share/java/zookeeper.jar:/usr/share/java/slf4j-simple.jar \
+    -Dslf4j.provider=org.slf4j.simple.SimpleServiceProvider -Dorg.slf4j.simpleLogger.showDateTime=true \
+    -cp "$JARS/*" \
     org.apache.zookeeper.server.quorum.QuorumPeerMain "$DIR/zoo.cfg"

@@ -1,9 +1,10 @@
-# ZooKeeper 3.8, with ticks of half a second. Sources: the administrator's guide
+# ZooKeeper 3.8 and later, with ticks of half a second. Sources: the administrator's guide
 # (https://zookeeper.apache.org/doc/r3.8.0/zookeeperAdmin.html) and experiments. A server advertises its
 # listen address, so each needs its own network namespace.
 name: zookeeper
 about: ZooKeeper, replicated by its protocol Zab
 set:
+  version: { about: "an installed release other than the default; NAME@VERSION sets this" }
   reads: { default: plain, values: [sync, plain], about: "whether clients send `sync` before each read" }
   options: { about: "more options for Java, such as `-Dzookeeper.forceSync=no`" }
   snapshot-count: { about: "the largest number of transactions between two snapshots (snapCount)" }
@@ -14,13 +15,12 @@ exits: [143]
 on-disk: { log: "version-2/log.*", snapshot: "version-2/snapshot.*", metadata: "version-2/*Epoch" }
 # A leader keeps the last 500 transactions in memory (commitLogCount).
 snapshots: { set: { snapshot-count: "80" }, behind: 600 }
-version: >-
-  java -cp /usr/share/java/zookeeper.jar org.apache.zookeeper.version.VersionInfoMain
-console: /usr/share/zookeeper/bin/zkCli.sh -server {client}
-install: "install it: scripts/install-targets.sh zookeeper"
+version: java -cp {installed}/lib/* org.apache.zookeeper.version.VersionInfoMain
+console: java -cp {installed}/lib/* org.apache.zookeeper.ZooKeeperMain -server {client}
+package: zookeeper
 
 include: [start.sh, zoo.cfg]
-vars: { DIR: "{folder}", DATA: "{data}", ID: "{id}" }
+vars: { DIR: "{folder}", DATA: "{data}", ID: "{id}", JARS: "{installed}/lib" }
 
 status: { driver: status }
 role: /role

@@ -10,6 +10,7 @@ use splitbrain_workloads::history::HistoryError;
 use splitbrain_workloads::import::{self, ParsedFile, ReadOptions};
 
 use crate::cli::Failure;
+use crate::config::embedded;
 use crate::results::compressed;
 use crate::results::directory::RunDirectory;
 
@@ -21,23 +22,29 @@ const JEPSEN_FILES: [&str; 3] = ["history.edn", "history.json", "history.txt"];
 /// A history file.
 pub(super) struct Source {
     path: PathBuf,
-    /// The content of a pipe, which can be read only once.
-    piped: Option<Vec<u8>>,
+    /// The content of an embedded example, or of a pipe, which can be read only once.
+    in_memory: Option<Vec<u8>>,
 }
 
 impl Source {
-    /// Opens a file, or the history in a directory.
+    /// Opens a file, the history in a directory, or else the example with this name.
     pub(super) fn open(path: &Path) -> Result<Source, Failure> {
         if path.is_dir() {
-            return Ok(Source { path: history_in(path)?, piped: None });
+            return Ok(Source { path: history_in(path)?, in_memory: None });
         }
 
-        let mut source = Source { path: path.to_path_buf(), piped: None };
+        if !path.exists()
+            && let Some(example) = embedded::text(&format!("examples/{}.edn", path.display()))
+        {
+            return Ok(Source { path: path.to_path_buf(), in_memory: Some(example.into()) });
+        }
+
+        let mut source = Source { path: path.to_path_buf(), in_memory: None };
         if path.metadata().is_ok_and(|metadata| metadata.file_type().is_fifo()) {
             let mut content = Vec::new();
             let read = compressed::open(path).and_then(|mut pipe| pipe.read_to_end(&mut content));
             read.map_err(|error| source.unreadable(&error))?;
-            source.piped = Some(content);
+            source.in_memory = Some(content);
         }
         Ok(source)
     }
@@ -56,7 +63,7 @@ impl Source {
     }
 
     fn input(&self) -> io::Result<Box<dyn BufRead + '_>> {
-        match &self.piped {
+        match &self.in_memory {
             Some(content) => Ok(Box::new(content.as_slice())),
             None => compressed::open(&self.path),
         }

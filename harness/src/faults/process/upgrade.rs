@@ -17,6 +17,7 @@ use crate::faults::{
     Action, ActivePeriod, ClusterView, Evidence, Fault, FaultContext, Feature, InRandomPlans,
     Needs, Problem, ResolvedFault, Resource, Selector, Skip,
 };
+use crate::store::installed::Package;
 use crate::store::program::find_program;
 use crate::testbed::{ExitStatus, NodeChange};
 use crate::testbed::{Program, Replacement};
@@ -34,7 +35,7 @@ const DOWNGRADE_MAX: Time = Time::from_secs(10);
 pub struct Upgrade {
     /// The nodes to upgrade.
     pub node: Selector,
-    /// The other program: a path, a name on `PATH`, or `copy` for a copy of the target's own.
+    /// The other program: a path, a name on `PATH`, an installed `NAME@VERSION`, or `copy` for a copy of the target's own.
     pub to: String,
     /// Whether the heal downgrades the nodes to the target's own program.
     #[serde(default = "yes")]
@@ -56,10 +57,16 @@ impl Upgrade {
         match self.to.as_str() {
             COPY => Replacement::Copy,
             path if Path::new(path).exists() => Replacement::File(PathBuf::from(path)),
-            // If no such file exists, search `PATH` and the directory of splitbrain.
-            name => Replacement::File(find_program(name).unwrap_or_else(|_| PathBuf::from(name))),
+            // The harness refuses a program that is missing before the run begins.
+            name => Replacement::File(find_by_name(name).unwrap_or_else(|| PathBuf::from(name))),
         }
     }
+}
+
+/// Finds the server of an installed `NAME@VERSION`, or a program on `PATH`.
+fn find_by_name(name: &str) -> Option<PathBuf> {
+    let package = Package::parse(name);
+    if package.version.is_some() { package.program() } else { find_program(name).ok() }
 }
 
 impl Fault for Upgrade {

@@ -355,7 +355,7 @@ mod tests {
                 took: Micros(number.into()),
                 version: "0.1.0".to_string(),
                 command: format!("splitbrain run --part {number}/{of} --seed 7"),
-                runs: plans(&part(number).select(&whole).unwrap()).iter().map(passed).collect(),
+                runs: plans(&part(number).select(&whole)).iter().map(passed).collect(),
                 part: Some(PartRecord { number, ..record.clone() }),
                 ..summary::empty(RunResult::Pass)
             };

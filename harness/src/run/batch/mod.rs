@@ -226,7 +226,13 @@ impl Batch<'_> {
         let runs = judge::with_controls(runs);
         let is_incomplete = runs.len() < planned;
 
-        let mut result = judge::worst(runs.iter().map(|run| run.result));
+        // An empty part has nothing left to do. `merge` checks that the parts together ran the whole suite.
+        let is_empty_part = part.is_some() && planned == 0;
+        let mut result = if is_empty_part {
+            RunResult::Pass
+        } else {
+            judge::worst(runs.iter().map(|run| run.result))
+        };
         if is_incomplete {
             // Missing runs prevent a pass, but do not mask a failure.
             result = result.max(RunResult::Undecided);
@@ -235,7 +241,11 @@ impl Batch<'_> {
         let code = ExitCode::from_result(result);
         let mut exit_reason = judge::exit_reason(code, &runs, planned);
         if let Some(PartRecord { number, of, .. }) = &part {
-            exit_reason.push_str(&format!("; this is only part {number}/{of} of the suite"));
+            exit_reason = if is_empty_part {
+                format!("part {number}/{of} is empty: the other parts have all runs of the suite")
+            } else {
+                format!("{exit_reason}; this is only part {number}/{of} of the suite")
+            };
         }
 
         SuiteRecord {

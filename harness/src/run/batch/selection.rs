@@ -53,22 +53,10 @@ impl Part {
     }
 
     /// Returns the suite with only this part's runs. Runs are dealt round-robin, because neighbors
-    /// often take similar time.
-    ///
-    /// Refuses an empty part: a machine that runs nothing would look like one that passed.
-    pub fn select(self, suite: &Suite) -> anyhow::Result<Suite> {
-        if suite.runs.len() < self.number {
-            let message = format!(
-                "part {self} is empty: expected at least {} runs, got {}",
-                self.number,
-                suite.runs.len()
-            );
-            let help = "use at most as many parts as there are runs";
-            return Err(usage(Diagnostic::new(message, help)));
-        }
-
+    /// often take similar time. A part is empty if the suite has fewer runs than the part's number.
+    pub fn select(self, suite: &Suite) -> Suite {
         let runs = suite.runs.iter().skip(self.number - 1).step_by(self.of).cloned().collect();
-        Ok(Suite { runs, ..suite.clone() })
+        Suite { runs, ..suite.clone() }
     }
 
     /// Returns the record that `merge` needs. `planned` are the runs of all parts.
@@ -166,21 +154,20 @@ pub(super) mod tests {
     fn the_parts_together_have_the_plans_of_the_whole_suite() {
         let whole = builtin();
         for of in 1..=whole.runs.len() {
-            let parts = (1..=of).map(|number| Part { number, of }.select(&whole).unwrap());
+            let parts = (1..=of).map(|number| Part { number, of }.select(&whole));
             let runs = Vec::from_iter(parts.flat_map(|part| plans(&part)).map(without_sharing));
             for run in plans(&whole).into_iter().map(without_sharing) {
                 assert!(runs.contains(&run), "{} of {of}", run.name);
             }
         }
-        let error = Part { number: 99, of: 99 }.select(&whole).unwrap_err();
-        assert!(error.to_string().contains("is empty"));
+        assert!(Part { number: 99, of: 99 }.select(&whole).runs.is_empty());
     }
 
     #[test]
     fn a_canary_keeps_its_control_and_fault_free_run() {
         let whole = builtin();
         let last = Part { number: whole.runs.len(), of: whole.runs.len() };
-        let runs = plans(&last.select(&whole).unwrap());
+        let runs = plans(&last.select(&whole));
         let names: Vec<&str> = runs.iter().map(|run| run.name.as_str()).collect();
         assert_eq!(names.len(), 3, "{names:?}");
         assert!(names[1].ends_with("-control") && names[2].ends_with("-fault-free"), "{names:?}");

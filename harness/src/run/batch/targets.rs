@@ -11,7 +11,9 @@ use super::{hosts, machine};
 use crate::faults::schedule::Schedule;
 use crate::faults::{AnyFault, Refusal};
 use crate::results::hash::hash;
+use crate::store::installed::Package;
 use crate::store::loading::spec::TargetSpec;
+use crate::store::programs::not_installed;
 use crate::store::{self, Target};
 use crate::suite::plan::PlannedRun;
 use crate::testbed::Replacement;
@@ -162,6 +164,13 @@ fn open_files_of(run: &PlannedRun, target: &Target) -> u64 {
 /// Checks that the program of an upgrade can be executed.
 fn check_executable(program: &Path) -> Result<(), Diagnostic> {
     use std::os::unix::fs::PermissionsExt;
+
+    let package = Package::parse(&program.to_string_lossy());
+    let is_package = package.version.is_some() && !package.name.contains('/');
+    if is_package && !program.exists() && package.find().is_none() {
+        return Err(not_installed(&package));
+    }
+
     let refusal = |why: String| Diagnostic {
         message: format!("cannot upgrade to {}: {why}", program.display()),
         help: "give the path of an executable file on this machine, or `copy`".to_string(),

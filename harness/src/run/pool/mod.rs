@@ -88,7 +88,7 @@ impl Pool {
     }
 
     /// Returns a worker for a command that starts its processes itself and uses no [`Queue`].
-    pub(super) fn worker(&self) -> &Arc<Processes> {
+    pub(crate) fn worker(&self) -> &Arc<Processes> {
         &self.workers[0]
     }
 

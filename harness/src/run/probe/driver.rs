@@ -6,7 +6,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use anyhow::Context as _;
-use splitbrain_workloads::operation::{Consistency, Key, NodeId, Op, Outcome, Value};
+use splitbrain_workloads::operation::{Consistency, Key, NodeId, Op, Outcome, Reply, Value};
 
 use crate::run::pool::Pool;
 use crate::run::preflight::trials::{Runner, TRIALS, Usage};
@@ -63,6 +63,55 @@ pub fn probe(
         let log = std::fs::read_to_string(directory.path().join("driver.log")).unwrap_or_default();
         Ok(checks.map_err(|problem| Defect { problem, log }))
     })?
+}
+
+/// Has a driver write a key and read it back, at one node after the other, until that works or `limit` has
+/// passed. The inner error describes the last attempt; the outer one means that the driver could not be tried.
+pub(super) async fn write_and_read(
+    pool: &Pool,
+    command: &[String],
+    nodes: &[SocketAddr],
+    limit: Duration,
+) -> anyhow::Result<Result<(), String>> {
+    let directory = tempfile::TempDir::with_prefix("splitbrain-driver-")
+        .context("cannot create a temporary directory")?;
+    let argv: Vec<String> = command.iter().map(|argument| absolute_if_file(argument)).collect();
+    let commands =
+        Commands::new(pool.worker().clone(), directory.path().into(), Default::default());
+    let driver = Driver::start(&commands, directory.path(), &argv).await?;
+
+    // The nodes may still be electing a leader, and only the leader may accept writes.
+    let deadline = Instant::now() + limit;
+    let mut result = Ok(());
+    for node in nodes.iter().cycle() {
+        result = write_and_read_once(&driver, *node).await;
+        if result.is_ok() || driver.fault().is_some() || Instant::now() >= deadline {
+            break;
+        }
+        tokio::time::sleep(Duration::from_millis(100)).await;
+    }
+
+    driver.stop().await;
+    let log = std::fs::read_to_string(directory.path().join("driver.log")).unwrap_or_default();
+    Ok(result.map_err(|problem| match log.lines().next_back() {
+        Some(line) => format!("{problem}\n  | {line}"),
+        None => problem,
+    }))
+}
+
+async fn write_and_read_once(driver: &Driver, node: SocketAddr) -> Result<(), String> {
+    const VALUE: i64 = 42;
+
+    let write = write("splitbrain", VALUE);
+    if !matches!(call(driver, node, &write).await?, Outcome::Ok(_)) {
+        return Err(format!("`{write}` did not succeed"));
+    }
+
+    let read = read("splitbrain");
+    match call(driver, node, &read).await? {
+        Outcome::Ok(Reply::Read(Some(Value(VALUE)))) => Ok(()),
+        _ => Err(format!("`{read}` did not return the {VALUE} that was written")),
+    }
 }
 
 /// Returns the absolute path if an argument names a file, and otherwise the argument itself.

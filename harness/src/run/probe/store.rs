@@ -1,20 +1,16 @@
-//! Completes the description of an HTTP store for `splitbrain init`: starts the store once, writes
+//! Completes the description of a store for `splitbrain init`: starts the store once, writes
 //! and reads a value, and searches the responses for the fields that the harness needs.
 
-use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use anyhow::Context as _;
 use serde_json::{Value as Json, json};
 use splitbrain_reports::record::Role;
 use splitbrain_workloads::seed::Seed;
-use tokio::sync::{oneshot, watch};
 
+use super::{cluster, driver};
 use crate::config::usage::usage;
-use crate::results::directory::SuiteDirectory;
-use crate::run::RunContext;
-use crate::run::batch::{Targets, listener};
-use crate::run::by_hand::interactive::{Endpoint, serve};
+use crate::run::by_hand::interactive::Endpoint;
 use crate::run::pool::Pool;
 use crate::store::client::exchange::send;
 use crate::store::client::http;
@@ -45,44 +41,21 @@ const STATUS_FIELDS: [(&str, &[&str]); 5] = [
 /// Each key of the description that was searched for, with its JSON pointer if it was found.
 pub type Pointers = Vec<(&'static str, Option<String>)>;
 
+/// What a probe has found out.
+#[derive(Default)]
+pub struct Findings {
+    /// The fields of HTTP responses that were searched for.
+    pub pointers: Pointers,
+    /// Why the target's driver could not write and read a key; `None` if it could, or if there is no driver.
+    pub driver_error: Option<String>,
+}
+
 /// Completes the description `target` for `splitbrain init`. Starts the store, finds out where its
 /// responses have the value that was read and the fields of the status, and adds these JSON pointers to
-/// `target`. Returns what was searched for and what was found.
-pub fn probe(pool: &Pool, target: &mut Json) -> anyhow::Result<Pointers> {
+/// `target`. If the target has a driver, tries that instead of HTTP reads.
+pub fn probe(pool: &Pool, target: &mut Json) -> anyhow::Result<Findings> {
     let plan = plan_without_faults(target)?;
-    let targets = Targets::open(std::slice::from_ref(&plan), 1)?;
-    let opened_target = &targets.get(&plan).target;
-    let mut directory = tempfile::TempDir::with_prefix("splitbrain-init-")
-        .context("cannot create a temporary directory")?;
-
-    let (stop, interrupt) = watch::channel(false);
-    let context = RunContext {
-        target: opened_target.clone(),
-        processes: pool.worker().clone(),
-        directory: SuiteDirectory::at(directory.path()).run("init"),
-        listener: listener(Arc::new(())),
-        interrupt,
-        prompt: None,
-    };
-
-    // The two futures run side by side. `cluster` sends its endpoints when it is ready, and serves until
-    // `inspection` stops it, which that does even after an error.
-    let (ready, endpoints) = oneshot::channel();
-    let cluster = serve(&plan, context, Box::new(|nodes| drop(ready.send(nodes.to_vec()))));
-    let inspection = async {
-        let pointers = match endpoints.await {
-            Ok(nodes) => inspect(target, &nodes).await,
-            Err(never_ready) => Err(never_ready.into()),
-        };
-        stop.send_replace(true);
-        pointers
-    };
-    let (served, pointers) = pool.block_on(async { tokio::join!(cluster, inspection) })?;
-
-    // Keep the directory if the store did not start, because the error refers to the logs in it.
-    directory.disable_cleanup(served.is_err());
-    served.context("the store did not start")?;
-    pointers
+    cluster::with_running(pool, &plan, async |_, nodes| inspect(pool, target, nodes).await)
 }
 
 /// Returns the first run of the [`first_suite`] for `target`.
@@ -94,20 +67,30 @@ fn plan_without_faults(target: &Json) -> anyhow::Result<PlannedRun> {
 }
 
 /// Searches the responses of the running `nodes` for pointers, and adds them to `target`.
-async fn inspect(target: &mut Json, nodes: &[Endpoint]) -> anyhow::Result<Pointers> {
+async fn inspect(pool: &Pool, target: &mut Json, nodes: &[Endpoint]) -> anyhow::Result<Findings> {
+    let mut findings = Findings::default();
     if target.get("like").is_some() {
-        return Ok(Pointers::new());
+        return Ok(findings);
     }
 
     let client = http::client(TIMEOUT, &Description::default())?;
     let leader = nodes.iter().find(|node| node.is_leader);
     let node = leader.or(nodes.first()).context("there is no node")?;
 
-    let mut pointers = inspect_reads(&client, node, target).await?;
-    if target["status"].is_object() {
-        pointers.extend(inspect_status(&client, node, nodes, target).await?);
+    match target["driver"].as_str() {
+        Some(line) => {
+            let command = shlex::split(line).context("the driver's command has an open quote")?;
+            let addresses: Vec<_> = nodes.iter().map(|node| node.address).collect();
+            let tried = driver::write_and_read(pool, &command, &addresses, READY_WITHIN).await?;
+            findings.driver_error = tried.err();
+        }
+        None => findings.pointers = inspect_reads(&client, node, target).await?,
     }
-    Ok(pointers)
+
+    if target["status"].is_object() {
+        findings.pointers.extend(inspect_status(&client, node, nodes, target).await?);
+    }
+    Ok(findings)
 }
 
 /// Finds out where a read has its value, and how it says that a key is absent.
@@ -270,15 +253,20 @@ pub fn first_suite(target: &Json) -> String {
              faults: [{{ partition: {{ isolate: {victim}, at: 2s, for: 12s }} }}]\n"
         )
     };
+    let advice = if target["driver"].is_string() {
+        "  # List here what the driver can do besides reads and writes, such as\n  \
+         # can: [compare-and-set]\n"
+    } else {
+        "  # List here what the store answers when it has certainly done nothing, such as\n  \
+         # fails: [{ status: 503, text: not leader }]\n"
+    };
     let consistency = if target["leaders"] == "many" { "consistency: eventual\n" } else { "" };
 
     format!(
         "# Written by `splitbrain init`. docs/reference/keys.md explains every key.\n\
          # `splitbrain schema --help` says how an editor completes and checks them.\n\
          suite: first\n\
-         target:\n{}  \
-         # List here what the store answers when it has certainly done nothing, such as\n  \
-         # fails: [{{ status: 503, text: not leader }}]\n\
+         target:\n{}{advice}\
          {consistency}defaults: {{ clients: 9, rate: 200, duration: 10s, timeout: 1s }}\n\
          runs:\n  \
          - name: nothing-breaks\n    \
@@ -292,7 +280,7 @@ pub fn first_suite(target: &Json) -> String {
 
 /// Returns the lines below `target:` in a suite. The values are written as JSON, which is valid YAML.
 fn target_as_yaml(target: &Json) -> String {
-    let keys = "like compose services client-port run nodes leaders status leader role epoch applied committed";
+    let keys = "like compose services client-port run driver nodes leaders status leader role epoch applied committed";
 
     let mut yaml = String::new();
     for key in keys.split(' ') {

@@ -43,7 +43,10 @@ pub struct General {
     pub convergence_timeout: Option<Time>,
     /// The command that prints the version, for the report.
     pub version: Option<String>,
-    /// Installation instructions, shown when the program is missing.
+    /// The name under which `splitbrain install` knows the store. The installed programs take precedence
+    /// over those on `PATH`, and the setting `version` selects among the installed versions.
+    pub package: Option<String>,
+    /// Installation instructions for a store without `package`, shown when its program is missing.
     pub install: Option<String>,
     /// A command that fails if the settings are invalid. It runs before the first run, and not in
     /// `validate`. It may print `{"progress": true}`, and `{"invariants": false}` if they do not hold

@@ -47,7 +47,10 @@ fn is_sent(key: &str) -> bool {
 /// placeholders that are allowed.
 pub(crate) fn scope(path: &[&str]) -> Scope {
     match path {
-        ["name" | "like" | "about" | "install" | "include" | "refuses" | "when", ..]
+        [
+            "name" | "like" | "about" | "package" | "install" | "include" | "refuses" | "when",
+            ..,
+        ]
         | ["conformance" | "copies" | "explore", ..]
         | ["set", _, "about"] => Scope::Prose,
         ["set", ..] => Scope::Setting,

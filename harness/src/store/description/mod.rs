@@ -52,8 +52,8 @@ pub use self::status::Status;
 use self::keys::Scope;
 use self::merge::merge;
 use self::unset::strip;
-use super::Sidecar;
 use super::template::{self, Values};
+use super::{Sidecar, installed};
 use crate::config::{self, DocumentError, from_json};
 
 /// The script that assigns [`Launch::vars`].
@@ -200,9 +200,12 @@ impl Description {
         template::names_in(&to_json(self)).into_iter().any(is_wanted)
     }
 
-    /// Returns whether a template or a patch depends on a setting.
+    /// Returns whether a template, a patch or the package depends on a setting.
     pub(crate) fn uses_setting(&self, setting: &str) -> bool {
-        self.general.when.contains_key(setting) || self.mentions(|name| name == setting)
+        let selects_package = setting == installed::VERSION && self.general.package.is_some();
+        selects_package
+            || self.general.when.contains_key(setting)
+            || self.mentions(|name| name == setting)
     }
 
     /// Returns whether a template gives this sidecar or service a listen address.

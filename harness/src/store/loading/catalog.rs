@@ -17,7 +17,7 @@ use crate::store::description::{Description, to_json};
 use crate::store::{KnownTargets, Target};
 
 /// The name of the built-in store.
-const BUILTIN: &str = "store";
+pub(crate) const BUILTIN: &str = "store";
 
 /// The directory of the built-in store. All other directories have the name of their store.
 const BUILTIN_DIRECTORY: &str = "builtin";
@@ -60,6 +60,12 @@ fn load(store: &str, text: &str) -> Result<Description, String> {
 
 fn embedded_file(store: &str, name: &str) -> Result<String, String> {
     embedded::file(store, name).map(String::from).ok_or(format!("there is no {store}/{name}"))
+}
+
+/// Returns the embedded descriptions, without the metadata of the built-in store.
+#[cfg(test)]
+pub(crate) fn embedded_targets() -> &'static KnownTargets {
+    &EMBEDDED
 }
 
 /// Prepares a suite's target for runs: finds its programs, and runs its `version` and `check`.

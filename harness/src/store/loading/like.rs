@@ -14,7 +14,7 @@ use crate::store::template;
 
 /// The keys that need local processes in addition to [`LOCAL_KEYS`], separated by spaces. Scripts, and
 /// requests that run them, expect the programs and the data on this machine.
-const MORE_LOCAL_KEYS: &str = "nodes kinds services env files vars before host version check install console \
+const MORE_LOCAL_KEYS: &str = "nodes kinds services env files vars before host version check package install console \
     backup on-disk snapshots members voters learners add promote-learner remove exits-when-removed rejoin-empty";
 
 /// An unresolved description and its position in a file.

@@ -2,6 +2,7 @@
 //!
 //! ```yaml
 //! target: store                                       # known by name
+//! target: kv@1.2                                      # short for { kv: { version: 1.2 } }
 //! target: { store: { nodes: 5, profile: async } }
 //! target: { kv.yaml: { bug: stale-reads } }           # described in a file beside the suite
 //! target: { run: "./kv --http {client}", http: ... }  # described here
@@ -19,6 +20,7 @@ use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use crate::config::Either;
 use crate::store::KnownTargets;
 use crate::store::description::{Description, to_json};
+use crate::store::installed::{Package, VERSION};
 
 /// A target as a suite specifies it: a description, a cluster size and settings.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -59,6 +61,25 @@ impl TargetSpec {
             set: BTreeMap::new(),
             own: None,
         }
+    }
+
+    /// Like [`TargetSpec::named`], but also accepts `NAME@VERSION`. A file name is never split.
+    pub fn named_with_version(text: &str) -> TargetSpec {
+        if text.contains('/') || text.ends_with(".yaml") || text.ends_with(".yml") {
+            return TargetSpec::named(text);
+        }
+
+        let Package { name, version } = Package::parse(text);
+        let settings = version.map(|version| (VERSION.to_string(), version)).into_iter().collect();
+        TargetSpec { settings, ..TargetSpec::named(name) }
+    }
+
+    /// Returns the `package` of this target's description, in the version that its settings select.
+    pub fn package(&self, description: &Description) -> Option<Package> {
+        // A saved plan has its settings as the defaults of its own description.
+        let default = description.general.set.get(VERSION).map(|setting| &setting.default);
+        let version = self.settings.get(VERSION).or(default).filter(|version| !version.is_empty());
+        Some(Package { name: description.general.package.clone()?, version: version.cloned() })
     }
 
     /// Converts an inline description. One with only `nodes` and `set` is an override of another
@@ -215,7 +236,7 @@ impl<'de> Visitor<'de> for TargetVisitor {
     fn visit_seq<A: SeqAccess<'de>>(self, mut passes: A) -> Result<TargetSpec, A::Error> {
         let target = match passes.next_element()? {
             Some(TargetForm::Name(kind)) => {
-                Some(TargetSpec { nodes: 0, ..TargetSpec::named(kind) })
+                Some(TargetSpec { nodes: 0, ..TargetSpec::named_with_version(&kind) })
             }
             Some(TargetForm::NameWithSettings) => {
                 passes.next_element()?.map(|NamedTarget(target)| target)

@@ -59,8 +59,11 @@ impl Cluster {
         let mut topology =
             addresses::assign(&target, &proxies, &directory, token, &placement).await?;
 
-        let commands =
-            Commands::new(reaper.clone(), directory.path().into(), topology.environment());
+        let commands = Commands::new(
+            reaper.clone(),
+            directory.path().into(),
+            target.command_environment(&topology),
+        );
         proxies.set_commands(commands.clone());
         topology.commands = Some(Arc::new(commands.clone()));
 

@@ -395,8 +395,11 @@ impl Agent {
         directory: &RunDirectory,
         proxies: &Proxies,
     ) -> anyhow::Result<LocalHost> {
-        let commands =
-            Commands::new(self.reaper.clone(), directory.path().into(), topology.environment());
+        let commands = Commands::new(
+            self.reaper.clone(),
+            directory.path().into(),
+            target.command_environment(&topology),
+        );
         proxies.set_commands(commands.clone());
         topology.commands = Some(Arc::new(commands.clone()));
         let topology = Arc::new(topology);

@@ -8,7 +8,6 @@ target:
   driver: splitbrain-etcd
   can: [lock, list-append, idempotency-key, local-read]
   conformance: [{ loads: [lock, append] }]
-  install: "install it: scripts/install-targets.sh etcd-locks"
 defaults: { clients: 18, rate: 100, duration: 10s, timeout: 1500ms }
 runs:
   - name: leader-killed

@@ -10,7 +10,6 @@ target:
   driver: splitbrain-etcd --tokens {tokens}
   can: [lock, fencing-token, local-read]
   conformance: [{ loads: [lock, fencing] }, { set: { tokens: ignored }, loads: [fencing] }]
-  install: "install it: scripts/install-targets.sh etcd-locks"
 defaults: { clients: 12, rate: 60, duration: 14s, timeout: 1500ms }
 runs:
   # Some holders sleep until their lease has expired, and then write anyway. Their tokens are refused.

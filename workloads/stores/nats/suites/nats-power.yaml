@@ -1,7 +1,7 @@
 # All NATS servers lose power at once. By default they sync every 2 minutes, so only data older than 30 s
 # survives, which the kernel has written back by itself. `sync: always` needs NATS 2.10 or later.
 suite: nats-power
-target: { nats: { program: nats-2.10, reads: leader } }
+target: { nats: { version: 2.10.27, reads: leader } }
 defaults: { clients: 9, rate: 50, duration: 46s, timeout: 1500ms }
 runs:
   - name: canary-power-lost

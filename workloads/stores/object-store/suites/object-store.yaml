@@ -1,6 +1,6 @@
 # Stateless nodes whose object store is cut off, slow or killed.
 #
-# It needs Python 3, and SeaweedFS as `weed` on PATH: https://github.com/seaweedfs/seaweedfs/releases
+# The nodes are written in Python 3, and the object store is SeaweedFS.
 suite: object-store
 target: object-store
 defaults: { clients: 6, rate: 60, duration: 10s, timeout: 1s }

@@ -4,7 +4,7 @@ target:
   name: valkey
   like: redis
   set: { program: { default: valkey } }
-  install: "install it: scripts/install-targets.sh valkey"
+  package: valkey
 defaults: { clients: 9, rate: 200, duration: 30s, timeout: 1s }
 runs:
   - name: canary-master-killed

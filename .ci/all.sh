@@ -1,0 +1,76 @@
+# shellcheck shell=bash disable=SC2154 # .ci/run and .ci/steps.sh set the variables.
+# The further steps of `.ci/run --all`, which sources this file.
+
+suites=("multi-leader --only all-to-all" "leaderless --only abd-is-linearizable" "shards --only bank-across-shards")
+alone=()
+conformance=()
+
+# Each line of a store's ci.txt is `NAME: ARGUMENTS`, for `splitbrain install NAME` and `splitbrain run
+# ARGUMENTS`. A line that ends in `# alone` is for a store that needs all processors, and would starve the
+# suites beside it. Arguments that begin with `driver conform` are a whole command.
+mapfile -t selection < <(cat workloads/stores/*/ci.txt)
+
+# Installs the stores, and sorts the lines of those that can run here into the three lists.
+select_suites() {
+  local stores store line suite
+  local -A absent=()
+  mapfile -t stores < <(printf '%s\n' "${selection[@]%%:*}" | sort -u)
+
+  printf '\n== installing %s\n' "${stores[*]}"
+  if ! "$SPLITBRAIN" install "${stores[@]}"; then
+    for store in "${stores[@]}"; do "$SPLITBRAIN" install "$store" || absent[$store]=1; done
+  fi
+
+  for line in "${selection[@]}"; do
+    store=${line%%:*} suite=${line#*: }
+    suite=${suite% # alone}
+    if [ -n "${absent[$store]:-}" ]; then
+      skip "$store" "it could not be installed for the suite $suite"
+    elif [[ $suite == 'driver conform '* ]]; then
+      conformance+=("$suite")
+    # Power cuts need FUSE, which some containers forbid.
+    elif "$SPLITBRAIN" validate "${suite%% *}" | grep -A 9 'cannot run on this machine'; then
+      skip "$store" "this machine cannot run the suite $suite; the reason is above"
+    elif [[ $line == *'# alone' ]]; then
+      alone+=("$suite")
+    else
+      suites+=("$suite")
+    fi
+  done
+}
+
+# The drivers and the benchmarks are workspaces of their own.
+lint_other_workspaces() {
+  local workspace
+  for workspace in workloads/drivers scripts/bench/checker scripts/bench/load; do
+    cargo clippy --target-dir target/lints --locked --manifest-path "$workspace/Cargo.toml" --all-features \
+      -- -D warnings || return
+  done
+}
+export -f lint_other_workspaces
+
+try_release() {
+  step "release archive" env PROFILE=dev scripts/release.sh "$out/packages"
+  if [ -z "${SPLITBRAIN_TEST_ENGINE:-}" ] || [ "$(id -u)" != 0 ] || ! provide kubectl kubernetes-client; then
+    skip image "it needs root, a Docker engine and kubectl"
+    return
+  fi
+  step "container image" scripts/dev/try-image.sh "$SPLITBRAIN_TEST_ENGINE" "$out"/packages/*.tar.gz
+}
+
+start "other lints" bash -c 'beside_step "$@"' - "long tests" bash -c lint_other_workspaces
+test_step "long tests" cargo test --workspace --locked --test harness -- --ignored --skip the_release_gate
+
+select_suites
+suites_step "conformance of the drivers" 3 "${conformance[@]}"
+suites_step "stores" 3 "${suites[@]}"
+suites_step "stores that run alone" 1 "${alone[@]}"
+collect "other lints"
+
+step "mutation matrix" scripts/dev/matrix.sh --covering --out "$out/matrix"
+step "all random cases" env SPLITBRAIN_LONG_TESTS=1 cargo test --workspace --locked --lib
+step "example of the library" cargo test --locked --quiet --target-dir target/turmoil \
+  --manifest-path workloads/examples/turmoil/Cargo.toml
+try_release
+
+summary+=("not run  the other runs of each store (splitbrain run NAME), and the other cells of the matrix")

@@ -1,0 +1,87 @@
+#!/usr/bin/env bash
+# The steps of the action in this directory: action.sh install | allow-namespaces | test
+# action.yml passes its inputs in environment variables. harness/tests/ci.rs runs this script.
+set -euo pipefail
+
+# Splits a line into the array `words`. Quotes work as in a shell, but nothing is expanded.
+split() {
+  local list=$RUNNER_TEMP/splitbrain-arguments
+  xargs --no-run-if-empty printf '%s\0' <<<"$1" >"$list"
+  mapfile -d '' words <"$list"
+}
+
+download_release() { # directory
+  local archive address=$GITHUB_SERVER_URL/$ACTION_REPOSITORY/releases/download/$ACTION_REF
+  archive=splitbrain-$(uname -m)-unknown-linux-gnu.tar.gz
+
+  mkdir -p "$1"
+  curl --silent --show-error --fail --location --retry 3 --output-dir "$1" --remote-name-all \
+    "$address/$archive" "$address/$archive.sha256"
+  (cd "$1" && sha256sum --check --quiet "$archive.sha256")
+  tar --extract --file "$1/$archive" --directory "$1" --strip-components=1
+}
+
+# The program always has the version of the action: a release for a version tag, and otherwise a build of the
+# sources that came with the action.
+install() {
+  local directory=$RUNNER_TEMP/splitbrain
+  if [ ! -x "$directory/bin/splitbrain" ]; then
+    case $ACTION_REF in
+      v[0-9]*) download_release "$directory" ;;
+      *) cargo install --locked --path "$GITHUB_ACTION_PATH/../../.." --root "$directory" ;;
+    esac
+    echo "$directory/bin" >>"$GITHUB_PATH"
+  fi
+
+  split "$STORES"
+  [ ${#words[@]} = 0 ] || "$directory/bin/splitbrain" install "${words[@]}"
+}
+
+# Ubuntu 24.04 forbids the user namespaces that the packet switch needs. Only a hosted runner, which is
+# discarded after the job, is ours to change.
+allow_namespaces() {
+  local setting=kernel.apparmor_restrict_unprivileged_userns
+  [ "${RUNNER_ENVIRONMENT:-}" = github-hosted ] || return 0
+  [ "$(sysctl --values "$setting" 2>/dev/null)" = 1 ] || return 0
+  sudo --non-interactive sysctl --write "$setting=0" ||
+    echo "::warning::Cannot allow user namespaces, so network faults will use proxies."
+}
+
+run_splitbrain() {
+  # A command that cannot start would leave the link to earlier results.
+  rm -f runs/latest
+  code=0
+  splitbrain "${words[@]}" || code=$?
+}
+
+summarize() {
+  if [ ! -e runs/latest ]; then
+    echo "Splitbrain exited with code $code, and left no results in \`runs/\`. The log says why."
+  elif [ "${words[0]}" = run ]; then
+    splitbrain report runs/latest --format markdown
+  else
+    printf '%s\n' '```text' "$(cat runs/latest/report.txt)" '```'
+  fi
+}
+
+test_store() {
+  split "$COMMAND"
+  run_splitbrain
+  # An undecided run has too little evidence, which a busy runner can cause. A failure is never repeated.
+  if [ "$code" = 3 ] && [ "${words[0]}" = run ]; then
+    echo "::warning::The result was undecided, so the suite runs once more."
+    run_splitbrain
+  fi
+
+  # An error in the summary must not replace the verdict.
+  summarize >>"$GITHUB_STEP_SUMMARY" || true
+  [ ! -e runs/latest ] || splitbrain report runs/latest --format github || true
+  exit "$code"
+}
+
+case $* in
+  install) install ;;
+  allow-namespaces) allow_namespaces ;;
+  test) test_store ;;
+  *) echo "usage: action.sh install | allow-namespaces | test" >&2 && exit 2 ;;
+esac

@@ -1,0 +1,38 @@
+name: Splitbrain
+description: Runs a Splitbrain suite or search, writes the job summary, and uploads the runs if it fails.
+inputs:
+  command:
+    description: The arguments of `splitbrain`, such as `run my-store.yaml` or `explore my-store.yaml --budget 10m`.
+    default: run
+  install:
+    description: The arguments of `splitbrain install`, such as `redis` or `etcd@3.6`.
+    default: ""
+  artifact:
+    description: The name of the artifact with the failed runs. It must differ between the jobs of a matrix.
+    default: splitbrain-runs
+runs:
+  using: composite
+  steps:
+    - name: Install Splitbrain
+      shell: bash
+      run: '"$GITHUB_ACTION_PATH/action.sh" install'
+      env:
+        # In `run`, these two contexts would describe the shell instead of this action.
+        ACTION_REPOSITORY: ${{ github.action_repository }}
+        ACTION_REF: ${{ github.action_ref }}
+        STORES: ${{ inputs.install }}
+    - name: Allow user namespaces
+      shell: bash
+      run: '"$GITHUB_ACTION_PATH/action.sh" allow-namespaces'
+    - name: Test the store
+      shell: bash
+      run: '"$GITHUB_ACTION_PATH/action.sh" test'
+      env:
+        COMMAND: ${{ inputs.command }}
+    - name: Upload the runs
+      if: failure()
+      uses: actions/upload-artifact@v4
+      with:
+        name: ${{ inputs.artifact }}
+        path: runs/
+        if-no-files-found: ignore

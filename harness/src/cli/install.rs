@@ -1,0 +1,153 @@
+//! `splitbrain install`: installs stores and their drivers, without root.
+
+use std::path::PathBuf;
+use std::time::Duration;
+
+use indicatif::{ProgressBar, ProgressStyle};
+use splitbrain_reports::Diagnostic;
+use splitbrain_reports::judge::ExitCode;
+
+use super::{CommandResult, Failure, eprint, print, progress, sources, with_notifying_pool};
+use crate::config::similar;
+use crate::config::usage::UsageError;
+use crate::install::{Installer, Interrupted, Plan, Scope, Step};
+use crate::run::pool::{Aborted, Pool};
+use crate::store::installed::Package;
+use crate::suite::Suite;
+use crate::{store, suite};
+
+#[derive(clap::Args)]
+#[command(after_help = "\
+Stores are unpacked into ~/.local/share/splitbrain, or into $XDG_DATA_HOME/splitbrain if that is set; for \
+root, into /usr/local/share/splitbrain. No service is started. To remove a store, delete its directory there.")]
+pub(super) struct Args {
+    /// Names from `splitbrain list suites`. NAME@VERSION installs another version beside the default;
+    /// NAME@3.6 is the newest 3.6.x
+    #[arg(value_name = "NAME", required = true)]
+    names: Vec<String>,
+    /// Print the steps, and change nothing
+    #[arg(long)]
+    dry_run: bool,
+    /// Install only the driver, for a store that you already have, or for `run --url`
+    #[arg(long)]
+    driver_only: bool,
+}
+
+pub(super) fn main(args: &Args) -> CommandResult {
+    let scope = if args.driver_only { Scope::DriverOnly } else { Scope::Everything };
+    let plan = Plan::new(&load_suites(&args.names)?, scope, &store::kinds()?)?;
+
+    if plan.steps.is_empty() {
+        print("nothing to install: no driver is missing\n");
+        return Ok(ExitCode::Pass);
+    }
+    if args.dry_run {
+        print(&describe(&plan));
+    }
+    if !plan.obstacles.is_empty() {
+        let errors: Vec<String> =
+            plan.obstacles.iter().map(|error| format!("error: {error}\n")).collect();
+        return Err(Failure::new(
+            ExitCode::Environment,
+            errors.concat() + "Nothing was installed.",
+        ));
+    }
+    if args.dry_run {
+        return Ok(ExitCode::Pass);
+    }
+
+    // The pool's own notice of a signal is about healing faults.
+    let code = with_notifying_pool(1, |_| {}, &|pool| install(&plan, pool))?;
+    if code == ExitCode::Pass && !args.driver_only {
+        print(&format!("next: splitbrain run {}\n", args.names[0]));
+    }
+    Ok(code)
+}
+
+/// Loads the shipped suites with these names. A suite knows which store and driver it needs.
+fn load_suites(names: &[String]) -> Result<Vec<Suite>, Failure> {
+    for name in names.iter().map(|given| Package::parse(given).name) {
+        if suite::named(&name).is_none() {
+            let known = suite::shipped().map(|(file, _)| file.trim_end_matches(".yaml"));
+            let help = similar(&name, known, "`splitbrain list suites` prints the names");
+            let message = format!("unknown store `{name}`");
+            return Err(Failure::usage(Diagnostic::new(message, help.unwrap_or_default())));
+        }
+    }
+
+    let paths: Vec<PathBuf> = names.iter().map(PathBuf::from).collect();
+    Ok(sources::load(&paths)?.into_iter().map(|loaded| loaded.suite).collect())
+}
+
+/// Returns the output of `--dry-run`.
+fn describe(plan: &Plan) -> String {
+    let mut text = format!("would install into {}\n", plan.directory.display());
+    for (number, step) in (1..).zip(&plan.steps) {
+        text += &format!("{}\n", title(number, step, plan));
+    }
+    text
+}
+
+fn title(number: usize, step: &Step, plan: &Plan) -> String {
+    format!("[{number}/{}] {step}", plan.steps.len())
+}
+
+/// Executes the steps in order, and stops at the first that fails.
+fn install(plan: &Plan, pool: &Pool) -> CommandResult {
+    let spinner = spinner();
+    let show_output = |line: &str| spinner.set_message(line.trim_start().to_string());
+    let mut installer = Installer::new(pool, &plan.directory, &show_output)?;
+    let say = |line: String| spinner.suspend(|| print(&(line + "\n")));
+
+    say(format!("installing into {}", plan.directory.display()));
+    for (number, step) in (1..).zip(&plan.steps) {
+        let title = title(number, step, plan);
+        spinner.reset_elapsed();
+        spinner.set_message("");
+        say(title.clone());
+
+        match installer.execute(step) {
+            Ok(Some(store)) => say(format!("ok: {store} is installed and starts")),
+            Ok(None) => {}
+            Err(error) => {
+                spinner.finish_and_clear();
+                return Err(step_failure(&title, error));
+            }
+        }
+    }
+
+    spinner.finish_and_clear();
+    Ok(ExitCode::Pass)
+}
+
+/// Returns a line that shows the step's time and its newest output. It is hidden unless stderr is a terminal.
+fn spinner() -> ProgressBar {
+    if !progress::is_interactive() {
+        return ProgressBar::hidden();
+    }
+
+    let style =
+        ProgressStyle::with_template("      {elapsed} {wide_msg}").expect("a valid template");
+    let spinner = ProgressBar::new_spinner().with_style(style);
+    spinner.enable_steady_tick(Duration::from_millis(200));
+    spinner
+}
+
+/// Names the step in its error, and says how to continue.
+fn step_failure(title: &str, error: anyhow::Error) -> Failure {
+    if error.is::<UsageError>() {
+        return error.into();
+    }
+
+    if error.is::<Interrupted>() || error.is::<Aborted>() {
+        let message = format!("interrupted in step {title}");
+        eprint(&Diagnostic::new(message, "run the same command again to continue").to_string());
+        // The pool replaces this failure with the exit code of the signal.
+        return Failure::new(ExitCode::Interrupted, "");
+    }
+
+    let message = format!("step {title} failed: {error:#}");
+    let help =
+        "fix the cause and run the same command again; finished downloads and stores are kept";
+    Failure::error(ExitCode::Environment, Diagnostic::new(message, help))
+}

@@ -1,0 +1,50 @@
+//! Builds drivers from the sources that the program carries.
+
+use std::collections::BTreeSet;
+use std::fs;
+use std::path::Path;
+
+use anyhow::Context as _;
+
+use super::runner::{Invocation, Runner};
+use crate::config::embedded;
+use crate::store::installed::{self, DRIVER_PREFIX};
+
+/// Builds the drivers of the stores with these names, and puts them into the data directory `data`.
+pub(super) fn build(
+    stores: &BTreeSet<String>,
+    runner: &Runner<'_>,
+    data: &Path,
+) -> anyhow::Result<()> {
+    // The build directory stays, so that an interrupted build continues, and drivers share their libraries.
+    let sources = runner.cache().join("drivers");
+    embedded::unpack("drivers", &sources)
+        .with_context(|| format!("cannot write to {}", sources.display()))?;
+
+    let features = Vec::from_iter(stores.iter().map(String::as_str)).join(",");
+    let build = Invocation::new("cargo", &sources).env("CARGO_INCREMENTAL", "0");
+    runner.run(build.args([
+        "build",
+        "--locked",
+        "--target-dir",
+        "target",
+        "--features",
+        &features,
+    ]))?;
+
+    let directory = installed::drivers_in(data);
+    for store in stores {
+        let program = format!("{DRIVER_PREFIX}{store}");
+        copy_whole(&sources.join("target/debug").join(&program), &directory.join(&program))
+            .with_context(|| format!("cannot copy {program} to {}", directory.display()))?;
+    }
+    Ok(())
+}
+
+/// Copies a file, which gets its name only when it is complete.
+fn copy_whole(from: &Path, to: &Path) -> std::io::Result<()> {
+    let partial = to.with_extension("partial");
+    fs::create_dir_all(to.parent().expect("the path has a file name"))?;
+    fs::copy(from, &partial)?;
+    fs::rename(partial, to)
+}

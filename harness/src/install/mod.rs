@@ -1,0 +1,141 @@
+//! Installs stores and their drivers into the user's data directory, without root.
+//!
+//! A shipped suite names what it needs: the `package` and the `driver` of its targets. [`Plan::new`] turns
+//! that into [`Step`]s without changing anything, and an [`Installer`] executes them. The last step for each
+//! store starts it, and only then does the store count as installed
+//! (see [`installed`](crate::store::installed)).
+//!
+//! - `recipe` reads each store's `install.yaml`, which says where its programs come from.
+//! - `debian` and `registry` download them, and `unpack` puts a package together.
+//! - `drivers` builds the drivers from the embedded sources.
+//! - `tools` finds the package managers, and `runner` runs them under the reaper.
+
+mod debian;
+mod drivers;
+mod plan;
+mod recipe;
+mod registry;
+mod runner;
+mod tools;
+mod unpack;
+
+use std::fs::{self, File, TryLockError};
+use std::path::{Path, PathBuf};
+
+use anyhow::{Context as _, bail};
+use splitbrain_reports::Diagnostic;
+
+pub use self::plan::{Plan, Scope, Step};
+pub use self::runner::Interrupted;
+
+use self::runner::Runner;
+use crate::run::pool::Pool;
+use crate::run::probe::cluster;
+use crate::store::installed::Installation;
+use crate::suite::plan::PlannedRun;
+
+/// Executes the steps of a plan. When dropped, it removes the stores that have not been seen to start.
+pub struct Installer<'a> {
+    pool: &'a Pool,
+    runner: Runner<'a>,
+    data: PathBuf,
+    /// The stores that are unpacked, and wait for their check.
+    on_trial: Vec<Installation>,
+    _lock: File,
+}
+
+impl<'a> Installer<'a> {
+    /// Creates and locks the data directory. `on_output` gets the newest line that a running tool has printed.
+    ///
+    /// # Errors
+    ///
+    /// If the directory cannot be written, or another installation is using it.
+    pub fn new(
+        pool: &'a Pool,
+        data: &Path,
+        on_output: &'a dyn Fn(&str),
+    ) -> anyhow::Result<Installer<'a>> {
+        let lock = lock(data)?;
+        let runner = Runner::new(pool, data, on_output)?;
+        Ok(Installer { pool, runner, data: data.into(), on_trial: Vec::new(), _lock: lock })
+    }
+
+    /// Executes one step. Returns the store's name and version if the step has completed its installation.
+    ///
+    /// # Errors
+    ///
+    /// [`Interrupted`] after a signal, a usage error for an unknown version, or the reason why the step failed.
+    pub fn execute(&mut self, step: &Step) -> anyhow::Result<Option<String>> {
+        if self.pool.signals.is_interrupted() {
+            bail!(Interrupted);
+        }
+
+        match step {
+            Step::Tool(tool) => tool.install(&self.runner, &self.data)?,
+            Step::Drivers(names) => drivers::build(names, &self.runner, &self.data)?,
+            Step::Unpack(request) => {
+                if let Some(installation) = unpack::unpack(request, &self.runner, &self.data)? {
+                    installation.begin_trial();
+                    self.on_trial.push(installation);
+                }
+            }
+            Step::Check(run) => return self.check(run).map(Some),
+        }
+        Ok(None)
+    }
+
+    /// Starts and stops a cluster, and then commits the store that it ran.
+    fn check(&mut self, run: &PlannedRun) -> anyhow::Result<String> {
+        let started = cluster::with_running(self.pool, run, async |target, _| {
+            Ok(format!("{} {}", target.name(), target.version()).trim_end().to_string())
+        });
+        if self.pool.signals.is_interrupted() {
+            bail!(Interrupted);
+        }
+        let store = started?;
+
+        while let Some(installation) = self.on_trial.last() {
+            let directory = installation.directory.display();
+            installation.commit().with_context(|| format!("cannot write to {directory}"))?;
+            self.on_trial.pop();
+        }
+        Ok(store)
+    }
+}
+
+impl Drop for Installer<'_> {
+    fn drop(&mut self) {
+        // This only frees space: without its manifest, a directory is not an installation.
+        for installation in &self.on_trial {
+            fs::remove_dir_all(&installation.directory).ok();
+        }
+    }
+}
+
+/// Keeps a second installer from removing the files that this one is unpacking.
+fn lock(data: &Path) -> Result<File, Diagnostic> {
+    let unwritable = |error| {
+        let help = "set XDG_DATA_HOME to a directory that you can write to";
+        Diagnostic::new(format!("cannot write to {}: {error}", data.display()), help)
+    };
+    fs::create_dir_all(data).map_err(unwritable)?;
+    let file = File::create(data.join("lock")).map_err(unwritable)?;
+
+    match file.try_lock() {
+        Ok(()) => Ok(file),
+        Err(TryLockError::Error(error)) => Err(unwritable(error)),
+        Err(TryLockError::WouldBlock) => Err(Diagnostic::new(
+            format!("another `splitbrain install` is writing to {}", data.display()),
+            "wait until it has finished",
+        )),
+    }
+}
+
+/// Creates an empty directory, in place of what an earlier attempt has left there.
+fn create_empty(directory: &Path) -> anyhow::Result<()> {
+    if directory.exists() {
+        fs::remove_dir_all(directory)
+            .with_context(|| format!("cannot remove {}", directory.display()))?;
+    }
+    fs::create_dir_all(directory).with_context(|| format!("cannot create {}", directory.display()))
+}

@@ -1,0 +1,189 @@
+//! Decides which steps an installation needs. It changes nothing, and uses no network.
+
+use std::collections::BTreeSet;
+use std::fmt;
+use std::path::{Path, PathBuf};
+
+use splitbrain_reports::Diagnostic;
+use splitbrain_workloads::seed::Seed;
+
+use super::recipe;
+use super::tools::Tool;
+use super::unpack::Request;
+use crate::config::usage::usage;
+use crate::store::KnownTargets;
+use crate::store::description::Description;
+use crate::store::installed::{self, Package};
+use crate::store::program::find_program;
+use crate::suite::plan::{self, PlannedRun};
+use crate::suite::{Suite, database};
+
+/// How much of a store to install.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub enum Scope {
+    /// The store, and the drivers that its suite needs.
+    Everything,
+    /// Its drivers, including the one for `run --url`.
+    DriverOnly,
+}
+
+/// One step of an installation.
+pub enum Step {
+    /// Installs a missing tool from conda-forge.
+    Tool(Tool),
+    /// Builds the drivers of the stores with these names.
+    Drivers(BTreeSet<String>),
+    /// Downloads and unpacks a package.
+    Unpack(Box<Request>),
+    /// Starts the cluster of a run without faults.
+    Check(Box<PlannedRun>),
+}
+
+impl fmt::Display for Step {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Step::Tool(tool) => write!(f, "install {tool} from conda-forge"),
+            Step::Drivers(names) => {
+                let names = Vec::from_iter(names.iter().map(String::as_str));
+                let noun = if names.len() == 1 { "driver" } else { "drivers" };
+                write!(f, "build the {noun} for {} with Cargo", names.join(", "))
+            }
+            Step::Unpack(request) => request.fmt(f),
+            Step::Check(run) => {
+                let version = run.target.settings.get(installed::VERSION).cloned();
+                write!(
+                    f,
+                    "check that {} starts",
+                    Package { name: run.target.kind.clone(), version }
+                )
+            }
+        }
+    }
+}
+
+/// The steps that install what some suites need.
+pub struct Plan {
+    /// The data directory.
+    pub directory: PathBuf,
+    /// The steps, in order.
+    pub steps: Vec<Step>,
+    /// The tools that the steps need, but that are missing and cannot be installed.
+    pub obstacles: Vec<Diagnostic>,
+}
+
+impl Plan {
+    /// Plans to install what `suites` need and this machine lacks.
+    pub fn new(suites: &[Suite], scope: Scope, kinds: &KnownTargets) -> anyhow::Result<Plan> {
+        let directory = installed::data_directory()?;
+        let mut planner = Planner { data: &directory, kinds, needs: Needs::default() };
+        for suite in suites {
+            planner.add_suite(suite, scope)?;
+        }
+
+        let Needs { mut tools, drivers, store_steps, mut obstacles, .. } = planner.needs;
+        if !drivers.is_empty() {
+            tools.insert(Tool::Cargo);
+        }
+
+        let mut steps = Vec::new();
+        for tool in tools.into_iter().filter(|tool| !tool.is_present(&directory)) {
+            if tool.can_be_installed(&directory) {
+                steps.push(Step::Tool(tool));
+            } else {
+                obstacles.push(tool.missing());
+            }
+        }
+
+        // A recipe's script and the checks can need the drivers.
+        if !drivers.is_empty() {
+            steps.push(Step::Drivers(drivers));
+        }
+        steps.extend(store_steps);
+        Ok(Plan { directory, steps, obstacles })
+    }
+}
+
+/// What the suites so far need.
+#[derive(Default)]
+struct Needs {
+    tools: BTreeSet<Tool>,
+    /// The drivers that are missing, by the name of their store.
+    drivers: BTreeSet<String>,
+    /// The packages for which `store_steps` has a step.
+    packages: Vec<Package>,
+    store_steps: Vec<Step>,
+    obstacles: Vec<Diagnostic>,
+}
+
+struct Planner<'a> {
+    data: &'a Path,
+    kinds: &'a KnownTargets,
+    needs: Needs,
+}
+
+impl Planner<'_> {
+    fn add_suite(&mut self, suite: &Suite, scope: Scope) -> anyhow::Result<()> {
+        let runs = plan::expand(suite, self.kinds, Seed(1), None).map_err(usage)?;
+
+        // One run for each package is enough to see that it starts.
+        let mut seen = Vec::new();
+        for run in runs {
+            let description = run.target.kind_in(self.kinds).expect("the suite is valid").clone();
+            self.add_driver(&description);
+
+            let package = run.target.package(&description);
+            if scope == Scope::DriverOnly || seen.contains(&package) {
+                continue;
+            }
+            if let Some(package) = &package {
+                self.add_package(package)?;
+            }
+            seen.push(package);
+            self.needs
+                .store_steps
+                .push(Step::Check(Box::new(PlannedRun { faults: Vec::new(), ..run })));
+        }
+
+        if scope == Scope::DriverOnly
+            && let Some(by_url) = database::description(&suite.suite)
+        {
+            self.add_driver(&by_url);
+        }
+        Ok(())
+    }
+
+    /// Adds the description's driver if it is a shipped one, and missing.
+    fn add_driver(&mut self, description: &Description) {
+        let line = description.client.driver.as_deref().unwrap_or_default();
+        let program = line.split_whitespace().next().unwrap_or_default();
+        if let Some(store) = installed::shipped_driver(program)
+            && find_program(program).is_err()
+        {
+            self.needs.drivers.insert(store.to_string());
+        }
+    }
+
+    /// Adds the step that unpacks a package, unless it is installed or already planned.
+    fn add_package(&mut self, package: &Package) -> anyhow::Result<()> {
+        if package.find().is_some() || self.needs.packages.contains(package) {
+            return Ok(());
+        }
+        self.needs.packages.push(package.clone());
+
+        let recipes = recipe::all();
+        let Some(recipe) = recipes.get(&package.name) else {
+            let names = Vec::from_iter(recipes.keys().map(String::as_str)).join(", ");
+            let message = format!("there is no package `{}`", package.name);
+            return Err(usage(Diagnostic::new(message, format!("expected one of {names}"))));
+        };
+
+        match Request::new(package, recipe, self.data) {
+            Ok(request) => {
+                self.needs.tools.extend(request.tools());
+                self.needs.store_steps.push(Step::Unpack(Box::new(request)));
+            }
+            Err(obstacle) => self.needs.obstacles.push(obstacle),
+        }
+        Ok(())
+    }
+}

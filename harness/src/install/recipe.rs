@@ -1,0 +1,84 @@
+//! The recipes in each store's `install.yaml`, which say where the programs of a package come from.
+
+use std::collections::BTreeMap;
+
+use schemars::JsonSchema;
+use serde::Deserialize;
+
+use super::registry::Registry;
+use super::tools::Tool;
+use crate::config::{self, embedded};
+
+/// How to install one package. `install.yaml` maps package names to recipes.
+#[derive(Clone, Debug, Default, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields, default, rename_all = "kebab-case")]
+pub(super) struct Recipe {
+    /// The Debian packages of the default version.
+    pub(super) debian: Vec<String>,
+    /// Glob patterns for the program directories in those packages, besides the standard ones.
+    pub(super) debian_path: Vec<String>,
+    /// The source of `NAME@VERSION`, and of the default version where Debian's packages are not available.
+    pub(super) registry: Option<Registry>,
+    /// The default version in the registry; by default the newest.
+    pub(super) version: Option<String>,
+    /// The name of the server if it is a single program, for the fault `upgrade`.
+    pub(super) program: Option<String>,
+    /// The tools that `script` or the store's own scripts run.
+    pub(super) needs: Vec<Tool>,
+    /// A script that completes the installation. It runs in a copy of the store's directory, and its argument
+    /// is the directory of the installation.
+    pub(super) script: Option<String>,
+    /// The directory of `workloads/stores/` that has the recipe.
+    #[serde(skip)]
+    pub(super) store: &'static str,
+}
+
+/// Returns all recipes by package name.
+pub(super) fn all() -> BTreeMap<String, Recipe> {
+    let mut recipes = BTreeMap::new();
+    for (path, text) in embedded::below("stores") {
+        let Some(store) = path.strip_suffix("/install.yaml") else { continue };
+        let (of_store, _) = config::parse::<BTreeMap<String, Recipe>>(path, text)
+            .unwrap_or_else(|error| panic!("{error}"));
+
+        for (name, recipe) in of_store {
+            recipes.insert(name, Recipe { store, ..recipe });
+        }
+    }
+    recipes
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::store::installed::VERSION;
+    use crate::store::loading::catalog::embedded_targets;
+    use crate::suite;
+
+    #[test]
+    fn a_description_offers_versions_if_its_recipe_has_a_registry() {
+        let recipes = all();
+        let with_package = embedded_targets()
+            .iter()
+            .filter_map(|kind| Some((kind, kind.general.package.as_ref()?)));
+
+        let mut checked = 0;
+        for (description, package) in with_package {
+            let offers_versions = description.general.set.contains_key(VERSION);
+            assert_eq!(offers_versions, recipes[package].registry.is_some(), "{package}");
+            checked += 1;
+        }
+        assert!(checked > 20, "only {checked} descriptions have a package");
+    }
+
+    /// A "not installed" error tells the user to install the package by its name.
+    #[test]
+    fn every_package_has_a_suite_with_its_name() {
+        for (name, recipe) in all() {
+            assert!(suite::named(&name).is_some(), "{name}");
+            if let Some(script) = &recipe.script {
+                assert!(embedded::file(recipe.store, script).is_some(), "{name}: {script}");
+            }
+        }
+    }
+}

@@ -1,0 +1,193 @@
+//! Runs package managers and compilers under the reaper, so that none outlives an interrupted installation.
+
+use std::collections::BTreeMap;
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+use std::{env, fs};
+
+use anyhow::{Context as _, bail};
+
+use super::{create_empty, tools};
+use crate::run::pool::Pool;
+use crate::store::installed;
+use crate::testbed::host::ExitStatus;
+use crate::testbed::local::process::{Process, ProcessSpec, Purpose};
+
+/// How often the output of a running tool is shown.
+const POLL_INTERVAL: Duration = Duration::from_millis(100);
+
+/// The number of output lines that the error of a tool quotes.
+const QUOTED_LINES: usize = 20;
+
+/// The error with which a step ends after a signal.
+#[derive(Debug, thiserror::Error)]
+#[error("interrupted")]
+pub struct Interrupted;
+
+/// The error that a tool did not exit with 0. It quotes the end of the tool's output.
+#[derive(Debug, thiserror::Error)]
+#[error("{program} failed ({status}){quoted}")]
+pub(super) struct ToolFailure {
+    program: String,
+    status: ExitStatus,
+    quoted: String,
+}
+
+/// The command line of a tool, with its working directory and environment.
+pub(super) struct Invocation {
+    program: &'static str,
+    args: Vec<String>,
+    cwd: PathBuf,
+    env: BTreeMap<String, String>,
+}
+
+impl Invocation {
+    pub(super) fn new(program: &'static str, cwd: &Path) -> Invocation {
+        Invocation { program, args: Vec::new(), cwd: cwd.into(), env: BTreeMap::new() }
+    }
+
+    pub(super) fn arg(self, argument: impl ToString) -> Invocation {
+        self.args([argument])
+    }
+
+    pub(super) fn args(mut self, arguments: impl IntoIterator<Item = impl ToString>) -> Invocation {
+        self.args.extend(arguments.into_iter().map(|argument| argument.to_string()));
+        self
+    }
+
+    pub(super) fn path(self, path: &Path) -> Invocation {
+        self.arg(path.display())
+    }
+
+    pub(super) fn env(mut self, name: &str, value: &str) -> Invocation {
+        self.env.insert(name.into(), value.into());
+        self
+    }
+}
+
+/// Runs one tool at a time.
+pub(super) struct Runner<'a> {
+    pool: &'a Pool,
+    data: PathBuf,
+    cache: PathBuf,
+    on_output: &'a dyn Fn(&str),
+}
+
+impl<'a> Runner<'a> {
+    pub(super) fn new(
+        pool: &'a Pool,
+        data: &Path,
+        on_output: &'a dyn Fn(&str),
+    ) -> anyhow::Result<Runner<'a>> {
+        let cache = data.join("cache");
+        fs::create_dir_all(&cache).with_context(|| format!("cannot create {}", cache.display()))?;
+        Ok(Runner { pool, data: data.into(), cache, on_output })
+    }
+
+    /// Returns the directory for downloads and build products, which is safe to delete.
+    pub(super) fn cache(&self) -> &Path {
+        &self.cache
+    }
+
+    /// Returns an empty working directory. The next call empties it again.
+    pub(super) fn scratch(&self) -> anyhow::Result<PathBuf> {
+        let scratch = self.cache.join("scratch");
+        create_empty(&scratch)?;
+        Ok(scratch)
+    }
+
+    /// Runs a tool to its end. It has no time limit, because downloads can take any time.
+    pub(super) fn run(&self, invocation: Invocation) -> anyhow::Result<()> {
+        self.execute(invocation, &self.log())
+    }
+
+    /// Like [`Runner::run`], but returns the standard output.
+    pub(super) fn query(&self, invocation: Invocation) -> anyhow::Result<String> {
+        let stdout = self.cache.join("stdout");
+        self.execute(invocation, &stdout)?;
+        Ok(read_lossy(&stdout))
+    }
+
+    /// Returns the file with the output of the last tool.
+    fn log(&self) -> PathBuf {
+        self.cache.join("install.log")
+    }
+
+    fn execute(&self, invocation: Invocation, stdout: &Path) -> anyhow::Result<()> {
+        let Invocation { program, args, cwd, mut env } = invocation;
+        env.insert("PATH".into(), self.search_path()?);
+
+        let log = self.log();
+        for file in [&log, stdout] {
+            fs::write(file, "").with_context(|| format!("cannot write {}", file.display()))?;
+        }
+        let spec = ProcessSpec {
+            purpose: Purpose::Command,
+            program: program.into(),
+            args,
+            env,
+            cwd,
+            stdout: stdout.into(),
+            stderr: log.clone(),
+        };
+
+        let status = self.pool.block_on(async {
+            let process = self.pool.worker().spawn(spec).await?;
+            self.wait(&process).await
+        })??;
+        if status != ExitStatus::Code(0) {
+            bail!(ToolFailure {
+                program: program.into(),
+                status,
+                quoted: quote_end(&read_lossy(&log))
+            });
+        }
+        Ok(())
+    }
+
+    /// Waits for a tool while showing its output. Kills it if a signal arrives.
+    async fn wait(&self, process: &Process) -> anyhow::Result<ExitStatus> {
+        loop {
+            if self.pool.signals.is_interrupted() {
+                process.kill().await?;
+                bail!(Interrupted);
+            }
+            if let Some(status) = process.exit_status() {
+                return Ok(status);
+            }
+
+            if let Some(line) = lines(&read_lossy(&self.log())).next_back() {
+                (self.on_output)(line);
+            }
+            tokio::time::sleep(POLL_INTERVAL).await;
+        }
+    }
+
+    /// Returns the user's `PATH`, followed by the tools that we have installed, and by the drivers.
+    fn search_path(&self) -> anyhow::Result<String> {
+        let mut directories =
+            Vec::from_iter(env::split_paths(&env::var_os("PATH").unwrap_or_default()));
+        directories.extend(tools::own_directories(&self.data));
+        directories.extend(env::current_exe()?.parent().map(Path::to_path_buf));
+        directories.push(installed::drivers_in(&self.data));
+
+        let joined = env::join_paths(directories)
+            .with_context(|| format!("{} cannot be part of PATH", self.data.display()))?;
+        Ok(joined.to_string_lossy().into_owned())
+    }
+}
+
+fn read_lossy(file: &Path) -> String {
+    String::from_utf8_lossy(&fs::read(file).unwrap_or_default()).into_owned()
+}
+
+/// Returns the lines that are not blank. Progress meters end theirs with a carriage return.
+fn lines(output: &str) -> impl DoubleEndedIterator<Item = &str> {
+    output.split(['\n', '\r']).map(str::trim_end).filter(|line| !line.is_empty())
+}
+
+/// Returns the last lines of a tool's output, each on a new line behind a bar.
+fn quote_end(output: &str) -> String {
+    let last: Vec<&str> = lines(output).rev().take(QUOTED_LINES).collect();
+    last.iter().rev().map(|line| format!("\n  | {line}")).collect()
+}

@@ -1,0 +1,193 @@
+//! Puts one package together in its directory:
+//!
+//! ```text
+//! bin/       programs that were built
+//! conda/     a conda environment
+//! debian/    the files of Debian packages
+//! lib/       Java archives
+//! python/    Python packages
+//! ```
+
+use std::collections::BTreeMap;
+use std::path::{Path, PathBuf};
+use std::{fmt, fs};
+
+use anyhow::Context as _;
+use splitbrain_reports::Diagnostic;
+
+use super::recipe::Recipe;
+use super::registry::Registry;
+use super::runner::{Invocation, Runner};
+use super::tools::Tool;
+use super::{create_empty, debian};
+use crate::config::embedded;
+use crate::store::installed::{Installation, Manifest, Package};
+
+/// A package, with the source from which this machine can get it.
+pub struct Request {
+    package: Package,
+    recipe: Recipe,
+    source: Source,
+}
+
+enum Source {
+    Debian,
+    Registry(Registry),
+    /// The recipe's script does all the work.
+    Script,
+}
+
+impl Request {
+    /// Chooses the source. Debian's packages are the default, because they need no further tools.
+    pub(super) fn new(
+        package: &Package,
+        recipe: &Recipe,
+        data: &Path,
+    ) -> Result<Request, Diagnostic> {
+        let is_in_debian = !recipe.debian.is_empty();
+        let source = if is_in_debian && package.version.is_none() && Tool::AptGet.is_present(data) {
+            Source::Debian
+        } else if let Some(registry) = &recipe.registry {
+            Source::Registry(registry.clone())
+        } else if is_in_debian {
+            return Err(Diagnostic::new(
+                format!("{package} comes from Debian's packages, and this system has no apt-get"),
+                format!(
+                    "install your system's equivalents of {}, then run `splitbrain install {package} --driver-only`",
+                    recipe.debian.join(", ")
+                ),
+            ));
+        } else {
+            Source::Script
+        };
+        Ok(Request { package: package.clone(), recipe: recipe.clone(), source })
+    }
+
+    /// Returns the tools that the installation and the store need.
+    pub(super) fn tools(&self) -> Vec<Tool> {
+        let mut tools = self.recipe.needs.clone();
+        if let Source::Registry(registry) = &self.source {
+            tools.push(registry.tool());
+        }
+        tools
+    }
+}
+
+impl fmt::Display for Request {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let name = &self.package.name;
+        match &self.source {
+            Source::Debian => {
+                write!(f, "unpack the Debian packages {}", self.recipe.debian.join(", "))
+            }
+            Source::Script => write!(f, "build {name}"),
+            Source::Registry(registry) => {
+                match self.package.version.as_ref().or(self.recipe.version.as_ref()) {
+                    Some(version) => write!(f, "install {name} {version} from {registry}"),
+                    None => write!(f, "install the newest {name} from {registry}"),
+                }
+            }
+        }
+    }
+}
+
+/// Downloads and unpacks a package. The caller commits the installation once the store has started.
+/// Returns `None` if an earlier step has installed the same release under another spelling.
+pub(super) fn unpack(
+    request: &Request,
+    runner: &Runner<'_>,
+    data: &Path,
+) -> anyhow::Result<Option<Installation>> {
+    let Request { package, recipe, source } = request;
+
+    // The directory of `NAME@3.6` is named after the release that it got, such as `NAME@3.6.5`.
+    let release = match source {
+        Source::Registry(registry) => Some(choose_release(request, registry, runner)?),
+        Source::Debian | Source::Script => None,
+    };
+    let version = if package.version.is_some() { release.clone() } else { None };
+    let exact = Package { name: package.name.clone(), version };
+    if exact.find().is_some() {
+        return Ok(None);
+    }
+
+    // Conda environments contain their own path, so they cannot be assembled elsewhere and then moved.
+    let directory = exact.directory_in(data);
+    create_empty(&directory)?;
+    if let Err(error) = fill(request, release.as_deref(), &directory, runner) {
+        fs::remove_dir_all(&directory).ok();
+        return Err(error);
+    }
+
+    let search_paths = search_paths(recipe, &directory, data);
+    let manifest =
+        Manifest { format: Manifest::FORMAT, program: recipe.program.clone(), search_paths };
+    Ok(Some(Installation { directory, manifest }))
+}
+
+fn choose_release(
+    request: &Request,
+    registry: &Registry,
+    runner: &Runner<'_>,
+) -> anyhow::Result<String> {
+    match (&request.package.version, &request.recipe.version) {
+        (None, Some(default)) => Ok(default.clone()),
+        _ => registry.find_release(&request.package, runner),
+    }
+}
+
+/// Downloads the files into `directory`, and runs the recipe's script. A registry needs a `release`.
+fn fill(
+    request: &Request,
+    release: Option<&str>,
+    directory: &Path,
+    runner: &Runner<'_>,
+) -> anyhow::Result<()> {
+    let Request { package, recipe, source } = request;
+    match source {
+        Source::Debian => {
+            debian::unpack(&package.name, &recipe.debian, &directory.join("debian"), runner)?
+        }
+        Source::Registry(registry) => {
+            registry.download(release.expect("a release was chosen"), directory, runner)?;
+        }
+        Source::Script => {}
+    }
+
+    let Some(script) = &recipe.script else { return Ok(()) };
+    let scratch = runner.scratch()?;
+    embedded::unpack(&format!("stores/{}", recipe.store), &scratch)
+        .with_context(|| format!("cannot write to {}", scratch.display()))?;
+    runner.run(Invocation::new("bash", &scratch).arg(script).path(directory))?;
+    Ok(())
+}
+
+/// Returns the directories of an installation that belong in each search path.
+fn search_paths(recipe: &Recipe, directory: &Path, data: &Path) -> BTreeMap<String, Vec<PathBuf>> {
+    let of_recipe: Vec<String> =
+        recipe.debian_path.iter().map(|path| format!("debian/{path}")).collect();
+    let mut programs = matching(directory, &of_recipe);
+    programs.extend(matching(
+        directory,
+        &["bin", "conda/bin", "debian/usr/sbin", "debian/usr/bin", "debian/sbin", "debian/bin"],
+    ));
+    programs.extend(recipe.needs.iter().filter_map(|tool| tool.own_directory(data)));
+
+    let libraries = ["debian/usr/lib/*-linux-*", "debian/lib/*-linux-*", "debian/usr/lib"];
+    let modules = ["python", "debian/usr/lib/python3/dist-packages"];
+
+    let mut paths = BTreeMap::from([
+        ("PATH".to_string(), programs),
+        ("LD_LIBRARY_PATH".to_string(), matching(directory, &libraries)),
+        ("PYTHONPATH".to_string(), matching(directory, &modules)),
+    ]);
+    paths.retain(|_, directories| !directories.is_empty());
+    paths
+}
+
+/// Returns the existing paths below `directory` that match the glob patterns, in the order of the patterns.
+fn matching(directory: &Path, patterns: &[impl AsRef<str>]) -> Vec<PathBuf> {
+    let root = glob::Pattern::escape(&directory.to_string_lossy());
+    let expand = |pattern| glob::glob(&format!("{root}/{pattern}")).expect("the pattern is valid");
+    patterns.iter().flat_map(|pattern| expand(pattern.as_ref().to_string())).flatten().collect()
+}

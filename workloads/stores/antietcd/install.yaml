@@ -1,0 +1,3 @@
+antietcd:
+  needs: [npm]
+  script: install.sh

@@ -1,0 +1,2 @@
+dqlite-demo:
+  debian: [go-dqlite]

@@ -1,0 +1,3 @@
+hashicorp-raft:
+  needs: [go, curl]
+  script: install.sh

@@ -1,0 +1,3 @@
+mongodb:
+  registry: { conda: mongodb }
+  version: 8.3.7

@@ -1,0 +1,3 @@
+mysql:
+  registry: { conda: mysql }
+  version: 9.6.0

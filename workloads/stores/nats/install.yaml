@@ -1,0 +1,4 @@
+nats:
+  debian: [nats-server]
+  registry: { go: { nats-server: github.com/nats-io/nats-server/v2 } }
+  program: nats-server

@@ -1,0 +1,2 @@
+object-store:
+  registry: { conda: seaweedfs }

@@ -1,5 +1,0 @@
-# shellcheck shell=bash
-# Sourced by scripts/install-targets.sh.
-need slapd slapd
-need ldap-utils ldapsearch
-need_driver openldap

@@ -1,0 +1,2 @@
+openldap:
+  debian: [slapd, ldap-utils]

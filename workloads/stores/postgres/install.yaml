@@ -1,0 +1,4 @@
+postgres:
+  debian: [postgresql]
+  debian-path: [usr/lib/postgresql/*/bin]
+  registry: { conda: postgresql }

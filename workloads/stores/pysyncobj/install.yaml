@@ -1,0 +1,3 @@
+pysyncobj:
+  debian: [python3-pysyncobj]
+  registry: { pypi: pysyncobj }

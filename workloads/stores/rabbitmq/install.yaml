@@ -1,0 +1,3 @@
+rabbitmq:
+  registry: { conda: rabbitmq-server }
+  version: 4.2.5
