@@ -39,6 +39,17 @@ select_suites() {
   done
 }
 
+# Runs the unit tests of the crates that have random cases. Selecting these crates with `--package` would
+# change the features of their dependencies, and compile them again.
+try_all_random_cases() {
+  local programs program
+  mapfile -t programs < <(grep -F src/lib.rs "$SPLITBRAIN_CI_JOB/compilation.log" |
+    grep -oE 'target/debug/deps/(consistency_checker|splitbrain_node|splitbrain_workloads)-[0-9a-f]+')
+  [ "${#programs[@]}" = 3 ] || { echo "expected three test programs, got ${programs[*]}"; return 1; }
+
+  for program in "${programs[@]}"; do SPLITBRAIN_LONG_TESTS=1 "$program" --quiet || return; done
+}
+
 # The drivers and the benchmarks are workspaces of their own.
 lint_other_workspaces() {
   local workspace
@@ -47,7 +58,7 @@ lint_other_workspaces() {
       -- -D warnings || return
   done
 }
-export -f lint_other_workspaces
+export -f try_all_random_cases lint_other_workspaces
 
 try_release() {
   step "release archive" env PROFILE=dev scripts/release.sh "$out/packages"
@@ -58,17 +69,21 @@ try_release() {
   step "container image" scripts/dev/try-image.sh "$SPLITBRAIN_TEST_ENGINE" "$out"/packages/*.tar.gz
 }
 
-start "other lints" bash -c 'beside_step "$@"' - "long tests" bash -c lint_other_workspaces
+# These two need only processor time, and the steps beside them mostly wait.
+start "other lints" bash -c 'beside_step "long tests" bash -c lint_other_workspaces'
+start "all random cases" bash -c 'beside_step "long tests" bash -c try_all_random_cases'
+
 test_step "long tests" cargo test --workspace --locked --test harness -- --ignored --skip the_release_gate
 
 select_suites
 suites_step "conformance of the drivers" 3 "${conformance[@]}"
 suites_step "stores" 3 "${suites[@]}"
 suites_step "stores that run alone" 1 "${alone[@]}"
-collect "other lints"
-
 step "mutation matrix" scripts/dev/matrix.sh --covering --out "$out/matrix"
-step "all random cases" env SPLITBRAIN_LONG_TESTS=1 cargo test --workspace --locked --lib
+
+collect "other lints"
+collect "all random cases"
+
 step "example of the library" cargo test --locked --quiet --target-dir target/turmoil \
   --manifest-path workloads/examples/turmoil/Cargo.toml
 try_release

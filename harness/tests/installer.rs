@@ -96,7 +96,10 @@ fn a_failed_step_is_named_with_its_output_and_the_next_call_repeats_it() {
     fs::write(home.path("build"), "echo connection timed out >&2; exit 7").unwrap();
 
     let error = home.run("install etcd@3.5", 4);
-    assert!(error.contains("step [1/2] install etcd 3.5 from its Go modules failed"), "{error}");
+    assert!(
+        error.contains("step [1/2] install etcd 3.5 from the Go module proxy failed"),
+        "{error}"
+    );
     assert!(error.contains("go failed (exit code 7)\n  | connection timed out"), "{error}");
     home.assert_not_installed("etcd@3.5");
 
@@ -104,7 +107,7 @@ fn a_failed_step_is_named_with_its_output_and_the_next_call_repeats_it() {
     let installed = home.run("install etcd@3.5", 0);
     assert!(installed.contains("ok: etcd 3.5.21 is installed and starts"), "{installed}");
 
-    let again = home.run("install --dry-run etcd@3.5.21", 0);
+    let again = home.run("install --dry-run etcd@3.5", 0);
     assert!(again.ends_with("\n[1/1] check that etcd@3.5.21 starts\n"), "{again}");
     let commands = home.run("cluster show etcd@3.5", 0);
     assert!(commands.contains("stores/etcd@3.5.21/bin/etcd --name n1"), "{commands}");
@@ -158,7 +161,7 @@ fn an_unknown_version_is_refused_with_those_that_exist() {
     assert!(error.contains("etcd 3.7 is not available"), "{error}");
     assert!(error.contains("3.6.0, 3.5.21\n"), "{error}");
 
-    assert!(home.run("install etcd@newest", 2).contains("`newest` is not a version number"));
+    assert!(home.run("install etcd@newest", 2).contains("expected a version number"));
     assert!(home.run("install galera@4", 2).contains("only one version of galera"));
 }
 
@@ -166,7 +169,7 @@ fn an_unknown_version_is_refused_with_those_that_exist() {
 fn a_dry_run_and_a_missing_tool_change_nothing() {
     let home = Home::new();
     let steps = home.run("install --dry-run etcd@3.6", 0);
-    assert!(steps.contains("[1/2] install etcd 3.6 from its Go modules"), "{steps}");
+    assert!(steps.contains("[1/2] install etcd 3.6 from the Go module proxy"), "{steps}");
 
     let mut without_tools = home.command("install valkey");
     let error = expect(without_tools.env("PATH", home.path("bin")).output().unwrap(), 4);

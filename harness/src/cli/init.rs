@@ -163,7 +163,10 @@ fn target_from_options(args: &Args) -> Result<Json, Failure> {
 
 /// Says what the probe has tested and found, and what to do next.
 fn describe_probe(target: &Json, findings: &Findings, args: &Args) -> String {
-    let started = format!("ok: {} nodes were started", target["nodes"]);
+    let started = match target["nodes"].as_u64() {
+        Some(1) => "ok: the node was started".to_string(),
+        _ => format!("ok: {} nodes were started", target["nodes"]),
+    };
     let mut text = match (target["like"].as_str(), &findings.driver_error) {
         (Some(like), _) => format!("{started}, and became ready as `{like}`\n"),
         (None, None) => format!("{started}, and a value that was written could be read\n"),

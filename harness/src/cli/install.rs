@@ -21,7 +21,7 @@ use crate::{store, suite};
 Stores are unpacked into ~/.local/share/splitbrain, or into $XDG_DATA_HOME/splitbrain if that is set; for \
 root, into /usr/local/share/splitbrain. No service is started. To remove a store, delete its directory there.")]
 pub(super) struct Args {
-    /// Names from `splitbrain list suites`. NAME@VERSION installs another version beside the default;
+    /// Names from `splitbrain list suites [STORE]`. NAME@VERSION installs another version beside the default;
     /// NAME@3.6 is the newest 3.6.x
     #[arg(value_name = "NAME", required = true)]
     names: Vec<String>,
@@ -70,7 +70,7 @@ fn load_suites(names: &[String]) -> Result<Vec<Suite>, Failure> {
         if suite::named(&name).is_none() {
             let known = suite::shipped().map(|(file, _)| file.trim_end_matches(".yaml"));
             let help = similar(&name, known, "`splitbrain list suites` prints the names");
-            let message = format!("unknown store `{name}`");
+            let message = format!("unknown store \"{name}\"");
             return Err(Failure::usage(Diagnostic::new(message, help.unwrap_or_default())));
         }
     }
@@ -100,6 +100,9 @@ fn install(plan: &Plan, pool: &Pool) -> CommandResult {
     let say = |line: String| spinner.suspend(|| print(&(line + "\n")));
 
     say(format!("installing into {}", plan.directory.display()));
+    if spinner.is_hidden() {
+        say(format!("the current step prints to {}", installer.log().display()));
+    }
     for (number, step) in (1..).zip(&plan.steps) {
         let title = title(number, step, plan);
         spinner.reset_elapsed();

@@ -101,13 +101,18 @@ fn unfinished_runs(directory: &SuiteDirectory, summary: &SuiteRecord) -> Vec<Str
 
 /// Draws the timeline of the only run of `summary` as SVG.
 fn picture(directory: &SuiteDirectory, summary: &SuiteRecord) -> Result<String, Failure> {
-    let [run] = &summary.runs[..] else {
-        let example =
-            summary.runs.first().map(|run| format!("{}/{}", summary.directory, run.directory));
-        return Err(Failure::usage(Diagnostic::new(
-            format!("a picture shows one run, and this suite has {}", summary.runs.len()),
-            format!("give the directory of a run, such as {}", example.unwrap_or_default()),
-        )));
+    let run = match &summary.runs[..] {
+        [] => return Err(Failure::usage(format!("{} has no runs", summary.directory))),
+        [run] => run,
+        [first, ..] => {
+            return Err(Failure::usage(Diagnostic::new(
+                format!("a picture shows one run, and this suite has {}", summary.runs.len()),
+                format!(
+                    "give the directory of a run, such as {}/{}",
+                    summary.directory, first.directory
+                ),
+            )));
+        }
     };
 
     let detail = detail(directory, run).ok_or_else(|| {

@@ -60,6 +60,11 @@ impl<'a> Installer<'a> {
         Ok(Installer { pool, runner, data: data.into(), on_trial: Vec::new(), _lock: lock })
     }
 
+    /// Returns the file with the output of the running tool.
+    pub fn log(&self) -> PathBuf {
+        self.runner.log()
+    }
+
     /// Executes one step. Returns the store's name and version if the step has completed its installation.
     ///
     /// # Errors

@@ -13,7 +13,7 @@ use crate::config::{self, embedded};
 #[derive(Clone, Debug, Default, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields, default, rename_all = "kebab-case")]
 pub(super) struct Recipe {
-    /// The Debian packages of the default version.
+    /// The Debian packages of the default version: names, or APT patterns, which begin with `?`.
     pub(super) debian: Vec<String>,
     /// Glob patterns for the program directories in those packages, besides the standard ones.
     pub(super) debian_path: Vec<String>,

@@ -38,7 +38,7 @@ impl fmt::Display for Registry {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(match self {
             Registry::Conda(_) => "conda-forge",
-            Registry::Go(_) => "its Go modules",
+            Registry::Go(_) => "the Go module proxy",
             Registry::Maven(_) => "Maven Central",
             Registry::Pypi(_) => "PyPI",
         })

@@ -109,7 +109,7 @@ impl<'a> Runner<'a> {
     }
 
     /// Returns the file with the output of the last tool.
-    fn log(&self) -> PathBuf {
+    pub(super) fn log(&self) -> PathBuf {
         self.cache.join("install.log")
     }
 

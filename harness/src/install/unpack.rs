@@ -78,7 +78,9 @@ impl fmt::Display for Request {
         let name = &self.package.name;
         match &self.source {
             Source::Debian => {
-                write!(f, "unpack the Debian packages {}", self.recipe.debian.join(", "))
+                let listed = self.recipe.debian.iter().map(String::as_str);
+                let names: Vec<&str> = listed.filter(|name| !name.starts_with('?')).collect();
+                write!(f, "unpack Debian's {}", names.join(", "))
             }
             Source::Script => write!(f, "build {name}"),
             Source::Registry(registry) => {

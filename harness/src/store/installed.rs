@@ -64,6 +64,14 @@ impl Package {
         self.find()?.program()
     }
 
+    /// Returns the installed release that this version selects, such as `3.6.5` for `3.6`.
+    pub(crate) fn installed_release(&self) -> Option<String> {
+        let wanted = self.version.as_ref()?;
+        data_directories()
+            .iter()
+            .find_map(|data| newest_matching(wanted, &self.installed_versions_in(data)))
+    }
+
     fn find_in(&self, data: &Path) -> Option<Installation> {
         let Some(wanted) = &self.version else {
             return Installation::open(&self.directory_in(data));

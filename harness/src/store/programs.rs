@@ -109,7 +109,9 @@ impl Programs {
         match &self.remedy {
             Remedy::Install(package) if self.installation.is_none() => {
                 let Diagnostic { message, help } = not_installed(package);
-                Diagnostic::new(format!("{message}: {}", error.message), help)
+                // Of a stack trace, only the last line says what is missing.
+                let cause = error.message.lines().next_back().unwrap_or_default();
+                Diagnostic::new(format!("{message}: {cause}"), help)
             }
             Remedy::Instructions(instructions) => Diagnostic::new(error.message, instructions),
             Remedy::Install(_) | Remedy::Unknown => error,

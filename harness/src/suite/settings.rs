@@ -100,17 +100,16 @@ pub fn select_version(
     version: &str,
     kinds: &KnownTargets,
 ) -> Result<(), Diagnostic> {
-    let name = suite.suite.clone();
     if installed::version_numbers(version).is_none() {
-        let message = format!("`{version}` is not a version number");
-        return Err(Diagnostic::new(message, format!("write only numbers, as in {name}@3.6.5")));
+        let message = format!("expected a version number after `@`, got \"{version}\"");
+        return Err(Diagnostic::new(message, "write only numbers, as in @3.6.5"));
     }
 
     let of_runs = suite.runs.iter_mut().flat_map(|run| [&mut run.target, &mut run.control]);
     for target in of_runs.chain([&mut suite.target]).flatten() {
         if !target.kind_in(kinds).is_some_and(|kind| kind.general.set.contains_key(VERSION)) {
             let message = format!("only one version of {} can be installed", target.kind);
-            return Err(Diagnostic::new(message, format!("write {name} without @{version}")));
+            return Err(Diagnostic::new(message, format!("leave out @{version}")));
         }
         target.settings.insert(VERSION.to_string(), version.to_string());
     }

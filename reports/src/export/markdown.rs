@@ -23,6 +23,10 @@ pub fn write_suite(suite: &SuiteRecord, mut to: impl Write) -> io::Result<()> {
         writeln!(to, "Exit code {}: {}.\n", suite.exit_code, escaped(&suite.exit_reason))?;
     }
 
+    if suite.is_empty_part() {
+        return writeln!(to, "{}.", escaped(&suite.exit_reason));
+    }
+
     writeln!(to, "| run | target | faults | expected | found | control | result |")?;
     writeln!(to, "|---|---|---|---|---|---|---|")?;
     for run in &suite.runs {

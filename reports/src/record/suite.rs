@@ -58,6 +58,14 @@ pub struct SuiteRecord {
     pub exit_reason: String,
 }
 
+impl SuiteRecord {
+    /// Returns whether this is a part of a suite that had no runs to execute. It is done, but has tested
+    /// nothing.
+    pub fn is_empty_part(&self) -> bool {
+        self.part.is_some() && self.runs.is_empty() && self.planned.is_none()
+    }
+}
+
 /// One part of a split suite, and the values that must be equal for parts to be merged.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]

@@ -370,7 +370,7 @@ fn with_result(suite: &SuiteRecord, result: RunResult) -> Vec<&RunRecord> {
 /// Returns the sentences that explain the result of a suite, such as `1 of 4 runs failed.`
 fn sentences(suite: &SuiteRecord) -> Vec<String> {
     // An interrupted suite must not read as a pass, even if all its finished runs passed.
-    if words::was_stopped(suite) || suite.runs.is_empty() {
+    if words::was_stopped(suite) || suite.is_empty_part() {
         return vec![suite.exit_reason.clone()];
     }
 

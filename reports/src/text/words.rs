@@ -28,8 +28,7 @@ pub(crate) fn result(result: RunResult) -> &'static str {
 pub(crate) fn verdict_of_suite(suite: &SuiteRecord) -> &'static str {
     match suite.result {
         _ if was_stopped(suite) => "STOPPED",
-        // An empty part of a suite has tested nothing.
-        RunResult::Pass if suite.runs.is_empty() => "DONE",
+        _ if suite.is_empty_part() => "DONE",
         RunResult::Pass => "PASS",
         RunResult::Fail => "FAIL",
         other => result(other),

@@ -1,6 +1,6 @@
 # Three etcd pods in Kubernetes, with Chaos Mesh for the network.
 #
-# NEVER RUN AGAINST A REAL CLUSTER. Only `splitbrain validate` has seen this file, and the commands in
+# This has not run on a real cluster yet. Only `splitbrain validate` has seen this file, and the commands in
 # cluster.sh follow the manuals of kubectl and Chaos Mesh. Use a cluster that you may break.
 #
 # It expects the pods etcd-0, etcd-1 and etcd-2 of a StatefulSet with the label app=etcd, in the current

@@ -1,4 +1,4 @@
-# splitbrain run workloads/examples/sharded-store/suite.yaml
+# splitbrain run sharded-store/suite.yaml
 suite: sharded-store
 target: target.yaml
 defaults: { clients: 8, rate: 40, duration: 10s, timeout: 1s }

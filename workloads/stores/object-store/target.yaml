@@ -18,7 +18,7 @@ status: { GET: /ready }
 http:
   read: { GET: "/{cluster}-{key}", value: "" }
   write: { PUT: "/{cluster}-{key}", body: "{value}" }
-version: weed version
+version: sh -c "weed version | grep -oE '[0-9]+[.][0-9]+'"
 package: object-store
 include: [node.py]
 

@@ -130,6 +130,10 @@ pub(super) fn line(run: &RunRecord, name: &str, note: &str) -> String {
 /// Judges every run of a suite again, and prints for each how the result compares with the recorded one.
 pub(super) fn check_suite(suite: &SuiteDirectory, args: &Args) -> CommandResult {
     let summary = suite.read_summary()?;
+    if summary.is_empty_part() {
+        print(&format!("exit 0: {}\n", summary.exit_reason));
+        return Ok(ExitCode::Pass);
+    }
 
     let mut rejudged = Vec::new();
     let mut has_files = Vec::new();

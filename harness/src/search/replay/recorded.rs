@@ -104,6 +104,10 @@ fn select(suite: &SuiteDirectory, only: Option<&str>) -> anyhow::Result<RunRecor
         return Ok(run.clone());
     }
 
+    if runs.is_empty() {
+        return Err(usage(format!("{} has no runs", suite.path().display())));
+    }
+
     let problem = match only {
         Some(name) => format!("it has no run `{name}`"),
         None => "--only is missing".to_string(),

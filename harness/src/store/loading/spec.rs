@@ -159,12 +159,18 @@ impl TargetSpec {
         self.own.as_deref().or_else(|| kinds.get(&self.kind))
     }
 
-    /// Fills in the defaults of absent settings, so that equivalent targets compare equal.
+    /// Fills in the defaults of absent settings, and completes the version, so that equivalent targets compare equal.
     pub fn with_defaults(&self, kinds: &KnownTargets) -> TargetSpec {
         let mut full = self.clone();
         let settings = self.kind_in(kinds).into_iter().flat_map(|kind| &kind.general.set);
         for (name, setting) in settings.filter(|(_, setting)| !setting.default.is_empty()) {
             full.settings.entry(name.clone()).or_insert_with(|| setting.default.clone());
+        }
+
+        // A saved plan must replay with the same release, even after a newer one has been installed.
+        let package = self.kind_in(kinds).and_then(|kind| self.package(kind));
+        if let Some(release) = package.and_then(|package| package.installed_release()) {
+            full.settings.insert(VERSION.to_string(), release);
         }
         full
     }
