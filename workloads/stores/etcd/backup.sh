@@ -2,7 +2,6 @@
 # Takes a snapshot of one member, restores it to a separate cluster on Unix sockets, and prints its data.
 set -eu
 . "${0%/*}/vars.sh"
-export ETCDCTL_API=3
 mkdir "$DIR/backup"
 cd "$DIR/backup"
 {

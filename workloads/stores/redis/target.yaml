@@ -1,7 +1,7 @@
 # Redis 7 or Valkey, with Sentinel for failover. Sources: the manual (https://redis.io/docs: replication,
 # sentinel) and experiments. A replica advertises one address to all other nodes.
 name: redis
-about: Redis with Sentinel, or Valkey; replication is asynchronous, so acknowledged writes can be lost
+about: Redis with Sentinel; replication is asynchronous, so acknowledged writes can be lost
 set:
   version: { about: "an installed release other than the default; NAME@VERSION sets this" }
   program: { default: redis, about: "what stands before `-server` and `-cli`, such as `valkey` or `/opt/bin/redis`" }

@@ -1,10 +1,6 @@
 # Valkey with Sentinel. The suite `redis` explains these two runs.
 suite: valkey
-target:
-  name: valkey
-  like: redis
-  set: { program: { default: valkey } }
-  package: valkey
+target: valkey
 defaults: { clients: 9, rate: 200, duration: 30s, timeout: 1s }
 runs:
   - name: canary-master-killed

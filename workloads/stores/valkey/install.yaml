@@ -1,0 +1,4 @@
+valkey:
+  registry: { conda: valkey-server }
+  version: 9.1.0
+  program: valkey-server
