@@ -45,7 +45,8 @@ build_archive() {
   else
     env -u CARGO_BUILD_TARGET cargo run --quiet --locked -p splitbrain-harness --example pages -- "$tree/share"
   fi
-  install -m 644 LICENSE README.md CHANGELOG.md "$tree/"
+  # Error messages refer to the pages in docs/.
+  cp -r LICENSE README.md CHANGELOG.md docs "$tree/"
   tar -C "$staging" --owner=0 --group=0 -czf "$staging/$name.tar.gz" "$name"
 }
 

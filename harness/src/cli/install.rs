@@ -114,7 +114,7 @@ fn install(plan: &Plan, pool: &Pool) -> CommandResult {
             Ok(None) => {}
             Err(error) => {
                 spinner.finish_and_clear();
-                return Err(step_failure(&title, error));
+                return Err(step_failure(step, &title, error));
             }
         }
     }
@@ -137,7 +137,7 @@ fn spinner() -> ProgressBar {
 }
 
 /// Names the step in its error, and says how to continue.
-fn step_failure(title: &str, error: anyhow::Error) -> Failure {
+fn step_failure(step: &Step, title: &str, error: anyhow::Error) -> Failure {
     if error.is::<UsageError>() {
         return error.into();
     }
@@ -150,7 +150,10 @@ fn step_failure(title: &str, error: anyhow::Error) -> Failure {
     }
 
     let message = format!("step {title} failed: {error:#}");
-    let help =
-        "fix the cause and run the same command again; finished downloads and stores are kept";
+    let mut help =
+        "fix the cause and run the same command again; finished downloads are kept".to_string();
+    if matches!(step, Step::Check(_)) {
+        help += ". If the store was installed earlier, delete its directory in stores/ first";
+    }
     Failure::error(ExitCode::Environment, Diagnostic::new(message, help))
 }

@@ -34,13 +34,13 @@ use crate::run::probe::cluster;
 use crate::store::installed::Installation;
 use crate::suite::plan::PlannedRun;
 
-/// Executes the steps of a plan. When dropped, it removes the stores that have not been seen to start.
+/// Executes the steps of a plan. When dropped, it removes a store that has not passed its check.
 pub struct Installer<'a> {
     pool: &'a Pool,
     runner: Runner<'a>,
     data: PathBuf,
-    /// The stores that are unpacked, and wait for their check.
-    on_trial: Vec<Installation>,
+    /// The store that is unpacked, and waits for the check in the next step.
+    on_trial: Option<Installation>,
     _lock: File,
 }
 
@@ -57,7 +57,7 @@ impl<'a> Installer<'a> {
     ) -> anyhow::Result<Installer<'a>> {
         let lock = lock(data)?;
         let runner = Runner::new(pool, data, on_output)?;
-        Ok(Installer { pool, runner, data: data.into(), on_trial: Vec::new(), _lock: lock })
+        Ok(Installer { pool, runner, data: data.into(), on_trial: None, _lock: lock })
     }
 
     /// Returns the file with the output of the running tool.
@@ -79,9 +79,10 @@ impl<'a> Installer<'a> {
             Step::Tool(tool) => tool.install(&self.runner, &self.data)?,
             Step::Drivers(names) => drivers::build(names, &self.runner, &self.data)?,
             Step::Unpack(request) => {
-                if let Some(installation) = unpack::unpack(request, &self.runner, &self.data)? {
+                assert!(self.on_trial.is_none(), "a check follows each unpacked store");
+                self.on_trial = unpack::unpack(request, &self.runner, &self.data)?;
+                if let Some(installation) = &self.on_trial {
                     installation.begin_trial();
-                    self.on_trial.push(installation);
                 }
             }
             Step::Check(run) => return self.check(run).map(Some),
@@ -99,11 +100,11 @@ impl<'a> Installer<'a> {
         }
         let store = started?;
 
-        while let Some(installation) = self.on_trial.last() {
+        if let Some(installation) = &self.on_trial {
             let directory = installation.directory.display();
             installation.commit().with_context(|| format!("cannot write to {directory}"))?;
-            self.on_trial.pop();
         }
+        self.on_trial = None;
         Ok(store)
     }
 }
@@ -111,7 +112,7 @@ impl<'a> Installer<'a> {
 impl Drop for Installer<'_> {
     fn drop(&mut self) {
         // This only frees space: without its manifest, a directory is not an installation.
-        for installation in &self.on_trial {
+        if let Some(installation) = &self.on_trial {
             fs::remove_dir_all(&installation.directory).ok();
         }
     }

@@ -1,7 +1,8 @@
 #!/bin/sh
 # Starts a server. The arguments are options for mariadbd.
 if [ "$(id -u)" = 0 ]; then
-    exec setpriv --reuid=nobody --regid="$(id -g nobody)" --clear-groups --pdeathsig=KILL sh "$0" "$@"
+    user=$(id -un mysql 2>/dev/null || echo nobody)
+    exec setpriv --reuid="$user" --regid="$(id -g "$user")" --init-groups --pdeathsig=KILL sh "$0" "$@"
 fi
 . "${0%/*}/vars.sh"
 cd "$DIR" || exit

@@ -1,8 +1,9 @@
 # shellcheck shell=sh
 # The commands in which MariaDB differs from MySQL. Sourced by the other scripts, after vars.sh.
 if [ "$(id -u)" = 0 ]; then
-    chown -h nobody "$DIR/tables.sql" "$DIR"
-    exec setpriv --reuid=nobody --regid="$(id -g nobody)" --clear-groups --pdeathsig=KILL sh "$0" "$@"
+    user=$(id -un mysql 2>/dev/null || echo nobody)
+    chown -h "$user" "$DIR/tables.sql" "$DIR"
+    exec setpriv --reuid="$user" --regid="$(id -g "$user")" --init-groups --pdeathsig=KILL sh "$0" "$@"
 fi
 export MYSQL_PWD="$PASSWORD"
 # The packages may have been unpacked anywhere.

@@ -3,8 +3,9 @@
 . "${0%/*}/vars.sh"
 # PostgreSQL refuses to run as root.
 if [ "$(id -u)" = 0 ]; then
-    chown -h nobody "$DIR/patroni.yml" "$DIR"
-    exec setpriv --reuid=nobody --regid="$(id -g nobody)" --clear-groups --pdeathsig=KILL sh "$0"
+    user=$(id -un postgres 2>/dev/null || echo nobody)
+    chown -h "$user" "$DIR/patroni.yml" "$DIR"
+    exec setpriv --reuid="$user" --regid="$(id -g "$user")" --init-groups --pdeathsig=KILL sh "$0"
 fi
 # The first node creates the cluster, and the others copy it.
 until [ "$NODE" = n1 ] || [ -e "$FIRST_DIR/data" ]; do

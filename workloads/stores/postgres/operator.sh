@@ -6,8 +6,9 @@ set -eu
 PATH=$PATH:$(printf '%s\n' /usr/lib/postgresql/*/bin | sort -V | tail -n 1)
 # PostgreSQL refuses to run as root.
 if [ "$(id -u)" = 0 ]; then
-    chown nobody "$DIR"
-    exec setpriv --reuid=nobody --regid="$(id -g nobody)" --clear-groups --pdeathsig=KILL sh "$0" "$@"
+    user=$(id -un postgres 2>/dev/null || echo nobody)
+    chown "$user" "$DIR"
+    exec setpriv --reuid="$user" --regid="$(id -g "$user")" --init-groups --pdeathsig=KILL sh "$0" "$@"
 fi
 cd "$DIR"
 export PGCONNECT_TIMEOUT=2 PGPASSWORD="$PASSWORD"

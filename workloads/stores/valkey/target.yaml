@@ -1,4 +1,4 @@
-# Valkey, the fork of Redis 7.2. It has the same commands and files; ../redis/README.md has the results.
+# Valkey, the fork of Redis 7.2. It has the same commands and configuration files.
 name: valkey
 like: redis
 about: Valkey with Sentinel; replication is asynchronous, so acknowledged writes can be lost
