@@ -531,7 +531,7 @@ fn the_further_suites_of_a_store_are_listed_only_after_its_name() {
 
     let (code, of_store, _) = list(&["suites", "redis"]);
     assert_eq!(code, 0);
-    assert!(of_store.contains("redis-locks") && of_store.contains("valkey"), "{of_store}");
+    assert!(of_store.contains("redis-locks") && !of_store.contains("etcd"), "{of_store}");
 
     assert_eq!(list(&["suites", "redis-locks"]).0, 2);
     assert_eq!(list(&["faults", "redis"]).0, 2);
