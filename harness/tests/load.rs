@@ -101,10 +101,10 @@ async fn waiting_for_a_free_client_counts_as_latency() {
     assert_eq!(writes.kind, OpKind::Write);
     let p50 = writes.p50.unwrap();
     assert!(p50 > Micros(300_000), "{p50:?}");
-    let gate = record.gates.iter().find(|gate| gate.name == "p50").unwrap();
+    let gate = record.check(&"p50".parse().unwrap()).unwrap();
     assert_eq!(
-        gate.observed,
-        splitbrain_reports::units::duration(p50),
+        gate.measurement.unwrap().at_most,
+        Some(p50.0 as f64),
         "the gate and the table agree"
     );
     assert!(record.shed > 0, "an arrival is shed after one timeout");
@@ -119,9 +119,9 @@ async fn the_run_ends_even_if_the_final_reads_get_no_answer() {
     let bound = Duration::from_secs(90);
     let record = tokio::time::timeout(bound, run_and_judge(0, run, Some("no-answers"))).await;
     let record = record.expect("the run ends");
-    let reads = record.evidence.iter().find(|evidence| evidence.name == "final-reads").unwrap();
-    assert!(reads.is_missed() && reads.observed.starts_with("0 of "), "{reads:?}");
-    assert_eq!(record.result, RunResult::Fail, "{}\n{:?}", record.why, record.gates);
+    let reads = &record.check(&"final-reads".parse().unwrap()).unwrap().outcome;
+    assert!(reads.is_unknown() && reads.text().starts_with("0 of "), "{reads:?}");
+    assert_eq!(record.result, RunResult::Fail, "{}\n{:?}", record.why, record.checks);
     assert!(record.why.starts_with("gate progress"), "{}", record.why);
 }
 

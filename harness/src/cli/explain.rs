@@ -6,7 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use serde_json::{Value, json};
 use splitbrain_reports::Diagnostic;
 use splitbrain_reports::judge::{ExitCode, wording};
-use splitbrain_reports::record::Metric;
+use splitbrain_reports::record::{Cause, Metric};
 use splitbrain_reports::text;
 use splitbrain_workloads::history::level::Level;
 use splitbrain_workloads::verdict::AnomalyKind;
@@ -81,6 +81,15 @@ fn glossary() -> impl Iterator<Item = (&'static str, String)> {
     })
 }
 
+/// Returns each cause of an unknown check, with its meaning and its remedy.
+fn causes() -> [(Cause, String); Cause::ALL.len()] {
+    Cause::ALL.map(|cause| {
+        let mut lines = include_str!("../../../docs/reference/results.md").lines();
+        let row = lines.find_map(|line| line.strip_prefix(&format!("| `{cause}` | ")));
+        (cause, row.expect("the page lists every cause").replace(" |", ""))
+    })
+}
+
 /// Removes the Markdown links in parentheses: ` ([title](page.md))`.
 fn without_links(text: &str) -> String {
     let mut parts = text.split(" ([");
@@ -141,6 +150,11 @@ fn add_store_topics<'a>(topics: &mut Vec<Topic<'a>>, store: &'a StoreMetadata) {
 fn add_report_topics<'a>(topics: &mut Vec<Topic<'a>>, store: &'a StoreMetadata) {
     for (name, text) in terms::all() {
         topics.push(topic(name, move || format!("{text}\n")));
+    }
+    for (cause, text) in causes() {
+        let explanation = move || paragraph(&format!("{cause}: "), &text);
+        topics.push(topic("undecided", explanation.clone()));
+        topics.push(topic(cause, explanation));
     }
     for kind in AnomalyKind::ALL {
         for name in names(kind) {

@@ -1,7 +1,7 @@
 //! Runs the user's checks on the healed cluster, and records how they ended.
 
 use anyhow::Context as _;
-use splitbrain_reports::record::{CheckEnd, CheckRecord, Event};
+use splitbrain_reports::record::{CheckEnd, Event, UserCheckRecord};
 use splitbrain_workloads::operation::NodeId;
 
 use super::ActiveRun;
@@ -33,7 +33,7 @@ impl ActiveRun<'_> {
             nofollow::write(&log, format!("{output}\n"))
                 .with_context(|| format!("cannot write {}", log.display()))?;
 
-            let record = CheckRecord { name: name.clone(), end, output: last_lines(&output) };
+            let record = UserCheckRecord { name: name.clone(), end, output: last_lines(&output) };
             self.events.emit_own(Event::Check(record));
         }
         Ok(())

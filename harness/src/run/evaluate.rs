@@ -40,7 +40,7 @@ fn evaluate_workload(
         Ok(evaluation) => evaluation,
         Err(unreadable) => {
             let why = error.unwrap_or_else(|| format!("{unreadable:#}"));
-            return RunRecord::new(setup, RunResult::Environment, why);
+            return judge::without_files(setup, why);
         }
     };
 

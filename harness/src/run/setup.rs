@@ -49,6 +49,7 @@ pub fn setup(plan: &PlannedRun, target: &Target, record: TargetRecord) -> RunSet
         faults: plan.faults.len(),
         has_backup: plan.backup.is_some(),
         expectation: plan.expect.clone(),
+        may_break: plan.may_break.clone(),
         gates: plan.gates.iter().copied().collect(),
         liveness: plan.liveness.map(|bound| micros(bound.duration())),
         checks: plan.checks.keys().cloned().collect(),

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use anyhow::Context as _;
 use splitbrain_reports::Diagnostic;
-use splitbrain_reports::record::{Expectation, Purpose};
+use splitbrain_reports::record::{Expect, Purpose};
 use splitbrain_workloads::history::level::Conflicts;
 use splitbrain_workloads::workload::WorkloadSpec;
 
@@ -283,7 +283,8 @@ fn without_schedule(plan: PlannedRun) -> PlannedRun {
         require: Vec::new(),
         known: Vec::new(),
         stop: Stop::AfterFaults,
-        expect: Expectation::Pass,
+        expect: Expect::Pass,
+        may_break: Vec::new(),
         control: None,
         ..plan
     }

@@ -35,7 +35,7 @@ pub(crate) mod validate;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use serde_with::skip_serializing_none;
-use splitbrain_reports::record::{Expectation, KnownBug, Requirement};
+use splitbrain_reports::record::{Expect, KnownBug, Requirement, Symptom};
 use splitbrain_workloads::history::level::{Conflicts, Level};
 use splitbrain_workloads::operation::Capability;
 use splitbrain_workloads::seed::Seed;
@@ -212,7 +212,11 @@ pub struct Run {
     pub stop: Stop,
     /// The expected verdict; `pass` by default. Anything else makes the run a canary.
     #[serde(default = "pass", skip_serializing_if = "is_pass")]
-    pub expect: Expectation,
+    pub expect: Expect,
+    /// Anomalies and gates that a canary may show besides its anomaly and that anomaly's usual
+    /// consequences, such as `[no-crash]`.
+    #[serde(default, rename = "may-break", skip_serializing_if = "Vec::is_empty")]
+    pub may_break: Vec<Symptom>,
     /// The target of a canary's control run, which differs in one setting and must pass. It is required
     /// in a canary, and allowed only there.
     pub control: Option<TargetSpec>,
@@ -285,12 +289,12 @@ impl Run {
     }
 }
 
-fn pass() -> Expectation {
-    Expectation::Pass
+fn pass() -> Expect {
+    Expect::Pass
 }
 
-fn is_pass(expectation: &Expectation) -> bool {
-    *expectation == Expectation::Pass
+fn is_pass(expectation: &Expect) -> bool {
+    *expectation == Expect::Pass
 }
 
 /// Reads a suite and validates it for these kinds of target. `file` names the text in messages, and

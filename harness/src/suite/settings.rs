@@ -8,7 +8,7 @@ use std::mem;
 use std::str::FromStr;
 
 use splitbrain_reports::Diagnostic;
-use splitbrain_reports::record::Expectation;
+use splitbrain_reports::record::Expect;
 
 use super::alternatives::{Alternatives, Prediction};
 use super::fault::FaultSpec;
@@ -177,7 +177,7 @@ fn make_canaries_ordinary(suite: &mut Suite, kinds: &KnownTargets) -> Alternativ
 
     let mut alternatives = Alternatives::default();
     for (mut run, prediction) in mem::take(&mut suite.runs).into_iter().zip(predictions) {
-        let is_canary = run.expect != Expectation::Pass;
+        let is_canary = run.expect != Expect::Pass;
         if is_canary {
             make_ordinary(&mut run, suite.target.as_ref());
 
@@ -204,7 +204,8 @@ fn make_canaries_ordinary(suite: &mut Suite, kinds: &KnownTargets) -> Alternativ
 
 /// Makes a canary expect a pass, with the settings of the suite's `usual` target if that is the same store.
 fn make_ordinary(canary: &mut Run, usual: Option<&TargetSpec>) {
-    canary.expect = Expectation::Pass;
+    canary.expect = Expect::Pass;
+    canary.may_break.clear();
     canary.control = None;
 
     if let Some(own) = &canary.target

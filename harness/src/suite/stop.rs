@@ -5,7 +5,7 @@
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
-use splitbrain_reports::record::Expectation;
+use splitbrain_reports::record::Expect;
 use splitbrain_workloads::verdict::AnomalyKind;
 
 /// The condition that ends a run.
@@ -39,8 +39,8 @@ impl Stop {
     }
 
     /// Returns the anomaly that stops a run with this expectation, or `None` if it runs to its end.
-    pub fn trigger(self, expect: &Expectation) -> Option<StopTrigger> {
-        let after_effect = matches!(expect, Expectation::Fail(_));
+    pub fn trigger(self, expect: &Expect) -> Option<StopTrigger> {
+        let after_effect = matches!(expect, Expect::Fail(_));
         match self {
             Stop::AtEnd | Stop::AfterFaults => None,
             Stop::OnViolation if !expect.anomaly().is_none_or(is_provable_early) => None,
@@ -68,21 +68,21 @@ mod tests {
         let stale = AnomalyKind::StaleRead;
         let any = StopTrigger { kind: None, after_effect: false };
         let of = |kind, after_effect| Some(StopTrigger { kind: Some(kind), after_effect });
-        assert_eq!(Stop::AtEnd.trigger(&Expectation::Pass), None);
-        assert_eq!(Stop::OnViolation.trigger(&Expectation::Pass), Some(any));
-        assert_eq!(Stop::OnViolation.trigger(&Expectation::Fail(stale)), of(stale, true));
-        let fault_free = Expectation::FailWithoutFaults(stale);
+        assert_eq!(Stop::AtEnd.trigger(&Expect::Pass), None);
+        assert_eq!(Stop::OnViolation.trigger(&Expect::Pass), Some(any));
+        assert_eq!(Stop::OnViolation.trigger(&Expect::Fail(stale)), of(stale, true));
+        let fault_free = Expect::FailWithoutFaults(stale);
         assert_eq!(Stop::OnViolation.trigger(&fault_free), of(stale, false));
-        assert_eq!(Stop::Proven(stale).trigger(&Expectation::Pass), of(stale, false));
-        assert_eq!(Stop::Proven(stale).trigger(&Expectation::Fail(stale)), of(stale, true));
+        assert_eq!(Stop::Proven(stale).trigger(&Expect::Pass), of(stale, false));
+        assert_eq!(Stop::Proven(stale).trigger(&Expect::Fail(stale)), of(stale, true));
         let dirty = AnomalyKind::G0;
-        assert_eq!(Stop::Proven(dirty).trigger(&Expectation::Fail(stale)), of(dirty, false));
+        assert_eq!(Stop::Proven(dirty).trigger(&Expect::Fail(stale)), of(dirty, false));
     }
 
     #[test]
     fn a_lost_write_never_stops_a_run_early() {
         let lost = AnomalyKind::LostWrite;
-        assert_eq!(Stop::OnViolation.trigger(&Expectation::Fail(lost)), None);
+        assert_eq!(Stop::OnViolation.trigger(&Expect::Fail(lost)), None);
         assert_eq!(Stop::once_proven(lost), Stop::AtEnd);
         let stale = AnomalyKind::StaleRead;
         assert_eq!(Stop::once_proven(stale), Stop::Proven(stale));

@@ -10,8 +10,7 @@ use quick_junit::{NonSuccessKind, Report, TestCase, TestCaseStatus, TestSuite};
 
 use crate::measure::main_anomaly::{MainAnomaly, main_anomaly};
 use crate::record::{
-    EvidenceRecord, Expectation, GateOutcome, GateRecord, Purpose, RunRecord, RunResult,
-    SuiteRecord,
+    Cause, Check, CheckName, Expect, Outcome, Purpose, RunRecord, RunResult, SuiteRecord,
 };
 use crate::text::words;
 
@@ -73,7 +72,7 @@ fn case_status(suite: &SuiteRecord, run: &RunRecord) -> TestCaseStatus {
 
 /// Names the cause of a failure: an anomaly, a gate, or a canary that showed no anomaly.
 fn violated(run: &RunRecord) -> String {
-    if run.expectation == Expectation::Pass
+    if run.expect == Expect::Pass
         && let Some(shown) = main_anomaly(&run.judgements, None)
     {
         return shown.anomaly.kind.to_string();
@@ -82,30 +81,25 @@ fn violated(run: &RunRecord) -> String {
         return "canary".to_string();
     }
 
-    let broken = words::gate_names(run, GateOutcome::Broken);
+    let broken = words::gate_names(run, Outcome::is_broken);
     broken.first().map_or("violation".to_string(), |gate| format!("gate-{gate}"))
 }
 
 /// Describes the main anomaly, the missed gates and evidence, and the command for a replay.
 fn details(suite: &SuiteRecord, run: &RunRecord) -> String {
     let mut lines = Vec::new();
-    if let Some(MainAnomaly { anomaly: first, .. }) =
-        main_anomaly(&run.judgements, run.expectation.anomaly())
+    if let Some(MainAnomaly { anomaly: first, .. }) = main_anomaly(&run.judgements, run.main_kind())
     {
         lines.push(format!("{} of \"{}\"", first.kind, first.key));
         lines.extend(first.explanation.iter().cloned());
     }
 
-    for gate in run.gates.iter().filter(|gate| gate.is_missed()) {
-        let GateRecord { name, rule, observed, .. } = gate;
-        lines.push(format!("gate {name}: required {rule}, measured {observed}"));
+    for check in run.gates().chain(run.evidence()).filter(|check| !run.expectation.accepts(check)) {
+        let Check { name, rule, outcome, .. } = check;
+        lines.push(format!("{name}: required {rule}, observed {}", outcome.text()));
     }
-    for check in run.missed_checks() {
+    for check in run.missed_user_checks() {
         lines.extend(check.output.iter().map(|line| format!("{}: {line}", check.name)));
-    }
-    for evidence in run.evidence.iter().filter(|evidence| evidence.is_missed()) {
-        let EvidenceRecord { name, rule, observed, .. } = evidence;
-        lines.push(format!("not enough evidence for {name}: required {rule}, got {observed}"));
     }
 
     lines.push(format!("splitbrain replay {}", words::directory(suite, run)));

@@ -3,7 +3,7 @@
 
 use std::io::{self, Write};
 
-use crate::record::{Expectation, Purpose, RunRecord, RunResult, SuiteRecord, TargetRecord};
+use crate::record::{Expect, Purpose, RunRecord, RunResult, SuiteRecord, TargetRecord};
 use crate::text::words;
 use crate::units;
 
@@ -38,10 +38,10 @@ pub fn write_suite(suite: &SuiteRecord, mut to: impl Write) -> io::Result<()> {
 }
 
 fn cells(suite: &SuiteRecord, run: &RunRecord) -> [String; 7] {
-    let expected = match &run.expectation {
-        Expectation::Pass => "nothing".to_string(),
-        Expectation::FailCheck(name) => format!("check {}", code(name)),
-        Expectation::Fail(kind) | Expectation::FailWithoutFaults(kind) => code(kind.name()),
+    let expected = match &run.expect {
+        Expect::Pass => "nothing".to_string(),
+        Expect::FailCheck(name) => format!("check {}", code(name)),
+        Expect::Fail(kind) | Expect::FailWithoutFaults(kind) => code(kind.name()),
     };
     let result = match run.result {
         RunResult::Pass => "pass".to_string(),

@@ -7,7 +7,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use splitbrain_workloads::verdict::{AnomalyKind, Verdict};
 
 use crate::export::markdown::{code, faults};
-use crate::record::{Expectation, GateOutcome, Purpose, RunRecord, RunResult, SuiteRecord};
+use crate::record::{
+    Cause, Check, CheckName, Expect, Outcome, Purpose, RunRecord, RunResult, SuiteRecord,
+};
 use crate::text::words::{self, CountRange};
 
 /// The name of the built-in store.
@@ -149,10 +151,10 @@ fn settings(suite: &SuiteRecord, run: &RunRecord) -> String {
 }
 
 fn promised(run: &RunRecord) -> String {
-    match run.expectation {
-        Expectation::Pass => "no anomaly".to_string(),
-        Expectation::FailCheck(ref name) => format!("the check `{name}` may fail"),
-        Expectation::Fail(kind) | Expectation::FailWithoutFaults(kind) => {
+    match run.expect {
+        Expect::Pass => "no anomaly".to_string(),
+        Expect::FailCheck(ref name) => format!("the check `{name}` may fail"),
+        Expect::Fail(kind) | Expect::FailWithoutFaults(kind) => {
             format!("{} possible", words::anomalies(2, kind).replacen("2 ", "", 1))
         }
     }
@@ -167,16 +169,16 @@ fn found(runs: &[&RunRecord]) -> String {
             *range = range.union(CountRange::new(number));
         }
     }
-    let gates: BTreeSet<&str> = runs.iter().flat_map(|run| broken_gates(run)).collect();
+    let gates: BTreeSet<String> = runs.iter().flat_map(|run| broken_gates(run)).collect();
 
     let mut parts: Vec<String> =
         ranges.into_iter().map(|(kind, range)| range.describe(kind)).collect();
-    parts.extend(gates.into_iter().map(|gate| format!("the gate {} broken", code(gate))));
+    parts.extend(gates.into_iter().map(|gate| format!("the gate {} broken", code(&gate))));
     if parts.is_empty() { "nothing".to_string() } else { parts.join(", ") }
 }
 
-fn broken_gates(run: &RunRecord) -> Vec<&str> {
-    words::gate_names(run, GateOutcome::Broken)
+fn broken_gates(run: &RunRecord) -> Vec<String> {
+    words::gate_names(run, Outcome::is_broken)
 }
 
 /// Formats the number of runs with a finding, or of all runs if none had one.
@@ -198,7 +200,7 @@ mod tests {
         kept.runs.truncate(1);
         kept.runs[0].target.name = "other".to_string();
         let mut broken = kept.clone();
-        broken.runs[0].gates[0].outcome = GateOutcome::Broken;
+        broken.runs[0].checks[0].outcome = Outcome::broken("");
         let table = table(&[kept, broken]);
         assert!(table.contains("| the gate `no-crash` broken | 1 of 2 |"), "{table}");
     }

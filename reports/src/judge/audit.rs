@@ -11,10 +11,10 @@ use splitbrain_workloads::operation::{Consistency, Key, NodeId, Op, OpKind, Outc
 use splitbrain_workloads::verdict::{Judgement, Verdict, VerifiedWrites};
 use splitbrain_workloads::workload::written_keys;
 
-use super::evidence::{END, EvidenceCheck};
 use super::facts::Facts;
+use crate::measure::END;
 use crate::measure::groups::Groups;
-use crate::record::{FaultRecord, KeyReads, Purpose, REPLICAS_EVIDENCE, Serving};
+use crate::record::{self, Cause, Check, CheckName, FaultRecord};
 use crate::units;
 
 /// If this many writes were sent before a fault, one must have been acknowledged. A fault at the very
@@ -25,7 +25,7 @@ const WRITES_SENT: usize = 20;
 const WRITE_GAP: Micros = Micros(1_000_000);
 
 /// Checks the evidence for the three answers of the audit.
-pub(super) fn evidence(run: &Facts<'_>, judgements: &[Judgement]) -> Vec<EvidenceCheck> {
+pub(super) fn evidence(run: &Facts<'_>, judgements: &[Judgement]) -> Vec<Check> {
     let written = written_keys(&run.history.operations);
     let reads = run.setup.workload.final_reads(&written, Consistency::Linearizable);
     let mut local_reads = Vec::new();
@@ -36,18 +36,13 @@ pub(super) fn evidence(run: &Facts<'_>, judgements: &[Judgement]) -> Vec<Evidenc
     let mut checks =
         vec![final_reads(run.history, &reads, &local_reads), durability(run, judgements)];
     if run.history.header.client_nodes().count() > 1 {
-        checks.push(replicas(run, &written, &local_reads));
-        checks.extend(nodes_without_baseline(run));
-        checks.extend(unanswered_node_reads(run, &reads));
+        checks.push(replicas(run, &written));
     }
-    checks.extend(no_load_after_faults(run));
-    checks.extend(missing_key_reads(run));
-    checks.extend(later_writes(run));
     checks
 }
 
 /// Requires an answer to every final read, at any attempt; to a local read from every node.
-fn final_reads(history: &History, reads: &[Op], local_reads: &[Op]) -> EvidenceCheck {
+fn final_reads(history: &History, reads: &[Op], local_reads: &[Op]) -> Check {
     let best_attempts = best_attempts(history);
 
     let mut required: Vec<_> = reads.iter().map(|read| (read.to_string(), None)).collect();
@@ -66,7 +61,9 @@ fn final_reads(history: &History, reads: &[Op], local_reads: &[Op]) -> EvidenceC
     }
 
     let rule = "every key and every node answers after the heal";
-    EvidenceCheck::new("final-reads", rule, observed, answered == required.len())
+    let outcome =
+        record::Outcome::evidence(answered == required.len(), Cause::NoResponse, observed);
+    Check::new(CheckName::FinalReads, rule, outcome)
 }
 
 /// Returns the first answered attempt of each final read, or else its last attempt. The key is the text of
@@ -89,20 +86,13 @@ fn is_answered(read: &Operation) -> bool {
 }
 
 /// Requires that writes met every fault, and that the final reads verified some.
-fn durability(run: &Facts<'_>, judgements: &[Judgement]) -> EvidenceCheck {
+fn durability(run: &Facts<'_>, judgements: &[Judgement]) -> Check {
     let check = |observed, is_met| {
-        EvidenceCheck::new(
-            "durability",
-            "writes meet each fault, and are read back",
-            observed,
-            is_met,
-        )
+        let outcome = record::Outcome::evidence(is_met, Cause::TooLittleLoad, observed);
+        Check::new(CheckName::Durability, "writes meet each fault, and are read back", outcome)
     };
 
-    // A canary may need an idle store, and its control has the same plan.
-    if run.setup.purpose == Purpose::Test
-        && let Some(why) = run.faults.iter().find_map(|fault| why_missed_by_writes(run, fault))
-    {
+    if let Some(why) = run.faults.iter().find_map(|fault| why_missed_by_writes(run, fault)) {
         return check(why, false);
     }
 
@@ -134,45 +124,18 @@ fn why_missed_by_writes(run: &Facts<'_>, fault: &FaultRecord) -> Option<String> 
 }
 
 /// Requires that every group kept its replicas, and that at least two replicas of each key were compared.
-/// A replica is compared if it answered one of the `local_reads`, the final reads of a node's own data.
-fn replicas(run: &Facts<'_>, written: &BTreeSet<Key>, local_reads: &[Op]) -> EvidenceCheck {
-    const NAME: &str = REPLICAS_EVIDENCE;
-    const RULE: &str = "as many as before, and >= 2 of each key compared";
-
-    let groups = Groups::from_events(run.events);
-    if let Some(observed) = shrunken_group(&groups, run.load().from, written) {
-        return EvidenceCheck::new(NAME, RULE, observed, false);
-    }
-
-    if local_reads.is_empty() {
-        let subject = if run.setup.reads_locally { "workload" } else { "target" };
-        return EvidenceCheck::not_measured(
-            NAME,
-            RULE,
-            &format!("the {subject} has no local reads"),
-        );
-    }
-
+fn replicas(run: &Facts<'_>, written: &BTreeSet<Key>) -> Check {
     let compared = compared_replicas(run.history);
-    // Keys whose group has a single node are left out, so this is `None` if there are only such keys.
-    let fewest = least_compared_key(&compared, &groups);
-
-    let is_control = matches!(run.setup.purpose, Purpose::Control { .. });
-    match fewest {
-        // A control repeats a run with settings that prevent its anomaly, and may do so by not replicating.
-        // "Not measured" lets it pass.
-        Some((_, count)) if count < 2 && is_control => {
-            EvidenceCheck::not_measured(NAME, RULE, "the control keeps only one")
-        }
-        Some((key, count)) if count < 2 => {
-            EvidenceCheck::new(NAME, RULE, format!("only 1 of {key}"), false).with_help(
-                "a store that keeps one copy by design needs a description without local reads",
-            )
-        }
-        Some((_, count)) => EvidenceCheck::new(NAME, RULE, format!("{count} of each key"), true),
-        None if compared.is_empty() => EvidenceCheck::new(NAME, RULE, "none", false),
-        None => EvidenceCheck::not_measured(NAME, RULE, "each group has only one"),
-    }
+    let shrunken = shrunken_group(&run.groups, run.load().from, written);
+    let (is_met, observed) = match (shrunken, least_compared_key(&compared, &run.groups)) {
+        (Some(group), _) => (false, group),
+        (None, Some((key, 0 | 1))) => (false, format!("only 1 of {key}")),
+        (None, Some((_, count))) => (true, format!("{count} of each key")),
+        (None, None) if compared.is_empty() => (false, "none".to_string()),
+        (None, None) => (true, "each group has only one".to_string()),
+    };
+    let outcome = record::Outcome::evidence(is_met, Cause::NoResponse, observed);
+    Check::new(CheckName::Replicas, "as many as before, and >= 2 of each key compared", outcome)
 }
 
 /// Returns the key of which the fewest replicas were `compared`, and their number. The keys of a group with
@@ -217,113 +180,4 @@ fn compared_replicas(history: &History) -> BTreeMap<&Key, BTreeSet<NodeId>> {
         }
     }
     replicas
-}
-
-/// Notes if a node that refuses everything would have passed the probes.
-fn nodes_without_baseline(run: &Facts<'_>) -> Option<EvidenceCheck> {
-    let Some(Serving::Served(probed)) = run.serving else { return None };
-
-    let rule = "each node answers as before the faults";
-    let why = "too few operations came before the first fault";
-    (run.setup.purpose == Purpose::Test && probed.nodes == 0)
-        .then(|| EvidenceCheck::not_measured("serving-nodes", rule, why))
-}
-
-/// Notes if an element of a set could be listed, but missing from its key, without being noticed.
-fn missing_key_reads(run: &Facts<'_>) -> Option<EvidenceCheck> {
-    let Some(Serving::Served(probed)) = run.serving else { return None };
-
-    let KeyReads { limit, is_unsupported } = probed.key_reads?;
-
-    let mut gaps = Vec::new();
-    if let Some(limit) = limit {
-        gaps.push(format!("beyond {} elements of a list", units::count(limit.into())));
-    }
-    if is_unsupported {
-        gaps.push("where they did not work before the load".to_string());
-    }
-
-    let rule = "each listed element is at its key";
-    (!gaps.is_empty()).then(|| EvidenceCheck::not_measured("key-reads", rule, &gaps.join(", and ")))
-}
-
-/// Notes that a key may have refused one kind of write until the audit sent it another. No run can exclude
-/// that, since only one write can be the first.
-fn later_writes(run: &Facts<'_>) -> Option<EvidenceCheck> {
-    let Some(Serving::Served(probed)) = run.serving else { return None };
-
-    let rule = "each key accepts each kind of write as its first after the faults";
-    let why = "a write may repair a key";
-    (probed.has_several_writes && !run.faults.is_empty())
-        .then(|| EvidenceCheck::not_measured("write-order", rule, why))
-}
-
-/// Notes every node that left an ordinary final read unanswered, whether or not it was sent there.
-fn unanswered_node_reads(run: &Facts<'_>, reads: &[Op]) -> Option<EvidenceCheck> {
-    if run.setup.purpose != Purpose::Test {
-        return None;
-    }
-
-    let answered = answered_reads(run.history);
-    let mut silent = BTreeSet::new();
-    let mut most_answers = 0;
-    for read in reads {
-        let nodes = run.history.header.client_nodes();
-        let (answering, others): (Vec<_>, Vec<_>) =
-            nodes.partition(|node| answered.contains(&(*node, read.kind(), read.key())));
-        most_answers = most_answers.max(answering.len());
-        silent.extend(others);
-    }
-
-    // If only the leader serves, the silent nodes are just its followers, and are not worth naming.
-    let names: Vec<String> = silent.iter().map(ToString::to_string).collect();
-    let why = match most_answers {
-        1 => "only one node answered each final read".to_string(),
-        _ => format!("final reads without an answer at {}", names.join(", ")),
-    };
-    let rule = "each node answers each final read";
-    (!silent.is_empty()).then(|| EvidenceCheck::not_measured("node-reads", rule, &why))
-}
-
-/// Returns the ordinary final reads that each node has answered; a stream only if it was read to its end.
-fn answered_reads(history: &History) -> BTreeSet<(NodeId, OpKind, &Key)> {
-    let is_partial =
-        |read: &Operation| read.reply().is_some_and(|reply| read.op.continuation(reply).is_some());
-
-    let reads = history.operations.iter().filter(|read| read.is_final && !read.op.is_local());
-    reads
-        .filter(|read| is_answered(read) && !is_partial(read))
-        .filter_map(|read| Some((read.first_node()?, read.op.kind(), read.op.key())))
-        .collect()
-}
-
-/// Notes if the checkers have seen no write of the healed cluster, although the audit resumes the load.
-fn no_load_after_faults(run: &Facts<'_>) -> Option<EvidenceCheck> {
-    let Some(Serving::Served(_)) = run.serving else { return None };
-    let healed = run.faults.iter().filter_map(|fault| fault.healed).max()?;
-    let mut later = run.history.operations.iter().filter(|op| op.invoked.at > healed);
-    let has_write = later.any(|write| write.op.is_acknowledged_write(&write.outcome));
-
-    let rule = "the healed cluster gets writes of the workload";
-    (run.setup.purpose == Purpose::Test && !has_write).then(|| {
-        EvidenceCheck::not_measured(
-            "load-after-faults",
-            rule,
-            "no write succeeded after the last heal",
-        )
-    })
-}
-
-/// Makes failures of the final state unknown, and returns the verdict that remains. The last reads of an
-/// interrupted audit may come from replicas that still had time to converge.
-pub(super) fn withdraw_failures(judgements: &mut [Judgement]) -> Verdict {
-    let mut verdict = Verdict::Unknown;
-    for judgement in judgements.iter_mut().filter(|judgement| judgement.verdict == Verdict::Fail) {
-        if needs_final_reads(&judgement.checker) {
-            *judgement = Judgement::unknown(&judgement.checker, "the final audit was interrupted");
-        } else {
-            verdict = Verdict::Fail;
-        }
-    }
-    verdict
 }

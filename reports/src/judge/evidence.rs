@@ -7,16 +7,16 @@
 use std::collections::BTreeMap;
 
 use splitbrain_workloads::history::{History, Micros, Operation};
-use splitbrain_workloads::operation::{NodeId, OpKind, Outcome, Reason};
+use splitbrain_workloads::operation::{self, NodeId, OpKind, Reason};
 
 use super::facts::Facts;
-use super::{network, schedule};
-use crate::measure::Window;
+use super::schedule;
 use crate::measure::coverage::{self, Coverage};
 use crate::measure::fault_coverage::Hit;
 use crate::measure::groups::Groups;
+use crate::measure::{self, END, Window};
 use crate::record::{
-    Backup, EvidenceRecord, FaultId, FaultRecord, Purpose, RegionsRecord, Requirement, Sufficiency,
+    Backup, Cause, Check, CheckName, FaultRecord, Outcome, RegionsRecord, Requirement,
 };
 use crate::units;
 
@@ -37,109 +37,56 @@ const BY_EACH_NODE: u64 = 1;
 /// The operations that must have been open at each victim while its fault was active.
 const INTO_EACH_FAULT: u64 = 1;
 
-/// The successes required shortly before or during each fault, and again after it began. A fault
+/// The successes required shortly before or during each fault. A fault
 /// tests little if the store is not serving.
 const AROUND_EACH_FAULT: u64 = 5;
 
 /// The length of "shortly before", unless the rate is so low that it holds fewer than 20 arrivals.
-/// Successes after a fault are required only if the load continues this long after the heal;
-/// otherwise the final audit shows what became of the store.
 const MARGIN: Micros = Micros(2_000_000);
 
-/// A time after all events.
-pub(super) const END: Micros = Micros(u64::MAX);
-
-/// The result of checking one requirement.
-#[derive(Clone)]
-pub(super) struct EvidenceCheck {
-    pub record: EvidenceRecord,
-    /// If the requirement is not met, the reason to give for the undecided run.
-    pub shortfall: Option<String>,
-}
-
-impl EvidenceCheck {
-    pub(super) fn new(
-        name: &str,
-        rule: impl Into<String>,
-        observed: impl Into<String>,
-        is_met: bool,
-    ) -> EvidenceCheck {
-        let name = name.to_string();
-        let rule = rule.into();
-        let observed = observed.into();
-
-        let shortfall = (!is_met)
-            .then(|| format!("not enough evidence for {name}: required {rule}, got {observed}"));
-        let record = EvidenceRecord { name, rule, observed, outcome: Some(is_met).into() };
-        EvidenceCheck { record, shortfall }
-    }
-
-    /// Records something that this target or plan does not let a run check. A pass names it.
-    pub(super) fn not_measured(name: &str, rule: &str, why: &str) -> EvidenceCheck {
-        let mut check = EvidenceCheck::new(name, rule, why, true);
-        check.record.outcome = Sufficiency::NotMeasured;
-        check
-    }
-
-    /// Appends advice to the shortfall, if there is one.
-    pub(super) fn with_help(self, help: &str) -> EvidenceCheck {
-        EvidenceCheck { shortfall: self.shortfall.map(|why| format!("{why}; {help}")), ..self }
-    }
-
-    /// Adds advice on a lack of successful operations.
-    fn with_load_help(self, history: &History) -> EvidenceCheck {
-        if self.shortfall.is_none() {
-            return self;
-        }
-
-        let refusal = dominant_refusal(history);
-        let more_time = "a longer `duration` or a less busy machine gives more evidence";
-        self.with_help(refusal.as_deref().unwrap_or(more_time))
-    }
-}
-
-/// Checks whether the load and the faults tested enough for the run to pass. Returns one check for each
-/// requirement that applies. `hits` are the faults that took effect.
-pub(super) fn check(run: &Facts<'_>, hits: &[Hit]) -> Vec<EvidenceCheck> {
-    let Facts { setup, history, faults, .. } = run;
+/// Returns the requirements that a longer load can meet.
+pub(super) fn of_load(run: &Facts<'_>) -> Vec<Check> {
+    let Facts { setup, history, .. } = run;
     let coverage = Coverage::from_history(history);
     let kinds = setup.workload.kinds();
 
-    let mut checks = vec![operations(&coverage, &kinds).with_load_help(history)];
+    let mut checks = vec![operations(&coverage, history, &kinds)];
     if kinds.contains(&OpKind::CompareAndSet) {
-        checks.push(branches(&coverage).with_load_help(history));
+        checks.push(branches(&coverage, history));
     }
     checks.push(nodes(&coverage, history, setup.clients));
-    checks.extend(groups(history, &Groups::from_events(run.events), faults));
+    checks
+}
+
+/// Returns the requirements on the rest of the plan. `hits` are the faults that took effect.
+pub(super) fn of_plan(run: &Facts<'_>, hits: &[Hit]) -> Vec<Check> {
+    let Facts { setup, history, faults, .. } = run;
+    let mut checks = Vec::from_iter(groups(history, &run.groups, faults));
 
     if !faults.is_empty() {
-        checks.push(schedule::effects(faults));
-        // A fault that was healed before the load began cannot overlap with any request.
-        let is_in_load = |fault: &&FaultRecord| fault.healed.is_none_or(|at| at >= run.load().from);
-        let in_load: Vec<FaultRecord> = faults.iter().filter(is_in_load).cloned().collect();
-        if !in_load.is_empty() {
-            checks.push(traffic(history, &in_load));
-        }
-        checks.extend(served(run));
+        checks.extend(schedule::checks(faults, run.live_check.stopped.is_some()));
     }
-    checks.extend(schedule::waits(faults, &setup.purpose));
+    // A fault that was healed before the load began cannot overlap with any request.
+    let is_in_load = |fault: &&FaultRecord| fault.healed.is_none_or(|at| at >= run.load().from);
+    checks.extend(traffic(history, &Vec::from_iter(faults.iter().filter(is_in_load).cloned())));
+    checks.extend(served(run));
     checks.extend(setup.require.iter().map(|required| covered(required, hits)));
 
     if setup.has_backup {
         checks.push(backup(run.backup));
     }
-
     checks.extend(run.regions.map(distances));
-    if let Some(found) = run.unproxied.describe() {
-        checks.push(EvidenceCheck::new(
-            "proxies",
-            "no traffic evades the faults of links",
-            found,
-            false,
-        ));
-    }
-    checks.extend(network::evidence(&run.network, faults));
     checks
+}
+
+/// Returns the outcome of a requirement on the number of successful operations.
+fn enough_load(is_enough: bool, observed: String, history: &History) -> Outcome {
+    if is_enough {
+        return Outcome::Held(observed);
+    }
+    let more_time = || "a longer `duration` or a less busy machine gives more evidence".to_string();
+    let help = dominant_refusal(history).unwrap_or_else(more_time);
+    Outcome::Unknown(Cause::TooLittleLoad, format!("{observed}; {help}"))
 }
 
 /// Returns how many operations of a kind must succeed, in a run whose workload sends that kind.
@@ -150,28 +97,25 @@ pub fn successes_required(kind: OpKind) -> u64 {
     }
 }
 
-fn operations(coverage: &Coverage, kinds: &[OpKind]) -> EvidenceCheck {
+fn operations(coverage: &Coverage, history: &History, kinds: &[OpKind]) -> Check {
     let ok = |kind: &OpKind| coverage.ok_by_kind.get(kind).copied().unwrap_or(0);
     let needed = |kind: &OpKind| successes_required(*kind);
     let rule = join(kinds.iter().map(|kind| format!("{kind} >= {}", needed(kind))));
     let observed = join(kinds.iter().map(|kind| format!("{kind} {}", ok(kind))));
-    EvidenceCheck::new(
-        "operations",
-        rule,
-        observed,
-        kinds.iter().all(|kind| ok(kind) >= needed(kind)),
-    )
+    let is_enough = kinds.iter().all(|kind| ok(kind) >= needed(kind));
+    Check::new(CheckName::Operations, rule, enough_load(is_enough, observed, history))
 }
 
-fn branches(coverage: &Coverage) -> EvidenceCheck {
+fn branches(coverage: &Coverage, history: &History) -> Check {
     let Coverage { swaps, mismatches, .. } = coverage;
     let rule = format!("swaps and mismatches >= {OF_EACH_BRANCH} each");
     let observed = format!("{swaps} swaps, {mismatches} mismatches");
-    EvidenceCheck::new("compare-and-set", rule, observed, *swaps.min(mismatches) >= OF_EACH_BRANCH)
+    let is_enough = *swaps.min(mismatches) >= OF_EACH_BRANCH;
+    Check::new(CheckName::CompareAndSet, rule, enough_load(is_enough, observed, history))
 }
 
 /// Requires that clients reached every node.
-fn nodes(coverage: &Coverage, history: &History, clients: u16) -> EvidenceCheck {
+fn nodes(coverage: &Coverage, history: &History, clients: u16) -> Check {
     let mut observed = Vec::new();
     let mut is_met = true;
     for (node, served) in &coverage.ok_by_node {
@@ -184,15 +128,17 @@ fn nodes(coverage: &Coverage, history: &History, clients: u16) -> EvidenceCheck 
         }
     }
 
-    let rule = format!("each served or refused >= {BY_EACH_NODE}");
-    let check = EvidenceCheck::new("nodes", rule, observed.join(", "), is_met);
-    if usize::from(clients) < coverage.ok_by_node.len() {
-        return check.with_help("there are fewer clients than nodes, so raise `clients`");
-    }
-    match coverage.ok_by_node.keys().find_map(|node| undeclared_refusal(history, *node)) {
-        Some(help) => check.with_help(&help),
-        None => check.with_load_help(history),
-    }
+    let observed = observed.join(", ");
+    let help = if usize::from(clients) < coverage.ok_by_node.len() {
+        Some("there are fewer clients than nodes, so raise `clients`".to_string())
+    } else {
+        coverage.ok_by_node.keys().find_map(|node| undeclared_refusal(history, *node))
+    };
+    let outcome = match help {
+        Some(help) if !is_met => Outcome::Unknown(Cause::NoResponse, format!("{observed}; {help}")),
+        _ => enough_load(is_met, observed, history),
+    };
+    Check::new(CheckName::Nodes, format!("each served or refused >= {BY_EACH_NODE}"), outcome)
 }
 
 /// Returns advice if all writes at a node ended with the same unknown outcome. That is how a follower
@@ -201,7 +147,7 @@ fn undeclared_refusal(history: &History, node: NodeId) -> Option<String> {
     let at_node = |operation: &&Operation| operation.node == Some(node) && !operation.is_final;
     let mut writes = history.operations.iter().filter(at_node).filter(|sent| !sent.op.is_read());
     let first = &writes.next()?.outcome;
-    let Outcome::Info(reason) = first else { return None };
+    let operation::Outcome::Info(reason) = first else { return None };
 
     writes.all(|write| write.outcome == *first).then(|| {
         format!(
@@ -214,7 +160,7 @@ fn undeclared_refusal(history: &History, node: NodeId) -> Option<String> {
 
 /// Requires of a sharded store that every group which got requests served one, and that no replica
 /// evaded the comparison of the final local reads. Returns `None` if the store is not sharded.
-fn groups(history: &History, groups: &Groups, faults: &[FaultRecord]) -> Option<EvidenceCheck> {
+fn groups(history: &History, groups: &Groups, faults: &[FaultRecord]) -> Option<Check> {
     if !groups.is_sharded() {
         return None;
     }
@@ -243,12 +189,8 @@ fn groups(history: &History, groups: &Groups, faults: &[FaultRecord]) -> Option<
     let all = units::counted(groups.all().len() as u64, "group");
     let mut observed = vec![format!("{serving} of {all} served")];
     observed.extend(problems);
-    Some(EvidenceCheck::new(
-        "groups",
-        "each served, if it got requests",
-        observed.join("; "),
-        is_met,
-    ))
+    let outcome = Outcome::evidence(is_met, Cause::NoResponse, observed.join("; "));
+    Some(Check::new(CheckName::Groups, "each served, if it got requests", outcome))
 }
 
 /// Describes the first final read in which a member of a key's owner denied having a replica of it.
@@ -275,17 +217,10 @@ fn drained_node(history: &History, groups: &Groups) -> Option<NodeId> {
     groups.members(began).into_values().flatten().find(|node| !is_still_member(node))
 }
 
-/// Returns whether a node was reached although it served no client. If only the leader serves, a
-/// follower refuses every operation, but answers the final local reads if the target has them.
+/// Returns whether clients reached a node, which refused them. In many stores only the leader serves.
 fn refuses_as_follower(history: &History, node: NodeId) -> bool {
-    let at_node = || history.operations.iter().filter(|operation| operation.node == Some(node));
-    if !at_node().any(|operation| !operation.is_final && operation.outcome.is_refusal()) {
-        return false;
-    }
-
-    let is_local_read = |operation: &Operation| operation.is_final && operation.op.is_local();
-    let has_local_reads = history.operations.iter().any(is_local_read);
-    !has_local_reads || at_node().any(|read| is_local_read(read) && read.reply().is_some())
+    let mut at_node = history.operations.iter().filter(|operation| operation.node == Some(node));
+    at_node.any(|operation| !operation.is_final && operation.outcome.is_refusal())
 }
 
 /// Describes the kind of operation that the store nearly always refused, if there is one. A longer
@@ -294,7 +229,7 @@ fn dominant_refusal(history: &History) -> Option<String> {
     let mut refusals: BTreeMap<(OpKind, &Reason), usize> = BTreeMap::new();
     let load = || history.operations.iter().filter(|operation| !operation.is_final);
     for operation in load() {
-        if let Outcome::Fail(reason) = &operation.outcome
+        if let operation::Outcome::Fail(reason) = &operation.outcome
             && operation.outcome.is_refusal()
         {
             *refusals.entry((operation.op.kind(), reason)).or_default() += 1;
@@ -315,7 +250,7 @@ fn is_nearly_all(refused: usize, all: usize) -> bool {
 }
 
 /// Requires that a client ran into each fault while it was active.
-fn traffic(history: &History, faults: &[FaultRecord]) -> EvidenceCheck {
+fn traffic(history: &History, faults: &[FaultRecord]) -> Option<Check> {
     let mut counts = Vec::new();
     for fault in faults {
         for (node, count) in coverage::operations_during(history, fault) {
@@ -326,15 +261,11 @@ fn traffic(history: &History, faults: &[FaultRecord]) -> EvidenceCheck {
             }
         }
     }
-    let lowest = counts.into_iter().min();
-
+    let (count, node, fault) = counts.into_iter().min()?;
     let rule = format!("open operations at each victim >= {INTO_EACH_FAULT}");
-    let observed = match lowest {
-        Some((count, node, fault)) => format!("lowest: {count} at {node} in fault {fault}"),
-        None => "no fault was active".to_string(),
-    };
-    let is_met = lowest.is_some_and(|(count, ..)| count >= INTO_EACH_FAULT);
-    EvidenceCheck::new("traffic-into-faults", rule, observed, is_met)
+    let observed = format!("lowest: {count} at {node} in fault {fault}");
+    let outcome = Outcome::evidence(count >= INTO_EACH_FAULT, Cause::TooLittleLoad, observed);
+    Some(Check::new(CheckName::TrafficIntoFaults, rule, outcome))
 }
 
 /// Returns whether one of `faults` has ended `fault` at `node` by a kill, and became active itself.
@@ -343,92 +274,38 @@ fn is_ended_by_kill(fault: &FaultRecord, node: NodeId, faults: &[FaultRecord]) -
     faults.iter().any(|other| other.id == *kill && other.in_force.is_some())
 }
 
-/// Requires that the store served around every fault that the suite lists. A mix may inject a fault
-/// while the store is still down from the last one, so one of its faults is enough. A control may stop
-/// serving to protect its data, so it needs no successes after a fault.
-fn served(run: &Facts<'_>) -> Option<EvidenceCheck> {
+/// Requires that the store served shortly before or during every listed fault. A mix may inject a fault
+/// while the store is still down from the last one, so one of its faults is enough.
+fn served(run: &Facts<'_>) -> Option<Check> {
+    let count = |fault: &FaultRecord| Some((successes_around(fault, run)?, fault.id));
+    let listed = run.faults.iter().filter(|fault| !fault.from_mix).filter_map(count);
+    let best_of_mix = run.faults.iter().filter(|fault| fault.from_mix).filter_map(count).max();
+    let (lowest, fault) = listed.chain(best_of_mix).min()?;
+
+    let rule = format!("successes just before or during each fault >= {AROUND_EACH_FAULT}");
+    let observed = format!("lowest: {lowest} for fault {}", fault.0);
+    let outcome = Outcome::evidence(lowest >= AROUND_EACH_FAULT, Cause::TooLittleLoad, observed);
+    Some(Check::new(CheckName::ServedAroundFaults, rule, outcome))
+}
+
+/// Counts the successes from shortly before a fault until its heal; `None` if it never began.
+fn successes_around(fault: &FaultRecord, run: &Facts<'_>) -> Option<u64> {
     let twenty_arrivals = run.setup.rate.map_or(0, |rate| 20_000_000 / u64::from(rate.max(1)));
     let margin = Micros(twenty_arrivals).max(MARGIN);
-    let load = run.history.operations.iter().filter(|operation| !operation.is_final);
-    let last_sent = load.map(|operation| operation.invoked.at).max().unwrap_or_default();
 
-    let mut listed = Vec::new();
-    let mut from_mix = Vec::new();
-    for fault in &run.faults {
-        let Some(successes) = successes_around(fault, run, margin, last_sent) else { continue };
-        if fault.from_mix {
-            from_mix.push(successes);
-        } else {
-            listed.push(successes);
-        }
-    }
-    let best_of_mix = from_mix.into_iter().max();
-    let Successes { count, fault, when } = listed.into_iter().chain(best_of_mix).min()?;
+    // A recent fault may already have stopped the store. This one then counts from that one's start.
+    let began = fault.began()?;
+    let is_recent = |other: &&FaultRecord| other.healed.is_none_or(|at| at + margin >= began);
+    let recent = measure::main_faults(&run.faults).filter(is_recent);
+    let from =
+        recent.filter_map(FaultRecord::began).fold(began, Micros::min).saturating_sub(margin);
 
-    let rule = format!("successful operations before and after each fault >= {AROUND_EACH_FAULT}");
-    let observed = format!("lowest: {count} {when} fault {}", fault.0);
-    Some(EvidenceCheck::new("served-around-faults", rule, observed, count >= AROUND_EACH_FAULT))
+    // Nothing can succeed before a fault at the very start of the load.
+    let to = fault.healed.unwrap_or(END).max(run.load().from + margin);
+    Some(coverage::succeeded_in(run.history, Window { from, to }))
 }
 
-/// The successful operations in a period around a fault. Ordered by their number first.
-#[derive(PartialEq, Eq, PartialOrd, Ord)]
-struct Successes {
-    /// Their number.
-    count: u64,
-    /// The fault.
-    fault: FaultId,
-    /// The period, in words that precede the name of the fault.
-    when: &'static str,
-}
-
-/// Counts the successful operations in two periods around a fault, and returns the lower count:
-///
-/// - from `margin` before the fault until its heal;
-/// - from the start of the fault until the end of the run, if the store must serve after the fault.
-///
-/// `last_sent` is the last invocation of the load. Returns `None` if the fault was never active.
-fn successes_around(
-    fault: &FaultRecord,
-    run: &Facts<'_>,
-    margin: Micros,
-    last_sent: Micros,
-) -> Option<Successes> {
-    // An earlier fault that was still active, or healed at most `margin` before, may already have stopped
-    // the store. This fault then counts as having begun with that one.
-    let began = start_with_earlier_faults(fault.in_force?, &run.faults, margin);
-    // The injection may disturb the store from its start (`requested`), before it is confirmed.
-    let requested = fault.requested.unwrap_or(began).min(began);
-    let healed = fault.healed.unwrap_or(last_sent);
-    let first_sent = run.history.operations.first()?.invoked.at;
-
-    // Nothing can succeed before a fault at the very start of the load, so the period includes at least
-    // the first `margin` of the load.
-    let from = requested.saturating_sub(margin);
-    let to = healed.max(first_sent + margin);
-    let until_heal = coverage::succeeded_in(run.history, Window { from, to });
-
-    // A control need not serve after the fault, because it may stop serving to protect its data.
-    let is_control = matches!(run.setup.purpose, Purpose::Control { .. });
-    let load_outlasted_fault = last_sent >= healed + margin;
-    if load_outlasted_fault && !is_control {
-        let since_start = coverage::succeeded_in(run.history, Window { from: began, to: END });
-        if since_start < until_heal {
-            let when = "since the start of";
-            return Some(Successes { count: since_start, fault: fault.id, when });
-        }
-    }
-    Some(Successes { count: until_heal, fault: fault.id, when: "just before and during" })
-}
-
-/// Returns the start of a fault that became active at `in_force`, or the earliest start of the `faults`
-/// that may still have blocked the store then: those that were active, or healed at most `margin` before.
-fn start_with_earlier_faults(in_force: Micros, faults: &[FaultRecord], margin: Micros) -> Micros {
-    let may_block = |other: &&FaultRecord| other.healed.is_none_or(|at| at + margin >= in_force);
-    let starts = faults.iter().filter(may_block).filter_map(|other| other.in_force);
-    starts.fold(in_force, Micros::min)
-}
-
-fn covered(required: &Requirement, hits: &[Hit]) -> EvidenceCheck {
+fn covered(required: &Requirement, hits: &[Hit]) -> Check {
     let matches = |hit: &&Hit| {
         required.fault == hit.fault
             && required.form.as_ref().is_none_or(|form| *form == hit.form)
@@ -436,27 +313,27 @@ fn covered(required: &Requirement, hits: &[Hit]) -> EvidenceCheck {
             && required.cluster.is_none_or(|state| hit.cluster.contains(&state))
     };
     let count = hits.iter().filter(matches).count() as u64;
-    EvidenceCheck::new(
-        "coverage",
-        required.to_string(),
-        count.to_string(),
-        count >= required.at_least,
-    )
+    let outcome =
+        Outcome::evidence(count >= required.at_least, Cause::FaultMissed, count.to_string());
+    Check::new(CheckName::Coverage, required.to_string(), outcome)
 }
 
-fn backup(backup: Option<&Backup>) -> EvidenceCheck {
-    let (observed, is_met) = match backup {
-        Some(Backup::Restored { keys }) => (format!("{keys} keys"), *keys > 0),
-        Some(Backup::Failed(_)) => ("no copy".to_string(), false),
+fn backup(backup: Option<&Backup>) -> Check {
+    let outcome = match backup {
+        Some(Backup::Restored { keys }) => {
+            Outcome::evidence(*keys > 0, Cause::TooLittleLoad, format!("{keys} keys"))
+        }
+        Some(Backup::Failed(error)) => Outcome::Unknown(Cause::Setup, error.clone()),
         None => {
-            ("no copy: the load ended first, or no write succeeded after its time".into(), false)
+            let why = "no copy: the load ended first, or no write succeeded after its time";
+            Outcome::Unknown(Cause::TooLittleLoad, why.to_string())
         }
     };
-    EvidenceCheck::new("backup", "a backup is restored, and the copy has keys", observed, is_met)
+    Check::new(CheckName::Backup, "a backup is restored, and the copy has keys", outcome)
 }
 
 /// Requires that traffic between regions was delayed as planned. Pairs without traffic do not count.
-fn distances(regions: &RegionsRecord) -> EvidenceCheck {
+fn distances(regions: &RegionsRecord) -> Check {
     let mut observed = Vec::new();
     let mut is_met = true;
     for distance in &regions.distances {
@@ -470,7 +347,9 @@ fn distances(regions: &RegionsRecord) -> EvidenceCheck {
     }
 
     let rule = "bytes between regions take as long as the suite says, or longer";
-    EvidenceCheck::new("regions", rule, observed.join(", "), is_met && !observed.is_empty())
+    let outcome =
+        Outcome::evidence(is_met && !observed.is_empty(), Cause::FaultMissed, observed.join(", "));
+    Check::new(CheckName::Regions, rule, outcome)
 }
 
 fn join(items: impl Iterator<Item = String>) -> String {
@@ -480,7 +359,7 @@ fn join(items: impl Iterator<Item = String>) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::record::{ClusterState, VictimRole};
+    use crate::record::{ClusterState, FaultId, VictimRole};
     use crate::samples::{HistoryBuilder, fault};
 
     #[test]
@@ -488,7 +367,8 @@ mod tests {
         let mut builder = HistoryBuilder::new("register", 3);
         builder.write_unknown(1, 1, "r0", 1, 3_000, 4_000, "timeout");
         let history = builder.history();
-        let lowest = |faults: &[FaultRecord]| traffic(&history, faults).record.observed;
+        let lowest =
+            |faults: &[FaultRecord]| traffic(&history, faults).unwrap().outcome.text().to_string();
 
         let pause = |victims| FaultRecord {
             killed_by: [(NodeId(1), FaultId(2))].into(),
@@ -529,7 +409,7 @@ mod tests {
     fn fewer_clients_than_nodes_get_advice_on_clients() {
         let history = HistoryBuilder::new("register", 3).history();
         let coverage = Coverage::from_history(&history);
-        let advice = |clients| nodes(&coverage, &history, clients).shortfall.unwrap();
+        let advice = |clients| nodes(&coverage, &history, clients).outcome.text().to_string();
 
         assert!(advice(2).contains("raise `clients`"));
         assert!(advice(3).contains("a longer `duration`"));
@@ -551,8 +431,8 @@ mod tests {
         ];
         let count = |keys: &str| {
             let required = serde_json::from_str(&format!(r#"{{"fault": "kill"{keys}}}"#)).unwrap();
-            let EvidenceRecord { rule, observed, .. } = covered(&required, &hits).record;
-            format!("{rule}: {observed}")
+            let Check { rule, outcome, .. } = covered(&required, &hits);
+            format!("{rule}: {}", outcome.text())
         };
         assert_eq!(count(""), "kill >= 1: 3");
         assert_eq!(count(r#", "hits": "leader""#), "kill of a leader >= 1: 2");

@@ -2,7 +2,7 @@
 
 use splitbrain_workloads::verdict::Verdict;
 
-use crate::record::{Expectation, RunRecord, RunResult};
+use crate::record::{Expect, RunRecord, RunResult};
 use crate::units;
 
 /// The exit code of a command. Scripts and CI depend on the numbers.
@@ -89,7 +89,7 @@ pub fn exit_reason(code: ExitCode, runs: &[RunRecord], planned: usize) -> String
 /// Returns a phrase for each kind of failure that occurred in `runs`.
 fn describe_failures(runs: &[RunRecord]) -> Vec<String> {
     let failed = || runs.iter().filter(|run| run.result == RunResult::Fail);
-    let is_canary = |run: &RunRecord| run.expectation != Expectation::Pass;
+    let is_canary = |run: &RunRecord| run.expect != Expect::Pass;
 
     let mut failures = Vec::new();
     if failed().any(|run| !is_canary(run) && run.verdict == Verdict::Fail) {

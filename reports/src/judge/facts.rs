@@ -3,14 +3,17 @@
 use splitbrain_workloads::history::{History, Micros};
 use splitbrain_workloads::operation::NodeId;
 
-use super::bypass::UnproxiedTraffic;
-use crate::measure::Window;
+use super::network::Network;
+use crate::measure::doubt::Doubt;
+use crate::measure::groups::Groups;
 use crate::measure::starvation::Starvation;
+use crate::measure::{END, Window, convergence};
 use crate::record::{
-    Backup, CheckRecord, Event, EventRecord, ExitCause, FaultRecord, LiveCheckRecord,
-    NetworkFinding, NetworkPath, Phase, ProcessChange, RegionsRecord, RunSetup, Serving, Settling,
-    StopRecord, WorkerExit,
+    Backup, Cause, Convergence, Event, EventRecord, ExitCause, FaultRecord, LiveCheckRecord,
+    Outcome, Phase, ProcessChange, RegionsRecord, RunSetup, Serving, Settling, UserCheckRecord,
+    WorkerExit,
 };
+use crate::units;
 
 /// The recorded facts of one run. An optional one is `None` if the run did not get that far.
 pub(super) struct Facts<'a> {
@@ -20,7 +23,7 @@ pub(super) struct Facts<'a> {
     pub load: Option<Window>,
     pub shed: u64,
     pub background_cpu: Option<f64>,
-    /// Every planned fault. One whose links were bypassed counts as having had no effect.
+    /// Every planned fault.
     pub faults: Vec<FaultRecord>,
     /// Descriptions of the crashes: first the exits, then the log lines.
     pub crashes: Vec<String>,
@@ -28,18 +31,17 @@ pub(super) struct Facts<'a> {
     pub doubtful_exit: Option<String>,
     /// The first node that did not stop in time.
     pub overdue_stop: Option<NodeId>,
-    /// The first node that another program killed, with its exit status.
-    pub external_kill: Option<(NodeId, &'a str)>,
+    pub groups: Groups,
+    pub convergence: Option<Convergence>,
     pub settling: Option<&'a Settling>,
     pub serving: Option<&'a Serving>,
-    pub checks: Vec<CheckRecord>,
+    pub user_checks: Vec<UserCheckRecord>,
     pub backup: Option<&'a Backup>,
     pub regions: Option<&'a RegionsRecord>,
-    pub unproxied: UnproxiedTraffic<'a>,
-    pub network: Vec<NetworkFinding>,
+    pub network: Network<'a>,
     pub live_check: LiveCheckRecord,
-    /// The error that aborted the run.
-    pub error: Option<&'a str>,
+    /// The first problem of the machine or the description that disrupted the run.
+    pub error: Option<String>,
     /// The message of a panic in the harness.
     pub panic: Option<&'a str>,
     pub is_interrupted: bool,
@@ -59,8 +61,10 @@ impl<'a> Facts<'a> {
         }
         run.is_complete &= run.faults.len() >= setup.faults;
 
-        let members = NodeId::first(setup.target.nodes + setup.spares).collect();
-        run.unproxied.apply(&members, run.regions.is_some(), &mut run.faults);
+        // A node that exits before the load did not start, so nothing was tested.
+        if run.error.is_some() && run.load.is_none() {
+            run.crashes.clear();
+        }
         Some(run)
     }
 
@@ -77,14 +81,14 @@ impl<'a> Facts<'a> {
             crashes: Vec::new(),
             doubtful_exit: None,
             overdue_stop: None,
-            external_kill: None,
+            groups: Groups::from_events(events),
+            convergence: convergence::measure(events),
             settling: None,
             serving: None,
-            checks: Vec::new(),
+            user_checks: Vec::new(),
             backup: None,
             regions: None,
-            unproxied: UnproxiedTraffic::default(),
-            network: Vec::new(),
+            network: Network::collect(setup, events),
             live_check: LiveCheckRecord::default(),
             error: None,
             panic: None,
@@ -112,28 +116,20 @@ impl<'a> Facts<'a> {
             Event::WorkerExited { node, exit, .. } => self.note_worker(*node, exit),
             Event::StopOverdue { node } => _ = self.overdue_stop.get_or_insert(*node),
             Event::CrashLogged { node, line } => {
-                self.crashes.push(format!("{node} logged: {line}"));
+                self.note_crash(format!("{node} logged: {line}"));
             }
 
             Event::Settling(settling) => self.settling = Some(settling),
             Event::Serving(serving) => self.serving = Some(serving),
-            Event::Check(check) => self.checks.push(check.clone()),
+            Event::Check(check) => self.user_checks.push(check.clone()),
             Event::Backup(backup) => self.backup = Some(backup),
 
             Event::Regions(regions) => self.regions = Some(regions),
-            Event::Bypass(bypass) => self.unproxied.bypasses.push(bypass),
-            // This finding blames the harness's network for writes that reach no second node: a store may
-            // admit only peers at 127.0.0.1, and on the packet switch each node has its own address.
-            // Without the switch, that is no excuse, so the finding is dropped.
-            Event::Network(NetworkFinding::NoReplication)
-                if self.setup.target.network != Some(NetworkPath::Switch) => {}
-            Event::Network(finding) => self.network.push(*finding),
-
             Event::ViolationFound(violation) => self.live_check.violation = Some(violation.clone()),
             Event::LiveCheckFailed(why) => self.live_check.failure = Some(why.clone()),
             Event::StoppedEarly(stop) => self.live_check.stopped = Some(stop.clone()),
 
-            Event::Aborted(error) => _ = self.error.get_or_insert(error),
+            Event::Aborted(error) => _ = self.error.get_or_insert(error.clone()),
             Event::Panicked(message) => self.panic = Some(message),
             Event::Interrupted => self.is_interrupted = true,
             _ => {}
@@ -150,16 +146,27 @@ impl<'a> Facts<'a> {
     /// Notes the exit of a node, unless the harness or a fault caused it.
     fn note_exit(&mut self, node: NodeId, status: &'a str, cause: ExitCause) {
         match cause {
-            ExitCause::Crash => self.crashes.push(format!("{node} {status}")),
-            ExitCause::Environment => _ = self.external_kill.get_or_insert((node, status)),
+            ExitCause::Crash => self.note_crash(format!("{node} {status}")),
+            ExitCause::Environment => {
+                self.error.get_or_insert(format!(
+                    "{node} was ended by {status}, which Splitbrain did not send"
+                ));
+            }
             ExitCause::Requested | ExitCause::Fault => {}
+        }
+    }
+
+    /// Once the machine has disrupted a run, a crash may be a consequence of that.
+    fn note_crash(&mut self, what: String) {
+        if self.error.is_none() {
+            self.crashes.push(what);
         }
     }
 
     fn note_worker(&mut self, node: NodeId, exit: &WorkerExit) {
         let status = match exit {
             WorkerExit::Crashed(status) => {
-                return self.crashes.push(format!("a worker of {node} {status}"));
+                return self.note_crash(format!("a worker of {node} {status}"));
             }
             // A script may retry its server until the other nodes are up.
             _ if self.load.is_none() => return,
@@ -182,17 +189,68 @@ impl<'a> Facts<'a> {
         Starvation::from_events(self.events, self.load().from)
     }
 
-    /// Returns the starved time, if it explains why the wait from the heal to the last event of a kind
-    /// timed out.
-    pub(super) fn starved_until(&self, is_end: fn(&Event) -> bool) -> Option<Micros> {
-        let healed =
-            self.events.iter().find(|record| record.event == Event::Phase(Phase::Quiesce))?;
-        let end = self.events.iter().rfind(|record| is_end(&record.event))?;
-        self.starvation().explains(Window { from: healed.us, to: end.us })
+    /// Returns the doubtful times of the run.
+    pub(super) fn doubt(&self) -> Doubt {
+        Doubt::new(self.events, &self.faults)
     }
 
-    /// Returns the early stop, if the live check caused one.
-    pub(super) fn stopped(&self) -> Option<&StopRecord> {
-        self.live_check.stopped.as_ref()
+    /// Returns the load without the time for which it continued after its `duration`.
+    pub(super) fn planned_load(&self) -> Window {
+        let over = self.events.iter().find(|record| {
+            matches!(record.event, Event::Phase(Phase::Heal) | Event::Frozen { .. })
+        });
+        self.load().within(Window { from: Micros(0), to: over.map_or(END, |record| record.us) })
+    }
+
+    /// Returns the period from the start of the audit to the last event of a kind.
+    pub(super) fn audit_until(&self, is_end: fn(&Event) -> bool) -> Window {
+        let began = self.events.iter().find(|record| record.event == Event::Phase(Phase::Quiesce));
+        let ended = self.events.iter().rfind(|record| is_end(&record.event));
+        began.zip(ended).map(|(from, to)| Window { from: from.us, to: to.us }).unwrap_or_default()
+    }
+
+    /// Returns whether only a part of the run took place, which is no sample of the whole.
+    pub(super) fn is_cut_short(&self) -> bool {
+        self.is_interrupted
+            || !self.is_complete
+            || self.panic.is_some()
+            || self.live_check.stopped.is_some()
+    }
+
+    /// Returns the outcome of a check whose phase the run did not reach.
+    pub(super) fn not_reached() -> Outcome {
+        Outcome::Unknown(Cause::Interrupted, "the run ended early".to_string())
+    }
+
+    /// Describes a problem of our own that may have kept the store from working.
+    fn setup_problem(&self) -> Option<String> {
+        self.error.clone().or_else(|| self.network.lost_traffic())
+    }
+
+    /// Returns an unknown outcome. Its cause is the setup if that may have kept the store from working.
+    pub(super) fn unknown(&self, cause: Cause, why: &str) -> Outcome {
+        match self.setup_problem() {
+            Some(problem) => Outcome::Unknown(Cause::Setup, problem),
+            None => Outcome::Unknown(cause, why.to_string()),
+        }
+    }
+
+    /// Returns the outcome of a missed limit. It proves something only if the store had a working setup.
+    pub(super) fn too_slow(&self, what: &str) -> Outcome {
+        match self.setup_problem() {
+            Some(problem) => Outcome::Unknown(Cause::Setup, problem),
+            None => Outcome::broken(what),
+        }
+    }
+
+    /// Returns the outcome of a `wait` for the store that the harness gave up. Its duration has no upper
+    /// bound, so it never holds. It is unknown if starvation cut deeply into the lower bound.
+    pub(super) fn timed_out(&self, wait: Window, what: &str) -> Outcome {
+        let Some(starved) = self.doubt().starvation.explains(wait) else {
+            return self.too_slow(what);
+        };
+        let why =
+            format!("{what}, but the machine was overloaded for {}", units::duration(starved));
+        self.unknown(Cause::Imprecise, &why)
     }
 }

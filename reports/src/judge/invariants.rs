@@ -1,7 +1,6 @@
 //! The gates for the [`Invariant`]s of the nodes' status.
 //!
-//! Polls see only some of a node's states, so they can prove that an invariant is broken but not that
-//! it held. A gate is therefore listed only if it is broken, or was not checked to the end.
+//! Polls see only some of a node's states, so a gate that held says only that none of them saw a violation.
 
 use std::collections::BTreeMap;
 
@@ -9,10 +8,9 @@ use splitbrain_workloads::history::Micros;
 use splitbrain_workloads::operation::NodeId;
 
 use super::facts::Facts;
-use super::gates::{Reading, implicit, not_measured};
 use crate::record::{
-    Decrease, Event, EventRecord, FaultId, FaultRecord, GateOutcome, GateRecord, Invariant,
-    Leadership, OnData, ProcessChange, Quantity,
+    Check, CheckName, Decrease, Event, EventRecord, FaultId, FaultRecord, Invariant, Leadership,
+    OnData, Outcome, ProcessChange,
 };
 use crate::units;
 
@@ -25,8 +23,8 @@ struct Violation {
     what: String,
 }
 
-/// Returns a gate for each of the target's invariants that is violated, or was checked only in part.
-pub(super) fn gates(run: &Facts<'_>) -> Vec<GateRecord> {
+/// Returns a gate for each of the target's invariants.
+pub(super) fn gates(run: &Facts<'_>) -> Vec<Check> {
     // Consensus assumes that synced data is never lost, so nothing is checked after a fault that may
     // destroy such data.
     let first_destructive = first_destructive_fault(&run.faults);
@@ -35,21 +33,17 @@ pub(super) fn gates(run: &Facts<'_>) -> Vec<GateRecord> {
         None => run.events,
     };
 
-    let mut gates = Vec::new();
-    for invariant in Invariant::ALL {
-        if !run.setup.invariants.contains(&invariant) {
-            continue;
-        }
+    let held = match first_destructive {
+        Some((_, fault)) => format!("no violation until fault {}, which may destroy data", fault.0),
+        None => "no violation seen".to_string(),
+    };
 
+    let mut gates = Vec::new();
+    for &invariant in Invariant::ALL.iter().filter(|one| run.setup.invariants.contains(one)) {
         let violations = find_violations(invariant, events, &run.faults);
-        let reading = if let Some(broken) = broken_reading(&violations, &run.faults) {
-            broken
-        } else if let Some((_, fault)) = first_destructive {
-            not_measured(format!("not checked after fault {}, which may destroy data", fault.0))
-        } else {
-            continue;
-        };
-        gates.push(implicit(invariant.name(), rule(invariant), Quantity::Count(0), reading));
+        let outcome =
+            describe(&violations, &run.faults).map_or(Outcome::Held(held.clone()), Outcome::broken);
+        gates.push(Check::new(CheckName::Invariant(invariant), rule(invariant), outcome));
     }
     gates
 }
@@ -91,16 +85,15 @@ fn find_violations(
     }
 }
 
-/// Returns the reading of a broken gate, which describes the first violation; `None` if there is none.
-fn broken_reading(violations: &[Violation], faults: &[FaultRecord]) -> Option<Reading> {
+/// Describes the first violation; `None` if there is none.
+fn describe(violations: &[Violation], faults: &[FaultRecord]) -> Option<String> {
     let Violation { at, what } = violations.iter().min()?;
     let mut observed = format!("{what}{}", last_fault(faults, *at));
     if violations.len() > 1 {
         observed += &format!("; {} more", violations.len() - 1);
     }
 
-    let count = Quantity::Count(violations.len() as u64);
-    Some(Reading::new(GateOutcome::Broken, observed, Some(count)))
+    Some(observed)
 }
 
 fn leaderships(events: &[EventRecord]) -> impl Iterator<Item = (Micros, Leadership)> {

@@ -1,68 +1,67 @@
 //! The judge: turns the events and the history of a run into its result.
 //!
 //! ```text
-//! history.jsonl --> checkers --> verdict --+
-//!       |                                  +--> result --> exit code
-//! events.jsonl ---> gates and evidence ----+
+//! history.jsonl --+--> checks: checkers, gates, evidence --+
+//! events.jsonl ---+                                        +--> fold --> result
+//!                 +--> expectation ------------------------+
 //! ```
 //!
-//! It does no I/O and reads no clock, so `splitbrain check` gets the same result from the files of a
-//! run, on any machine and any day. [`evaluate`] judges one workload, [`with_workloads`] combines
-//! those of a run, and [`with_controls`] and [`worst`] combine the runs of a suite. [`trial`] has the
-//! rules for the runs of a search.
+//! It does no I/O and reads no clock, so `splitbrain check` gets the same result from a run's files on any
+//! machine and any day. Start with `fold.rs`, which has the rule, and [`evaluate`], which lists the checks.
 
+mod applicable;
 mod audit;
 mod baseline;
-mod bypass;
+mod built_in;
 mod check_crash;
-mod checks;
+mod checkers;
+mod completed;
+mod consequences;
 mod controls;
+mod effect;
 mod evidence;
 mod exit_code;
+mod expectation;
 mod facts;
+mod fold;
 mod gates;
 mod invariants;
-mod liveness;
-mod missed_data;
 mod network;
+mod prediction;
+mod progress;
+mod reading;
 mod recheck;
-mod result;
 mod schedule;
 mod serving;
 pub(crate) mod shards;
 #[cfg(test)]
 mod tests;
-pub mod trial;
+mod user_checks;
 pub mod violation;
 pub mod wording;
 mod workloads;
 
-use splitbrain_workloads::checker::consistency;
-use splitbrain_workloads::history::History;
-use splitbrain_workloads::judge::{Assessment, Options, judge};
-use splitbrain_workloads::verdict::Judgement;
-use splitbrain_workloads::verdict::Verdict;
-use thiserror::Error;
-
-use crate::measure::fault_coverage::Hit;
-use crate::measure::main_anomaly::main_anomaly;
-use crate::measure::{MeasureInput, RunMeasures, availability, fault_coverage};
-use crate::record::{EventRecord, GateRecord, Opinion, Recheck, RunRecord, RunResult, Settling};
+pub use applicable::not_applicable;
 pub use baseline::against_baseline;
 pub use controls::with_controls;
 pub use evidence::successes_required;
 pub use exit_code::{ExitCode, exit_reason, worst};
-use facts::Facts;
+pub use expectation::of_random_faults;
 pub use recheck::recheck;
-pub use result::Decision;
-use result::Findings;
-pub use workloads::with_workloads;
+use splitbrain_workloads::checker::consistency;
+use splitbrain_workloads::history::History;
+use splitbrain_workloads::verdict::{Judgement, Verdict};
+use thiserror::Error;
+pub use workloads::{extended, with_workloads};
 
-/// The name of the evidence that the faults of a run took effect.
-pub const FAULTS_TOOK_EFFECT: &str = "faults-took-effect";
-
-/// The name of the evidence that the faults of a run ended as `until` asks.
-pub const WAITS_MET: &str = "waits-met";
+use self::facts::Facts;
+use crate::measure::fault_coverage::{self, Hit};
+use crate::measure::main_anomaly::main_anomaly;
+use crate::measure::{self, MeasureInput, availability, latency, operations};
+use crate::record::{
+    Cause, Check, CheckName, EventRecord, FaultRecord, Metric, Opinion, Outcome, RunRecord,
+    RunResult, RunSetup, Settling,
+};
 
 /// The output of the judge for one run.
 #[derive(Debug)]
@@ -78,108 +77,98 @@ pub struct Evaluation {
 #[error("the events do not begin with the setup of a run")]
 pub struct MissingSetup;
 
-/// Judges a run. Its result combines the *verdict* of the checkers on the history, the *gates*, which are
-/// limits on what was measured, and the *evidence* that the run tested enough.
+/// Judges one workload of a run.
 pub fn evaluate(events: &[EventRecord], history: &History) -> Result<Evaluation, MissingSetup> {
     let mut run = Facts::collect(events, history).ok_or(MissingSetup)?;
-    let setup = run.setup;
+    let expectation = expectation::of_run(run.setup);
 
-    let Assessment { mut verdict, mut judgements, .. } = judge(history, Options::default());
-    // The last reads of an interrupted audit may come from replicas that still had time to converge. So the
-    // failures of checkers that rely on those reads become unknown; other failures stand.
-    if run.is_interrupted && verdict == Verdict::Fail {
-        verdict = audit::withdraw_failures(&mut judgements);
-    }
-
-    // Decide which faults took effect. A fault on stored data has none if it missed the data of the load.
-    // That is not checked if the history has an anomaly, which shows that the data was reached.
-    missed_data::add_client_evidence(&mut run);
-    if verdict != Verdict::Fail {
-        missed_data::withdraw_effects(&mut run);
-    }
-
-    let measures = measure(&run, &judgements);
-    measures.fill(&mut run.faults);
-    let hits = fault_coverage::hits(setup.target.nodes, events, &run.faults);
-
-    let suite_gates = evaluate_suite_gates(&run, &judgements, &measures)?;
-    let user_checks = checks::gates(&run);
-    let gates = [
-        invariants::gates(&run),
-        gates::built_in(&run, &measures),
-        suite_gates.clone(),
-        liveness::gates(&run, &judgements),
-        user_checks.clone(),
-    ]
-    .concat();
-
-    let mut evidence = evidence::check(&run, &hits);
-    evidence.extend(audit::evidence(&run, &judgements));
-
-    let findings = Findings {
-        run: &run,
-        verdict,
-        judgements: &judgements,
-        gates: &gates,
-        suite_gates: &suite_gates,
-        checks: &user_checks,
-        evidence: &evidence,
-    };
-    let mut decision = result::decide(&findings);
-    // A search draws its faults at random. It accepts a run that is undecided only for lack of evidence
-    // about them, if at least one took effect.
-    let lacks_only_faults =
-        decision.result == RunResult::Undecided && trial::lacks_only_faults(&findings);
-    // A search also accepts a failure that known bugs explain, but only if nothing disturbed the run.
-    let failed_with_disturbance =
-        decision.result == RunResult::Fail && result::is_disturbed(&findings);
-
-    // The anomaly that the report shows is reduced to the few operations that prove it (`minimal`), and a
-    // second, brute-force checker judges those again.
-    let shown = main_anomaly(&judgements, setup.expectation.anomaly());
+    // The anomaly that the report shows is reduced to the few operations that prove it, and a second,
+    // brute-force checker judges those again.
+    let judgements = checkers::judgements(&run);
+    let main_kind = expectation.main_kind(&judgements);
+    let shown = main_anomaly(&judgements, main_kind);
     let (recheck, minimal) = shown.map(|shown| recheck(history, shown)).unzip();
-    if let Some(Recheck { opinion: Opinion::Contradicted, how, .. }) = &recheck {
-        let why =
-            format!("the brute force disagrees with the checker: {how}; before: {}", decision.why);
-        decision = Decision::new(RunResult::HarnessBug, why);
-    }
+    let is_disputed =
+        recheck.as_ref().is_some_and(|second| second.opinion == Opinion::Contradicted);
 
-    let is_violation = decision.result == RunResult::Fail && verdict == Verdict::Fail;
-    let levels = if is_violation { describe_levels(history, &judgements) } else { None };
-    let record = RunRecord {
-        verdict,
-        judgements,
-        levels,
-        gates,
-        evidence: evidence.into_iter().map(|check| check.record).collect(),
-        lacks_only_faults,
-        failed_with_disturbance,
-        recheck,
-        ..record_measurements(run, measures, &hits, decision)
-    };
+    run.faults = measured_faults(&run, &judgements);
+    let hits = fault_coverage::hits(run.setup.target.nodes, events, &run.faults);
+
+    // Of several checks that could be the reason for the result, the first is named.
+    let mut checks = vec![completed::check(&run, &judgements)];
+    checks.extend(checkers::checks(&run, &judgements, main_kind, recheck.as_ref()));
+    checks.extend(all_gates(&run, if is_disputed { &[] } else { &judgements }));
+    checks.extend(run.network.check());
+    checks.extend(evidence::of_load(&run));
+    checks.extend(evidence::of_plan(&run, &hits));
+    checks.extend(audit::evidence(&run, &judgements));
+
+    let ruled_out = not_applicable(run.setup);
+    checks.retain(|check| ruled_out.iter().all(|other| other.name != check.name));
+    checks.extend(ruled_out);
+
+    let verdicts = judgements.iter().map(|judgement| judgement.verdict);
+    let verdict = verdicts.reduce(Verdict::and).unwrap_or(Verdict::Unknown);
+    let measured = record_measurements(run, &hits);
+    let mut record =
+        fold::decided(RunRecord { expectation, checks, verdict, judgements, recheck, ..measured });
+
+    if record.result == RunResult::Fail && verdict == Verdict::Fail {
+        record.levels = describe_levels(history, &record.judgements);
+    }
     Ok(Evaluation { record, minimal: minimal.flatten() })
 }
 
-/// Evaluates the gates that the suite lists. If TCP backed off after a fault, they are evaluated a
-/// second time without excusing that time, and a gate holds only if it holds both times.
-fn evaluate_suite_gates(
-    run: &Facts<'_>,
-    judgements: &[Judgement],
-    measures: &RunMeasures,
-) -> Result<Vec<GateRecord>, MissingSetup> {
-    let mut suite_gates = gates::listed_by_suite(run, judgements, measures);
+/// Returns the record of a run that an `error` of the machine left without files to judge.
+pub fn without_files(setup: &RunSetup, error: String) -> RunRecord {
+    let check =
+        Check::new(CheckName::Completed, completed::RULE, Outcome::Unknown(Cause::Setup, error));
+    fold::decided(RunRecord { checks: vec![check], ..RunRecord::new(setup) })
+}
 
-    if !suite_gates.is_empty()
-        && let Some(backoff) = run.faults.iter().filter_map(|fault| fault.backoff).max()
-    {
-        let mut plain = Facts::collect(run.events, run.history).ok_or(MissingSetup)?;
-        for fault in &mut plain.faults {
-            fault.backoff = None;
-        }
-        let unexcused = gates::listed_by_suite(&plain, judgements, &measure(&plain, judgements));
-        network::withdraw_excused(&mut suite_gates, &unexcused, backoff);
+/// Returns whether more load could decide a check of a run in progress, whose faults have all ended. It
+/// runs no checker.
+pub fn lacks_load(events: &[EventRecord], history: &History) -> bool {
+    let Some(run) = Facts::collect(events, history) else { return false };
+    let is_short = |check: &Check| check.outcome.cause() == Some(Cause::TooLittleLoad);
+    if evidence::of_load(&run).iter().any(is_short) {
+        return true;
     }
-    Ok(suite_gates)
+
+    let faults = measured_faults(&run, &[]);
+    run.setup.gates.iter().any(|gate| {
+        let longest = match gate.metric {
+            Metric::Recovery => measure::longest_recovery(&faults),
+            Metric::Unavailability => measure::longest_outage(&faults),
+            _ => None,
+        };
+        longest.is_some_and(|interval| interval.at_most.is_none())
+    })
+}
+
+fn all_gates(run: &Facts<'_>, judgements: &[Judgement]) -> Vec<Check> {
+    let mut checks = invariants::gates(run);
+    checks.extend(built_in::gates(run));
+    checks.extend(run.setup.gates.iter().map(|gate| gates::check(gate, run, judgements)));
+    checks.extend(progress::gate(run));
+    checks.push(serving::gate(run));
+    checks.extend(run.setup.checks.iter().map(|name| user_checks::check(name, run)));
+    checks.extend(prediction::caused_by_fault(run, judgements));
+    checks.extend(prediction::known_bugs(run));
+    checks
+}
+
+/// Returns the faults with their effects and their measures.
+fn measured_faults(run: &Facts<'_>, judgements: &[Judgement]) -> Vec<FaultRecord> {
+    let has_anomaly = judgements.iter().any(|judgement| judgement.verdict == Verdict::Fail);
+    let with_effect = |fault: &FaultRecord| FaultRecord {
+        effect: effect::of(fault, run, has_anomaly),
+        ..fault.clone()
+    };
+    let faults = &Vec::from_iter(run.faults.iter().map(with_effect));
+
+    let Facts { history, events, .. } = *run;
+    measure::measured_faults(MeasureInput { history, load: run.load(), events, faults, judgements })
 }
 
 /// Describes the consistency levels that a failed history satisfies and violates.
@@ -191,14 +180,8 @@ fn describe_levels(history: &History, judgements: &[Judgement]) -> Option<String
     consistency::summarize_levels(history, judgements).map(|levels| levels.to_string())
 }
 
-/// Returns a record with the decision, the facts and the measures of a run, but without the output of
-/// the checkers, gates and evidence.
-fn record_measurements(
-    run: Facts<'_>,
-    measures: RunMeasures,
-    hits: &[Hit],
-    decision: Decision,
-) -> RunRecord {
+/// Returns a record with the facts and the measures of a run, but without checks.
+fn record_measurements(run: Facts<'_>, hits: &[Hit]) -> RunRecord {
     let load = run.load();
     let ok_outside_faults = availability::percent_outside_faults(run.history, load, &run.faults);
     let settled_after = match run.settling {
@@ -209,12 +192,12 @@ fn record_measurements(
     RunRecord {
         load: load.length(),
         load_began: load.from,
-        checks: run.checks,
-        recovery: measures.recovery().exact(),
-        unavailability: measures.unavailability().exact(),
-        convergence: measures.convergence,
-        operations: measures.operations,
-        latency: measures.latency,
+        user_checks: run.user_checks,
+        recovery: measure::longest_recovery(&run.faults),
+        unavailability: measure::longest_outage(&run.faults),
+        convergence: run.convergence,
+        operations: operations::count(run.history),
+        latency: latency::summarize(run.history),
         shed: run.shed,
         ok_outside_faults,
         background_cpu: run.background_cpu,
@@ -223,18 +206,6 @@ fn record_measurements(
         settled_after,
         regions: run.regions.cloned(),
         live_check: run.live_check,
-        ..RunRecord::new(run.setup, decision.result, decision.why)
+        ..RunRecord::new(run.setup)
     }
-}
-
-fn measure(run: &Facts<'_>, judgements: &[Judgement]) -> RunMeasures {
-    let Facts { history, shed, events, ref faults, .. } = *run;
-    RunMeasures::compute(MeasureInput {
-        history,
-        load: run.load(),
-        shed,
-        events,
-        faults,
-        judgements,
-    })
 }

@@ -4,33 +4,25 @@
 //! Faults that were drawn at random may be impossible in the state that the previous ones leave, so
 //! they need not begin or reach their `until`. `require` makes them mandatory.
 
-use super::evidence::EvidenceCheck;
-use super::{FAULTS_TOOK_EFFECT, WAITS_MET, wording};
-use crate::record::{Effect, FaultRecord, Purpose, WaitResult};
+use super::wording;
+use crate::record::{Cause, Check, CheckName, Effect, FaultRecord, Outcome};
 
-/// Requires that every listed or injected fault took effect, and at least one.
-pub(super) fn effects(faults: &[FaultRecord]) -> EvidenceCheck {
+/// Returns the checks on a run's faults. After an early stop, the remaining faults are not required.
+pub(super) fn checks(faults: &[FaultRecord], was_stopped: bool) -> Vec<Check> {
     let effective = faults.iter().filter(|fault| fault.took_effect()).count();
-    let mut observed = format!("{effective} of {}", faults.len());
-
-    let ineffective = labels(faults, |effect| matches!(effect, Effect::None(_)));
-    if !ineffective.is_empty() {
-        observed += &format!("; no effect: {ineffective}");
-    }
-    let skipped = labels(faults, |effect| matches!(effect, Effect::Skipped(_)));
-    if !skipped.is_empty() {
-        observed += &format!("; skipped: {skipped}");
-    }
-
-    let rule = if faults.iter().all(|fault| fault.from_mix) {
-        "every injected fault, and at least one"
-    } else {
-        "every listed or injected fault"
+    let count = format!("{effective} of {}", faults.len());
+    let every = match faults.iter().find_map(why_untested) {
+        Some(why) if !was_stopped => Outcome::Unknown(Cause::FaultMissed, why),
+        _ => Outcome::Held(count.clone()),
     };
-    let untested = faults.iter().find_map(why_untested);
-    let check =
-        EvidenceCheck::new(FAULTS_TOOK_EFFECT, rule, observed, effective > 0 && untested.is_none());
-    EvidenceCheck { shortfall: untested.or(check.shortfall), ..check }
+    let any = Outcome::evidence(effective > 0, Cause::FaultMissed, count);
+
+    let mut checks = vec![
+        Check::new(CheckName::FaultsTookEffect, "every listed or injected fault", every),
+        Check::new(CheckName::AnyFault, "at least one takes effect", any),
+    ];
+    checks.extend(waits(faults));
+    checks
 }
 
 fn why_untested(fault: &FaultRecord) -> Option<String> {
@@ -44,38 +36,25 @@ fn why_untested(fault: &FaultRecord) -> Option<String> {
     }
 }
 
-fn labels(faults: &[FaultRecord], is_wanted: fn(&Effect) -> bool) -> String {
-    let wanted = faults.iter().filter(|fault| is_wanted(&fault.effect));
-    wanted.map(|fault| format!("#{} {}", fault.id.0, fault.kind)).collect::<Vec<_>>().join(", ")
-}
-
 /// Reports the listed faults that were healed before their `until` was met, if there are any.
-pub(super) fn waits(faults: &[FaultRecord], purpose: &Purpose) -> Option<EvidenceCheck> {
+fn waits(faults: &[FaultRecord]) -> Option<Check> {
     let listed = faults.iter().filter(|fault| !fault.from_mix);
-    let unmet: Vec<String> = listed.filter_map(|fault| unmet_end(fault, purpose)).collect();
-    if unmet.is_empty() {
-        return None;
-    }
+    let mut unmet =
+        listed.filter_map(|fault| Some((fault.id, fault.end_wait.as_ref()?.why_unmet()?)));
+    let (id, why) = unmet.next()?;
 
-    let check =
-        EvidenceCheck::new(WAITS_MET, "every fault ends as `until` asks", unmet.join("; "), false);
-    Some(check.with_help("raise `at_most` and `duration`, or end the fault with `for`"))
-}
-
-fn unmet_end(fault: &FaultRecord, purpose: &Purpose) -> Option<String> {
-    let why = match (fault.end_wait.as_ref()?, purpose) {
-        // The condition was written for the canary. Its control may protect the data precisely by
-        // refusing the failover or the writes.
-        (WaitResult::ConditionFalse(_), Purpose::Control { .. }) => return None,
-        (result, _) => result.why_unmet()?,
-    };
-    Some(format!("fault {}: {why}", fault.id.0))
+    let why = format!(
+        "fault {}: {why}; raise `at_most` and `duration`, or end the fault with `for`",
+        id.0
+    );
+    let outcome = Outcome::Unknown(Cause::FaultMissed, why);
+    Some(Check::new(CheckName::WaitsMet, "every fault ends as `until` asks", outcome))
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::record::FaultId;
+    use crate::record::{FaultId, WaitResult};
 
     fn kill(id: u32, effect: Effect) -> FaultRecord {
         FaultRecord { effect, ..FaultRecord::pending(FaultId(id), "kill") }
@@ -93,41 +72,38 @@ mod tests {
         FaultRecord { from_mix: true, ..fault }
     }
 
+    fn unknown(faults: &[FaultRecord]) -> Vec<CheckName> {
+        let unknown = checks(faults, false).into_iter().filter(|check| check.outcome.is_unknown());
+        unknown.map(|check| check.name).collect()
+    }
+
     #[test]
     fn no_other_fault_replaces_a_listed_one() {
-        let check = effects(&[effective(), skipped()]);
-
-        assert!(check.record.is_missed());
-        assert_eq!(check.shortfall.unwrap(), "fault 2 (kill) never began, because no node leads");
+        assert_eq!(unknown(&[effective(), skipped()]), [CheckName::FaultsTookEffect]);
     }
 
     #[test]
     fn a_drawn_fault_may_be_skipped_unless_all_are() {
-        assert_eq!(effects(&[effective(), drawn(skipped())]).shortfall, None);
-        assert!(effects(&[drawn(skipped())]).shortfall.is_some());
+        assert_eq!(unknown(&[effective(), drawn(skipped())]), []);
+        assert_eq!(unknown(&[drawn(skipped())]), [CheckName::AnyFault]);
     }
 
     #[test]
     fn a_drawn_fault_that_was_injected_must_take_effect() {
-        let record = effects(&[effective(), drawn(kill(2, Effect::None(String::new())))]).record;
-
-        assert!(record.is_missed());
-        assert_eq!(record.observed, "1 of 2; no effect: #2 kill");
+        let faults = [effective(), drawn(kill(2, Effect::None(String::new())))];
+        assert_eq!(unknown(&faults), [CheckName::FaultsTookEffect]);
     }
 
     #[test]
-    fn an_unmet_wait_prevents_a_pass_unless_it_shows_a_protection() {
-        let control = Purpose::Control { of: "canary".to_string() };
-        for (result, in_test, in_control) in [
-            (WaitResult::Met, false, false),
-            (WaitResult::WritesRefused, false, false),
-            (WaitResult::ConditionFalse(String::new()), true, false),
-            (WaitResult::NoEvent(String::new()), true, true),
+    fn a_wait_is_met_if_the_store_refused_the_writes_that_it_waited_for() {
+        for (result, is_met) in [
+            (WaitResult::Met, true),
+            (WaitResult::WritesRefused, true),
+            (WaitResult::ConditionFalse(String::new()), false),
+            (WaitResult::NoEvent(String::new()), false),
         ] {
             let faults = [FaultRecord { end_wait: Some(result.clone()), ..effective() }];
-
-            assert_eq!(waits(&faults, &Purpose::Test).is_some(), in_test, "{result:?}");
-            assert_eq!(waits(&faults, &control).is_some(), in_control, "{result:?}");
+            assert_eq!(unknown(&faults).is_empty(), is_met, "{result:?}");
         }
     }
 }

@@ -56,7 +56,7 @@ pub(crate) fn answers(
     history: &History,
     events: &[EventRecord],
 ) -> Option<Vec<(&'static str, String)>> {
-    let times = AnomalyTimes::collect(history, &run.judgements, run.expectation.anomaly())?;
+    let times = AnomalyTimes::collect(history, &run.judgements, run.main_kind())?;
     let cluster = ClusterHistory::reconstruct(history.header.nodes, events, &run.faults);
 
     let mut answers = vec![
@@ -132,7 +132,7 @@ fn answer_fault(
     {
         // The label of the line already says "fault".
         let name = wording::fault(fault).replacen("fault ", "", 1);
-        let active = match (fault.in_force, fault.healed) {
+        let active = match (fault.began(), fault.healed) {
             (Some(from), Some(to)) => format!(", active at {}", units::stretch(from, to)),
             (Some(from), None) => format!(", active from {}", units::moment(from)),
             (None, _) => String::new(),
@@ -228,7 +228,7 @@ pub(crate) fn fault<'r>(
     history: &History,
     events: &[EventRecord],
 ) -> Option<&'r FaultRecord> {
-    let times = AnomalyTimes::collect(history, &run.judgements, run.expectation.anomaly())?;
+    let times = AnomalyTimes::collect(history, &run.judgements, run.main_kind())?;
     let cluster = ClusterHistory::reconstruct(history.header.nodes, events, &run.faults);
     let most = times.blamed(&run.faults, &cluster).into_iter().max_by_key(|blame| blame.count)?;
     run.faults.iter().find(|fault| fault.id == most.fault)
@@ -375,7 +375,7 @@ impl<'h> AnomalyTimes<'h> {
         }
 
         if phrases.is_empty() {
-            let had_fault = faults.iter().any(|fault| fault.in_force.is_some());
+            let had_fault = faults.iter().any(|fault| fault.began().is_some());
             let text = if had_fault { "before any fault" } else { "without any fault" };
             return text.to_string();
         }

@@ -9,8 +9,8 @@
 //! - *recovering*: another fault was healed, but not all nodes serve again;
 //! - *steady*: none of these.
 //!
-//! A fault counts once for every state that held and every role of its victims. Call
-//! [`RunMeasures::fill`](super::RunMeasures::fill) first, or no fault counts as *recovering*.
+//! A fault counts once for every state that held and every role of its victims. The faults must come from
+//! [`measured_faults`](super::measured_faults), or none counts as *recovering*.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -180,7 +180,7 @@ fn is_active(fault: &FaultRecord, at: Micros) -> bool {
 }
 
 fn is_recovering_from(fault: &FaultRecord, at: Micros) -> bool {
-    let recovery = fault.healed.zip(fault.recovered_after);
+    let recovery = fault.healed.zip(fault.recovered_after.and_then(|after| after.at_most));
     recovery.is_some_and(|(healed, after)| healed <= at && at < healed + after)
 }
 

@@ -72,7 +72,7 @@ impl Blame {
     fn add(&mut self, at: Micros, fault: &FaultRecord) {
         self.count += 1;
         // Use the time at which the fault took effect, as all reports do.
-        match (fault.in_force, fault.healed) {
+        match (fault.began(), fault.healed) {
             (Some(from), _) if from > at => self.before = self.before.max(Some(from - at)),
             (_, Some(to)) if to <= at => self.after = self.after.max(Some(at - to)),
             _ => self.during = true,

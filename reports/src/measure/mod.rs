@@ -7,8 +7,10 @@ pub mod availability;
 pub mod cluster;
 pub mod convergence;
 pub mod coverage;
+pub mod doubt;
 pub mod failover;
 pub mod fault_coverage;
+pub mod gaps;
 pub mod group_timeline;
 pub mod groups;
 pub mod lag;
@@ -17,6 +19,7 @@ pub mod leaders;
 pub mod loss;
 pub mod main_anomaly;
 pub mod operations;
+pub mod outage;
 pub mod progress;
 pub mod rate;
 pub mod recovery;
@@ -30,16 +33,16 @@ pub mod timeline;
 use splitbrain_workloads::history::{History, Micros};
 use splitbrain_workloads::verdict::Judgement;
 
-use crate::record::{
-    Convergence, EventRecord, FaultId, FaultRecord, LatencyRecord, OperationStats,
-};
-use availability::Availability;
-use cluster::ClusterHistory;
-use loss::Loss;
-use recovery::{LongestDuration, Recovery, Service};
-use restored::ServiceLevel;
+use self::cluster::ClusterHistory;
+use self::doubt::Doubt;
+use self::outage::Outages;
+use self::recovery::Recoveries;
+use crate::record::{EventRecord, FaultRecord, Interval};
 
-/// A half-open time interval.
+/// A time after all events.
+pub const END: Micros = Micros(u64::MAX);
+
+/// A half-open period of time.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Window {
     /// The start, inclusive.
@@ -49,6 +52,17 @@ pub struct Window {
 }
 
 impl Window {
+    /// Returns the empty window at a time.
+    pub fn at(time: Micros) -> Window {
+        Window { from: time, to: time }
+    }
+
+    /// Returns the part of this window that is also in `other`.
+    pub fn within(self, other: Window) -> Window {
+        let from = self.from.max(other.from);
+        Window { from, to: self.to.min(other.to).max(from) }
+    }
+
     /// Whether the window contains `at`.
     pub fn contains(self, at: Micros) -> bool {
         self.from <= at && at < self.to
@@ -72,153 +86,64 @@ impl Window {
     }
 }
 
-/// The input of [`RunMeasures::compute`].
+/// What the faults of a run are measured from.
 #[derive(Clone, Copy, Debug)]
 pub struct MeasureInput<'a> {
     /// The operations.
     pub history: &'a History,
     /// The load phase.
     pub load: Window,
-    /// The number of arrivals that were dropped because no client became free.
-    pub shed: u64,
     /// The event log.
     pub events: &'a [EventRecord],
-    /// The faults, with their observed times filled in.
+    /// The faults, with their observed times.
     pub faults: &'a [FaultRecord],
     /// The results of the checkers.
     pub judgements: &'a [Judgement],
 }
 
-/// All measures of one run.
-#[derive(Clone, Debug, PartialEq)]
-pub struct RunMeasures {
-    /// Counts by kind of operation, without final reads.
-    pub operations: Vec<OperationStats>,
-    /// The latency of all kinds together.
-    pub latency: LatencyRecord,
-    /// Availability during the load.
-    pub availability: Availability,
-    /// One for each fault, in the order of the plan.
-    pub faults: Vec<FaultMeasures>,
-    /// `None` if no write is known to be lost.
-    pub loss: Option<Loss>,
-    /// The longest time that a node was behind the leader; `None` unless every node reports its position.
-    pub lag: Option<Micros>,
-    /// The number of leader changes; `None` if no node reported to be the leader.
-    pub leader_changes: Option<u64>,
-    /// The service level in each second after the last heal, or the reason why it is unknown.
-    pub restored: Result<Vec<ServiceLevel>, &'static str>,
-    /// `None` if the nodes were not compared after the heal.
-    pub convergence: Option<Convergence>,
+/// Returns the faults with their outages, recoveries and lost writes. The gates, the reports and
+/// `summary.json` all read these.
+pub fn measured_faults(run: MeasureInput<'_>) -> Vec<FaultRecord> {
+    let MeasureInput { history, load, events, faults, judgements } = run;
+    let cluster = ClusterHistory::reconstruct(history.header.nodes, events, faults);
+    let lost = loss::lost_writes(judgements);
+    let loss = lost.as_ref().and_then(|lost| loss::summarize(history, lost, faults, &cluster));
+
+    let doubt = Doubt::new(events, faults);
+    let outages = Outages::new(history, &cluster.groups, load.from);
+    let recoveries = Recoveries::new(run, &outages);
+
+    let mut measured = Vec::new();
+    for fault in faults {
+        let (unavailable, group) = outages.longest(fault, faults, &doubt).unzip();
+        let is_loss_known = lost.is_some() && Window::from_fault(fault).is_some();
+        measured.push(FaultRecord {
+            unavailable,
+            unavailable_group: group.unwrap_or_default(),
+            recovered_after: recoveries.after(fault, &doubt),
+            lost_writes: is_loss_known.then(|| loss.as_ref().map_or(0, |loss| loss.by(fault.id))),
+            ..fault.clone()
+        });
+    }
+    measured
 }
 
-/// The measures of one fault.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct FaultMeasures {
-    /// The fault.
-    pub fault: FaultId,
-    /// Whether writes continued during the fault.
-    pub service: Service,
-    /// The longest outage of the fault, without the backoff of TCP.
-    pub unavailability: LongestDuration,
-    /// How long the nodes took to recover after the heal.
-    pub recovery: Recovery,
-    /// The lost writes attributed to the fault; `None` if the checkers did not decide.
-    pub lost_writes: Option<u64>,
+/// Returns the longest recovery among measured faults; `None` if none was healed.
+pub fn longest_recovery(faults: &[FaultRecord]) -> Option<Interval> {
+    faults.iter().filter_map(|fault| fault.recovered_after).reduce(Interval::longer)
 }
 
-impl RunMeasures {
-    /// Computes all measures of a run.
-    pub fn compute(run: MeasureInput<'_>) -> RunMeasures {
-        let MeasureInput { history, load, shed, events, faults, judgements } = run;
-        let cluster = ClusterHistory::reconstruct(history.header.nodes, events, faults);
-        let lost = loss::lost_writes(judgements);
-        let loss = lost.as_ref().and_then(|lost| loss::summarize(history, lost, faults, &cluster));
+/// Returns the longest outage among measured faults; `None` if none began.
+pub fn longest_outage(faults: &[FaultRecord]) -> Option<Interval> {
+    faults.iter().filter_map(|fault| fault.unavailable).reduce(Interval::longer)
+}
 
-        let end_of_demand = recovery::end_of_demand(history, events);
-        let mut fault_measures = Vec::new();
-        for fault in faults {
-            let services = recovery::services(history, &cluster.groups, end_of_demand, fault);
-            let (service, _) = recovery::worst(&services);
-            let is_loss_known = lost.is_some() && Window::from_fault(fault).is_some();
-            let lost_writes = loss.as_ref().map_or(0, |loss| loss.by(fault.id));
-            fault_measures.push(FaultMeasures {
-                fault: fault.id,
-                service,
-                unavailability: recovery::unavailability(&services, faults),
-                recovery: recovery::recovery(history, events, faults, fault),
-                lost_writes: is_loss_known.then_some(lost_writes),
-            });
-        }
-
-        RunMeasures {
-            operations: operations::count(history),
-            latency: latency::summarize(history),
-            availability: availability::over_load(history, load, shed),
-            faults: fault_measures,
-            loss,
-            lag: lag::longest(history.header.nodes, events, load),
-            leader_changes: leaders::changes(events, load),
-            restored: restored::restored(history, load, faults),
-            convergence: convergence::measure(events),
-        }
-    }
-
-    /// Returns the recovery of the run: the longest over all faults.
-    pub fn recovery(&self) -> LongestDuration {
-        LongestDuration::combine(self.faults.iter().map(|fault| fault.recovery.duration()))
-    }
-
-    /// Returns the unavailability of the run: the longest over all faults, without the backoff of TCP.
-    pub fn unavailability(&self) -> LongestDuration {
-        LongestDuration::combine(self.faults.iter().map(|fault| fault.unavailability.clone()))
-    }
-
-    /// Copies the measures of each fault into its record.
-    pub fn fill(&self, faults: &mut [FaultRecord]) {
-        for measured in &self.faults {
-            if let Some(fault) = faults.iter_mut().find(|fault| fault.id == measured.fault) {
-                fault.unavailable = measured.service.lost_for();
-                fault.recovered_after = measured.recovery.after();
-                fault.lost_writes = measured.lost_writes;
-            }
-        }
-    }
+/// Returns the blocking faults, or all faults if none is blocking. "Before the faults" and "after the
+/// faults" refer to these, so that adding a harmless fault moves neither.
+pub fn main_faults(faults: &[FaultRecord]) -> impl Iterator<Item = &FaultRecord> {
+    let has_blocking = faults.iter().any(|fault| fault.is_blocking() && fault.began().is_some());
+    faults.iter().filter(move |fault| fault.is_blocking() || !has_blocking)
 }
 
 #[cfg(test)]
-mod tests {
-    use super::*;
-    use crate::samples::{HistoryBuilder, fault};
-
-    fn measured(builder: &HistoryBuilder, faults: &[FaultRecord]) -> RunMeasures {
-        let history = builder.history();
-        let load = Window { from: Micros(0), to: Micros(10_000_000) };
-        let run =
-            MeasureInput { history: &history, load, shed: 0, events: &[], faults, judgements: &[] };
-        RunMeasures::compute(run)
-    }
-
-    /// A history with an outage from 2 s until `back_at`, at all three nodes.
-    fn outage(back_at: u64) -> HistoryBuilder {
-        let mut builder = HistoryBuilder::new("register", 3);
-        for node in 1..=3_u16 {
-            let (client, value) = (u32::from(node), i64::from(node));
-            builder.write(client, node, "r0", value, 1_900_000, 1_901_000);
-            builder.write_unknown(client, node, "r0", value + 10, 2_100_000, 2_900_000, "timeout");
-            builder.write(client, node, "r0", value + 20, back_at, back_at + 1_000);
-        }
-        builder
-    }
-
-    #[test]
-    fn fill_copies_only_the_measures_that_exist() {
-        let faults = [fault(1, "kill", &[1], 2_000_000, 3_000_000)];
-        let measures = measured(&outage(3_400_000), &faults);
-        let mut filled = faults.to_vec();
-        measures.fill(&mut filled);
-        assert_eq!(filled[0].unavailable, Some(Micros(1_401_000)));
-        assert_eq!(filled[0].recovered_after, None, "no node reported a position");
-        assert_eq!(filled[0].lost_writes, None, "no checker decided");
-    }
-}
+mod tests;

@@ -14,25 +14,17 @@
 //! only while those nodes are in the majority too, and most groups have a majority; all groups, if any
 //! transaction spans several.
 //!
-//! Within a window, a *wait* lasts from the first write invoked after an acknowledgement until the
-//! next acknowledgement, or the end of the window. A wait longer than the bound is a *stall*. If no
-//! write is pending for [`IDLE`], the wait ends with the last pending write, because the workload
-//! may have no more writes. Writes whose condition failed are ignored, since a read-only store can
-//! answer them.
+//! Within a window, a *wait* lasts from the first write after an acknowledgement until the next one.
 
 use std::collections::BTreeSet;
 
-use splitbrain_workloads::history::{History, Micros, Operation};
+use splitbrain_workloads::history::{History, Micros};
 use splitbrain_workloads::operation::NodeId;
 
 use super::Window;
+use super::gaps::{self, Gap};
 use super::groups::Groups;
-use super::recovery::{ended_at, succeeded_at};
 use crate::record::{Event, EventRecord, FaultRecord, GroupId, Link, OnLinks, ProcessChange};
-
-/// A wait ends when no write is pending for this long. The slowest load that a suite can set sends
-/// about one write per second.
-pub const IDLE: Micros = Micros(2_000_000);
 
 /// An interval in which a connected majority must accept writes.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -45,34 +37,6 @@ pub struct MajorityWindow {
     pub reachable: Vec<NodeId>,
     /// The interval.
     pub window: Window,
-}
-
-/// A wait longer than the bound.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Stall {
-    /// The group that did not serve.
-    pub group: GroupId,
-    /// The majority that could have served.
-    pub nodes: Vec<NodeId>,
-    /// From the first unserved write to the end of the wait.
-    pub window: Window,
-    /// Whether a write that was sent in the wait, but after the bound had passed, did not succeed either.
-    pub has_late_failure: bool,
-}
-
-/// The waits and stalls of a run.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Progress {
-    /// How many windows were longer than the bound.
-    pub windows: u64,
-    /// The total length of all windows.
-    pub demanded: Micros,
-    /// The longest wait in them; `None` if no write was sent.
-    pub longest: Option<Micros>,
-    /// The groups that were sent a write in these windows.
-    pub groups: BTreeSet<GroupId>,
-    /// The waits that were longer than the bound.
-    pub stalls: Vec<Stall>,
 }
 
 /// Returns the intervals of the load in which a connected majority of `nodes` existed.
@@ -221,108 +185,29 @@ fn windows(
     windows
 }
 
-/// Measures how long clients waited for any write to be acknowledged, within the `demanded` windows, in
-/// which the store had to accept writes. A wait longer than `bound` is a stall.
-pub fn progress(
+/// Returns the waits for an acknowledgement within the `demanded` windows, each with its window.
+pub fn waits<'w>(
     history: &History,
     groups: &Groups,
-    demanded: &[MajorityWindow],
-    bound: Micros,
-) -> Progress {
+    demanded: &'w [MajorityWindow],
+) -> Vec<(Gap, &'w MajorityWindow)> {
     let mut operations = groups.operations(history);
-    // The windows of a store without shards are those of the default group, which gets all operations.
     operations.insert(GroupId::DEFAULT, history.operations.iter().collect());
 
-    let mut progress = Progress::default();
-    for demand in demanded {
-        let Some(operations) = operations.get(&demand.group) else { continue };
-        let is_long_enough_for_stall = demand.window.length() > bound;
-        progress.windows += u64::from(is_long_enough_for_stall);
-        progress.demanded.0 += demand.window.length().0;
-
-        for wait in waits(operations, demand) {
-            progress.groups.insert(demand.group);
-            progress.longest = progress.longest.max(Some(wait.length()));
-            if wait.length() > bound {
-                // A write that was sent after the bound and did not succeed proves that the store was still
-                // down. Without one, the clients may only have been waiting for earlier requests.
-                let overdue = Window { from: wait.from + bound, to: wait.to };
-                progress.stalls.push(Stall {
-                    group: demand.group,
-                    nodes: demand.nodes.clone(),
-                    window: wait,
-                    has_late_failure: has_failed_write(operations, demand, overdue),
-                });
-            }
-        }
-    }
-    progress
-}
-
-/// Returns whether the majority was sent a write within `sent` that it never acknowledged.
-fn has_failed_write(operations: &[&Operation], demand: &MajorityWindow, sent: Window) -> bool {
-    let mut writes = operations.iter().filter(|op| is_relevant_write(op, demand));
-    writes.any(|write| sent.contains(write.invoked.at) && succeeded_at(write).is_none())
-}
-
-/// Returns the waits in one window. A wait lasts from the first write that is invoked after an
-/// acknowledgement until the next acknowledgement, without the times in which the clients were idle.
-fn waits(operations: &[&Operation], demand: &MajorityWindow) -> Vec<Window> {
-    let writes: Vec<&Operation> =
-        operations.iter().copied().filter(|op| is_relevant_write(op, demand)).collect();
-
-    let mut pending: Vec<Window> =
-        writes.iter().map(|write| Window { from: write.invoked.at, to: ended_at(write) }).collect();
-    pending.sort_unstable_by_key(|write| (write.from, write.to));
-
-    // Each acknowledgement ends a wait, and so does the end of the window.
-    let mut ends: Vec<Micros> = writes.iter().copied().filter_map(succeeded_at).collect();
-    ends.retain(|at| demand.window.contains(*at));
-    ends.sort_unstable();
-    ends.push(demand.window.to);
-
     let mut waits = Vec::new();
-    let mut since = demand.window.from;
-    for until in ends {
-        // `first..end` are the writes that were invoked in `since..until`.
-        let first = pending.partition_point(|write| write.from < since);
-        let end = pending.partition_point(|write| write.from < until);
-        if let Some(sent) = pending.get(first..end) {
-            waits.extend(without_idle(sent, until));
-        }
-        since = until;
-    }
-    waits
-}
+    for demand in demanded {
+        let MajorityWindow { group, reachable, window, .. } = demand;
+        let sent = operations.get(group).into_iter().flatten().copied().filter(|operation| {
+            window.contains(operation.invoked.at)
+                && operation.first_node().is_some_and(|node| reachable.contains(&node))
+        });
 
-/// Returns whether an operation is a write of the load that shows whether the majority makes progress.
-fn is_relevant_write(operation: &Operation, demand: &MajorityWindow) -> bool {
-    !operation.is_final
-        && !operation.outcome.is_not_offered()
-        && !operation.op.is_read()
-        && !operation.outcome.is_unmet_condition()
-        && operation.first_node().is_some_and(|node| demand.reachable.contains(&node))
-}
-
-/// Returns the waits up to `until`. `pending` holds the start and end of each write, ordered by
-/// start.
-fn without_idle(pending: &[Window], until: Micros) -> Vec<Window> {
-    let mut waits: Vec<Window> = Vec::new();
-    for write in pending {
-        let to = write.to.min(until);
-        match waits.last_mut() {
-            Some(last) if write.from.0 <= last.to.0.saturating_add(IDLE.0) => {
-                last.to = last.to.max(to)
+        for gap in gaps::find(&gaps::writes(sent), window.from) {
+            let waited = gap.waited.within(*window);
+            if waited.length() > Micros(0) {
+                waits.push((Gap { waited, certain: gap.certain.within(*window), ..gap }, demand));
             }
-            _ => waits.push(Window { from: write.from, to }),
         }
-    }
-
-    // The last wait lasts to the end, unless the clients were idle before that.
-    if let Some(last) = waits.last_mut()
-        && until - last.to <= IDLE
-    {
-        last.to = until;
     }
     waits
 }
@@ -419,8 +304,11 @@ mod tests {
     const LOAD: Window = Window { from: Micros(0), to: Micros(10 * SECOND) };
     const BOUND: Micros = Micros(2 * SECOND);
 
-    fn progress(history: &History, demanded: &[MajorityWindow], bound: Micros) -> Progress {
-        super::progress(history, &Groups::NONE, demanded, bound)
+    /// Returns the majorities that certainly kept a write waiting for longer than `BOUND`.
+    fn stalled(history: &History, demanded: &[MajorityWindow]) -> Vec<Vec<NodeId>> {
+        let mut waits = waits(history, &Groups::NONE, demanded);
+        waits.retain(|(gap, _)| gap.certain.length() > BOUND);
+        waits.into_iter().map(|(_, demand)| demand.nodes.clone()).collect()
     }
 
     fn started() -> Events {
@@ -468,16 +356,10 @@ mod tests {
     #[test]
     fn a_whole_cluster_that_stops_serving_stalls() {
         let demanded = demanded(3, LOAD, &started().records(), &[]);
-        let fine = progress(&writes(|_, _| false), &demanded, BOUND);
-        assert_eq!((fine.windows, fine.demanded), (1, Micros(10 * SECOND)));
-        assert!(fine.stalls.is_empty() && fine.longest < Some(Micros(SECOND)), "{fine:?}");
+        assert!(stalled(&writes(|_, _| false), &demanded).is_empty());
 
         let history = writes(|_, at| (3 * SECOND..6 * SECOND).contains(&at));
-        let stalled = progress(&history, &demanded, BOUND);
-        let [stall] = &stalled.stalls[..] else { panic!("{stalled:?}") };
-        assert_eq!(stall.nodes, [NodeId(1), NodeId(2), NodeId(3)]);
-        assert!(stall.window.contains(Micros(3 * SECOND + 2)), "{stall:?}");
-        assert!(stall.window.length() > Micros(2_900_000), "{stall:?}");
+        assert_eq!(stalled(&history, &demanded), [[NodeId(1), NodeId(2), NodeId(3)]]);
     }
 
     #[test]
@@ -490,11 +372,9 @@ mod tests {
         let demanded = demanded(3, LOAD, &started().records(), &faults);
         let cut = 2 * SECOND..8 * SECOND;
         let minority = writes(|node, at| node == 1 && cut.contains(&at));
-        assert!(progress(&minority, &demanded, BOUND).stalls.is_empty());
+        assert!(stalled(&minority, &demanded).is_empty());
         let majority = writes(|node, at| node != 1 && cut.contains(&at));
-        let stalled = progress(&majority, &demanded, BOUND);
-        let [stall] = &stalled.stalls[..] else { panic!("{stalled:?}") };
-        assert_eq!(stall.nodes, [NodeId(2), NodeId(3)], "what n1 acknowledges is no service");
+        assert_eq!(stalled(&majority, &demanded), [[NodeId(2), NodeId(3)]]);
     }
 
     #[test]
@@ -503,12 +383,10 @@ mod tests {
         let mut builder = HistoryBuilder::new("set", 3);
         builder.write(1, 1, "s/1", 1, SECOND, SECOND + 1_000);
         builder.write_unknown(1, 1, "s/2", 2, 2 * SECOND, 3 * SECOND, "timeout");
-        let ended = progress(&builder.history(), &demanded, BOUND);
-        assert_eq!((ended.longest, &ended.stalls[..]), (Some(Micros(SECOND)), &[][..]));
+        assert!(stalled(&builder.history(), &demanded).is_empty());
         // A later write starts a new wait and does not extend the earlier one.
         builder.write(1, 1, "s/3", 3, 9 * SECOND, 9 * SECOND + 1_000);
-        let again = progress(&builder.history(), &demanded, BOUND);
-        assert_eq!((again.longest, &again.stalls[..]), (Some(Micros(SECOND)), &[][..]));
+        assert!(stalled(&builder.history(), &demanded).is_empty());
     }
 
     #[test]
@@ -549,6 +427,6 @@ mod tests {
         assert_eq!(of(&started(), &[cut(&of_clients)]), around);
         let demanded = demanded(3, LOAD, &started().records(), &[]);
         let idle = HistoryBuilder::new("register", 3).history();
-        assert_eq!(progress(&idle, &demanded, BOUND).longest, None);
+        assert!(waits(&idle, &Groups::NONE, &demanded).is_empty());
     }
 }

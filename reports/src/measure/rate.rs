@@ -10,17 +10,16 @@ use splitbrain_workloads::history::{History, Micros};
 use splitbrain_workloads::verdict::{AnomalyKind, Judgement, Verdict};
 
 use super::main_anomaly::main_anomaly;
-use crate::record::{GateOutcome, RunRecord, RunResult, Symptom};
+use crate::record::{Check, RunRecord, RunResult, Symptom};
 
 impl Symptom {
     /// Returns the symptom that identifies a recorded run: the expected anomaly if it was found,
     /// else the first anomaly, else the first broken gate.
     pub fn from_run(run: &RunRecord) -> Symptom {
-        if let Some(shown) = main_anomaly(&run.judgements, run.expectation.anomaly()) {
+        if let Some(shown) = main_anomaly(&run.judgements, run.main_kind()) {
             return Symptom::Anomaly(shown.anomaly.kind);
         }
-        let broken = run.gates.iter().find(|gate| gate.outcome == GateOutcome::Broken);
-        broken.map_or(Symptom::Anything, |gate| Symptom::Gate(gate.name.clone()))
+        run.gates().flat_map(Check::symptoms).next().unwrap_or(Symptom::Anything)
     }
 
     /// How many runs show it, of those that decided.
@@ -58,9 +57,7 @@ impl Symptom {
 
         let ended_by_others = matches!(run.result, RunResult::Environment | RunResult::HarnessBug);
         let is_undecided = match self {
-            Symptom::Gate(name) => {
-                gate_outcome(run, name).is_none_or(|outcome| outcome == GateOutcome::NotMeasured)
-            }
+            Symptom::Check(name) => !run.has_held(name),
             // Another kind of anomaly decides, too: the checkers have seen all of the history.
             Symptom::Anomaly(_) | Symptom::Anything => run.verdict == Verdict::Unknown,
         };
@@ -69,33 +66,9 @@ impl Symptom {
 
     /// Whether the record of one workload has this anomaly or broken gate.
     fn is_in(&self, run: &RunRecord) -> bool {
-        match self {
-            Symptom::Anomaly(kind) => found(&run.judgements, *kind),
-            Symptom::Gate(name) => gate_outcome(run, name) == Some(GateOutcome::Broken),
-            Symptom::Anything => {
-                run.verdict == Verdict::Fail
-                    || run.gates.iter().any(|gate| gate.outcome == GateOutcome::Broken)
-            }
-        }
+        let mut symptoms = run.checks.iter().flat_map(Check::symptoms);
+        symptoms.any(|symptom| symptom == *self || *self == Symptom::Anything)
     }
-}
-
-impl fmt::Display for Symptom {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Symptom::Anomaly(kind) => write!(f, "{kind}"),
-            Symptom::Gate(name) => write!(f, "gate {name}"),
-            Symptom::Anything => f.write_str("any violation"),
-        }
-    }
-}
-
-fn gate_outcome(run: &RunRecord, name: &str) -> Option<GateOutcome> {
-    run.gates.iter().find(|gate| gate.name == name).map(|gate| gate.outcome)
-}
-
-fn found(judgements: &[Judgement], kind: AnomalyKind) -> bool {
-    judgements.iter().any(|judgement| judgement.found.get(&kind).is_some_and(|count| *count > 0))
 }
 
 /// Returns the time from the start of the load to the first anomalous operation of this symptom.
@@ -104,7 +77,7 @@ pub fn first_anomaly(run: &RunRecord, history: &History, symptom: &Symptom) -> O
     let culprits = run.judgements.iter().flat_map(|judgement| &judgement.culprits);
     let wanted = culprits.filter(|(kind, _)| match symptom {
         Symptom::Anomaly(wanted) => *kind == wanted,
-        Symptom::Gate(_) => false,
+        Symptom::Check(_) => false,
         Symptom::Anything => true,
     });
     let begins = wanted
@@ -224,7 +197,7 @@ mod tests {
         assert_eq!(symptom.shows(&undecided), None);
         let ended = RunRecord { result: RunResult::Environment, ..passed.clone() };
         assert_eq!(symptom.shows(&ended), None);
-        assert_eq!(Symptom::Gate("no-such-gate".into()).shows(passed), None);
+        assert_eq!(Symptom::Check(crate::record::CheckName::CameBack).shows(passed), None);
     }
 
     #[test]

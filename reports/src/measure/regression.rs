@@ -498,11 +498,11 @@ fn p99(run: &RunRecord) -> Option<f64> {
 }
 
 fn recovery(run: &RunRecord) -> Option<f64> {
-    run.recovery.map(|time| time.0 as f64)
+    run.recovery?.at_most.map(|time| time.0 as f64)
 }
 
 fn unavailability(run: &RunRecord) -> Option<f64> {
-    run.unavailability.map(|time| time.0 as f64)
+    run.unavailability?.at_most.map(|time| time.0 as f64)
 }
 
 #[cfg(test)]
@@ -511,6 +511,7 @@ mod tests {
     use splitbrain_workloads::seed::Seed;
 
     use super::*;
+    use crate::record::Interval;
     use crate::samples;
 
     const LEAST: f64 = 0.2;
@@ -523,12 +524,11 @@ mod tests {
         let named = |name: &str| RunRecord { name: name.to_string(), ..test.clone() };
         suite.runs = ["a", "b", "c", "d", "e", "f"].map(named).to_vec();
         for run in &mut suite.runs {
-            let mut vary = |time: &mut Option<Micros>, typical: f64| {
-                *time = Some(Micros((typical * random.random_range(0.67..1.5)) as u64));
-            };
-            vary(&mut run.latency.p99, 40_000.0);
-            vary(&mut run.recovery, 900_000.0 * slower);
-            vary(&mut run.unavailability, 700_000.0);
+            let mut around =
+                |typical: f64| Micros((typical * random.random_range(0.67..1.5)) as u64);
+            run.latency.p99 = Some(around(40_000.0));
+            run.recovery = Some(Interval::exactly(around(900_000.0 * slower)));
+            run.unavailability = Some(Interval::exactly(around(700_000.0)));
         }
         suite
     }
@@ -568,7 +568,7 @@ mod tests {
             let mut suite = noisy(0, 1.0);
             suite.runs.truncate(3);
             for (run, time) in suite.runs.iter_mut().zip(milliseconds) {
-                run.unavailability = Some(Micros(time * 1000));
+                run.unavailability = Some(Interval::exactly(Micros(time * 1000)));
             }
             suite
         };
@@ -585,7 +585,7 @@ mod tests {
             let mut suite = noisy(0, 1.0);
             suite.runs.truncate(milliseconds.len());
             for (run, time) in suite.runs.iter_mut().zip(milliseconds) {
-                run.unavailability = Some(Micros(time * 1000));
+                run.unavailability = Some(Interval::exactly(Micros(time * 1000)));
             }
             suite
         };

@@ -11,22 +11,22 @@ use crate::record::{Event, EventRecord};
 /// The share of a wait that must be starved to doubt that it would never have ended.
 const RELEVANT_SHARE: f64 = 0.25;
 
-/// An interval, and the starved time in it. That time counts as evenly spread.
+/// A period, and the starved time in it. That time counts as evenly spread.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-struct Interval {
+struct Period {
     window: Window,
     starved: Micros,
 }
 
-impl Interval {
-    fn from_event(record: &EventRecord) -> Option<Interval> {
+impl Period {
+    fn from_event(record: &EventRecord) -> Option<Period> {
         let (starved, length) = match record.event {
             Event::Starved(length) => (length, length),
             Event::NodeStarved { waited, during, .. } => (waited, during),
             _ => return None,
         };
         let from = record.us.saturating_sub(length);
-        Some(Interval { window: Window { from, to: record.us }, starved })
+        Some(Period { window: Window { from, to: record.us }, starved })
     }
 
     fn starved_within(&self, other: Window) -> u64 {
@@ -36,22 +36,22 @@ impl Interval {
     }
 }
 
-/// The starved intervals of one run.
+/// The starved periods of one run.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Starvation {
     /// Ordered by their ends.
-    intervals: Vec<Interval>,
+    periods: Vec<Period>,
     /// The length of the longest.
     longest: Micros,
 }
 
 impl Starvation {
-    /// Collects the intervals that end after `since`.
+    /// Collects the periods that end after `since`.
     pub fn from_events(events: &[EventRecord], since: Micros) -> Starvation {
         let later = events.iter().filter(|record| record.us > since);
-        let intervals: Vec<Interval> = later.filter_map(Interval::from_event).collect();
-        let longest = intervals.iter().map(|interval| interval.window.length()).max();
-        Starvation { intervals, longest: longest.unwrap_or_default() }
+        let periods: Vec<Period> = later.filter_map(Period::from_event).collect();
+        let longest = periods.iter().map(|period| period.window.length()).max();
+        Starvation { periods, longest: longest.unwrap_or_default() }
     }
 
     /// Returns the starved time within a wait that timed out, if it is enough that the store may have
@@ -64,16 +64,15 @@ impl Starvation {
     /// The starved time within a window; at most its length.
     pub fn within(&self, window: Window) -> Micros {
         let latest_end = Micros(window.to.0.saturating_add(self.longest.0));
-        let first = self.intervals.partition_point(|interval| interval.window.to <= window.from);
-        let near =
-            self.intervals[first..].iter().take_while(|interval| interval.window.to <= latest_end);
+        let first = self.periods.partition_point(|period| period.window.to <= window.from);
+        let near = self.periods[first..].iter().take_while(|period| period.window.to <= latest_end);
 
-        Micros(near.map(|interval| interval.starved_within(window)).sum()).min(window.length())
+        Micros(near.map(|period| period.starved_within(window)).sum()).min(window.length())
     }
 
     /// The most starved time that any window of this length contains.
     pub fn at_most_in(&self, length: Micros) -> Micros {
-        let starts = self.intervals.iter().map(|interval| interval.window.from);
+        let starts = self.periods.iter().map(|period| period.window.from);
         let windows =
             starts.map(|from| Window { from, to: Micros(from.0.saturating_add(length.0)) });
         windows.map(|window| self.within(window)).max().unwrap_or_default()

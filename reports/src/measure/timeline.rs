@@ -218,7 +218,7 @@ impl Timeline {
 
     /// Returns the columns of a fault; `None` if it was not active within the timeline.
     fn span(&self, fault: &FaultRecord) -> Option<Span> {
-        let from = fault.in_force?;
+        let from = fault.began()?;
         let last_column = self.columns.len().checked_sub(1)?;
         if from >= self.window.to {
             return None;

@@ -84,7 +84,7 @@ impl Metric {
                 "longest time from the heal of a fault until every node serves clients again"
             }
             Metric::Unavailability => {
-                "longest time without a successful write that began while a fault was active (RTO)"
+                "longest time without a successful write from the start of a fault (RTO)"
             }
             Metric::Availability => "share of all operations that succeeded",
             Metric::P50 => {

@@ -5,8 +5,9 @@ use splitbrain_workloads::history::Micros;
 use splitbrain_workloads::operation::{Key, NodeId};
 
 use super::{
-    Bypass, CheckRecord, Decrease, EarlyViolation, FaultId, FaultRecord, GroupId, Leadership, Link,
+    Bypass, Decrease, EarlyViolation, FaultId, FaultRecord, GroupId, Leadership, Link,
     NetworkFinding, RegionsRecord, ReplicaComparison, ReplicaRecord, RunSetup, Serving, StopRecord,
+    UserCheckRecord,
 };
 
 /// One line of `events.jsonl`.
@@ -189,7 +190,7 @@ pub enum Event {
     /// The result of the probes after the final reads.
     Serving(Serving),
     /// A user's check ended.
-    Check(CheckRecord),
+    Check(UserCheckRecord),
     /// Traffic bypassed the proxies at some time during the load.
     Bypass(Bypass),
     /// The network differed from a real one at some time during the run.

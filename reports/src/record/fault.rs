@@ -8,7 +8,7 @@ use splitbrain_workloads::history::Micros;
 use splitbrain_workloads::operation::NodeId;
 use thiserror::Error;
 
-use super::{GroupId, Link};
+use super::{GroupId, Interval, Link};
 
 /// The number of a fault in its plan, from one.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
@@ -58,9 +58,6 @@ pub struct FaultRecord {
     /// Whether it was chosen randomly from a `mix`, in which case it may be skipped.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub from_mix: bool,
-    /// Whether it asks the store to promote another node to leader.
-    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
-    pub promotes: bool,
     /// Whether it has no evidence of its own, so that it counts only if clients noticed it.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub needs_client_evidence: bool,
@@ -94,16 +91,32 @@ pub struct FaultRecord {
     /// The time at which that failure ended the fault.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub failed: Option<Micros>,
-    /// The longest outage of writes that began during the fault, as `measure/recovery/` defines it;
-    /// `None` if there was none or if it never ended.
-    pub unavailable: Option<Micros>,
-    /// The time from `healed` and `backoff` until every node was back, as `measure/recovery/` defines it.
-    pub recovered_after: Option<Micros>,
+    /// Its longest outage, as `measure/outage.rs` defines it; `None` if it never began.
+    pub unavailable: Option<Interval>,
+    /// In a sharded store, the group that had this outage.
+    #[serde(default, skip_serializing_if = "GroupId::is_default")]
+    pub unavailable_group: GroupId,
+    /// Its recovery, as `measure/recovery.rs` defines it; `None` if it was not healed.
+    pub recovered_after: Option<Interval>,
     /// The lost writes that `measure/loss.rs` attributes to this fault.
     pub lost_writes: Option<u64>,
 }
 
 impl FaultRecord {
+    /// Returns its start, which is when the injection began; `None` if it never became active.
+    pub fn began(&self) -> Option<Micros> {
+        self.in_force.and(self.requested.or(self.in_force))
+    }
+
+    /// Returns whether it takes a node, a disk or a link away. Other faults, such as a delay or a wrong
+    /// clock, may be harmless, so they cast doubt on an outage but never account for it.
+    pub fn is_blocking(&self) -> bool {
+        if self.links.is_empty() {
+            return !self.kind.starts_with("clock-") && !self.kind.ends_with("slow");
+        }
+        matches!(self.on_links, OnLinks::Cut | OnLinks::CutByTurns)
+    }
+
     /// Returns the time from which the store can recover: the heal, plus the backoff of TCP.
     pub fn ended(&self) -> Option<Micros> {
         Some(self.healed? + self.backoff.unwrap_or_default())
@@ -132,7 +145,6 @@ impl FaultRecord {
             on_data: None,
             may_restart: false,
             from_mix: false,
-            promotes: false,
             needs_client_evidence: false,
             planned: None,
             start_wait: None,
@@ -147,6 +159,7 @@ impl FaultRecord {
             failure: None,
             failed: None,
             unavailable: None,
+            unavailable_group: GroupId::DEFAULT,
             recovered_after: None,
             lost_writes: None,
         }

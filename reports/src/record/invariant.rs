@@ -9,7 +9,9 @@ use super::GroupId;
 
 /// A property of the nodes' status that holds in every run of a consensus protocol (Raft paper,
 /// figures 2 and 3). In a sharded store it holds in each group.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(
+    Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, JsonSchema,
+)]
 #[serde(rename_all = "kebab-case")]
 pub enum Invariant {
     /// No epoch has two leaders.

@@ -22,12 +22,15 @@ macro_rules! serde_as_string {
 
 mod bypass;
 mod check;
+mod check_name;
 mod convergence;
 mod coverage;
 mod criteria;
 mod event;
+mod expectation;
 mod fault;
 mod group;
+mod interval;
 mod invariant;
 pub mod json;
 mod link;
@@ -37,15 +40,19 @@ mod scenario;
 mod serving;
 mod setup;
 mod suite;
+mod user_check;
 
 pub use bypass::*;
 pub use check::*;
+pub use check_name::*;
 pub use convergence::*;
 pub use coverage::*;
 pub use criteria::*;
 pub use event::*;
+pub use expectation::*;
 pub use fault::*;
 pub use group::*;
+pub use interval::*;
 pub use invariant::*;
 pub use link::*;
 pub use network::*;
@@ -54,9 +61,10 @@ pub use scenario::*;
 pub use serving::*;
 pub use setup::*;
 pub use suite::*;
+pub use user_check::*;
 
 /// The version of `summary.json` that this build writes.
-pub const SCHEMA_VERSION: u32 = 2;
+pub const SCHEMA_VERSION: u32 = 3;
 
 /// The version of `events.jsonl` that this build writes.
 pub const EVENTS_VERSION: u32 = 3;

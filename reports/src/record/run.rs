@@ -1,4 +1,4 @@
-//! The record of one run in `summary.json`: its verdict, gates, evidence, measures and result.
+//! The record of one run in `summary.json`: its checks, its measures and its result.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -10,8 +10,8 @@ use splitbrain_workloads::operation::{Key, NodeId, OpKind, Reason};
 use splitbrain_workloads::verdict::{AnomalyKind, Judgement, Verdict};
 
 use super::{
-    CheckEnd, CheckRecord, Convergence, CoverageRecord, Expectation, FaultRecord, Leaders, Purpose,
-    RunSetup, TargetRecord,
+    Check, CheckEnd, CheckName, Convergence, CoverageRecord, Expect, Expectation, FaultRecord,
+    Interval, Leaders, Purpose, RunSetup, TargetRecord, UserCheckRecord,
 };
 
 /// The results of one run.
@@ -44,11 +44,13 @@ pub struct RunRecord {
     pub load: Micros,
     /// The start of the load, from the start of the run.
     pub load_began: Micros,
-    /// The expected verdict.
+    /// The suite's `expect`.
+    pub expect: Expect,
+    /// The outcomes with which the run passes.
     pub expectation: Expectation,
     /// The combined verdict of the checkers.
     pub verdict: Verdict,
-    /// The result, from the verdict, the expectation, the gates and the evidence.
+    /// The result, which follows from `checks` and `expectation` alone.
     pub result: RunResult,
     /// The reason for the result.
     pub why: String,
@@ -57,19 +59,11 @@ pub struct RunRecord {
     /// For a failed run, the consistency levels that the history satisfies and violates.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub levels: Option<String>,
-    /// Every gate, with its limit and the measured value.
-    pub gates: Vec<GateRecord>,
-    /// The user's checks that were executed. Each planned check also has a gate.
+    /// Every check, with its outcome.
+    pub checks: Vec<Check>,
+    /// The exit status and the output of each user check that ran.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub checks: Vec<CheckRecord>,
-    /// Every requirement on the evidence, and whether it is met.
-    pub evidence: Vec<EvidenceRecord>,
-    /// Whether the run is undecided only because some of its faults did too little. A search accepts that.
-    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
-    pub lacks_only_faults: bool,
-    /// Whether the run has failed, and a problem outside the store would have prevented a pass anyway.
-    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
-    pub failed_with_disturbance: bool,
+    pub user_checks: Vec<UserCheckRecord>,
     /// The operations by kind.
     pub operations: Vec<OperationStats>,
     /// The latency over all kinds of operation.
@@ -88,10 +82,10 @@ pub struct RunRecord {
     /// The roles and cluster states that the faults hit, by kind and form.
     #[serde(default)]
     pub coverage: Vec<CoverageRecord>,
-    /// The value of the metric `recovery`, if it is known exactly.
-    pub recovery: Option<Micros>,
-    /// The value of the metric `unavailability`, if it is known exactly.
-    pub unavailability: Option<Micros>,
+    /// The longest recovery from a fault; `None` if no fault was healed.
+    pub recovery: Option<Interval>,
+    /// The longest outage of any fault; `None` if no fault began.
+    pub unavailability: Option<Interval>,
     /// The time from the last heal until every node had applied all committed entries.
     pub settled_after: Option<Micros>,
     /// The convergence of the nodes, if the run waited for it.
@@ -116,8 +110,8 @@ pub struct RunRecord {
 }
 
 impl RunRecord {
-    /// Returns a record with a result, but without a verdict or any measurement.
-    pub fn new(setup: &RunSetup, result: RunResult, why: String) -> RunRecord {
+    /// Returns an undecided record without any check or measurement.
+    pub fn new(setup: &RunSetup) -> RunRecord {
         RunRecord {
             name: setup.name.clone(),
             purpose: setup.purpose.clone(),
@@ -131,17 +125,15 @@ impl RunRecord {
             timeout: setup.timeout,
             load: Micros(0),
             load_began: Micros(0),
-            expectation: setup.expectation.clone(),
+            expect: setup.expectation.clone(),
+            expectation: Expectation::default(),
             verdict: Verdict::Unknown,
-            result,
-            why,
+            result: RunResult::Undecided,
+            why: String::new(),
             judgements: Vec::new(),
             levels: None,
-            gates: Vec::new(),
             checks: Vec::new(),
-            evidence: Vec::new(),
-            lacks_only_faults: false,
-            failed_with_disturbance: false,
+            user_checks: Vec::new(),
             operations: Vec::new(),
             latency: LatencyRecord::default(),
             shed: 0,
@@ -167,9 +159,39 @@ impl RunRecord {
         std::iter::once(self).chain(&self.alongside)
     }
 
-    /// Returns the user's checks that did not hold.
-    pub fn missed_checks(&self) -> impl Iterator<Item = &CheckRecord> {
-        self.checks.iter().filter(|check| check.end != CheckEnd::Exited(0))
+    /// Returns the first check with this name.
+    pub fn check(&self, name: &CheckName) -> Option<&Check> {
+        self.checks.iter().find(|check| check.name == *name)
+    }
+
+    /// Returns whether the run has this check, and it held.
+    pub fn has_held(&self, name: &CheckName) -> bool {
+        self.check(name).is_some_and(|check| check.outcome.is_held())
+    }
+
+    /// Returns whether the run has this check, and its outcome is unknown.
+    pub fn lacks(&self, name: &CheckName) -> bool {
+        self.check(name).is_some_and(|check| check.outcome.is_unknown())
+    }
+
+    /// Returns the checks that are gates.
+    pub fn gates(&self) -> impl Iterator<Item = &Check> {
+        self.checks.iter().filter(|check| check.name.is_gate())
+    }
+
+    /// Returns the checks that are evidence requirements.
+    pub fn evidence(&self) -> impl Iterator<Item = &Check> {
+        self.checks.iter().filter(|check| check.name.is_evidence())
+    }
+
+    /// Returns the kind of anomaly with which a report leads; see [`Expectation::main_kind`].
+    pub fn main_kind(&self) -> Option<AnomalyKind> {
+        self.expectation.main_kind(&self.judgements)
+    }
+
+    /// Returns the user checks that did not hold.
+    pub fn missed_user_checks(&self) -> impl Iterator<Item = &UserCheckRecord> {
+        self.user_checks.iter().filter(|check| check.end != CheckEnd::Exited(0))
     }
 }
 
@@ -198,123 +220,6 @@ impl fmt::Display for RunResult {
             RunResult::HarnessBug => "harness-bug",
             RunResult::Fail => "fail",
         })
-    }
-}
-
-/// The evaluation of a gate.
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
-#[serde(deny_unknown_fields)]
-pub struct GateRecord {
-    /// Its name, such as `recovery` or `no-crash`.
-    pub name: String,
-    /// The rule for people, such as "<= 3 s".
-    pub rule: String,
-    /// The measurement for people, or why there is none.
-    pub observed: String,
-    /// The limit. For `restored` it is the time within which the share must be reached.
-    pub limit: Quantity,
-    /// The measured value, in the unit of the limit; `None` if it is not known exactly.
-    pub measured: Option<Quantity>,
-    /// The outcome.
-    pub outcome: GateOutcome,
-    /// Whether it held with little margin.
-    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
-    pub is_close: bool,
-    /// Whether the run can pass without measuring it, because the suite did not ask for it.
-    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
-    pub is_implicit: bool,
-}
-
-impl GateRecord {
-    /// Returns whether it keeps the run from passing.
-    pub fn is_missed(&self) -> bool {
-        match self.outcome {
-            GateOutcome::Held => false,
-            GateOutcome::Broken => true,
-            GateOutcome::NotMeasured => !self.is_implicit,
-        }
-    }
-}
-
-/// A number with its unit. In JSON it is `{"unit": "microseconds", "value": 3000000}`.
-#[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize)]
-#[serde(tag = "unit", content = "value", rename_all = "kebab-case")]
-pub enum Quantity {
-    /// A duration.
-    #[serde(rename = "microseconds")]
-    Micros(Micros),
-    /// A share from 0 to 100.
-    Percent(f64),
-    /// A count.
-    Count(u64),
-}
-
-/// The outcome of a gate.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "kebab-case")]
-pub enum GateOutcome {
-    /// The measured value is within the limit.
-    Held,
-    /// The measured value is beyond the limit.
-    Broken,
-    /// There is no usable measurement.
-    NotMeasured,
-}
-
-/// One requirement on how much a run must have tested.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(deny_unknown_fields)]
-pub struct EvidenceRecord {
-    /// Its name, such as `faults-took-effect`.
-    pub name: String,
-    /// A description of the requirement.
-    pub rule: String,
-    /// A description of what the run did.
-    pub observed: String,
-    /// Whether that is enough.
-    #[serde(rename = "enough")]
-    pub outcome: Sufficiency,
-}
-
-/// The name of the evidence that several replicas were compared.
-pub const REPLICAS_EVIDENCE: &str = "replicas";
-
-impl EvidenceRecord {
-    /// Returns whether it keeps the run from passing.
-    pub fn is_missed(&self) -> bool {
-        self.outcome == Sufficiency::NotEnough
-    }
-}
-
-/// The outcome of a requirement on the evidence. In JSON it is `true`, `false` or `null`.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(from = "Option<bool>", into = "Option<bool>")]
-pub enum Sufficiency {
-    /// It is met.
-    Enough,
-    /// It is not met, so the run cannot pass.
-    NotEnough,
-    /// The target offers no way to measure it. The run can pass, and the report mentions it.
-    NotMeasured,
-}
-
-impl From<Option<bool>> for Sufficiency {
-    fn from(enough: Option<bool>) -> Self {
-        match enough {
-            Some(true) => Sufficiency::Enough,
-            Some(false) => Sufficiency::NotEnough,
-            None => Sufficiency::NotMeasured,
-        }
-    }
-}
-
-impl From<Sufficiency> for Option<bool> {
-    fn from(outcome: Sufficiency) -> Self {
-        match outcome {
-            Sufficiency::Enough => Some(true),
-            Sufficiency::NotEnough => Some(false),
-            Sufficiency::NotMeasured => None,
-        }
     }
 }
 

@@ -5,9 +5,6 @@ use serde_with::skip_serializing_none;
 use splitbrain_workloads::history::Micros;
 use splitbrain_workloads::operation::NodeId;
 
-/// The name of the gate that judges the probes.
-pub const SERVING_GATE: &str = "serving";
-
 /// The result of all probes. The history has each attempt.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields, rename_all = "kebab-case")]

@@ -13,7 +13,7 @@ use splitbrain_workloads::operation::NodeId;
 use splitbrain_workloads::verdict::AnomalyKind;
 use splitbrain_workloads::workload::WorkloadSpec;
 
-use super::{Day, Gate, Invariant, KnownBug, Requirement};
+use super::{Day, Gate, Invariant, KnownBug, Requirement, Symptom};
 
 /// The setup of a run.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -68,7 +68,10 @@ pub struct RunSetup {
     /// Whether a backup is planned.
     pub has_backup: bool,
     /// The expected verdict.
-    pub expectation: Expectation,
+    pub expectation: Expect,
+    /// The symptoms that the suite allows a canary beyond the usual consequences of its anomaly.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub may_break: Vec<Symptom>,
     /// The gates that the suite lists.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub gates: Vec<Gate>,
@@ -132,16 +135,16 @@ pub enum Purpose {
     FaultFree {
         /// The name of the canary.
         of: String,
-        /// The names of the other canaries that it serves; `None` in runs of older versions.
-        #[serde(default, skip_serializing_if = "Option::is_none")]
-        shared_with: Option<Vec<String>>,
+        /// The names of the other canaries that it serves.
+        #[serde(default, skip_serializing_if = "Vec::is_empty")]
+        shared_with: Vec<String>,
     },
 }
 
 /// The expected verdict of a run.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "kebab-case")]
-pub enum Expectation {
+pub enum Expect {
     /// Every checker passes.
     Pass,
     /// A fault causes this anomaly.
@@ -152,12 +155,12 @@ pub enum Expectation {
     FailCheck(String),
 }
 
-impl Expectation {
+impl Expect {
     /// Returns the expected anomaly.
     pub fn anomaly(&self) -> Option<AnomalyKind> {
         match self {
-            Expectation::Pass | Expectation::FailCheck(_) => None,
-            Expectation::Fail(kind) | Expectation::FailWithoutFaults(kind) => Some(*kind),
+            Expect::Pass | Expect::FailCheck(_) => None,
+            Expect::Fail(kind) | Expect::FailWithoutFaults(kind) => Some(*kind),
         }
     }
 }

@@ -3,7 +3,6 @@
 use serde::{Deserialize, Serialize};
 use serde_with::skip_serializing_none;
 use splitbrain_workloads::history::Micros;
-use splitbrain_workloads::verdict::AnomalyKind;
 
 use super::{RunRecord, RunResult, Scenario};
 
@@ -80,18 +79,6 @@ pub struct PartRecord {
     pub plans: String,
     /// The SHA-256 of the Splitbrain program, in hexadecimal.
     pub build: String,
-}
-
-/// The property by which the repetitions of a run are counted as failing in the same way.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "kebab-case")]
-pub enum Symptom {
-    /// An anomaly of this kind.
-    Anomaly(AnomalyKind),
-    /// The gate of this name is broken.
-    Gate(String),
-    /// Any anomaly or broken gate. Used when the original run did not fail.
-    Anything,
 }
 
 /// The machine that ran a suite.

@@ -8,7 +8,7 @@ use splitbrain_workloads::history::{Micros, OperationId, Operations};
 
 use super::suites::{self, Sample};
 use crate::measure::regression;
-use crate::record::{Effect, FaultId, FaultRecord, Purpose, RunRecord};
+use crate::record::{Effect, FaultId, FaultRecord, Interval, Purpose, RunRecord};
 use crate::text::{self, Charset, Style, UnfinishedSuite};
 
 const PLAIN: Style = Style { charset: Charset::Unicode, color: false };
@@ -176,7 +176,9 @@ fn the_report_of_a_regression_matches_its_sample() {
     let earlier = |percent: u64| {
         let (mut suite, _) = suites::release_gate();
         let run = &mut suite.runs[0];
-        let vary = |time: Option<Micros>| time.map(|time| Micros(time.0 * percent / 100));
+        let vary = |time: Option<Interval>| {
+            Some(Interval::exactly(Micros(time?.at_most?.0 * percent / 100)))
+        };
         run.recovery = vary(run.recovery);
         run.unavailability = vary(run.unavailability);
         suite
@@ -185,7 +187,7 @@ fn the_report_of_a_regression_matches_its_sample() {
     let mut now = baseline[2].clone();
     now.directory = "runs/20261122-091500-release-gate".into();
     now.host.processors = 2;
-    now.runs[0].recovery = Some(Micros(9_100_000));
+    now.runs[0].recovery = Some(Interval::exactly(Micros(9_100_000)));
     now.runs[1].name = "leader-cut".into();
     let gated = text::regression_report(
         &text::RegressionReport {
@@ -247,7 +249,7 @@ fn inconsistent_records_do_not_cause_a_panic() {
     }
     let run = &mut suite.runs[0];
     (run.load, run.load_began) = (Micros(0), Micros(0));
-    (run.operations, run.evidence, run.gates) = (vec![], vec![], vec![]);
+    (run.operations, run.checks) = (vec![], vec![]);
     let text = render(&(suite, details), &PLAIN);
     assert!(text.contains("OPERATIONS  6 clients"));
     assert!(text.contains("none: no client sent an operation"));

@@ -16,11 +16,13 @@ use splitbrain_workloads::verdict::{AnomalyKind, Judgement, Verdict};
 use super::{Events, HistoryBuilder, fault};
 use crate::measure::coverage::Coverage;
 use crate::measure::main_anomaly::{MainAnomaly, main_anomaly};
-use crate::measure::{MeasureInput, RunMeasures, Window, fault_coverage, operations};
+use crate::measure::{
+    self, MeasureInput, Window, availability, fault_coverage, latency, operations,
+};
 use crate::record::{
-    DistanceRecord, Effect, Event, EventRecord, EvidenceRecord, Expectation, FaultRecord,
-    GateOutcome, GateRecord, HostRecord, Opinion, Purpose, Quantity, Recheck, RegionsRecord, Role,
-    RunRecord, RunResult, SCHEMA_VERSION, SuiteRecord, TargetRecord,
+    self, Cause, Check, CheckName, DistanceRecord, Effect, Event, EventRecord, Expect, Expectation,
+    FaultRecord, HostRecord, Opinion, Proof, Purpose, Recheck, RegionsRecord, Role, RunRecord,
+    RunResult, SCHEMA_VERSION, SuiteRecord, Symptom, TargetRecord,
 };
 use crate::text::{self, HistoryReport, RunDetail, Style};
 
@@ -189,7 +191,7 @@ struct RunSpec {
     purpose: Purpose,
     profile: &'static str,
     workload: &'static str,
-    expectation: Expectation,
+    expectation: Expect,
     result: RunResult,
     /// The reason of the result. Replaced by the violation if the run has one.
     why: &'static str,
@@ -210,7 +212,7 @@ fn run(
     spec: RunSpec,
     builder: &HistoryBuilder,
     events: &Events,
-    mut faults: Vec<FaultRecord>,
+    faults: Vec<FaultRecord>,
 ) -> (RunRecord, RunDetail) {
     let history = builder.history();
     let load = Window { from: Micros(BEGAN), to: Micros(ENDED) };
@@ -218,19 +220,22 @@ fn run(
     let shed = if faults.is_empty() { 0 } else { 2 };
     let events = with_catch_ups(events.records(), &faults);
 
-    let measures = RunMeasures::compute(MeasureInput {
+    let faults = measure::measured_faults(MeasureInput {
         history: &history,
         load,
-        shed,
         events: &events,
         faults: &faults,
         judgements: &judgements,
     });
-    measures.fill(&mut faults);
 
     let verdict = judgements.iter().map(|j| j.verdict).reduce(Verdict::and).unwrap();
-    let availability = measures.availability;
-    let gates = gates(availability.ok, availability.asked);
+    let availability = availability::over_load(&history, load, shed);
+    let checks = [
+        gates(availability.ok, availability.asked),
+        evidence(&faults, &history),
+        violations(&judgements),
+    ]
+    .concat();
     let hits = fault_coverage::hits(3, &events, &faults);
     let coverage = fault_coverage::matrix(&faults, &hits);
     let why = match (spec.result, verdict) {
@@ -245,7 +250,7 @@ fn run(
         .flatten();
 
     let record = RunRecord {
-        checks: Vec::new(),
+        user_checks: Vec::new(),
         leaders: Default::default(),
         convergence: None,
         name: spec.name.into(),
@@ -258,20 +263,18 @@ fn run(
         timeout: Micros(200_000),
         load: load.length(),
         load_began: load.from,
-        expectation: spec.expectation,
+        expectation: expectation(&spec.expectation, &checks),
+        expect: spec.expectation,
         verdict,
         result: spec.result,
         why,
         judgements,
         levels: levels.map(|levels| levels.to_string()),
-        gates,
-        evidence: evidence(&faults, &history),
-        lacks_only_faults: false,
-        failed_with_disturbance: false,
-        recovery: measures.recovery().exact(),
-        unavailability: measures.unavailability().exact(),
-        operations: measures.operations,
-        latency: measures.latency,
+        checks,
+        recovery: measure::longest_recovery(&faults),
+        unavailability: measure::longest_outage(&faults),
+        operations: operations::count(&history),
+        latency: latency::summarize(&history),
         shed,
         ok_outside_faults: None,
         background_cpu: Some(0.02),
@@ -303,53 +306,47 @@ fn target(profile: &str) -> TargetRecord {
     }
 }
 
-fn gates(ok: u64, asked: u64) -> Vec<GateRecord> {
-    let gate = |name: &str, rule: &str, observed: String, held, limit, measured| GateRecord {
-        limit,
-        measured: Some(measured),
-        name: name.into(),
-        rule: rule.into(),
-        observed,
-        outcome: if held { GateOutcome::Held } else { GateOutcome::Broken },
-        is_close: false,
-        is_implicit: false,
+fn expectation(expect: &Expect, checks: &[Check]) -> Expectation {
+    let Some(kind) = expect.anomaly() else { return Expectation::default() };
+    let may_break = checks.iter().flat_map(Check::symptoms).collect();
+    Expectation { must_break: [Symptom::Anomaly(kind)].into(), may_break, optional: [].into() }
+}
+
+fn violations(judgements: &[Judgement]) -> Vec<Check> {
+    let check = |judgement: &Judgement| {
+        let proof =
+            Proof { summary: String::new(), anomalies: judgement.found.keys().copied().collect() };
+        Check::new(
+            CheckName::Checker(judgement.checker.clone()),
+            "",
+            record::Outcome::Broken(proof),
+        )
+    };
+    judgements.iter().filter(|judgement| judgement.verdict == Verdict::Fail).map(check).collect()
+}
+
+fn gates(ok: u64, asked: u64) -> Vec<Check> {
+    let gate = |name: &str, rule: &str, observed: String, held| {
+        let outcome =
+            if held { record::Outcome::Held(observed) } else { record::Outcome::broken(observed) };
+        Check::new(name.parse().unwrap(), rule, outcome)
     };
     let share = crate::units::percent(ok, asked).unwrap_or("no operations".into());
     vec![
-        gate(
-            "no-crash",
-            "no node ends by itself",
-            "0".into(),
-            true,
-            Quantity::Count(0),
-            Quantity::Count(0),
-        ),
-        gate(
-            "settled",
-            "every node applies all committed entries <= 20.0 s after the heal",
-            "310 ms".into(),
-            true,
-            Quantity::Micros(Micros(20_000_000)),
-            Quantity::Micros(Micros(310_000)),
-        ),
-        gate(
-            "availability",
-            ">= 70 %",
-            share,
-            ok * 10 >= asked * 7,
-            Quantity::Percent(70.0),
-            Quantity::Percent((ok * 100 / asked.max(1)) as f64),
-        ),
+        gate("no-crash", "no node crashes", "0".into(), true),
+        gate("settled", "no node is down or behind 20.0 s after the heal", "310 ms".into(), true),
+        gate("availability", ">= 70 %", share, ok * 10 >= asked * 7),
     ]
 }
 
-fn evidence(faults: &[FaultRecord], history: &History) -> Vec<EvidenceRecord> {
+fn evidence(faults: &[FaultRecord], history: &History) -> Vec<Check> {
     let seen = faults.iter().filter(|fault| fault.took_effect()).count();
-    let question = |name: &str, rule: &str, observed: String, enough| EvidenceRecord {
-        name: name.into(),
-        rule: rule.into(),
-        observed,
-        outcome: Some(enough).into(),
+    let question = |name: &str, rule: &str, observed: String, enough| {
+        Check::new(
+            name.parse().unwrap(),
+            rule,
+            record::Outcome::evidence(enough, Cause::FaultMissed, observed),
+        )
     };
     let ok = operations::count(history).into_iter();
     let ok: Vec<_> = ok.map(|kind| (kind.kind, kind.ok)).collect();
@@ -443,7 +440,7 @@ fn passing_test(name: &'static str) -> RunSpec {
         purpose: Purpose::Test,
         profile: "raft",
         workload: "register, 4 keys",
-        expectation: Expectation::Pass,
+        expectation: Expect::Pass,
         result: RunResult::Pass,
         why: "every checker and every gate passed",
     }
@@ -463,7 +460,7 @@ pub(crate) fn release_gate() -> Sample {
         purpose: Purpose::Canary,
         profile: "async",
         workload: "set, up to 50000 elements",
-        expectation: Expectation::Fail(AnomalyKind::LostWrite),
+        expectation: Expect::Fail(AnomalyKind::LostWrite),
         result: RunResult::Pass,
         why: "found lost-write, as predicted; control and fault-free run passed",
     };
@@ -475,7 +472,7 @@ pub(crate) fn release_gate() -> Sample {
     control.purpose = Purpose::Control { of: of() };
     let control = run(control, &builder, &events, vec![cut]);
     let mut calm = passing_test("canary-two-leaders-fault-free");
-    calm.purpose = Purpose::FaultFree { of: of(), shared_with: None };
+    calm.purpose = Purpose::FaultFree { of: of(), shared_with: Vec::new() };
     calm.profile = "async";
     let calm = run(calm, &register_load(|_, _| Answer::Ok), &fault_free_events(), vec![]);
     let runs = vec![first, second, canary, control, calm];

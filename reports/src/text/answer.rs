@@ -13,9 +13,9 @@ use splitbrain_workloads::operation::OpKind;
 use splitbrain_workloads::verdict::{AnomalyKind, Judgement, Verdict};
 
 use super::{RunDetail, scenarios, table, words};
-use crate::measure::recovery::{self, Service};
 use crate::record::{
-    FaultRecord, GateOutcome, Purpose, RunRecord, RunResult, SuiteRecord, TargetRecord,
+    Cause, Check, CheckName, FaultRecord, Outcome, Purpose, RunRecord, RunResult, SuiteRecord,
+    TargetRecord,
 };
 use crate::units;
 
@@ -44,10 +44,7 @@ pub(super) fn without_alternatives(suite: &SuiteRecord) -> Cow<'_, SuiteRecord> 
 }
 
 /// Renders the table and its notes, beginning with an empty line. Empty without `--set`.
-pub(super) fn section(
-    suite: &SuiteRecord,
-    detail: &dyn Fn(&RunRecord) -> Option<RunDetail>,
-) -> Vec<String> {
+pub(super) fn section(suite: &SuiteRecord) -> Vec<String> {
     let runs: Vec<&RunRecord> =
         suite.runs.iter().filter(|run| run.purpose == Purpose::Test).collect();
     if !suite.has_answer || runs.iter().all(|run| run.result == RunResult::Environment) {
@@ -57,22 +54,18 @@ pub(super) fn section(
     let common = words::common_target(&runs[0].target, &runs);
     let store = store_with_settings(&common, &suite.given_settings);
     let mut lines = table::paragraph("ANSWER  ", &format!("what {store} lost under each fault"));
-    lines.extend(loss_table(&runs, &common, detail));
+    lines.extend(loss_table(&runs, &common));
 
-    lines.extend(runs.iter().flat_map(|run| prevention(suite, run, detail)));
+    lines.extend(runs.iter().flat_map(|run| prevention(suite, run)));
     lines.extend(scenarios::left_out(&suite.scenarios, &runs[0].target));
     lines
 }
 
 /// Renders a row for each run, and for each common fault that no run tested.
-fn loss_table(
-    runs: &[&RunRecord],
-    common: &TargetRecord,
-    detail: &dyn Fn(&RunRecord) -> Option<RunDetail>,
-) -> Vec<String> {
+fn loss_table(runs: &[&RunRecord], common: &TargetRecord) -> Vec<String> {
     let mut header =
         vec!["fault", "lost writes", "stale reads", "also found", "writes stopped", "run"];
-    let mut rows: Vec<Vec<String>> = runs.iter().map(|run| row(run, common, detail)).collect();
+    let mut rows: Vec<Vec<String>> = runs.iter().map(|run| row(run, common)).collect();
     for fault in COMMON_FAULTS.into_iter().filter_map(|kind| untested(kind, runs)) {
         let cells = [fault.as_str(), NOT_MEASURED, NOT_MEASURED, "-", NOT_MEASURED, "-"];
         rows.push(cells.map(str::to_string).into());
@@ -91,17 +84,13 @@ fn loss_table(
     lines
 }
 
-fn row(
-    run: &RunRecord,
-    common: &TargetRecord,
-    detail: &dyn Fn(&RunRecord) -> Option<RunDetail>,
-) -> Vec<String> {
+fn row(run: &RunRecord, common: &TargetRecord) -> Vec<String> {
     vec![
         format!("{}{}", faults(run), own_settings(&run.target, common)),
         lost_writes(run),
         stale_reads(run),
         also_found(run),
-        writes_stopped(run, detail),
+        writes_stopped(run),
         run.name.clone(),
     ]
 }
@@ -187,8 +176,8 @@ pub(crate) fn faults(run: &RunRecord) -> String {
     }
 
     // The stale reads of such a run can be those of the restored copy.
-    if let Some(backup) = run.evidence.iter().find(|evidence| evidence.name == "backup") {
-        names.push(backup.name.clone());
+    if let Some(backup) = run.check(&CheckName::Backup) {
+        names.push(backup.name.to_string());
     }
 
     if names.is_empty() { "no fault".to_string() } else { names.join(", ") }
@@ -208,7 +197,7 @@ fn fault_with_victims(fault: &FaultRecord, cluster_size: u16) -> String {
 pub(crate) fn is_conclusive(run: &RunRecord) -> bool {
     matches!(run.result, RunResult::Pass | RunResult::Fail)
         && run.live_check.stopped.is_none()
-        && !run.evidence.iter().any(|evidence| evidence.is_missed())
+        && !run.evidence().any(|evidence| evidence.outcome.is_unknown())
 }
 
 fn count(run: &RunRecord, kind: AnomalyKind) -> u64 {
@@ -301,7 +290,7 @@ fn stale_reads(run: &RunRecord) -> String {
 fn also_found(run: &RunRecord) -> String {
     let mut found = words::found(&run.judgements);
     if found.is_empty() && run.result == RunResult::Fail {
-        let broken = words::gate_names(run, GateOutcome::Broken);
+        let broken = words::gate_names(run, Outcome::is_broken);
         if broken.is_empty() {
             return run.why.clone();
         }
@@ -314,29 +303,12 @@ fn also_found(run: &RunRecord) -> String {
 }
 
 /// Formats the longest time in which no node accepted a write.
-fn writes_stopped(run: &RunRecord, detail: &dyn Fn(&RunRecord) -> Option<RunDetail>) -> String {
-    match run.unavailability {
-        Some(Micros(0)) if run.faults.iter().all(FaultRecord::took_effect) => "no".to_string(),
-        Some(Micros(0)) => NOT_MEASURED.to_string(),
-        Some(time) => units::duration(time),
-        None if run.faults.is_empty() => "-".to_string(),
-        None => match detail(run).and_then(|detail| outage_lower_bound(run, &detail)) {
-            Some(time) => format!("{} or more", units::duration(time)),
-            None => NOT_MEASURED.to_string(),
-        },
+fn writes_stopped(run: &RunRecord) -> String {
+    let had_outage = run.unavailability.is_some_and(|outage| outage.at_least > Micros(0));
+    if !had_outage && !run.faults.iter().all(FaultRecord::took_effect) {
+        return NOT_MEASURED.to_string();
     }
-}
-
-/// Returns the largest lower bound among the outages whose exact length is not known.
-fn outage_lower_bound(run: &RunRecord, detail: &RunDetail) -> Option<Micros> {
-    let mut longest: Option<Micros> = None;
-    for fault in &run.faults {
-        let (service, _) = recovery::worst_service(&detail.history, &detail.events, fault);
-        if let Service::NotRestored { at_least, .. } | Service::Sparse { at_least, .. } = service {
-            longest = longest.max(Some(at_least));
-        }
-    }
-    longest
+    words::outage(run.unavailability)
 }
 
 /// Returns the median latency of the most frequent kind of successful write; `None` unless the machine
@@ -370,11 +342,7 @@ pub(crate) fn is_clean(run: &RunRecord) -> bool {
 
 /// Renders all anomalies of a run, and the results of its *alternatives*: the runs that repeated it with
 /// other settings, under the same faults.
-fn prevention(
-    suite: &SuiteRecord,
-    run: &RunRecord,
-    detail: &dyn Fn(&RunRecord) -> Option<RunDetail>,
-) -> Vec<String> {
+fn prevention(suite: &SuiteRecord, run: &RunRecord) -> Vec<String> {
     let found = words::found(&run.judgements);
     if found.is_empty() {
         return Vec::new();
@@ -388,7 +356,7 @@ fn prevention(
             // These settings prevent every anomaly of this run. Warn if a suite that ships with the store
             // shows one of them to be unsafe, and say what they cost.
             lines.extend(scenarios::objections(&suite.scenarios, &run.target, &other.target));
-            lines.extend(table::wrapped("      ", &cost(run, other, detail)));
+            lines.extend(table::wrapped("      ", &cost(run, other)));
         }
     }
 
@@ -422,11 +390,7 @@ fn alternative_result(run: &RunRecord, other: &RunRecord) -> String {
 }
 
 /// Describes the latency and the outage of writes with the settings of `other`.
-fn cost(
-    run: &RunRecord,
-    other: &RunRecord,
-    detail: &dyn Fn(&RunRecord) -> Option<RunDetail>,
-) -> String {
+fn cost(run: &RunRecord, other: &RunRecord) -> String {
     let mut text = match (write_latency(run), write_latency(other)) {
         (Some(before), Some(after)) => {
             format!(
@@ -438,7 +402,7 @@ fn cost(
         _ => format!("median write: {NOT_MEASURED}, it needs an idle machine"),
     };
     if !other.faults.is_empty() {
-        text.push_str(&format!("; writes stopped: {}", writes_stopped(other, detail)));
+        text.push_str(&format!("; writes stopped: {}", writes_stopped(other)));
     }
     text
 }
@@ -446,7 +410,7 @@ fn cost(
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::record::{Scenario, Sufficiency, Weakness};
+    use crate::record::{Scenario, Weakness};
     use crate::samples::release_gate;
 
     /// Returns a suite as `--set` leaves it: a run that lost writes, and its passing alternative.
@@ -463,7 +427,7 @@ mod tests {
     }
 
     fn text(suite: &SuiteRecord) -> String {
-        section(suite, &|_| None).join(" ").split_whitespace().collect::<Vec<_>>().join(" ")
+        section(suite).join(" ").split_whitespace().collect::<Vec<_>>().join(" ")
     }
 
     #[test]
@@ -522,11 +486,11 @@ mod tests {
         suite.runs.truncate(1);
         assert!(!text(&suite).contains("also found"), "{}", text(&suite));
         suite.runs[0].result = RunResult::Fail;
-        suite.runs[0].gates[0].outcome = GateOutcome::Broken;
+        suite.runs[0].checks[0].outcome = Outcome::broken("");
         assert!(text(&suite).contains("also found"), "{}", text(&suite));
         assert_eq!(
             also_found(&suite.runs[0]),
-            format!("gate {} broken", suite.runs[0].gates[0].name)
+            format!("gate {} broken", suite.runs[0].checks[0].name)
         );
     }
 
@@ -543,7 +507,8 @@ mod tests {
         assert!(cells(&passed).iter().all(|cell| cell.starts_with("0 of ")), "{passed:#?}");
         let mut weak = passed.clone();
         weak.result = RunResult::Fail;
-        weak.evidence[0].outcome = Sufficiency::NotEnough;
+        weak.checks[3].outcome =
+            Outcome::Unknown(crate::record::Cause::TooLittleLoad, String::new());
         assert_eq!(cells(&weak), [NOT_MEASURED; 2]);
         let mut undecided = passed.clone();
         undecided.judgements.iter_mut().for_each(|one| one.verdict = Verdict::Unknown);

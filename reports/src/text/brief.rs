@@ -5,7 +5,9 @@ use super::{
     RunDetail, answer, findings, gates, next, operations, regions, run, summary, table, theme,
     timeline, words,
 };
-use crate::record::{GateRecord, Purpose, RunRecord, RunResult, SuiteRecord};
+use crate::record::{
+    Check, CheckName, Measurement, Metric, Purpose, RunRecord, RunResult, SuiteRecord,
+};
 use crate::units;
 
 /// The number of failed runs that are shown. Further ones usually have the same cause.
@@ -15,7 +17,7 @@ pub(super) fn lines(
     suite: &SuiteRecord,
     detail: &dyn Fn(&RunRecord) -> Option<RunDetail>,
 ) -> Vec<String> {
-    let mut lines = answer::section(suite, detail);
+    let mut lines = answer::section(suite);
 
     let suite = &*answer::without_alternatives(suite);
     lines.extend(match suite.result {
@@ -83,14 +85,33 @@ fn tests(suite: &SuiteRecord) -> Vec<String> {
 fn close_gates(suite: &SuiteRecord) -> Vec<String> {
     let mut rows = Vec::new();
     for run in &suite.runs {
-        for gate in run.gates.iter().filter(|gate| gate.is_close) {
-            let GateRecord { name, rule, observed, .. } = gate;
-            rows.push(vec![run.name.clone(), name.clone(), rule.clone(), observed.clone()]);
+        for Check { name, rule, outcome, .. } in run.gates().filter(|gate| is_close(gate)) {
+            rows.push(vec![
+                run.name.clone(),
+                name.to_string(),
+                rule.clone(),
+                outcome.text().to_string(),
+            ]);
         }
     }
 
     let title = "CLOSE  gates that held with little to spare";
     table::folded_section(title, &["run", "gate", "rule", "observed"], &rows)
+}
+
+/// Returns whether one of the suite's gates held with a value within a fifth of its limit.
+fn is_close(gate: &Check) -> bool {
+    const CLOSE: f64 = 0.8;
+
+    let (CheckName::Gate(metric), Some(measurement)) = (&gate.name, gate.measurement) else {
+        return false;
+    };
+    let Measurement { limit, at_least, at_most, .. } = measurement;
+    let is_near = match metric {
+        Metric::Availability => limit > CLOSE * at_least,
+        _ => at_most.is_some_and(|value| value > CLOSE * limit),
+    };
+    is_near && gate.outcome.is_held()
 }
 
 /// Renders the first of the runs that decided the result of a suite that did not pass.
@@ -123,7 +144,7 @@ fn cause(run: &RunRecord, detail: Option<&RunDetail>) -> Vec<String> {
     }
 
     // The section OPERATIONS shows why too few operations succeeded.
-    if run.evidence.iter().any(|evidence| evidence.name == "operations" && evidence.is_missed()) {
+    if run.lacks(&CheckName::Operations) {
         lines.extend(operations::section(run));
     }
 

@@ -6,7 +6,7 @@ use splitbrain_workloads::checker::final_state::agreement;
 use splitbrain_workloads::checker::needs_final_reads;
 use splitbrain_workloads::verdict::{Judgement, Verdict, VerifiedWrites};
 
-use crate::record::{GateOutcome, REPLICAS_EVIDENCE, RunRecord, SERVING_GATE, Sufficiency};
+use crate::record::{Cause, Check, CheckName, Outcome, RunRecord};
 use crate::units;
 
 /// Returns one line on what these runs checked, and one on what they could not, if there is anything.
@@ -61,23 +61,20 @@ fn durable(runs: &[&RunRecord]) -> Option<String> {
 }
 
 fn has_equal_replicas(run: &RunRecord) -> bool {
-    let replicas = run.evidence.iter().find(|evidence| evidence.name == REPLICAS_EVIDENCE);
-    replicas.is_some_and(|evidence| evidence.outcome == Sufficiency::Enough)
+    run.has_held(&CheckName::Replicas)
         && passed(run).any(|judgement| judgement.checker == agreement::NAME)
 }
 
 fn is_serving(run: &RunRecord) -> bool {
-    run.gates.iter().any(|gate| gate.name == SERVING_GATE && gate.outcome == GateOutcome::Held)
+    run.has_held(&CheckName::Serving)
 }
 
-/// Returns the evidence and the gates that were not measured, each with its reason.
+/// Returns the checks that do not apply, and the ways in which the network differed from a real one.
 fn not_checked(run: &RunRecord) -> Vec<String> {
-    let evidence =
-        run.evidence.iter().filter(|evidence| evidence.outcome == Sufficiency::NotMeasured);
-    let evidence = evidence.map(|evidence| format!("{} ({})", evidence.name, evidence.observed));
-
-    let gates = run.gates.iter().filter(|gate| gate.outcome == GateOutcome::NotMeasured);
-    evidence.chain(gates.map(|gate| format!("{} ({})", gate.name, gate.observed))).collect()
+    let limits = run.checks.iter().filter(|check| {
+        matches!(check.outcome, Outcome::NotApplicable(_)) || check.name == CheckName::Network
+    });
+    limits.map(|check| format!("{} ({})", check.name, check.outcome.text())).collect()
 }
 
 /// Returns the subject if it applies to any run, with their number unless it applies to all.

@@ -6,7 +6,6 @@ use splitbrain_workloads::judge::{Options, judge};
 use splitbrain_workloads::verdict::{AnomalyKind, Verdict};
 
 use super::table::wrapped;
-use crate::measure::failover::{self, WriteGap};
 use crate::record::{Effect, FaultRecord, RunRecord, RunResult};
 use crate::units;
 
@@ -60,7 +59,7 @@ fn level_rows(history: &History) -> Rows {
 }
 
 fn failover_rows(run: &RunRecord, fault: &FaultRecord, history: &History) -> Option<Rows> {
-    let began = fault.requested?;
+    fault.requested?;
     let (Effect::Seen(seen) | Effect::None(seen) | Effect::Skipped(seen)) = &fault.effect;
     if !fault.took_effect() && run.verdict != Verdict::Fail {
         let advice = "Check what --inject does, or give it more time with --observe. If one URL \
@@ -72,7 +71,7 @@ fn failover_rows(run: &RunRecord, fault: &FaultRecord, history: &History) -> Opt
         ("failover", seen.clone()),
         ("acknowledged writes lost", lost_writes(run, history)),
         ("stale reads", stale_reads(run)),
-        ("writes stopped for", write_gap(history, began)),
+        ("writes stopped for", super::words::outage(fault.unavailable)),
     ])
 }
 
@@ -85,7 +84,9 @@ fn count(run: &RunRecord, kind: AnomalyKind) -> u64 {
 }
 
 fn lost_writes(run: &RunRecord, history: &History) -> String {
-    let acknowledged = units::count(failover::acknowledgements(history).len() as u64);
+    let writes =
+        history.operations.iter().filter(|write| write.op.is_acknowledged_write(&write.outcome));
+    let acknowledged = units::count(writes.count() as u64);
     let mut judgements = run.judgements.iter();
     let none_is_lost = judgements
         .any(|judgement| judgement.checker == "lost-write" && judgement.verdict == Verdict::Pass);
@@ -103,12 +104,5 @@ fn stale_reads(run: &RunRecord) -> String {
         0 if run.verdict == Verdict::Fail => "not told apart from the other anomalies".to_string(),
         0 => "unknown; see the report".to_string(),
         _ => "yes: a read lacked a write that was acknowledged before it began".to_string(),
-    }
-}
-
-fn write_gap(history: &History, began: Micros) -> String {
-    match failover::longest_write_gap(history, began) {
-        WriteGap::Ended(gap) => units::duration(gap),
-        WriteGap::Open(gap) => format!("more than {}; they had not resumed", units::duration(gap)),
     }
 }

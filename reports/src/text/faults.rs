@@ -3,7 +3,6 @@
 use splitbrain_workloads::history::Micros;
 
 use super::{RunDetail, table, words};
-use crate::measure::recovery::{self, Recovery, Service};
 use crate::measure::schedule;
 use crate::record::{Effect, FaultRecord, GroupId, OnLinks, RunRecord, TriggerRecord};
 use crate::units;
@@ -11,11 +10,8 @@ use crate::units;
 /// The maximum number of links that are named.
 const LINKS_MAX: usize = 6;
 
-/// Shown if no write was sent that could have shown an outage or its end.
-const NOT_KNOWN: &str = "not known";
-
 /// Renders the faults in order of their start, each followed by its evidence.
-pub(super) fn section(run: &RunRecord, detail: Option<&RunDetail>) -> Vec<String> {
+pub(super) fn section(run: &RunRecord) -> Vec<String> {
     if run.faults.is_empty() {
         return vec![String::new(), "FAULTS  none were planned".to_string()];
     }
@@ -25,8 +21,8 @@ pub(super) fn section(run: &RunRecord, detail: Option<&RunDetail>) -> Vec<String
     let mut faults: Vec<&FaultRecord> = run.faults.iter().collect();
     faults.sort_by_key(|fault| (began(fault).is_none(), began(fault), fault.id));
 
-    let header = ["#", "fault", "hit", "active", "writes stopped", "nodes back", "lost"];
-    let rows: Vec<Vec<String>> = faults.iter().map(|fault| row(run, fault, detail)).collect();
+    let header = ["#", "fault", "hit", "active", "writes stopped", "recovery", "lost"];
+    let rows: Vec<Vec<String>> = faults.iter().map(|fault| row(fault)).collect();
     let right_aligned = [0];
     let truncated_column = 2;
     let mut table_lines =
@@ -45,25 +41,8 @@ pub(super) fn section(run: &RunRecord, detail: Option<&RunDetail>) -> Vec<String
     }
 
     lines.extend(timing(run));
-    if let Some(detail) = detail {
-        lines.extend(unobserved_outage_note(run, detail));
-    }
     lines.extend(lost_writes_note(run));
     lines
-}
-
-/// Explains the first outage that is not known. Empty if there is none.
-fn unobserved_outage_note(run: &RunRecord, detail: &RunDetail) -> Vec<String> {
-    for fault in run.faults.iter().filter(|fault| fault.unavailable.is_none()) {
-        let (Service::NotObserved { last_sent, .. }, _) = service(detail, fault) else { continue };
-        let Some(last) = last_sent else {
-            return vec![format!("  writes stopped: {NOT_KNOWN}, because no write was sent")];
-        };
-
-        let text = format!("{NOT_KNOWN}, because no write was sent after {}", units::moment(last));
-        return table::wrapped("  writes stopped: ", &text);
-    }
-    Vec::new()
 }
 
 /// Explains the column `lost`. Empty if no fault lost a write.
@@ -104,8 +83,8 @@ fn timing(run: &RunRecord) -> Vec<String> {
     table::wrapped("  timing: ", &text)
 }
 
-fn row(run: &RunRecord, fault: &FaultRecord, detail: Option<&RunDetail>) -> Vec<String> {
-    let in_force = match (fault.in_force, fault.healed) {
+fn row(fault: &FaultRecord) -> Vec<String> {
+    let in_force = match (fault.began(), fault.healed) {
         (Some(from), Some(to)) => units::stretch(from, to),
         (Some(from), None) => format!("{}, not healed", units::moment(from)),
         (None, _) => "never".to_string(),
@@ -115,8 +94,8 @@ fn row(run: &RunRecord, fault: &FaultRecord, detail: Option<&RunDetail>) -> Vec<
         fault.kind.clone(),
         words::victims(fault),
         in_force,
-        stopped(fault, detail),
-        back(run, fault, detail),
+        stopped(fault),
+        fault.recovered_after.map_or("-".to_string(), |time| time.to_string()),
         match fault.lost_writes {
             None => "-".to_string(),
             Some(lost) => units::count(lost),
@@ -124,45 +103,11 @@ fn row(run: &RunRecord, fault: &FaultRecord, detail: Option<&RunDetail>) -> Vec<
     ]
 }
 
-/// Formats the outage of a fault. If the record has no length, the history gives the reason.
-fn stopped(fault: &FaultRecord, detail: Option<&RunDetail>) -> String {
-    let (service, group) = detail.map(|detail| service(detail, fault)).unzip();
-    let group = match group {
-        Some(group) if !group.is_default() => format!(" ({group})"),
-        _ => String::new(),
-    };
-
-    match (fault.unavailable, service) {
-        (Some(time), _) => format!("{}{group}", units::duration(time)),
-        (None, Some(Service::NotRestored { .. })) => format!("until the end{group}"),
-        (None, Some(Service::Sparse { at_least, .. })) => {
-            format!(">= {}{group}", units::duration(at_least))
-        }
-        (None, Some(Service::Uninterrupted)) => "no".to_string(),
-        (None, Some(Service::NotObserved { .. })) => NOT_KNOWN.to_string(),
-        (None, _) => "-".to_string(),
-    }
-}
-
-fn service(detail: &RunDetail, fault: &FaultRecord) -> (Service, GroupId) {
-    recovery::worst_service(&detail.history, &detail.events, fault)
-}
-
-/// Formats how soon after the heal all nodes served again.
-fn back(run: &RunRecord, fault: &FaultRecord, detail: Option<&RunDetail>) -> String {
-    let recovery = |detail: &RunDetail| {
-        recovery::recovery(&detail.history, &detail.events, &run.faults, fault)
-    };
-    match (fault.recovered_after, detail.map(recovery)) {
-        (Some(time), _) => format!("after {}", units::duration(time)),
-        (None, Some(Recovery::Never { missing, .. })) => {
-            format!("never: {}", words::nodes(&missing))
-        }
-        (None, Some(Recovery::Served(time) | Recovery::Unconfirmed(time))) => {
-            format!("at least {}", units::duration(time))
-        }
-        (None, _) => "-".to_string(),
-    }
+/// Formats the outage of a fault, with the group that had it.
+fn stopped(fault: &FaultRecord) -> String {
+    let outage = words::outage(fault.unavailable);
+    let group = fault.unavailable_group;
+    if group.is_default() { outage } else { format!("{outage} ({group})") }
 }
 
 /// Renders the lines below the row of a fault: its plan, its trigger, and what it did.
@@ -221,16 +166,15 @@ fn describe_links(fault: &FaultRecord) -> String {
 
 /// Returns the faults that were in force at some time from `from` to `to`, inclusive.
 pub(super) fn in_force(faults: &[FaultRecord], from: Micros, to: Micros) -> Vec<&FaultRecord> {
-    let began = |fault: &&FaultRecord| fault.in_force.is_some_and(|in_force| in_force <= to);
+    let began = |fault: &&FaultRecord| fault.began().is_some_and(|in_force| in_force <= to);
     let over = |fault: &&FaultRecord| fault.healed.is_some_and(|healed| healed <= from);
     faults.iter().filter(began).filter(|fault| !over(fault)).collect()
 }
 
 /// Describes the faults in force at time `at`, or else the next or the previous one.
 pub(super) fn at(faults: &[FaultRecord], at: Micros) -> String {
-    let time_from_start = |fault: &FaultRecord| {
-        units::duration(Micros(at.0.abs_diff(fault.in_force.unwrap_or(at).0)))
-    };
+    let time_from_start =
+        |fault: &FaultRecord| units::duration(Micros(at.0.abs_diff(fault.began().unwrap_or(at).0)));
 
     let mut active = Vec::new();
     for fault in in_force(faults, at, at) {
@@ -241,8 +185,8 @@ pub(super) fn at(faults: &[FaultRecord], at: Micros) -> String {
         return active.join(", ");
     }
 
-    let to_come = faults.iter().filter(|fault| fault.in_force.is_some_and(|from| from > at));
-    if let Some(next) = to_come.min_by_key(|fault| fault.in_force) {
+    let to_come = faults.iter().filter(|fault| fault.began().is_some_and(|from| from > at));
+    if let Some(next) = to_come.min_by_key(|fault| fault.began()) {
         let name = words::fault(next);
         let time = time_from_start(next);
         return format!("no fault was active, and {name} became active {time} later");

@@ -206,7 +206,7 @@ fn block(introduction: &str, language: &str, text: &str) -> String {
 }
 
 fn expected(finding: &Finding, run: &RunRecord) -> String {
-    if let Some(gate) = run.gates.iter().find(|gate| gate.name == finding.kind) {
+    if let Some(gate) = run.gates().find(|gate| gate.name.to_string() == finding.kind) {
         return format!("The store keeps the rule \"{}\".", gate.rule);
     }
 

@@ -92,7 +92,7 @@ impl Row {
         // The other kinds are mostly consequences of these two; the report of the run lists them.
         let mut found = words::found(&canary.judgements);
         found.retain(|kind, _| {
-            *kind == AnomalyKind::LostWrite || Some(*kind) == canary.expectation.anomaly()
+            *kind == AnomalyKind::LostWrite || Some(*kind) == canary.expect.anomaly()
         });
 
         let blamed =

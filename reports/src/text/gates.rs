@@ -5,7 +5,7 @@ use std::cmp::Ordering;
 use splitbrain_workloads::verdict::{AnomalyKind, Judgement, Verdict};
 
 use super::{table, words};
-use crate::record::{EvidenceRecord, GateOutcome, GateRecord, RunRecord, RunResult, Sufficiency};
+use crate::record::{Cause, Check, CheckName, Outcome, RunRecord, RunResult};
 use crate::units;
 
 /// Renders the verdict and summary of each checker, and with `counts` also its counters.
@@ -77,32 +77,27 @@ fn by_name(judgement: &Judgement) -> String {
 
 /// Renders only the gates and evidence that kept the run from passing.
 pub(super) fn not_held(run: &RunRecord) -> Vec<String> {
-    let mut lines = gate_table(run, run.gates.iter().filter(|gate| gate.is_missed()));
+    // What is unknown does not weaken a failure.
+    let decides = |check: &&Check| match run.result {
+        RunResult::Fail => check.outcome.is_broken() && !run.expectation.accepts(check),
+        _ => check.outcome.is_unknown(),
+    };
+
+    let mut lines = gate_table(run, run.gates().filter(decides));
     lines.extend(output_of_checks(run));
-
-    // Missing evidence does not weaken a proven violation.
-    if run.result == RunResult::Fail && run.verdict == Verdict::Fail {
-        return lines;
-    }
-
-    let mut rows = Vec::new();
-    for missed in run.evidence.iter().filter(|evidence| evidence.is_missed()) {
-        rows.push(vec![missed.name.clone(), missed.rule.clone(), missed.observed.clone()]);
-    }
-    let header = ["evidence", "required", "found"];
-    lines.extend(table::folded_section("EVIDENCE  not enough to pass", &header, &rows));
+    lines.extend(evidence_table(run, run.evidence().filter(decides)));
     lines
 }
 
 /// Every gate with its rule and what was observed.
 pub(super) fn gates(run: &RunRecord) -> Vec<String> {
-    [gate_table(run, run.gates.iter()), output_of_checks(run)].concat()
+    [gate_table(run, run.gates()), output_of_checks(run)].concat()
 }
 
 /// Quotes the output of the user's checks that did not hold.
 fn output_of_checks(run: &RunRecord) -> Vec<String> {
     let mut lines = Vec::new();
-    for check in run.missed_checks().filter(|check| !check.output.is_empty()) {
+    for check in run.missed_user_checks().filter(|check| !check.output.is_empty()) {
         let name = &check.name;
         let heading =
             format!("CHECK {name}  the end of its output; all of it is in check-{name}.log");
@@ -112,37 +107,36 @@ fn output_of_checks(run: &RunRecord) -> Vec<String> {
     lines
 }
 
-fn gate_table<'r>(run: &RunRecord, gates: impl Iterator<Item = &'r GateRecord>) -> Vec<String> {
-    let rows: Vec<Vec<String>> = gates.map(|gate| gate_row(run, gate)).collect();
+/// Every requirement of the evidence.
+pub(super) fn evidence(run: &RunRecord) -> Vec<String> {
+    evidence_table(run, run.evidence())
+}
+
+fn gate_table<'r>(run: &RunRecord, gates: impl Iterator<Item = &'r Check>) -> Vec<String> {
+    let rows: Vec<Vec<String>> = gates.map(|gate| row(run, gate)).collect();
     table::folded_section("GATES", &["gate", "result", "rule", "observed"], &rows)
 }
 
-fn gate_row(run: &RunRecord, gate: &GateRecord) -> Vec<String> {
-    let outcome = match gate.outcome {
-        GateOutcome::Held => "held",
-        // The run passed, so the suite expected this gate to break.
-        GateOutcome::Broken if run.result == RunResult::Pass => "broken, as predicted",
-        GateOutcome::Broken => "BROKEN",
-        GateOutcome::NotMeasured if gate.is_implicit => "not measured",
-        GateOutcome::NotMeasured => "NOT MEASURED",
-    };
-    vec![gate.name.clone(), outcome.to_string(), gate.rule.clone(), gate.observed.clone()]
-}
-
-/// Every requirement of the evidence.
-pub(super) fn evidence(run: &RunRecord) -> Vec<String> {
-    let rows: Vec<Vec<String>> = run.evidence.iter().map(evidence_row).collect();
+fn evidence_table<'r>(run: &RunRecord, checks: impl Iterator<Item = &'r Check>) -> Vec<String> {
+    let rows: Vec<Vec<String>> = checks.map(|check| row(run, check)).collect();
     table::folded_section("EVIDENCE", &["evidence", "result", "required", "found"], &rows)
 }
 
-fn evidence_row(evidence: &EvidenceRecord) -> Vec<String> {
-    let outcome = match evidence.outcome {
-        Sufficiency::Enough => "enough",
-        Sufficiency::NotEnough => "NOT ENOUGH",
-        Sufficiency::NotMeasured => "not measured",
+/// Capitals mark the outcomes that the run's expectation does not accept.
+fn row(run: &RunRecord, check: &Check) -> Vec<String> {
+    let outcome = match (&check.outcome, run.expectation.accepts(check)) {
+        (Outcome::Held(_), _) => "held",
+        (Outcome::Broken(_), true) => "broken, allowed",
+        (Outcome::Broken(_), false) => "BROKEN",
+        (Outcome::Unknown(..), true) => "unknown, optional",
+        (Outcome::Unknown(..), false) => "UNKNOWN",
+        (Outcome::NotApplicable(_), _) => "not applicable",
     };
-    let EvidenceRecord { name, rule, observed, .. } = evidence;
-    vec![name.clone(), outcome.to_string(), rule.clone(), observed.clone()]
+
+    // Further lines are advice, which the reason for the result shows.
+    let mut observed = check.outcome.text().lines().next().unwrap_or_default().to_string();
+    observed.extend(check.outcome.cause().map(|cause| format!(" ({cause})")));
+    vec![check.name.to_string(), outcome.to_string(), check.rule.clone(), observed]
 }
 
 #[cfg(test)]

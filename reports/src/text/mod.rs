@@ -136,7 +136,7 @@ fn full_report(
     // With `--set`, the report begins with the answer to the user's question: what these settings lose.
     // Runs that only tried alternatives to them do not count for the verdict.
     if unfinished.is_none() {
-        lines.extend(answer::section(suite, detail));
+        lines.extend(answer::section(suite));
     }
 
     let verdict = match unfinished {

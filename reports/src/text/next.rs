@@ -23,7 +23,7 @@ pub(super) fn run(suite: &SuiteRecord, run: &RunRecord) -> Vec<String> {
     if let Some(file) = run.recheck.as_ref().and_then(|recheck| recheck.file.as_ref()) {
         add("  check proof   ", format!("splitbrain check {folder}/{file}"));
     }
-    if let Some(shown) = main_anomaly(&run.judgements, run.expectation.anomaly()) {
+    if let Some(shown) = main_anomaly(&run.judgements, run.main_kind()) {
         add("  what it is    ", format!("splitbrain explain {}", shown.anomaly.kind));
     }
 

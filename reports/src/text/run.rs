@@ -13,7 +13,7 @@ use crate::measure::cluster::ClusterHistory;
 use crate::measure::loss::{self, Loss};
 use crate::measure::main_anomaly;
 use crate::record::{
-    Convergence, GateOutcome, Purpose, RunRecord, RunResult, Sufficiency, SuiteRecord,
+    Cause, Check, CheckName, Convergence, Outcome, Purpose, RunRecord, RunResult, SuiteRecord,
 };
 use crate::units;
 
@@ -64,7 +64,7 @@ pub(super) fn block(
             "TIMELINE  not drawn: history.jsonl or events.jsonl of this run is missing".to_string(),
         ]),
     }
-    lines.extend(faults::section(run, detail.as_ref()));
+    lines.extend(faults::section(run));
     if depth == Depth::Whole {
         lines.extend(coverage::section(&run.coverage));
     }
@@ -175,15 +175,10 @@ fn evidence(run: &RunRecord) -> String {
     });
     parts.extend(words::missed(run));
 
-    let with = |outcome| run.evidence.iter().filter(move |evidence| evidence.outcome == outcome);
-    let enough = with(Sufficiency::Enough).count();
-    let measured = units::count((enough + with(Sufficiency::NotEnough).count()) as u64);
-    parts.push(format!("{enough} of {measured} evidence requirements met"));
-
-    let mut not_measured = words::gate_names(run, GateOutcome::NotMeasured);
-    not_measured.extend(with(Sufficiency::NotMeasured).map(|evidence| evidence.name.as_str()));
-    if !not_measured.is_empty() {
-        parts.push(format!("not measured: {}", not_measured.join(", ")));
+    let unknown = run.checks.iter().filter(|check| check.outcome.is_unknown());
+    let unknown: Vec<String> = unknown.map(|check| check.name.to_string()).collect();
+    if !unknown.is_empty() {
+        parts.push(format!("unknown: {}", unknown.join(", ")));
     }
 
     parts.extend(agreement_after_heal(run));
@@ -251,7 +246,7 @@ fn describe_loss(loss: &Loss) -> String {
 
 /// Renders the counterexample of a run's main anomaly.
 pub(super) fn shown_counterexample(run: &RunRecord, detail: Option<&RunDetail>) -> Vec<String> {
-    let listed = main_anomaly::listed(&run.judgements, run.expectation.anomaly());
+    let listed = main_anomaly::listed(&run.judgements, run.main_kind());
     let Some(first) = listed.first() else { return Vec::new() };
 
     // Without the history there is no diagram, only the explanation.

@@ -90,7 +90,7 @@ fn found(suite: &SuiteRecord) -> String {
 
 /// Returns the longest recovery after a fault in any test.
 fn recovery(suite: &SuiteRecord) -> Option<Micros> {
-    tests(suite).filter_map(|run| run.recovery).max()
+    tests(suite).filter_map(|run| run.recovery?.at_most).max()
 }
 
 #[cfg(test)]

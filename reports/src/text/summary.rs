@@ -8,7 +8,7 @@ use splitbrain_workloads::verdict::AnomalyKind;
 use super::words::CountRange;
 use super::{RunDetail, UnfinishedSuite, checked, findings, page, table, words};
 use crate::judge::violation;
-use crate::record::{Expectation, Opinion, Purpose, RunRecord, RunResult, SuiteRecord};
+use crate::record::{Expect, Opinion, Purpose, RunRecord, RunResult, SuiteRecord};
 use crate::units;
 
 /// The number of failed runs that the summary describes.
@@ -126,7 +126,7 @@ fn failures(suite: &SuiteRecord, detail: &dyn Fn(&RunRecord) -> Option<RunDetail
 /// Describes a failed run: what was wrong, when, under which fault, and how to repeat it.
 fn failure(suite: &SuiteRecord, run: &RunRecord, detail: Option<RunDetail>) -> Vec<String> {
     let answers = match detail {
-        Some(detail) if run.expectation == Expectation::Pass => {
+        Some(detail) if run.expect == Expect::Pass => {
             violation::answers(run, &detail.history, &detail.events)
         }
         _ => None,
@@ -194,7 +194,7 @@ pub(super) fn canaries(suite: &SuiteRecord) -> Vec<String> {
 
 /// Renders the entry of a canary that is not grouped with others.
 fn single_canary(suite: &SuiteRecord, canary: &RunRecord) -> Vec<String> {
-    let expected = canary.expectation.anomaly().map_or("fail-check", AnomalyKind::name);
+    let expected = canary.expect.anomaly().map_or("fail-check", AnomalyKind::name);
     let mut lines =
         table::wrapped(&format!("  {}: ", canary.name), &canary_result(canary, expected));
 

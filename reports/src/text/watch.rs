@@ -3,7 +3,9 @@
 use splitbrain_workloads::operation::NodeId;
 
 use super::{table, words};
-use crate::record::{EarlyViolation, GateOutcome, RunRecord, RunResult, StopRecord};
+use crate::record::{
+    Cause, Check, CheckName, EarlyViolation, Outcome, RunRecord, RunResult, StopRecord,
+};
 use crate::units;
 
 /// Renders the lines about the live check. Empty if there is nothing to report.
@@ -39,7 +41,7 @@ fn describe_stop(stopped: &StopRecord, run: &RunRecord) -> Vec<String> {
         let planned = units::counted(run.faults.len() as u64, "planned fault");
         sentences.push(format!("{skipped} of {planned} did not happen"));
     }
-    let gates = words::gate_names(run, GateOutcome::NotMeasured);
+    let gates = words::gate_names(run, Outcome::is_unknown);
     if !gates.is_empty() {
         sentences.push(format!("not measured: {}", gates.join(", ")));
     }
@@ -81,7 +83,7 @@ mod tests {
         let (mut suite, _) = samples::lost_write_on_raft();
         let mut run = suite.runs.remove(0);
         run.faults[0].effect = Effect::Skipped("the load was over".to_string());
-        run.gates[2].outcome = GateOutcome::NotMeasured;
+        run.checks[2].outcome = Outcome::Unknown(crate::record::Cause::Interrupted, String::new());
         run.live_check = watch;
         run
     }

@@ -8,8 +8,8 @@ use splitbrain_workloads::verdict::{AnomalyKind, Verdict};
 
 pub(crate) use crate::judge::wording::{anomalies, fault, found, row, still_held};
 use crate::record::{
-    CheckEnd, Effect, Expectation, FaultRecord, GateOutcome, Purpose, RunRecord, RunResult,
-    SuiteRecord, TargetRecord, process_name,
+    Cause, Check, CheckEnd, CheckName, Effect, Expect, FaultRecord, Interval, Outcome, Purpose,
+    RunRecord, RunResult, SuiteRecord, TargetRecord, process_name,
 };
 use crate::units;
 
@@ -233,23 +233,27 @@ fn finding_without_anomaly(run: &RunRecord) -> String {
         return "undecided".to_string();
     }
 
-    match gate_names(run, GateOutcome::Broken).first() {
+    match gate_names(run, Outcome::is_broken).first() {
         Some(gate) if run.result == RunResult::Fail => format!("broken gate {gate}"),
         _ => "nothing".to_string(),
     }
 }
 
-/// The names of the gates of a run that had this outcome.
-pub(crate) fn gate_names(run: &RunRecord, outcome: GateOutcome) -> Vec<&str> {
-    let gates = run.gates.iter().filter(|gate| gate.outcome == outcome);
-    gates.map(|gate| gate.name.as_str()).collect()
+/// The names of a run's gates whose outcome is wanted.
+pub(crate) fn gate_names(run: &RunRecord, is_wanted: fn(&Outcome) -> bool) -> Vec<String> {
+    let gates = run.gates().filter(|gate| is_wanted(&gate.outcome));
+    gates.map(|gate| gate.name.to_string()).collect()
+}
+
+/// Formats for how long writes stopped.
+pub(super) fn outage(outage: Option<Interval>) -> String {
+    outage.map_or("-".to_string(), |time| time.to_string())
 }
 
 /// Names a user's check that failed: the expected one, or else the first.
 pub(super) fn failed_check(run: &RunRecord) -> Option<String> {
-    let failed = run.checks.iter().filter(|check| check.end == CheckEnd::Exited(1));
-    let check =
-        failed.min_by_key(|check| run.expectation != Expectation::FailCheck(check.name.clone()))?;
+    let failed = run.user_checks.iter().filter(|check| check.end == CheckEnd::Exited(1));
+    let check = failed.min_by_key(|check| run.expect != Expect::FailCheck(check.name.clone()))?;
     Some(format!("failed check {}", check.name))
 }
 

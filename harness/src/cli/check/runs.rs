@@ -7,7 +7,10 @@ use std::time::Instant;
 
 use splitbrain_reports::Diagnostic;
 use splitbrain_reports::judge::{self, ExitCode};
-use splitbrain_reports::record::{Event, EventRecord, Purpose, RunRecord, RunResult};
+use splitbrain_reports::record::{
+    Cause, Check, CheckName, Event, EventRecord, Expectation, Outcome, Purpose, RunRecord,
+    RunResult,
+};
 use splitbrain_reports::text::{self, RunDetail};
 use splitbrain_workloads::verdict::Verdict;
 
@@ -104,9 +107,9 @@ fn judge_with_recorded_controls(mut run: RunRecord, path: &Path) -> Result<RunRe
     let summary = suite.map(|suite| suite.read_summary()).transpose()?;
 
     let is_unfinished = summary.as_ref().is_some_and(|summary| summary.planned.is_some());
-    if is_unfinished && run.purpose == Purpose::Canary && run.result == RunResult::Pass {
-        run.result = RunResult::Undecided;
-        run.why += ", but its suite did not finish, so its controls may be missing";
+    if is_unfinished && run.purpose == Purpose::Canary {
+        let why = "its suite did not finish, so its controls may be missing";
+        run = with_unknown(&run, CheckName::Controls, Cause::ControlFailed, why);
     }
 
     let mut runs = summary.map_or(Vec::new(), |summary| summary.runs);
@@ -174,8 +177,19 @@ pub(super) fn check_suite(suite: &SuiteDirectory, args: &Args) -> CommandResult 
 /// Returns the record for a run that cannot be judged again.
 fn without_files(recorded: &RunRecord) -> RunRecord {
     let never_started = recorded.result == RunResult::Environment;
-    let result = if never_started { RunResult::Environment } else { RunResult::Undecided };
-    RunRecord { result, verdict: Verdict::Unknown, ..recorded.clone() }
+    let cause = if never_started { Cause::Setup } else { Cause::Interrupted };
+    let unchecked = RunRecord {
+        checks: Vec::new(),
+        alongside: Vec::new(),
+        verdict: Verdict::Unknown,
+        ..recorded.clone()
+    };
+    with_unknown(&unchecked, CheckName::Completed, cause, &recorded.why)
+}
+
+fn with_unknown(run: &RunRecord, name: CheckName, cause: Cause, why: &str) -> RunRecord {
+    let check = Check::new(name, "", Outcome::Unknown(cause, why.to_string()));
+    judge::extended(run, &Expectation::default(), &[check])
 }
 
 /// How the new result of a run relates to the recorded one.

@@ -353,7 +353,6 @@ impl FaultTask {
             from_mix: self.fault.drawn,
             on_data: if moves_keys { Some(OnData::Moved) } else { fault.needs().data },
             may_restart: fault.needs().resource().includes_processes(),
-            promotes: fault.needs().has(Feature::Promote),
             needs_client_evidence: fault.needs().client_evidence,
             planned: match start {
                 Start::At(at) => Some(micros(at.duration())),

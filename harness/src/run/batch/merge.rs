@@ -340,7 +340,7 @@ mod tests {
         let suite = crate::suite::parse("s.yaml", yaml, &KnownTargets::default()).unwrap();
         let stand_in = plans(&suite).remove(0).target;
         let setup = setup(plan, &crate::store::open(&stand_in).unwrap(), target);
-        RunRecord::new(&setup, RunResult::Pass, String::new())
+        RunRecord { result: RunResult::Pass, ..RunRecord::new(&setup) }
     }
 
     /// Returns the built-in suite in `of` parts, with all runs passed.

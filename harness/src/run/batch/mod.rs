@@ -186,7 +186,7 @@ impl Batch<'_> {
     fn record_of_error(&self, plan: &PlannedRun, error: &anyhow::Error) -> RunRecord {
         let OpenTarget { target, record } = self.targets.get(plan);
         let setup = setup(plan, target, record.clone());
-        RunRecord::new(&setup, RunResult::Environment, format!("{error:#}"))
+        judge::without_files(&setup, format!("{error:#}"))
     }
 
     /// Like [`Batch::save`], for the last summary of a command.

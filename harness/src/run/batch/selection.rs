@@ -145,7 +145,7 @@ pub(super) mod tests {
     /// Only canaries of the same part share a fault-free run.
     fn without_sharing(mut run: PlannedRun) -> PlannedRun {
         if let Purpose::FaultFree { shared_with, .. } = &mut run.purpose {
-            *shared_with = None;
+            shared_with.clear();
         }
         run
     }

@@ -20,7 +20,7 @@ use crate::run::batch::selection::Part;
 pub(super) const FILE: &str = "campaign.jsonl";
 
 /// The version of its format.
-const VERSION: u32 = 1;
+const VERSION: u32 = 2;
 
 /// The command that a campaign serves.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]

@@ -1,6 +1,5 @@
 //! The strategy of a sweep: runs a list of plans, and repeats those that decide nothing.
 
-use splitbrain_reports::judge::trial::Requirement;
 use splitbrain_reports::record::{FaultRecord, RunResult};
 use splitbrain_reports::text::{self, TrialOutcome};
 use splitbrain_workloads::history::Micros;
@@ -53,12 +52,10 @@ impl Strategy for Runs<'_> {
         let missed = site.and_then(|site| miss(&run.record.faults, site));
         run.trial.is_complete = missed.is_none();
 
-        findings::diagnose(run, &Requirement::CrashPoint { missed }, log, self.known);
-
         // The summary of a sweep has the results of its trials.
+        run.record =
+            findings::diagnose(run, &findings::Requirement::CrashPoint { missed }, log, self.known);
         let trial = &run.trial;
-        run.record.result = trial.result;
-        run.record.why.clone_from(&trial.why);
 
         // This run is not in the log yet.
         let attempts = log.runs_of(&trial.plan).count() + 1;

@@ -54,7 +54,9 @@ impl Cause {
     /// Returns the failover time in a run of its shape. Longer ones may include a split vote.
     pub(super) fn measure(self, record: &RunRecord) -> Option<Time> {
         let micros = match self {
-            Cause::Outage => record.unavailability?.0,
+            Cause::Outage => {
+                record.unavailability.filter(|outage| outage.at_least.0 > 0)?.at_most?.0
+            }
             _ => record.faults.iter().filter_map(time_until_met).min()?,
         };
         (micros > 0).then(|| Time::from_millis((micros / 1000) as u32).max(ELECTION_MIN))

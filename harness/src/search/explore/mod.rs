@@ -24,7 +24,6 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use splitbrain_reports::judge::ExitCode;
-use splitbrain_reports::judge::trial::Requirement;
 use splitbrain_reports::record::{Effect, RunResult};
 use splitbrain_reports::text::{ExploreReport, ExploreStep, Finding, Offer, Waiver};
 use splitbrain_workloads::seed::Seed;
@@ -192,7 +191,12 @@ impl Strategy for Explorer<'_> {
     }
 
     fn assess(&mut self, log: &Log, run: &mut FinishedRun) -> Files {
-        findings::diagnose(run, &Requirement::AnyFault, log, &self.planner.space.subject.known);
+        findings::diagnose(
+            run,
+            &findings::Requirement::AnyFault,
+            log,
+            &self.planner.space.subject.known,
+        );
         self.assess_completeness(run);
 
         let cause = Cause::measured_by(&run.trial.parts);

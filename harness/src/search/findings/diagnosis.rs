@@ -2,10 +2,10 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use splitbrain_reports::judge::trial::{self, Explanation, Requirement};
+use splitbrain_reports::judge;
 use splitbrain_reports::record::{
-    Event, ExitCause, GateOutcome, GateRecord, OnData, ProcessChange, RunRecord, RunResult,
-    Symptom, WorkerExit,
+    Cause, Check, CheckName, Event, ExitCause, Expectation, OnData, Outcome, ProcessChange,
+    RunRecord, RunResult, Symptom, WorkerExit,
 };
 use splitbrain_workloads::operation::NodeId;
 use splitbrain_workloads::verdict::{AnomalyKind, Verdict};
@@ -23,44 +23,86 @@ use crate::store::description::exploration::{Harm, KnownFinding};
 /// The unusual log lines that are remembered of a failed run. Later runs that pass explain most of them.
 const LINES_MAX: usize = 60;
 
-/// Fills in the failure of a trial, the `known` bugs that it shows and the patterns of its log, and has the
-/// judge decide its result.
+/// What a search asks of a trial's faults.
+pub(in crate::search) enum Requirement {
+    /// At least one must take effect. They are drawn at random, so others may not.
+    AnyFault,
+    /// A node must crash at the planned file operation. `missed` says what happened instead.
+    CrashPoint { missed: Option<String> },
+}
+
+/// Judges a run as a trial, and returns that record. Also fills in the trial's failure, the `known` bugs that
+/// it shows and the patterns of its log.
 pub(in crate::search) fn diagnose(
     run: &mut FinishedRun,
     requirement: &Requirement,
     log: &Log,
     known: &KnownBugs,
-) {
+) -> RunRecord {
     let usual = log_lines::of_passing_runs(log);
     let lines = log_lines::unusual(&run.directory, run.record.target.nodes, &usual);
+    let patterns = lines.iter().map(|line| line.pattern).collect();
 
-    let mut decision = trial::decide(&run.record, requirement, None);
-    if decision.result == RunResult::Pass {
-        run.trial.new_patterns = lines.iter().map(|line| line.pattern).collect();
-    } else if let Some(explanation) = record_failure(run, lines, known) {
-        decision = trial::decide(&run.record, requirement, Some(&explanation));
+    let mut expectation = Expectation::default();
+    let mut checks = Vec::new();
+    match requirement {
+        Requirement::AnyFault => expectation = judge::of_random_faults(),
+        Requirement::CrashPoint { missed } => {
+            checks.extend(missed.clone().map(|why| untested(Cause::FaultMissed, why)));
+        }
     }
 
-    run.trial.result = decision.result;
-    run.trial.why = decision.why;
+    if let Some(explanation) = record_failure(run, lines, known) {
+        let all_checks = run.record.workloads().flat_map(|workload| &workload.checks);
+        expectation.may_break.extend(all_checks.flat_map(Check::symptoms));
+        if let Requirement::CrashPoint { .. } = requirement {
+            expectation.optional.extend(hidden_by_outage(&run.record));
+        }
+        checks.push(explanation);
+    }
+
+    let record = judge::extended(&run.record, &expectation, &checks);
+    if record.result == RunResult::Pass && run.trial.known.is_empty() {
+        run.trial.new_patterns = patterns;
+    }
+    run.trial.result = record.result;
+    run.trial.why.clone_from(&record.why);
+    record
 }
 
-/// Examines a run that has not passed, and stores its symptoms in `run.trial.failure`, together with the
+fn untested(cause: Cause, why: String) -> Check {
+    Check::new(CheckName::Trial, "it tests what was planned", Outcome::Unknown(cause, why))
+}
+
+/// Returns the checks that need a working store, if a node did not come back from its crash point. When a known
+/// bug causes that, no repetition could decide them.
+fn hidden_by_outage(record: &RunRecord) -> Vec<CheckName> {
+    if record.check(&CheckName::CameBack).is_none_or(|check| !check.outcome.is_broken()) {
+        return Vec::new();
+    }
+    let names =
+        record.workloads().flat_map(|workload| &workload.checks).map(|check| check.name.clone());
+    names.filter(|name| !matches!(name, CheckName::Completed | CheckName::Network)).collect()
+}
+
+/// Stores the symptoms of a run in `run.trial.failure`, together with the
 /// unusual `lines` of its logs.
 ///
-/// Stores no failure, and returns an explanation instead, if the symptoms are nothing new: nodes only
+/// Stores no failure, and returns a check that says why, if the symptoms are nothing new: nodes only
 /// refused to run on damaged files, or all symptoms are `known` bugs. A run without symptoms gets neither.
 fn record_failure(
     run: &mut FinishedRun,
     mut lines: Vec<LogLine>,
     known: &KnownBugs,
-) -> Option<Explanation> {
+) -> Option<Check> {
     let symptoms = observations_of_all(&run.record);
     let worst = symptoms.first()?;
     let is_at_worst_a_crash =
         matches!(Severity::for_symptom(&worst.symptom), Severity::Crash | Severity::TimeLimit);
     if is_at_worst_a_crash && has_refused_damage(run) {
-        return Some(Explanation::RefusedDamage(worst.what.clone()));
+        let why =
+            format!("a node stopped on its damaged or missing data, as it may: {}", worst.what);
+        return Some(untested(Cause::NoResponse, why));
     }
 
     lines.truncate(LINES_MAX);
@@ -76,7 +118,8 @@ fn record_failure(
 
     run.trial.known = remove_known(&mut failure, &known.for_run(&run.record));
     if failure.symptoms.is_empty() {
-        return Some(Explanation::KnownBugs(run.trial.known.clone()));
+        let issues = Outcome::Held(run.trial.known.join(", "));
+        return Some(Check::new(CheckName::KnownBugs, "none is past its date", issues));
     }
 
     run.trial.failure = Some(failure);
@@ -106,10 +149,10 @@ fn observations_of_all(run: &RunRecord) -> Vec<Observation> {
 /// is one too, so that the plan is repeated.
 fn observations(record: &RunRecord) -> Vec<Observation> {
     let mut all = Vec::new();
-    for gate in record.gates.iter().filter(|gate| is_symptom(gate, record.result)) {
+    for gate in record.gates().filter(|gate| is_symptom(gate, record.result)) {
         all.push(Observation {
-            symptom: Symptom::Gate(gate.name.clone()),
-            what: format!("gate {}: {}", gate.name, gate.observed),
+            symptom: Symptom::Check(gate.name.clone()),
+            what: format!("gate {}: {}", gate.name, gate.outcome.text()),
             fatal_line: None,
         });
     }
@@ -129,10 +172,12 @@ fn observations(record: &RunRecord) -> Vec<Observation> {
 }
 
 /// Returns whether a gate is a symptom of a workload that has this result.
-fn is_symptom(gate: &GateRecord, result: RunResult) -> bool {
+fn is_symptom(gate: &Check, result: RunResult) -> bool {
     match result {
-        RunResult::Fail => gate.outcome == GateOutcome::Broken,
-        RunResult::Undecided => gate.is_missed() && TIME_LIMITS.contains(&gate.name.as_str()),
+        RunResult::Fail => gate.outcome.is_broken(),
+        RunResult::Undecided => {
+            gate.outcome.cause() == Some(Cause::Imprecise) && TIME_LIMITS.contains(&gate.name)
+        }
         RunResult::Pass | RunResult::Environment | RunResult::HarnessBug => false,
     }
 }
@@ -175,7 +220,7 @@ fn has_log_line(observation: &Observation, bug: &KnownFinding) -> bool {
 }
 
 fn is_explained_by(observation: &Observation, bug: &KnownFinding) -> bool {
-    let is_listed = bug.symptoms.iter().any(|name| name == symptoms::name(&observation.symptom));
+    let is_listed = bug.symptoms.contains(&symptoms::name(&observation.symptom));
     let is_crash = Severity::for_symptom(&observation.symptom) == Severity::Crash;
 
     // Another node may have crashed for another reason.
@@ -293,10 +338,7 @@ fn has_tried_to_recover(run: &FinishedRun) -> bool {
 
 /// Without one leader, a single silent node leaves the writes unverified, so that says nothing.
 fn is_unreadable(record: &RunRecord) -> bool {
-    let lacks_reads = record
-        .evidence
-        .iter()
-        .any(|evidence| evidence.name == "final-reads" && evidence.is_missed());
+    let lacks_reads = record.lacks(&CheckName::FinalReads);
     let durability = record
         .judgements
         .iter()

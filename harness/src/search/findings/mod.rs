@@ -13,7 +13,7 @@ use std::collections::BTreeSet;
 use splitbrain_reports::record::{RunRecord, RunResult};
 use splitbrain_reports::text::{self, Finding, FindingStatus, KeptRun};
 
-pub(super) use self::diagnosis::diagnose;
+pub(super) use self::diagnosis::{Requirement, diagnose};
 use self::groups::{Case, Group};
 use self::symptoms::Severity;
 pub(super) use self::symptoms::is_name as is_symptom;

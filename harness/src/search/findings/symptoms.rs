@@ -1,13 +1,16 @@
 //! Ranks symptoms, and knows which of them one bug shows under different workloads.
 
-use splitbrain_reports::record::{Invariant, Symptom, check_gate};
+use splitbrain_reports::record::{CheckName, Metric, Symptom};
 use splitbrain_workloads::verdict::AnomalyKind;
 
-use crate::config::from_json;
-
 /// The gates that are broken if the store is too slow, which a busy machine can cause.
-pub(super) const TIME_LIMITS: [&str; 5] =
-    ["came-back", "settled", "convergence", "serving", "progress"];
+pub(super) const TIME_LIMITS: [CheckName; 5] = [
+    CheckName::CameBack,
+    CheckName::Settled,
+    CheckName::Gate(Metric::Convergence),
+    CheckName::Serving,
+    CheckName::Progress,
+];
 
 /// A class of symptoms. The most severe is the lowest.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -38,9 +41,9 @@ impl Severity {
                 | GNonadjacentRealTime | G2RealTime,
             ) => Severity::Stale,
             Symptom::Anomaly(_) => Severity::WrongData,
-            Symptom::Gate(name) if name == "no-crash" => Severity::Crash,
-            Symptom::Gate(name) if TIME_LIMITS.contains(&name.as_str()) => Severity::TimeLimit,
-            Symptom::Gate(_) | Symptom::Anything => Severity::Invariant,
+            Symptom::Check(CheckName::NoCrash) => Severity::Crash,
+            Symptom::Check(name) if TIME_LIMITS.contains(name) => Severity::TimeLimit,
+            Symptom::Check(_) | Symptom::Anything => Severity::Invariant,
         }
     }
 }
@@ -54,18 +57,14 @@ pub(super) fn are_alike(first: &Symptom, second: &Symptom) -> bool {
 }
 
 /// Returns the name of the anomaly or the gate.
-pub(super) fn name(symptom: &Symptom) -> &str {
-    match symptom {
-        Symptom::Anomaly(kind) => kind.name(),
-        Symptom::Gate(name) => name,
-        Symptom::Anything => "failure",
-    }
+pub(super) fn name(symptom: &Symptom) -> String {
+    if *symptom == Symptom::Anything { "failure".to_string() } else { symptom.to_string() }
 }
 
 /// Returns whether a finding can have a symptom with this name.
 pub(in crate::search) fn is_name(name: &str) -> bool {
-    from_json::<AnomalyKind>(&name.into()).is_ok()
-        || Severity::for_symptom(&Symptom::Gate(name.to_string())) >= Severity::Crash
-        || Invariant::ALL.iter().any(|invariant| invariant.name() == name)
-        || name.starts_with(&check_gate(""))
+    match name.parse() {
+        Ok(Symptom::Check(check)) => check.is_gate(),
+        Ok(other) => other != Symptom::Anything,
+    }
 }

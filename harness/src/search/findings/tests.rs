@@ -18,7 +18,7 @@ fn passed(plan: &str) -> Trial {
 /// Returns a failed run with these anomalies and gates, the most severe first.
 fn failed(plan: &str, symptoms: &str, harms: &[Harm]) -> Trial {
     let observation = |name: &str| Observation {
-        symptom: from_json(&name.into()).map_or(Symptom::Gate(name.into()), Symptom::Anomaly),
+        symptom: name.parse().unwrap(),
         what: String::new(),
         fatal_line: None,
     };

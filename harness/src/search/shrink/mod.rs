@@ -110,7 +110,7 @@ impl RecordedFailure {
                 plan.liveness = None;
                 plan.stop = Stop::once_proven(kind);
             }
-            Symptom::Gate(_) => {}
+            Symptom::Check(_) => {}
             Symptom::Anything => {
                 let path = recorded.directory.path().display();
                 let message = format!(

@@ -16,7 +16,6 @@ mod stalls;
 use std::time::Duration;
 
 use splitbrain_reports::judge::ExitCode;
-use splitbrain_reports::judge::trial::Requirement;
 use splitbrain_reports::record::RunResult;
 use splitbrain_reports::text::{
     self, ExploreStep, Finding, StallOutcome, StallRow, StallSweepReport,
@@ -117,11 +116,9 @@ impl<'a> StallSweep<'a> {
 
     /// Gives a run of the sweep its result and its failure.
     fn judge(&self, log: &Log, run: &mut FinishedRun) {
-        findings::diagnose(run, &Requirement::AnyFault, log, &self.subject.known);
-
         // The summary of a sweep has the results of its trials.
-        run.record.result = run.trial.result;
-        run.record.why.clone_from(&run.trial.why);
+        run.record =
+            findings::diagnose(run, &findings::Requirement::AnyFault, log, &self.subject.known);
     }
 
     /// Shows a finished run, and saves a summary that does not pass if this process is killed.

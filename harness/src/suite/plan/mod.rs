@@ -15,7 +15,7 @@ use std::collections::BTreeSet;
 use glob::Pattern;
 use rand::RngExt;
 use splitbrain_reports::Diagnostic;
-use splitbrain_reports::record::{Expectation, FaultId, KnownBug, Purpose, Requirement};
+use splitbrain_reports::record::{Expect, FaultId, KnownBug, Purpose, Requirement, Symptom};
 use splitbrain_workloads::history::level::Level;
 use splitbrain_workloads::seed::{Seed, Stream};
 use splitbrain_workloads::workload::WorkloadSpec;
@@ -97,7 +97,9 @@ pub struct PlannedRun {
     /// The known bugs of the target.
     pub known: Vec<KnownBug>,
     /// The expected verdict.
-    pub expect: Expectation,
+    pub expect: Expect,
+    /// The further symptoms that a canary may show.
+    pub may_break: Vec<Symptom>,
     /// The target of the control, if the run is a canary.
     pub control: Option<TargetSpec>,
 }
@@ -179,7 +181,7 @@ fn supporting_runs(canary: &PlannedRun, earlier: &mut [PlannedRun]) -> Vec<Plann
 
     for run in earlier {
         if is_same_without_faults(run, canary)
-            && let Purpose::FaultFree { shared_with: Some(others), .. } = &mut run.purpose
+            && let Purpose::FaultFree { shared_with: others, .. } = &mut run.purpose
         {
             others.push(canary.name.clone());
             return vec![control];
@@ -188,7 +190,7 @@ fn supporting_runs(canary: &PlannedRun, earlier: &mut [PlannedRun]) -> Vec<Plann
 
     let fault_free = PlannedRun {
         name: fault_free_name(&canary.name),
-        purpose: Purpose::FaultFree { of: canary.name.clone(), shared_with: Some(Vec::new()) },
+        purpose: Purpose::FaultFree { of: canary.name.clone(), shared_with: Vec::new() },
         duration: canary.duration.min(limits::FAULT_FREE),
         backup: None,
         faults: Vec::new(),
@@ -219,7 +221,8 @@ fn plan_control(canary: &PlannedRun, protected: &TargetSpec) -> PlannedRun {
         known: Vec::new(),
         // A control proves something only if it passes the whole run.
         stop: Stop::AtEnd,
-        expect: Expectation::Pass,
+        expect: Expect::Pass,
+        may_break: Vec::new(),
         control: None,
         ..canary.clone()
     }
@@ -228,9 +231,9 @@ fn plan_control(canary: &PlannedRun, protected: &TargetSpec) -> PlannedRun {
 /// A canary that fails without faults could fail its fault-free run too, and therefore has none.
 fn needs_fault_free_run(canary: &PlannedRun) -> bool {
     match canary.expect {
-        Expectation::FailWithoutFaults(_) => false,
-        Expectation::FailCheck(_) => !canary.faults.is_empty(),
-        Expectation::Pass | Expectation::Fail(_) => true,
+        Expect::FailWithoutFaults(_) => false,
+        Expect::FailCheck(_) => !canary.faults.is_empty(),
+        Expect::Pass | Expect::Fail(_) => true,
     }
 }
 
@@ -277,7 +280,7 @@ fn plan(
     PlannedRun {
         name: run.name.clone(),
         purpose: match run.expect {
-            Expectation::Pass => Purpose::Test,
+            Expect::Pass => Purpose::Test,
             _ => Purpose::Canary,
         },
         faults: plan_faults(run, target.nodes, duration, &mut seed.stream("plan")),
@@ -304,6 +307,7 @@ fn plan(
         known: run.known.clone(),
         stop: run.stop,
         expect: run.expect.clone(),
+        may_break: run.may_break.clone(),
         control: run.control.as_ref().map(|control| control.with_defaults(kinds)),
     }
 }
@@ -426,6 +430,7 @@ impl PlannedRun {
                 known: self.known.clone(),
                 stop: self.stop,
                 expect: self.expect.clone(),
+                may_break: self.may_break.clone(),
                 control: self.control.clone(),
             }],
         }

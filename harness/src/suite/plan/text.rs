@@ -2,7 +2,7 @@
 
 use std::fmt;
 
-use splitbrain_reports::record::{Expectation, Purpose};
+use splitbrain_reports::record::{Expect, Purpose};
 use splitbrain_reports::text;
 
 use super::{PlannedFault, PlannedRun};
@@ -96,12 +96,12 @@ impl PlannedRun {
     }
 }
 
-fn describe_expectation(expect: &Expectation) -> String {
+fn describe_expectation(expect: &Expect) -> String {
     match expect {
-        Expectation::Pass => "pass".to_string(),
-        Expectation::FailCheck(name) => format!("fail (check {name})"),
-        Expectation::Fail(kind) => format!("fail ({kind})"),
-        Expectation::FailWithoutFaults(kind) => format!("fail without faults ({kind})"),
+        Expect::Pass => "pass".to_string(),
+        Expect::FailCheck(name) => format!("fail (check {name})"),
+        Expect::Fail(kind) => format!("fail ({kind})"),
+        Expect::FailWithoutFaults(kind) => format!("fail without faults ({kind})"),
     }
 }
 

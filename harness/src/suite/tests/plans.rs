@@ -133,7 +133,7 @@ fn a_canary_gets_a_control_and_shares_its_fault_free_run() {
     assert_ne!(canary.target, control.target);
     assert_eq!(fault_free.target, canary.target);
     assert!(fault_free.faults.is_empty());
-    let shared_with = Some(vec!["canary-paused-leader".to_string()]);
+    let shared_with = vec!["canary-paused-leader".to_string()];
     assert_eq!(fault_free.purpose, Purpose::FaultFree { of: canary.name.clone(), shared_with });
     assert_eq!(control.purpose, Purpose::Control { of: canary.name.clone() });
 }

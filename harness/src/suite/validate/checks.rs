@@ -1,6 +1,6 @@
 //! Validates the user's checks, and a canary's reference to one.
 
-use splitbrain_reports::record::Expectation;
+use splitbrain_reports::record::Expect;
 
 use super::check_name;
 use crate::config::{Path, Problems};
@@ -25,7 +25,7 @@ pub(super) fn check(
         check_definition(problems, &parent.key("checks").key(name), name, check, known);
     }
 
-    if let Expectation::FailCheck(name) = &run.expect
+    if let Expect::FailCheck(name) = &run.expect
         && !checks.contains_key(name)
     {
         problems

@@ -12,7 +12,7 @@ mod workload;
 
 use std::collections::BTreeSet;
 
-use splitbrain_reports::record::{Bound, Expectation, Gate, Metric};
+use splitbrain_reports::record::{Bound, Expect, Gate, Metric, Symptom};
 use splitbrain_workloads::history::level::Level;
 use splitbrain_workloads::operation::Capability;
 use splitbrain_workloads::verdict::AnomalyKind;
@@ -98,7 +98,7 @@ fn check_unique_name(
     names: &mut BTreeSet<String>,
 ) {
     let mut needed = vec![run.name.clone()];
-    if run.expect != Expectation::Pass {
+    if run.expect != Expect::Pass {
         needed.extend([plan::control_name(&run.name), plan::fault_free_name(&run.name)]);
     }
 
@@ -388,10 +388,11 @@ fn check_canary(
         target::check(problems, &path.key("control"), control, kinds);
     }
     check_expected_anomaly(problems, path, run, level);
+    check_may_break(problems, path, run);
 
     match (&run.expect, &run.control) {
-        (Expectation::Pass, None) => {}
-        (Expectation::Pass, Some(_)) => {
+        (Expect::Pass, None) => {}
+        (Expect::Pass, Some(_)) => {
             problems
                 .add(path.name("control"), "a run that must pass cannot have a control")
                 .label("expected only beside `expect: { fail: ... }`")
@@ -412,7 +413,7 @@ fn check_canary(
         }
     }
 
-    if matches!(run.expect, Expectation::Fail(_)) && run.is_fault_free() {
+    if matches!(run.expect, Expect::Fail(_)) && run.is_fault_free() {
         problems
             .add(path.key("expect"), format!("the canary `{}` has no faults", run.name))
             .label("expected a fault, because of `fail`")
@@ -503,5 +504,25 @@ fn check_load(
         let Some(time) = time else { continue };
         let message = format!("a {key} of {time} is out of range");
         problems.range(path.key(key), message, time, range);
+    }
+}
+
+fn check_may_break(problems: &mut Problems, path: &Path, run: &Run) {
+    if run.expect == Expect::Pass && !run.may_break.is_empty() {
+        problems
+            .add(path.name("may-break"), "only a canary can have `may-break`")
+            .help("to tolerate an anomaly in a run that must pass, list it in `known`");
+    }
+
+    for (index, symptom) in run.may_break.iter().enumerate() {
+        let is_gate = matches!(symptom, Symptom::Check(name) if name.is_gate());
+        if !is_gate && symptom.anomaly().is_none() {
+            problems
+                .add(
+                    path.key("may-break").index(index),
+                    format!("`{symptom}` is not an anomaly or a gate"),
+                )
+                .help("use the name from the report, such as `phantom` or `no-crash`");
+        }
     }
 }

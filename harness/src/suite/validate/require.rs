@@ -3,7 +3,7 @@
 
 use std::collections::BTreeSet;
 
-use splitbrain_reports::record::{ClusterState, Expectation, Leaders, Requirement, VictimRole};
+use splitbrain_reports::record::{ClusterState, Expect, Leaders, Requirement, VictimRole};
 use splitbrain_reports::units;
 
 use super::schedule;
@@ -20,7 +20,7 @@ pub(super) fn check(
     leaders: Leaders,
     duration: Time,
 ) {
-    if !run.require.is_empty() && run.expect != Expectation::Pass {
+    if !run.require.is_empty() && run.expect != Expect::Pass {
         problems
             .add(run_path.name("require"), "a canary cannot have `require`")
             .label("expected only in a run that must pass")

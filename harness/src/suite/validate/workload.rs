@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use splitbrain_reports::record::Expectation;
+use splitbrain_reports::record::Expect;
 use splitbrain_workloads::history::level::Level;
 use splitbrain_workloads::operation::Op;
 use splitbrain_workloads::workload::WorkloadSpec;
@@ -76,7 +76,7 @@ pub(super) fn check_alongside(
     description: &Description,
     level: Option<Level>,
 ) {
-    if run.expect != Expectation::Pass && !run.alongside.is_empty() {
+    if run.expect != Expect::Pass && !run.alongside.is_empty() {
         problems
             .add(run_path.key("alongside"), "a canary can have only one workload")
             .help("remove `alongside`, or `expect` and `control`");

@@ -1,5 +1,5 @@
-//! A fault on data has an effect only if it met the data of the load: a disk fault the files with its
-//! writes, and a move a key that it had written.
+//! Defines when a fault took effect. The injector's evidence is not enough: the fault must also have reached
+//! the traffic and the data of the load.
 
 use std::collections::BTreeSet;
 
@@ -9,36 +9,35 @@ use super::facts::Facts;
 use crate::measure::failover;
 use crate::record::{Effect, Event, FaultRecord, OnData};
 
-const NO_FAILOVER: &str = "no failover was seen";
-
 const KEEP_IN_DATA: &str = "make the store keep all its files in `{data}`";
 
-/// Withdraws the evidence of the faults that missed the data.
-pub(super) fn withdraw_effects(run: &mut Facts<'_>) {
-    for index in 0..run.faults.len() {
-        if let Effect::Seen(seen) = &run.faults[index].effect
-            && let Some(why) = why_missed(&run.faults[index], run)
-        {
-            run.faults[index].effect = Effect::None(format!("{seen}, but {why}"));
-        }
+/// Returns the effect of a fault. `has_anomaly` shows that the faults reached the data, wherever it is kept.
+pub(super) fn of(fault: &FaultRecord, run: &Facts<'_>, has_anomaly: bool) -> Effect {
+    if let Some(why) = run.network.evading(&fault.links) {
+        return Effect::None(why);
+    }
+    let (Effect::Seen(seen), Some(began)) = (&fault.effect, fault.requested) else {
+        return fault.effect.clone();
+    };
+    if fault.needs_client_evidence {
+        return failover::effect(run.history, run.events, began);
+    }
+
+    match why_missed(fault, run).or_else(|| idle_victims(fault, run)) {
+        Some(why) if !has_anomaly => Effect::None(format!("{seen}, but {why}")),
+        _ => fault.effect.clone(),
     }
 }
 
-/// Replaces the evidence of each fault that has none of its own with what the clients noticed.
-pub(super) fn add_client_evidence(run: &mut Facts<'_>) {
-    let faults = run.faults.iter_mut();
-    for fault in faults.filter(|fault| fault.needs_client_evidence && fault.took_effect()) {
-        let Some(began) = fault.requested else { continue };
-        let noticed = failover::noticed(run.history, began);
+/// Describes the victims of a fault if they all hold replicas, but only of groups without a key of the load.
+fn idle_victims(fault: &FaultRecord, run: &Facts<'_>) -> Option<String> {
+    let without_keys = run.groups.without_keys();
+    let mut hit = run.groups.all();
+    hit.retain(|_, members| fault.victims.iter().any(|victim| members.contains(victim)));
 
-        fault.effect = match (noticed, failover::unreplaced_leader(run.events)) {
-            (None, _) => Effect::None(format!("{NO_FAILOVER}: clients noticed nothing")),
-            (Some(sign), Some(leader)) => {
-                Effect::None(format!("{NO_FAILOVER}: {sign}, but no node took over from {leader}"))
-            }
-            (Some(sign), None) => Effect::Seen(sign),
-        };
-    }
+    let (group, _) = hit.first_key_value()?;
+    let is_idle = !fault.is_task() && hit.keys().all(|group| without_keys.contains(group));
+    is_idle.then(|| format!("its group {group} holds no key of the load; hit a group that does"))
 }
 
 /// Returns why a fault that acts on stored data, such as a power cut or a move of keys, did not reach the

@@ -1,0 +1,84 @@
+//! The expectation of each kind of run. No check depends on a run's purpose; only this table does.
+
+use splitbrain_workloads::checker::final_state::agreement;
+use splitbrain_workloads::verdict::AnomalyKind;
+
+use super::consequences;
+use crate::record::CheckName::{self, *};
+use crate::record::{Expect, Expectation, Metric, Purpose, RunSetup, Symptom};
+
+/// The evidence that makes a clean history mean something. A canary that shows its anomaly needs none of it.
+const EVIDENCE_OF_ABSENCE: [CheckName; 10] = [
+    Operations,
+    CompareAndSet,
+    Nodes,
+    Groups,
+    TrafficIntoFaults,
+    ServedAroundFaults,
+    WaitsMet,
+    FinalReads,
+    Durability,
+    Replicas,
+];
+
+/// The gates that need a working cluster after the faults.
+const LIVENESS: [CheckName; 3] = [Settled, Progress, Serving];
+
+/// Returns the expectation of a suite's run.
+pub(super) fn of_run(setup: &RunSetup) -> Expectation {
+    let mut expectation = match &setup.expectation {
+        Expect::Pass => Expectation::default(),
+        Expect::Fail(kind) | Expect::FailWithoutFaults(kind) => of_canary(*kind, setup),
+        Expect::FailCheck(name) => expecting(Symptom::Check(User(name.clone()))),
+    };
+    expectation.must_break.extend(setup.known.iter().map(|bug| Symptom::Anomaly(bug.anomaly)));
+    expectation.may_break.extend(setup.may_break.iter().cloned());
+
+    if let Expect::FailWithoutFaults(_) = setup.expectation {
+        expectation.optional.extend([FaultsTookEffect, AnyFault]);
+    }
+
+    // The plan was written for the canary. Its control may protect the data precisely by refusing the
+    // failover, the writes or the replication.
+    if let Purpose::Control { .. } = setup.purpose {
+        expectation.optional.extend([WaitsMet, Durability, Replicas]);
+    }
+
+    // Replicas that may diverge need not converge, unless the suite sets that gate itself.
+    let sets_convergence = setup.gates.iter().any(|gate| gate.metric == Metric::Convergence);
+    if expectation.allows(&Symptom::Anomaly(AnomalyKind::Divergence)) && !sets_convergence {
+        expectation.may_break.insert(Symptom::Check(Gate(Metric::Convergence)));
+        expectation
+            .optional
+            .extend([Gate(Metric::Convergence), Checker(agreement::NAME.to_string())]);
+    }
+    expectation
+}
+
+/// Returns what a search adds to the expectation of a trial with random faults: one of them is enough.
+pub fn of_random_faults() -> Expectation {
+    let optional = [FaultsTookEffect, TrafficIntoFaults, ServedAroundFaults, WaitsMet];
+    Expectation { optional: optional.into(), ..Expectation::default() }
+}
+
+fn of_canary(kind: AnomalyKind, setup: &RunSetup) -> Expectation {
+    let mut expectation = expecting(Symptom::Anomaly(kind));
+    expectation.may_break.extend(consequences::of(kind).into_iter().map(Symptom::Anomaly));
+
+    // A user check looks at the same data as the checkers.
+    let mut gates: Vec<CheckName> = setup.checks.iter().cloned().map(User).collect();
+    if consequences::forks_the_log(kind) {
+        gates.extend(LIVENESS);
+        gates.extend(setup.invariants.iter().copied().map(Invariant));
+    }
+    expectation.may_break.extend(gates.into_iter().map(Symptom::Check));
+    expectation
+}
+
+fn expecting(symptom: Symptom) -> Expectation {
+    Expectation {
+        must_break: [symptom].into(),
+        optional: EVIDENCE_OF_ABSENCE.into_iter().chain(LIVENESS).collect(),
+        ..Expectation::default()
+    }
+}

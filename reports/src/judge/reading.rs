@@ -1,0 +1,94 @@
+//! Compares the bounds of a measured value with a limit.
+
+use splitbrain_workloads::history::Micros;
+
+use super::facts::Facts;
+use crate::record::{
+    Bound, Cause, Check, CheckName, Comparison, Interval, Measurement, Outcome, Unit,
+};
+use crate::units;
+
+/// The bounds of a measured value, in microseconds, in percent or as a count.
+pub(super) struct Reading {
+    pub at_least: f64,
+    /// Infinite if there is no upper bound.
+    pub at_most: f64,
+    /// The value in words.
+    pub text: String,
+}
+
+impl Reading {
+    pub(super) fn time(interval: Interval) -> Reading {
+        Reading {
+            at_least: interval.at_least.0 as f64,
+            at_most: interval.at_most.map_or(f64::INFINITY, |Micros(time)| time as f64),
+            text: interval.to_string(),
+        }
+    }
+
+    pub(super) fn count(count: u64) -> Reading {
+        Reading { at_least: count as f64, at_most: count as f64, text: units::count(count) }
+    }
+
+    pub(super) fn share(part: u64, all: u64) -> Reading {
+        let percent = (100 * part) as f64 / all as f64;
+        Reading { at_least: percent, at_most: percent, text: format!("{percent:.2} %") }
+    }
+
+    pub(super) fn with_note(self, note: &str) -> Reading {
+        Reading { text: format!("{}; {note}", self.text), ..self }
+    }
+
+    /// Returns a gate that holds if every value between the bounds meets the limit, and is broken if none does.
+    pub(super) fn gate(
+        self,
+        run: &Facts<'_>,
+        name: CheckName,
+        rule: String,
+        limit: Limit,
+    ) -> Check {
+        let Reading { at_least, at_most, text } = self;
+        let Limit { comparison, unit, value: limit } = limit;
+        let candidates = [at_least, limit.max(at_least).min(at_most), at_most];
+
+        let outcome = match candidates.map(|value| comparison.holds(value, limit)) {
+            [true, true, true] => Outcome::Held(text),
+            [false, false, false] => run.too_slow(&text),
+            _ => run.unknown(Cause::Imprecise, &text),
+        };
+
+        let at_most = at_most.is_finite().then_some(at_most);
+        Check {
+            name,
+            rule,
+            outcome,
+            measurement: Some(Measurement { unit, limit, at_least, at_most }),
+        }
+    }
+}
+
+/// What a gate requires of a [`Reading`].
+#[derive(Clone, Copy)]
+pub(super) struct Limit {
+    comparison: Comparison,
+    unit: Unit,
+    value: f64,
+}
+
+impl Limit {
+    pub(super) fn new(comparison: Comparison, bound: Bound) -> Limit {
+        let (unit, value) = match bound {
+            Bound::Time(time) => (Unit::Microseconds, time.0 as f64),
+            Bound::Share(share) => (Unit::Percent, percent(share)),
+            Bound::Count(count) => (Unit::Count, count as f64),
+            // The comparison is for the share, and the reading is the time that it took to reach it.
+            Bound::Within(_, time) => return Limit::new(Comparison::AtMost, Bound::Time(time)),
+        };
+        Limit { comparison, unit, value }
+    }
+}
+
+/// Converts hundredths of a percent.
+pub(super) fn percent(hundredths: u16) -> f64 {
+    f64::from(hundredths) / 100.0
+}

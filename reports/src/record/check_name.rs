@@ -1,0 +1,141 @@
+//! The names of all checks.
+
+use std::convert::Infallible;
+use std::fmt;
+use std::str::FromStr;
+
+use super::{Invariant, Metric};
+
+/// Defines [`CheckName`] from the built-in gates and the evidence requirements.
+macro_rules! check_names {
+    (
+        gates { $($(#[$gate_doc:meta])* $gate:ident $gate_name:literal,)* }
+        evidence { $($(#[$evidence_doc:meta])* $evidence:ident $evidence_name:literal,)* }
+    ) => {
+        /// The name of a check.
+        #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+        pub enum CheckName {
+            /// A checker, such as `linearizable`.
+            Checker(String),
+            /// An invariant of the nodes' status.
+            Invariant(Invariant),
+            /// A limit on a measure.
+            Gate(Metric),
+            /// A user check, written `check:NAME`.
+            User(String),
+            $($(#[$gate_doc])* $gate,)*
+            $($(#[$evidence_doc])* $evidence,)*
+        }
+
+        impl CheckName {
+            /// The gates that a suite need not list.
+            pub const BUILT_IN: &[CheckName] = &[$(CheckName::$gate,)*];
+            /// The requirements on the run rather than on the store. They can be unknown, but not broken.
+            pub const EVIDENCE: &[CheckName] = &[$(CheckName::$evidence,)*];
+        }
+
+        impl fmt::Display for CheckName {
+            fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+                match self {
+                    CheckName::Checker(name) => f.pad(name),
+                    CheckName::Invariant(invariant) => f.pad(invariant.name()),
+                    CheckName::Gate(metric) => f.pad(metric.name()),
+                    CheckName::User(name) => f.pad(&format!("check:{name}")),
+                    $(CheckName::$gate => f.pad($gate_name),)*
+                    $(CheckName::$evidence => f.pad($evidence_name),)*
+                }
+            }
+        }
+    };
+}
+
+check_names! {
+    gates {
+        /// Every node comes back from a fault.
+        CameBack "came-back",
+        /// No node crashes.
+        NoCrash "no-crash",
+        /// Every node catches up after the last heal.
+        Settled "settled",
+        /// A connected majority accepts writes.
+        Progress "progress",
+        /// The healed cluster serves as it did before the faults.
+        Serving "serving",
+        /// A canary's anomaly follows a fault.
+        CausedByFault "caused-by-fault",
+        /// No known bug is past its date.
+        KnownBugs "known-bugs",
+    }
+    evidence {
+        /// The run took place as planned, to its end.
+        Completed "completed",
+        /// The network carried the nodes' traffic, and none evaded the faults.
+        Network "network",
+        /// Each kind of operation succeeded.
+        Operations "operations",
+        /// Compare-and-sets both swapped and mismatched.
+        CompareAndSet "compare-and-set",
+        /// Clients reached every node.
+        Nodes "nodes",
+        /// Every group of a sharded store was tested.
+        Groups "groups",
+        /// Every fault took effect.
+        FaultsTookEffect "faults-took-effect",
+        /// At least one fault took effect.
+        AnyFault "any-fault",
+        /// Requests ran into every fault.
+        TrafficIntoFaults "traffic-into-faults",
+        /// The store was serving when each fault hit it.
+        ServedAroundFaults "served-around-faults",
+        /// Every fault ended as its `until` asks.
+        WaitsMet "waits-met",
+        /// The faults met an entry of `require`.
+        Coverage "coverage",
+        /// A backup was restored.
+        Backup "backup",
+        /// Traffic between regions was delayed.
+        Regions "regions",
+        /// The final reads got responses.
+        FinalReads "final-reads",
+        /// Writes met the faults, and were read back.
+        Durability "durability",
+        /// Several replicas were compared.
+        Replicas "replicas",
+        /// A canary's control and fault-free run passed.
+        Controls "controls",
+        /// A search trial tested what it was planned for.
+        Trial "trial",
+    }
+}
+
+impl CheckName {
+    /// Returns whether this is one of [`CheckName::EVIDENCE`].
+    pub fn is_evidence(&self) -> bool {
+        Self::EVIDENCE.contains(self)
+    }
+
+    /// Returns whether this is neither a checker nor an evidence requirement.
+    pub fn is_gate(&self) -> bool {
+        !self.is_evidence() && !matches!(self, CheckName::Checker(_))
+    }
+}
+
+impl FromStr for CheckName {
+    type Err = Infallible;
+
+    /// Takes any unlisted name for a checker's, because checkers can be named after a consistency level.
+    fn from_str(text: &str) -> Result<CheckName, Infallible> {
+        if let Some(name) = text.strip_prefix("check:") {
+            return Ok(CheckName::User(name.to_string()));
+        }
+
+        let mut listed = [Self::BUILT_IN, Self::EVIDENCE].concat();
+        listed.extend(Invariant::ALL.map(CheckName::Invariant));
+        listed.extend(Metric::ALL.map(CheckName::Gate));
+
+        let found = listed.into_iter().find(|name| name.to_string() == text);
+        Ok(found.unwrap_or_else(|| CheckName::Checker(text.to_string())))
+    }
+}
+
+serde_as_string!(CheckName);
