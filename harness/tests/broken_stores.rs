@@ -355,7 +355,7 @@ fn recovery_is_not_measured_without_positions() {
         .nodes(2)
         .run("faults: [{ pause: { node: n2, at: 1s, for: 200ms } }]")
         .run("gates: { recovery: <= 10s }")
-        .ends(UNDECIDED, &["gate recovery was not measured"]);
+        .ends(UNDECIDED, &["recovery UNKNOWN"]);
 }
 
 #[test]

@@ -87,7 +87,7 @@ fn a_write_that_no_node_has_is_lost() {
 #[cfg_attr(not(long_tests), ignore = "long")]
 fn a_leader_must_accept_writes_while_it_is_cut_off() {
     let run = [SET, "duration: 9s", "faults: [{ partition: { isolate: n1, at: 1s, for: 8s } }]"];
-    gossip("0.2 needs-peers", MANY, &run, FAIL, &["gate progress", "no write succeeded: n1 in"]);
+    gossip("0.2 needs-peers", MANY, &run, FAIL, &["gate progress", "no write succeeded at n1 in"]);
     gossip("0.2 needs-peers", "leaders: many\n  progress: false", &run, PASS, &[]);
 }
 
@@ -119,7 +119,7 @@ fn discarded_writes_can_be_limited() {
 #[test]
 #[cfg_attr(not(long_tests), ignore = "long")]
 fn without_local_reads_convergence_is_not_measured() {
-    gossip("0.2 none", "leaders: none", &[SET], UNDECIDED, &["convergence not measured"]);
+    gossip("0.2 none", "leaders: none", &[SET], UNDECIDED, &["replicas not applicable"]);
 }
 
 #[test]

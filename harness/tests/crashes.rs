@@ -73,5 +73,5 @@ fn a_server_that_its_supervisor_had_to_restart_does_not_pass() {
         .target(&format!("tasks: {{ end: {task} }}"))
         .run("duration: 4s")
         .run("faults: [{ task: { name: end, at: 1500ms, for: 1s } }]")
-        .ends(UNDECIDED, &["no-crash NOT MEASURED"]);
+        .ends(UNDECIDED, &["no-crash UNKNOWN"]);
 }

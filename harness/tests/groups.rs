@@ -60,7 +60,7 @@ fn a_dead_group_fails_liveness_while_the_others_serve() {
     // move alone takes half of the default duration.
     let workload = "workload: { register: { keys: 60, reads: 20, compare-and-sets: 0 } }";
     let run = [workload, MOVE, "liveness: 2s", "duration: 14s"];
-    let expected = ["no write succeeded: group g1 (n1)", "serving BROKEN", "linearizable pass"];
+    let expected = ["no write succeeded in group g1 at n1", "serving BROKEN", "linearizable pass"];
     sharded("stays-frozen", UNCHANGED, &run, FAIL, &expected);
 }
 

@@ -117,7 +117,7 @@ BUGS = [
 
 def symptoms(run):
     """Returns the anomalies and the broken gates of a logged run."""
-    return {name for symptom in run["symptoms"] if isinstance(symptom, dict) for name in symptom.values()}
+    return set(run["symptoms"])
 
 
 def read_lines(path):
@@ -128,7 +128,7 @@ def read_lines(path):
 def findings(record):
     """Returns the anomalies and the broken gates of a run in summary.json."""
     anomalies = {kind for judgement in record["judgements"] for kind in judgement.get("found", {})}
-    return anomalies | {gate["name"] for gate in record["gates"] if gate["outcome"] == "broken"}
+    return anomalies | {check["name"] for check in record["checks"] if "broken" in check["outcome"]}
 
 
 def logged_runs(directory):

@@ -65,7 +65,7 @@ def cell(run):
     if found:
         return min(found)
 
-    broken = [gate["name"] for gate in run["gates"] if gate["outcome"] == "broken"]
+    broken = [check["name"] for check in run["checks"] if "broken" in check["outcome"]]
     if run["result"] == "fail" and broken:
         return f"gate `{broken[0]}`"
     return "ok" if run["result"] == "pass" else "undecided"
