@@ -50,8 +50,10 @@ fn default_bound(run: &Facts<'_>) -> Micros {
 
 /// Returns the longest wait for an acknowledgement, or `None` if the suite's `liveness` was not put to the test.
 fn longest_wait(run: &Facts<'_>, bound: Micros) -> Option<Reading> {
-    // A fault that blocks nothing may be harmless, so a wait during it counts for the upper bound.
-    let blocking: Vec<_> = run.faults.iter().filter(|fault| fault.is_blocking()).cloned().collect();
+    // Backoff and faults that block nothing may be harmless, so a wait during them counts for the upper bound.
+    let blocking = run.faults.iter().filter(|fault| fault.is_blocking());
+    let blocking =
+        Vec::from_iter(blocking.map(|fault| FaultRecord { backoff: None, ..fault.clone() }));
     let possible = demanded(run, &blocking);
     let waits = progress::waits(run.history, &run.groups, &possible);
     let is_tested = waits.iter().any(|(_, demand)| demand.window.length() > bound);

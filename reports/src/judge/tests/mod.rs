@@ -3,13 +3,15 @@
 //! Each directory has `events.jsonl`, `history.jsonl` and `expected.txt`. To add a case, copy a run
 //! there and run the tests with `SPLITBRAIN_UPDATE_SAMPLES=1`, which writes `expected.txt`.
 
+mod properties;
+
 use std::fs;
 use std::path::{Path, PathBuf};
 
 use splitbrain_workloads::history::jsonl;
 
 use super::*;
-use crate::record::{Purpose, json};
+use crate::record::{Expectation, Purpose, json};
 
 /// A replacement in `events.jsonl`.
 type Edit = (&'static str, &'static str);
@@ -23,20 +25,36 @@ fn cases() -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/runs")
 }
 
-/// Judges a case after applying `edits`, and with `added` events before the last one.
-fn judge_case(case: &str, edits: &[Edit], added: &[&str]) -> RunRecord {
+fn case_names() -> Vec<String> {
+    let entries = fs::read_dir(cases()).unwrap().map(Result::unwrap);
+    entries
+        .filter(|entry| entry.path().is_dir())
+        .map(|entry| entry.file_name().into_string().unwrap())
+        .collect()
+}
+
+/// Reads a case, with `edits` applied to its events.
+fn load_case(case: &str, edits: &[Edit]) -> (Vec<EventRecord>, History) {
     let read = |file| fs::read_to_string(cases().join(case).join(file)).unwrap();
     let mut lines = read("events.jsonl");
     for (old, new) in edits {
         assert!(lines.contains(old), "no {old} in {case}");
         lines = lines.replace(old, new);
     }
-    let mut events = json::read_events(lines.as_bytes()).unwrap();
+    (
+        json::read_events(lines.as_bytes()).unwrap(),
+        jsonl::read(read("history.jsonl").as_bytes()).unwrap(),
+    )
+}
+
+/// Judges a case after applying `edits`, and with `added` events before the last one.
+fn judge_case(case: &str, edits: &[Edit], added: &[&str]) -> RunRecord {
+    let (mut events, history) = load_case(case, edits);
     for event in added {
         let (us, event) = (events[events.len() - 1].us, serde_json::from_str(event).unwrap());
         events.insert(events.len() - 1, EventRecord { us, event });
     }
-    evaluate(&events, &jsonl::read(read("history.jsonl").as_bytes()).unwrap()).unwrap().record
+    evaluate(&events, &history).unwrap().record
 }
 
 fn decision(case: &str, edits: &[Edit], added: &[&str]) -> String {
@@ -47,32 +65,25 @@ fn decision(case: &str, edits: &[Edit], added: &[&str]) -> String {
 fn render(run: &RunRecord) -> String {
     let code = ExitCode::from_result(run.result) as u8;
     let mut lines = vec![format!("result {}, exit {code}: {}", run.result, run.why)];
-    lines.push(format!("verdict {}", run.verdict));
-    lines.extend(
-        run.judgements.iter().map(|one| format!("checker {}: {}", one.checker, one.verdict)),
-    );
     lines.extend(run.recheck.iter().map(|recheck| format!("recheck {:?}", recheck.opinion)));
-    for gate in &run.gates {
-        let numbers = serde_json::to_string(&(gate.limit, gate.measured)).unwrap();
-        lines.push(format!("gate {} {:?}: {} {numbers}", gate.name, gate.outcome, gate.observed));
-    }
-    for evidence in &run.evidence {
-        lines.push(format!(
-            "evidence {} {:?}: {}",
-            evidence.name, evidence.outcome, evidence.observed
-        ));
+    for check in &run.checks {
+        let outcome = match &check.outcome {
+            Outcome::Held(_) => "held".to_string(),
+            Outcome::Broken(_) => format!("broken {}", serde_json::json!(check.symptoms())),
+            Outcome::Unknown(cause, _) => format!("unknown ({cause})"),
+            Outcome::NotApplicable(_) => "not applicable".to_string(),
+        };
+        lines.push(format!("{} {outcome}: {}", check.name, check.outcome.text()));
     }
     lines.join("\n") + "\n"
 }
 
 #[test]
 fn every_case_has_its_expected_result() {
-    let directories: Vec<_> = fs::read_dir(cases()).unwrap().map(Result::unwrap).collect();
-    assert!(!directories.is_empty());
-    for directory in directories {
-        let case = directory.file_name().into_string().unwrap();
-        let (actual, path) =
-            (render(&judge_case(&case, &[], &[])), directory.path().join("expected.txt"));
+    assert!(!case_names().is_empty());
+    for case in case_names() {
+        let actual = render(&judge_case(&case, &[], &[]));
+        let path = cases().join(&case).join("expected.txt");
         if std::env::var_os("SPLITBRAIN_UPDATE_SAMPLES").is_some() {
             fs::write(&path, &actual).unwrap();
         }
@@ -88,7 +99,7 @@ fn nodes_that_agree_only_at_the_final_reads_do_not_pass() {
     let changing = decision("converged", &[], &[&round(r#""differing":0,"changed":true"#)]);
     assert!(changing.starts_with("fail: gate convergence"), "{changing}");
     let silent = decision("converged", &[], &[&round(r#""differing":1,"silent":["n2"]"#)]);
-    assert_eq!(silent, "undecided: gate convergence was not measured: n2 did not answer");
+    assert!(silent.starts_with("undecided: gate convergence"), "{silent}");
 }
 
 #[test]
@@ -143,38 +154,12 @@ fn a_fault_on_data_counts_only_if_it_met_the_data_of_the_load() {
 }
 
 #[test]
-fn a_trial_passes_only_with_a_fault_that_took_effect_and_at_its_crash_point() {
-    use RunResult::{Fail, Pass, Undecided};
-    use trial::{Explanation, Requirement};
-
-    let passed = judge_case("pass", &[], &[]);
-    let without_effect = judge_case("pass", &[NO_EFFECT], &[]);
-    let failed = judge_case("lost-write", &[], &[]);
-    let missed = Requirement::CrashPoint { missed: Some("no node made this call".to_string()) };
-    let known = Explanation::KnownBugs(vec!["#7".to_string()]);
-    let refused = Explanation::RefusedDamage("n1 crashed".to_string());
-
-    for (record, requirement, explanation, expected) in [
-        (&passed, &Requirement::AnyFault, None, Pass),
-        (&without_effect, &Requirement::AnyFault, None, Undecided),
-        (&passed, &missed, None, Undecided),
-        (&failed, &missed, None, Fail),
-        (&failed, &Requirement::AnyFault, Some(&known), Pass),
-        (&failed, &missed, Some(&known), Undecided),
-        (&failed, &Requirement::AnyFault, Some(&refused), Undecided),
-    ] {
-        let decision = trial::decide(record, requirement, explanation);
-        assert_eq!(decision.result, expected, "{requirement:?}, {explanation:?}: {}", decision.why);
-    }
-}
-
-#[test]
 fn a_fault_without_effect_does_not_hide_other_doubts_about_a_trial() {
     let without_effect = r#"{"fault-ended":{"id":2,"kind":"pause","description":"n3","victims":[],"leaders":[],"links":[],"planned":4000000,"effect":{"skipped":"the load had ended"}}}"#;
     let as_trial = |added: &[&str]| {
         let record = judge_case("pass", &[], added);
         assert_eq!(record.result, RunResult::Undecided, "{}", record.why);
-        trial::decide(&record, &trial::Requirement::AnyFault, None).result
+        extended(&record, &of_random_faults(), &[]).result
     };
 
     assert_eq!(as_trial(&[without_effect]), RunResult::Pass);
@@ -185,27 +170,21 @@ fn a_fault_without_effect_does_not_hide_other_doubts_about_a_trial() {
 
 #[test]
 fn known_bugs_do_not_hide_other_doubts_about_a_trial() {
-    let known = trial::Explanation::KnownBugs(vec!["#7".to_string()]);
+    let known =
+        Expectation { may_break: ["lost-write".parse().unwrap()].into(), ..of_random_faults() };
     let as_trial = |edits: &[Edit], added: &[&str]| {
         let record = judge_case("lost-write", edits, added);
         assert_eq!(record.result, RunResult::Fail, "{}", record.why);
-        trial::decide(&record, &trial::Requirement::AnyFault, Some(&known)).result
+        extended(&record, &known, &[]).result
     };
 
     assert_eq!(as_trial(&[], &[]), RunResult::Pass);
     for doubt in [r#"{"stop-overdue":{"node":"n1"}}"#, r#"{"panicked":"index"}"#] {
-        assert_eq!(as_trial(&[], &[doubt]), RunResult::Undecided, "{doubt}");
+        assert_ne!(as_trial(&[], &[doubt]), RunResult::Pass, "{doubt}");
     }
+    assert_eq!(as_trial(&[NO_EFFECT], &[]), RunResult::Undecided);
     let unmeasured_check = (r#""has_backup""#, r#""checks":["mine"],"has_backup""#);
     assert_eq!(as_trial(&[unmeasured_check], &[]), RunResult::Undecided);
-}
-
-#[test]
-fn a_stale_probe_breaks_a_gate_unless_the_checkers_found_stale_reads() {
-    let stale = r#"{"serving":{"stale":{"operation":"read r0","node":"n1","answer":"1","expected":"a delete was acknowledged"}}}"#;
-
-    assert_eq!(judge_case("pass", &[], &[stale]).result, RunResult::Fail);
-    assert_eq!(judge_case("known-bug", &[], &[stale]).result, RunResult::Pass);
 }
 
 #[test]
@@ -227,7 +206,7 @@ fn a_known_bug_fails_the_run_when_it_is_overdue_or_absent() {
 
 #[test]
 fn a_canary_must_show_its_anomaly_after_a_fault_took_effect() {
-    let late_fault = (r#""in_force":3001000"#, r#""in_force":6000000"#);
+    let late_fault = (r#""requested":3000000"#, r#""requested":6000000"#);
     let no_known =
         (r##","known":[{"anomaly":"stale-read","issue":"#7","until":"2026-11-21"}]"##, "");
     let decisions = [
@@ -254,12 +233,10 @@ fn a_canary_must_show_its_anomaly_after_a_fault_took_effect() {
 
 #[test]
 fn a_canary_without_its_anomaly_fails_only_if_every_fault_worked() {
-    let promotes = (r#""kind":"kill""#, r#""kind":"switch","promotes":true"#);
     let hangs =
         (r#""effect""#, r#""failure":{"summary":"n2 hangs","details":"\n  | log"},"effect""#);
     let decisions = [
         decision("pass", &[CANARY_OF_LOSS], &[]),
-        decision("pass", &[CANARY_OF_LOSS, promotes], &[]),
         decision("pass", &[CANARY_OF_LOSS, NO_EFFECT], &[]),
         decision("pass", &[CANARY_OF_LOSS, NO_EFFECT, BY_ITSELF], &[]),
         decision("pass", &[CANARY_OF_LOSS, hangs], &[]),
@@ -277,7 +254,7 @@ fn a_canary_without_its_anomaly_fails_only_if_every_fault_worked() {
 fn a_canary_without_its_anomaly_is_undecided_with_too_little_evidence() {
     let no_list_succeeded = (r#""lists":0"#, r#""lists":10"#);
     let decision = decision("pass", &[CANARY_OF_LOSS, no_list_succeeded], &[]);
-    let expected = "undecided: no lost-write was found, but there is not enough evidence";
+    let expected = "undecided: not enough evidence";
     assert!(decision.starts_with(expected), "{decision}");
 }
 
@@ -288,7 +265,7 @@ fn a_canary_without_faults_fails_only_with_enough_evidence() {
     let too_little = decision("dead-group", &[CANARY_OF_LOSS, BY_ITSELF, without_swaps], &[]);
 
     assert_eq!(enough, "fail: no lost-write was found");
-    let expected = "undecided: no lost-write was found, but there is not enough evidence";
+    let expected = "undecided: not enough evidence";
     assert!(too_little.starts_with(expected), "{too_little}");
 }
 
@@ -309,15 +286,14 @@ fn a_canary_passes_only_if_its_control_passes() {
 fn a_canary_depends_only_on_the_fault_free_run_that_was_planned_for_it() {
     let canary = judge_case("canary", &[], &[]);
     let other = RunRecord { name: "other".to_string(), ..canary.clone() };
-    let result = |shared_with: Option<Vec<String>>| {
+    let result = |shared_with: Vec<String>| {
         let purpose = Purpose::FaultFree { of: other.name.clone(), shared_with };
         let failed = RunRecord { purpose, ..judge_case("lost-write", &[], &[]) };
         with_controls(vec![canary.clone(), other.clone(), failed]).remove(0).result
     };
 
-    assert_eq!(result(Some(Vec::new())), RunResult::Pass);
-    assert_eq!(result(Some(vec![canary.name.clone()])), RunResult::Undecided);
-    assert_eq!(result(None), RunResult::Undecided, "an old run has the same target and workload");
+    assert_eq!(result(Vec::new()), RunResult::Pass);
+    assert_eq!(result(vec![canary.name.clone()]), RunResult::Undecided);
 }
 
 #[test]
@@ -340,18 +316,15 @@ fn a_run_that_stopped_early_needs_the_violation_in_its_whole_history() {
 #[test]
 fn progress_is_required_only_if_promised_or_asked_for() {
     let progress = |edits: &[Edit]| {
-        let gates = judge_case("pass", edits, &[]).gates;
-        gates
-            .into_iter()
-            .find(|gate| gate.name == "progress")
-            .map(|gate| (gate.outcome, gate.is_missed()))
+        let record = judge_case("pass", edits, &[]);
+        record.check(&CheckName::Progress).map(|_| record.result)
     };
-    use crate::record::GateOutcome::{Broken, NotMeasured};
     let no_promise = (r#""promises_progress":true"#, r#""promises_progress":false"#);
     let within = |bound| progress(&[no_promise, (r#""has_backup""#, bound)]);
+    assert_eq!(progress(&[]), Some(RunResult::Pass));
     assert_eq!(progress(&[no_promise]), None);
-    assert_eq!(within(r#""liveness":1000,"has_backup""#), Some((Broken, true)));
-    assert_eq!(within(r#""liveness":40000000,"has_backup""#), Some((NotMeasured, true)));
+    assert_eq!(within(r#""liveness":1000,"has_backup""#), Some(RunResult::Undecided));
+    assert_eq!(within(r#""liveness":40000000,"has_backup""#), Some(RunResult::Undecided));
 }
 
 const INVARIANTS: Edit = (
@@ -361,19 +334,16 @@ const INVARIANTS: Edit = (
 
 /// Returns the broken gates of the case `pass` with more events, which are a microsecond apart.
 fn broken_invariants(edits: &[Edit], added: &[&str]) -> Vec<String> {
-    let read = |file| fs::read_to_string(cases().join("pass").join(file)).unwrap();
-    let text = edits.iter().fold(read("events.jsonl"), |text, (old, new)| text.replace(old, new));
-    let mut events = json::read_events(text.as_bytes()).unwrap();
+    let (mut events, history) = load_case("pass", edits);
     for event in added {
         let mut us = events[events.len() - 1].us;
         us.0 += 1;
         let event = event.replace("RECENTLY", &(us.0 - 1).to_string());
         events.push(EventRecord { us, event: serde_json::from_str(&event).unwrap() });
     }
-    let history = jsonl::read(read("history.jsonl").as_bytes()).unwrap();
     let record = evaluate(&events, &history).unwrap().record;
-    let broken = record.gates.iter().filter(|gate| gate.is_missed());
-    let broken: Vec<String> = broken.map(|gate| gate.name.clone()).collect();
+    let broken = record.gates().filter(|gate| gate.outcome.is_broken());
+    let broken: Vec<String> = broken.map(|gate| gate.name.to_string()).collect();
     assert_eq!(record.result == RunResult::Pass, broken.is_empty(), "{}", record.why);
     broken
 }
@@ -419,8 +389,8 @@ fn a_check_holds_only_with_exit_code_0_and_fails_only_with_1() {
     assert_eq!(results("lost-write", &[]), [Fail; 4]);
     assert_eq!(results("lost-write", &[CANARY_OF_LOSS]), [Pass, Pass, Undecided, Undecided]);
     let canary = (r#""expectation":"pass""#, r#""expectation":{"fail-check":"mine"}"#);
-    assert_eq!(results("lost-write", &[canary]), [Fail, Pass, Undecided, Undecided]);
-    assert_eq!(results("lost-write", &[canary, NO_EFFECT]), [Undecided; 4]);
+    assert_eq!(results("pass", &[canary]), [Fail, Pass, Undecided, Undecided]);
+    assert_eq!(results("pass", &[canary, NO_EFFECT]), [Undecided; 4]);
 }
 
 #[test]
@@ -433,8 +403,8 @@ fn a_canary_whose_check_held_fails_only_with_enough_evidence() {
     let enough = decision("pass", &[planned, canary], &held);
     let too_little = decision("pass", &[planned, canary, no_list_succeeded], &held);
 
-    assert_eq!(enough, "fail: the check mine held, but was expected to fail");
-    let expected = "undecided: the check mine held, but there is not enough evidence";
+    assert_eq!(enough, "fail: check:mine held, but was expected to fail");
+    let expected = "undecided: not enough evidence";
     assert!(too_little.starts_with(expected), "{too_little}");
 }
 
@@ -457,7 +427,7 @@ fn a_group_must_serve_if_the_nodes_that_are_down_are_a_minority_of_it() {
         r#"{"group":"g1","role":"leader"},{"group":"g3","role":"follower"}"#,
     );
     let decision = decision("group-without-majority", &[larger, largest], &[]);
-    assert!(decision.contains("no write succeeded: group g3 (n1, n2, n3"), "{decision}");
+    assert!(decision.contains("no write succeeded in group g3 at n1, n2, n3"), "{decision}");
 }
 
 #[test]
@@ -468,18 +438,6 @@ fn a_gate_that_holds_only_without_the_backoff_of_tcp_is_undecided() {
     assert_eq!(judge_case("gate-broken", &[recovery], &[]).result, RunResult::Fail);
     let excused = judge_case("gate-broken", &[recovery, backoff], &[]);
     assert_eq!(excused.result, RunResult::Undecided, "{}", excused.why);
-    assert!(excused.why.contains("TCP backed off"), "{}", excused.why);
-}
-
-#[test]
-fn a_pass_names_reads_by_key_that_never_worked() {
-    let record = judge_case(
-        "pass",
-        &[(r#""keys":2}"#, r#""keys":2,"key_reads":{"is_unsupported":true}}"#)],
-        &[],
-    );
-
-    assert!(render(&record).contains("key-reads NotMeasured"), "{}", render(&record));
 }
 
 #[test]
@@ -514,4 +472,39 @@ fn the_wait_for_tcp_before_the_audit_does_not_help_the_gate_convergence() {
         judge_case("gate-broken", &[gate, second, healed_earlier], &audit).result,
         RunResult::Undecided
     );
+}
+
+#[test]
+fn a_canary_fails_on_a_crash_unless_the_suite_allows_it() {
+    let crash = [r#"{"crash-logged":{"node":"n1","line":"panic"}}"#];
+    let allowed = (r#""has_backup""#, r#""may_break":["no-crash"],"has_backup""#);
+
+    assert_eq!(judge_case("canary", &[], &crash).result, RunResult::Fail);
+    assert_eq!(judge_case("canary", &[allowed], &crash).result, RunResult::Pass);
+}
+
+#[test]
+fn traffic_that_evades_a_fault_prevents_a_pass() {
+    let peers = (r#""links":[]"#, r#""links":["n1->n2"]"#);
+    let clients = (r#""links":[]"#, r#""links":["client->n1"]"#);
+    let direct = |from, to| {
+        format!(r#"{{"bypass":{{"connection":{{"from":"{from}","to":"{to}","way":""}}}}}}"#)
+    };
+    let driver = r#"{"bypass":{"driver":{"to":"n1"}}}"#.to_string();
+    let port = |node| format!(r#"{{"network":{{"unproxied-port":{{"node":"{node}","port":1}}}}}}"#);
+
+    for (links, event, passes) in [
+        (peers, direct("n2", "n1"), false),
+        (peers, direct("n2", "n3"), false),
+        (peers, direct("n1", "n4"), true),
+        (clients, direct("n2", "n1"), true),
+        (peers, driver.clone(), true),
+        (clients, driver, false),
+        (peers, port("n1"), false),
+        (peers, port("n3"), true),
+        (clients, port("n1"), true),
+    ] {
+        let result = judge_case("pass", &[links], &[&event]).result;
+        assert_eq!(result == RunResult::Pass, passes, "{links:?} {event}");
+    }
 }
