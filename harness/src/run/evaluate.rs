@@ -6,7 +6,7 @@ use std::path::Path;
 
 use anyhow::Context as _;
 use splitbrain_reports::judge::{self, Evaluation};
-use splitbrain_reports::record::{Event, EventRecord, Phase, RunRecord, RunResult, RunSetup, json};
+use splitbrain_reports::record::{Event, EventRecord, Phase, RunRecord, RunSetup, json};
 use splitbrain_workloads::history::{History, jsonl};
 
 use crate::results::directory::{RunDirectory, write};

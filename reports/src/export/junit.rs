@@ -9,9 +9,7 @@ use std::time::Duration;
 use quick_junit::{NonSuccessKind, Report, TestCase, TestCaseStatus, TestSuite};
 
 use crate::measure::main_anomaly::{MainAnomaly, main_anomaly};
-use crate::record::{
-    Cause, Check, CheckName, Expect, Outcome, Purpose, RunRecord, RunResult, SuiteRecord,
-};
+use crate::record::{Check, Expect, Outcome, Purpose, RunRecord, RunResult, SuiteRecord};
 use crate::text::words;
 
 /// Writes a suite as JUnit XML.

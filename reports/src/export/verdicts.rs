@@ -7,9 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use splitbrain_workloads::verdict::{AnomalyKind, Verdict};
 
 use crate::export::markdown::{code, faults};
-use crate::record::{
-    Cause, Check, CheckName, Expect, Outcome, Purpose, RunRecord, RunResult, SuiteRecord,
-};
+use crate::record::{Expect, Outcome, Purpose, RunRecord, RunResult, SuiteRecord};
 use crate::text::words::{self, CountRange};
 
 /// The name of the built-in store.

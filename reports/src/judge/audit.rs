@@ -5,10 +5,9 @@
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 
-use splitbrain_workloads::checker::needs_final_reads;
 use splitbrain_workloads::history::{History, Micros, Operation};
-use splitbrain_workloads::operation::{Consistency, Key, NodeId, Op, OpKind, Outcome};
-use splitbrain_workloads::verdict::{Judgement, Verdict, VerifiedWrites};
+use splitbrain_workloads::operation::{Consistency, Key, NodeId, Op, Outcome};
+use splitbrain_workloads::verdict::{Judgement, VerifiedWrites};
 use splitbrain_workloads::workload::written_keys;
 
 use super::facts::Facts;

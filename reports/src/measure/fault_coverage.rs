@@ -232,7 +232,7 @@ mod tests {
     #[test]
     fn the_cluster_is_recovering_until_every_node_serves_again() {
         let mut first = fault(1, "kill", &[3], 1_000, 2_000);
-        first.recovered_after = Some(Micros(500));
+        first.recovered_after = Some(crate::record::Interval::exactly(Micros(500)));
         let at = |us| [first.clone(), fault(2, "kill", &[2], us, us + 10)];
         let state = |us| hits(3, &events().records(), &at(us)).pop().unwrap().cluster;
         assert_eq!(state(2_500), [ClusterState::Recovering].into());

@@ -21,7 +21,7 @@ pub const OUTAGE_MIN: Micros = Micros(100_000);
 
 /// The longest time between two failed requests for which the store is taken to have stayed down. The
 /// slowest load sends about one write per second.
-const IDLE_MAX: Micros = Micros(2_000_000);
+pub(super) const IDLE_MAX: Micros = Micros(2_000_000);
 
 /// A time without a successful request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

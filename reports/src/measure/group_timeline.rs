@@ -6,7 +6,7 @@ use splitbrain_workloads::history::{History, Micros, Operation};
 use splitbrain_workloads::operation::NodeId;
 
 use super::cluster::ClusterHistory;
-use super::recovery::PAUSE_MAX;
+use super::gaps::IDLE_MAX;
 use super::timeline::Timeline;
 use crate::record::GroupId;
 
@@ -94,7 +94,7 @@ fn failing(timeline: &Timeline, operations: &[&Operation]) -> Vec<bool> {
         }
     }
 
-    let recent = (PAUSE_MAX.0 / timeline.column.0) as usize;
+    let recent = (IDLE_MAX.0 / timeline.column.0) as usize;
     let is_failing = |column: usize| {
         let previous_failed = failed[..=column].iter().rev().take(recent + 1).flatten().next();
         let next_failed = failed[column..].iter().flatten().next();

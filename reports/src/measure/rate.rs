@@ -7,7 +7,7 @@
 use std::fmt;
 
 use splitbrain_workloads::history::{History, Micros};
-use splitbrain_workloads::verdict::{AnomalyKind, Judgement, Verdict};
+use splitbrain_workloads::verdict::Verdict;
 
 use super::main_anomaly::main_anomaly;
 use crate::record::{Check, RunRecord, RunResult, Symptom};
@@ -150,6 +150,8 @@ pub fn median(mut times: Vec<Micros>) -> Option<Micros> {
 
 #[cfg(test)]
 mod tests {
+    use splitbrain_workloads::verdict::AnomalyKind;
+
     use super::*;
     use crate::samples;
 

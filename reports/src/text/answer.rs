@@ -12,10 +12,9 @@ use splitbrain_workloads::history::level::Level;
 use splitbrain_workloads::operation::OpKind;
 use splitbrain_workloads::verdict::{AnomalyKind, Judgement, Verdict};
 
-use super::{RunDetail, scenarios, table, words};
+use super::{scenarios, table, words};
 use crate::record::{
-    Cause, Check, CheckName, FaultRecord, Outcome, Purpose, RunRecord, RunResult, SuiteRecord,
-    TargetRecord,
+    CheckName, FaultRecord, Outcome, Purpose, RunRecord, RunResult, SuiteRecord, TargetRecord,
 };
 use crate::units;
 

@@ -6,7 +6,7 @@ use splitbrain_workloads::checker::final_state::agreement;
 use splitbrain_workloads::checker::needs_final_reads;
 use splitbrain_workloads::verdict::{Judgement, Verdict, VerifiedWrites};
 
-use crate::record::{Cause, Check, CheckName, Outcome, RunRecord};
+use crate::record::{CheckName, Outcome, RunRecord};
 use crate::units;
 
 /// Returns one line on what these runs checked, and one on what they could not, if there is anything.

@@ -1,7 +1,7 @@
 //! The answer of `run STORE --url URL`: what the run means for the operator of the database.
 
 use splitbrain_workloads::checker::consistency;
-use splitbrain_workloads::history::{History, Micros};
+use splitbrain_workloads::history::History;
 use splitbrain_workloads::judge::{Options, judge};
 use splitbrain_workloads::verdict::{AnomalyKind, Verdict};
 

@@ -2,9 +2,9 @@
 
 use splitbrain_workloads::history::Micros;
 
-use super::{RunDetail, table, words};
+use super::{table, words};
 use crate::measure::schedule;
-use crate::record::{Effect, FaultRecord, GroupId, OnLinks, RunRecord, TriggerRecord};
+use crate::record::{Effect, FaultRecord, OnLinks, RunRecord, TriggerRecord};
 use crate::units;
 
 /// The maximum number of links that are named.
@@ -212,27 +212,19 @@ mod tests {
     use super::*;
     use crate::samples::{HistoryBuilder, fault, release_gate};
 
-    /// A run whose workload stopped writing during the faults. The faults began in the reverse
-    /// order of the plan.
-    fn used_up() -> (RunRecord, RunDetail) {
-        let (suite, _) = release_gate();
-        let mut run = suite.runs[0].clone();
-        let mut builder = HistoryBuilder::new("set", 3);
-        builder.write(1, 1, "s/1", 1, 1_000_000, 1_001_000);
-        builder.write_unknown(1, 1, "s/2", 2, 2_400_000, 2_600_000, "timeout");
+    #[test]
+    fn faults_are_sorted_by_start_and_an_unobserved_outage_is_unknown() {
+        let mut run = crate::samples::release_gate().0.runs.remove(0);
         run.faults = vec![
             fault(1, "kill", &[1], 3_500_000, 4_000_000),
             fault(2, "pause", &[2], 2_000_000, 3_000_000),
         ];
         run.faults[0].planned = None;
         run.faults[1].lost_writes = Some(2);
-        (run, RunDetail { history: builder.history(), events: Vec::new() })
-    }
+        run.faults[1].unavailable =
+            Some(crate::record::Interval { at_least: Micros(0), at_most: None });
 
-    #[test]
-    fn faults_are_sorted_by_start_and_an_unobserved_outage_is_unknown() {
-        let (run, detail) = used_up();
-        let lines = section(&run, Some(&detail));
+        let lines = section(&run);
         assert!(lines.iter().all(|line| line.chars().count() <= crate::text::WIDTH));
         insta::assert_snapshot!(lines.join("\n"), @"
 

@@ -2,10 +2,10 @@
 
 use std::cmp::Ordering;
 
-use splitbrain_workloads::verdict::{AnomalyKind, Judgement, Verdict};
+use splitbrain_workloads::verdict::{AnomalyKind, Judgement};
 
 use super::{table, words};
-use crate::record::{Cause, Check, CheckName, Outcome, RunRecord, RunResult};
+use crate::record::{Check, Outcome, RunRecord, RunResult};
 use crate::units;
 
 /// Renders the verdict and summary of each checker, and with `counts` also its counters.

@@ -12,9 +12,7 @@ use crate::judge::shards;
 use crate::measure::cluster::ClusterHistory;
 use crate::measure::loss::{self, Loss};
 use crate::measure::main_anomaly;
-use crate::record::{
-    Cause, Check, CheckName, Convergence, Outcome, Purpose, RunRecord, RunResult, SuiteRecord,
-};
+use crate::record::{Convergence, Purpose, RunRecord, RunResult, SuiteRecord};
 use crate::units;
 
 /// How much of a run is shown.

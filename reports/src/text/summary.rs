@@ -184,7 +184,7 @@ pub(super) fn canaries(suite: &SuiteRecord) -> Vec<String> {
     let mut lines = Vec::new();
     for group in group_repetitions(suite) {
         let first = group[0];
-        lines.extend(match first.expectation.anomaly() {
+        lines.extend(match first.expect.anomaly() {
             Some(kind) if group.len() > 1 => repeated_canary(suite, &group, kind),
             _ => single_canary(suite, first),
         });
@@ -245,7 +245,7 @@ fn is_passed_repetition(first: &RunRecord, other: &RunRecord) -> bool {
         && first.target == other.target
         && first.workload == other.workload
         && first.expectation == other.expectation
-        && first.expectation.anomaly().is_some()
+        && first.expect.anomaly().is_some()
 }
 
 /// Renders the repetitions of one canary as a single entry.

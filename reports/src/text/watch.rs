@@ -3,9 +3,7 @@
 use splitbrain_workloads::operation::NodeId;
 
 use super::{table, words};
-use crate::record::{
-    Cause, Check, CheckName, EarlyViolation, Outcome, RunRecord, RunResult, StopRecord,
-};
+use crate::record::{EarlyViolation, Outcome, RunRecord, RunResult, StopRecord};
 use crate::units;
 
 /// Renders the lines about the live check. Empty if there is nothing to report.

@@ -8,8 +8,8 @@ use splitbrain_workloads::verdict::{AnomalyKind, Verdict};
 
 pub(crate) use crate::judge::wording::{anomalies, fault, found, row, still_held};
 use crate::record::{
-    Cause, Check, CheckEnd, CheckName, Effect, Expect, FaultRecord, Interval, Outcome, Purpose,
-    RunRecord, RunResult, SuiteRecord, TargetRecord, process_name,
+    CheckEnd, Effect, Expect, FaultRecord, Interval, Outcome, Purpose, RunRecord, RunResult,
+    SuiteRecord, TargetRecord, process_name,
 };
 use crate::units;
 

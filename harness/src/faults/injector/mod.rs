@@ -30,8 +30,8 @@ use super::acknowledgements::{Acknowledgements, HeldClient};
 use super::reservations::{Reservation, Reservations};
 use super::wait::{Blocked, Scope, Wait, WriteCounts};
 use super::{
-    Action, ActivePeriod, ClusterView, Evidence, FaultContext, Feature, GroupView, ResolvedFault,
-    Resource, catch_up,
+    Action, ActivePeriod, ClusterView, Evidence, FaultContext, GroupView, ResolvedFault, Resource,
+    catch_up,
 };
 use crate::faults::schedule::{End, FaultPlan, FollowRule, PlannedFault, Start};
 use crate::store::GroupId;

@@ -53,8 +53,8 @@ impl<'a> Case<'a> {
     }
 
     /// Returns the names of all symptoms of its run, the most severe first.
-    pub(super) fn symptoms(&self) -> Vec<&'a str> {
-        let mut names: Vec<&str> =
+    pub(super) fn symptoms(&self) -> Vec<String> {
+        let mut names: Vec<String> =
             self.failure.symptoms.iter().map(|observation| name(&observation.symptom)).collect();
         names.dedup();
         names

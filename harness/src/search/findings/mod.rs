@@ -141,7 +141,7 @@ fn describe(group: &Group<'_>, log: &Log, directory: &SuiteDirectory) -> Finding
     Finding {
         kind: symptoms::name(&observation.symptom).to_string(),
         is_unreadable: shown.is_unreadable(),
-        symptoms: shown.symptoms().into_iter().map(String::from).collect(),
+        symptoms: shown.symptoms(),
         harms: shown.harms(),
         status: status(group, log),
         seconds: first_seen,
