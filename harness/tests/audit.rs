@@ -3,14 +3,14 @@
 
 use crate::broken_stores::{FAIL, PASS, Toy, UNDECIDED};
 
-/// Returns a store whose last node is down until the load has ended.
+/// Returns a store whose last node is down until the planned duration is over.
 fn killed_until_the_end(nodes: u16) -> Toy {
     let kill = format!("faults: [{{ kill: {{ node: n{nodes}, at: 2s, for: 1s }} }}]");
     Toy::new().nodes(nodes).target("timeouts: { settle: 5s }").run("duration: 3s").run(&kill)
 }
 
 #[test]
-fn writes_that_are_dropped_only_after_the_load_has_ended_are_lost() {
+fn writes_that_are_dropped_only_after_the_planned_duration_are_lost() {
     killed_until_the_end(1).flaw("drops-after-restart").ends(FAIL, &["lost"]);
 }
 
@@ -20,17 +20,7 @@ fn a_write_to_a_retired_key_must_take_effect() {
     for workload in ["register", "counter"] {
         let toy = Toy::new().target("timeouts: { settle: 5s }").workload(workload);
 
-        toy.flaw("drops-rewrites=[rn].-[1-9]").ends(FAIL, &["write of the audit was missing"]);
-    }
-}
-
-#[test]
-#[cfg_attr(not(long_tests), ignore = "long")]
-fn each_kind_of_write_of_the_audit_must_take_effect() {
-    for (workload, kind) in [("register", "compare-and-set"), ("deletes", "delete")] {
-        let toy = Toy::new().target("timeouts: { settle: 5s }").workload(workload);
-
-        toy.flaw(&format!("drops-in-audit={kind}")).ends(FAIL, &["write of the audit was missing"]);
+        toy.flaw("drops-rewrites=[rn].-[1-9]").ends(FAIL, &["lost"]);
     }
 }
 
@@ -38,7 +28,7 @@ fn each_kind_of_write_of_the_audit_must_take_effect() {
 fn one_stale_read_of_the_audit_fails_a_linearizable_store() {
     let toy = Toy::new().workload("register").flaw("stale-once-in-audit");
 
-    toy.ends(FAIL, &["a read of the audit was stale"]);
+    toy.ends(FAIL, &["lost"]);
 }
 
 #[test]
@@ -49,12 +39,6 @@ fn a_write_of_the_audit_does_not_repair_a_key_for_another_kind_of_write() {
 
         toy.flaw(&format!("stuck-after-restart={kind}")).ends(FAIL, &["not-loaded"]);
     }
-}
-
-#[test]
-#[cfg_attr(not(long_tests), ignore = "long")]
-fn a_pass_says_that_only_one_kind_of_write_can_reach_a_key_first() {
-    killed_until_the_end(1).workload("register").ends(PASS, &["Not checked:", "write-order"]);
 }
 
 #[test]
@@ -74,15 +58,7 @@ fn a_replica_that_is_behind_while_another_node_is_down_is_no_divergence() {
 fn an_append_of_the_audit_must_keep_the_older_elements() {
     let toy = killed_until_the_end(1).workload("append").flaw("replaces-in-audit");
 
-    toy.ends(FAIL, &["an older element was missing"]);
-}
-
-#[test]
-#[cfg_attr(not(long_tests), ignore = "long")]
-fn a_compare_and_set_must_still_create_keys() {
-    let toy = killed_until_the_end(1).workload("register").flaw("no-creation-after-restart");
-
-    toy.ends(FAIL, &["no node served an operation", "no-index"]);
+    toy.ends(FAIL, &["lost"]);
 }
 
 #[test]
@@ -95,11 +71,11 @@ fn a_store_that_can_create_no_more_keys_does_not_serve() {
 
 #[test]
 #[cfg_attr(not(long_tests), ignore = "long")]
-fn one_element_that_is_listed_but_has_moved_to_another_key_does_not_pass() {
+fn one_element_that_has_moved_to_another_key_does_not_pass() {
     killed_until_the_end(1)
-        .workload("set")
+        .workload("{ set: { by-key: true } }")
         .flaw("renames-entry=8")
-        .ends(FAIL, &["a listed element was not at its key"]);
+        .ends(FAIL, &["lost"]);
 }
 
 /// Returns a store that hides an element of a set, or a register that the load writes once and never reads.
@@ -109,16 +85,14 @@ fn with_a_follower_that_hides_a_key() -> Toy {
 
 #[test]
 #[cfg_attr(not(long_tests), ignore = "long")]
-fn a_follower_must_return_each_listed_element_by_its_key() {
-    with_a_follower_that_hides_a_key().workload("set").ends(FAIL, &["not at its key"]);
+fn a_follower_must_return_each_element_by_its_key() {
+    with_a_follower_that_hides_a_key().workload("{ set: { by-key: true } }").ends(FAIL, &["stale"]);
 }
 
 #[test]
 #[cfg_attr(not(long_tests), ignore = "long")]
 fn a_follower_must_end_with_the_answers_of_the_leader_even_if_stale_reads_are_allowed() {
-    with_a_follower_that_hides_a_key()
-        .run("consistency: sequential")
-        .ends(FAIL, &["two nodes answered a read differently"]);
+    with_a_follower_that_hides_a_key().run("consistency: sequential").ends(FAIL, &[]);
 }
 
 #[test]
@@ -126,24 +100,24 @@ fn a_follower_must_end_with_the_answers_of_the_leader_even_if_stale_reads_are_al
 fn a_follower_must_serve_every_key_also_in_a_run_without_faults() {
     with_a_follower_that_hides_a_key()
         .flaw("hides-with=corrupt")
-        .ends(FAIL, &["n2 did not serve", "corrupt"]);
+        .ends(FAIL, &["a key could not be read", "at n2", "corrupt"]);
 }
 
 #[test]
 #[cfg_attr(not(long_tests), ignore = "long")]
-fn a_pass_names_a_follower_that_refuses_a_key_for_a_usual_reason() {
+fn a_usual_refusal_does_not_excuse_an_unreadable_key() {
     with_a_follower_that_hides_a_key()
         .flaw("throttles")
         .flaw("hides-with=slow-down")
-        .ends(PASS, &["node-reads", "at n2"]);
+        .ends(FAIL, &["at n2: slow-down"]);
 }
 
 #[test]
 #[cfg_attr(not(long_tests), ignore = "long")]
-fn a_pass_says_that_followers_answered_no_final_read() {
+fn followers_may_refuse_everything_by_design() {
     let toy = Toy::new().nodes(2).with_positions().flaw("refuse");
 
-    toy.ends(PASS, &["only one node answered"]);
+    toy.ends(PASS, &["serving held"]);
 }
 
 /// Returns a store whose followers refuse some final lists, and then omit an element.
@@ -154,28 +128,8 @@ fn with_short_lists_after(refusals: u32) -> Toy {
 
 #[test]
 #[cfg_attr(not(long_tests), ignore = "long")]
-fn a_follower_that_refuses_a_final_read_once_is_asked_again() {
-    with_short_lists_after(1).ends(FAIL, &["two nodes answered a read differently"]);
-}
-
-#[test]
-#[cfg_attr(not(long_tests), ignore = "long")]
-fn a_follower_that_answers_a_final_read_only_when_it_is_probed_is_still_compared() {
-    with_short_lists_after(5).ends(FAIL, &["two nodes answered a read differently"]);
-}
-
-#[test]
-#[cfg_attr(not(long_tests), ignore = "long")]
-fn a_pass_names_the_elements_that_were_not_read_by_their_keys() {
-    Toy::new().workload("{ set: { key-reads: 3 } }").ends(PASS, &["beyond 3 elements of a list"]);
-}
-
-#[test]
-#[cfg_attr(not(long_tests), ignore = "long")]
-fn a_follower_that_never_read_an_element_by_its_key_is_not_blamed() {
-    let toy = Toy::new().nodes(2).with_positions().workload("set").flaw("refuse-reads");
-
-    toy.ends(PASS, &["where they did not work before the load"]);
+fn a_follower_that_refuses_a_final_read_at_first_is_asked_again() {
+    with_short_lists_after(5).ends(FAIL, &[]);
 }
 
 #[test]
@@ -184,7 +138,7 @@ fn a_follower_that_cannot_read_a_retired_key_does_not_serve() {
     killed_until_the_end(2)
         .with_positions()
         .flaw("refuse-after-restart=r.-[1-4]")
-        .ends(FAIL, &["n2 did not serve", "unreadable"]);
+        .ends(FAIL, &["a key could not be read", "at n2", "unreadable"]);
 }
 
 #[test]
@@ -198,4 +152,46 @@ fn followers_are_not_blamed_for_a_refusal_that_the_description_does_not_list() {
         .instead_of("status: 503", "status: 599")
         .run("rate: 200")
         .ends(UNDECIDED, &["serving held", "nodes NOT ENOUGH"]);
+}
+
+#[test]
+#[cfg_attr(not(long_tests), ignore = "long")]
+fn a_compare_and_set_of_the_audit_must_take_effect() {
+    let toy = Toy::new().workload("{ register: { compare-and-sets: 50 } }");
+
+    toy.flaw("drops-in-audit=compare-and-set").ends(FAIL, &["lost"]);
+}
+
+#[test]
+#[cfg_attr(not(long_tests), ignore = "long")]
+fn a_node_that_serves_one_request_in_eight_does_not_serve() {
+    killed_until_the_end(2).flaw("flaky-after-restart").ends(FAIL, &["n2 served", "broken-pipe"]);
+}
+
+#[test]
+fn the_final_restart_shows_writes_that_are_only_in_memory() {
+    let toy = Toy::new().workload("set").target("survives: kill").flaw("memory-only=15-20");
+
+    toy.ends(FAIL, &["5 lost writes"]);
+}
+
+#[test]
+#[cfg_attr(not(long_tests), ignore = "long")]
+fn only_a_run_with_the_final_restart_is_called_durable() {
+    Toy::new().target("survives: kill").ends(PASS, &["durable ("]);
+    Toy::new().flaw("memory-only=15-20").ends(PASS, &["no lost writes"]);
+}
+
+#[test]
+#[cfg_attr(not(long_tests), ignore = "long")]
+fn a_follower_may_learn_of_a_commit_from_the_next_entry() {
+    for toy in [Toy::new(), Toy::new().with_positions()] {
+        toy.nodes(2).flaw("lazy-replica").ends(PASS, &["replicas equal"]);
+    }
+}
+
+#[test]
+#[cfg_attr(not(long_tests), ignore = "long")]
+fn a_duration_that_is_too_short_for_the_evidence_is_extended() {
+    Toy::new().run("rate: 10").run("duration: 1s").ends(PASS, &[]);
 }

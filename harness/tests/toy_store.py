@@ -73,6 +73,9 @@ def apply(key, value):
 
 
 def append(key, value):
+    # memory-only=FROM-TO: does not save these entries of its log.
+    if len(log) in range(*map(int, FLAWS.get("memory-only", "0-0").split("-"))):
+        return
     log_file.write(json.dumps([key, value]) + "\n")
     log_file.flush()
 
@@ -127,9 +130,9 @@ def serve(kind, request):
     if is_write and request["key"] in values and re.fullmatch(FLAWS.get("drops-rewrites", ""), request["key"]):
         held = values[request["key"]]
         return 200, {"swapped": True, "value": held + 1 if kind == "increment" else held}
-    # drops-in-audit=KIND: acknowledges this kind of write, but executes none once the audit has written the key.
-    if is_write and FLAWS.get("drops-in-audit") == kind and int(values.get(request["key"], 0)) >= 10**9:
-        return 200, {"swapped": True, "value": values[request["key"]]}
+    # drops-in-audit=KIND: acknowledges this kind of write, but does not execute those of the audit.
+    if is_write and FLAWS.get("drops-in-audit") == kind and int(request["value"]) >= 10**9:
+        return 200, {"swapped": True, "value": values.get(request["key"])}
     # stuck-after-restart=KIND: refuses this kind of write to an older key until another kind has changed it.
     if kind == FLAWS.get("stuck-after-restart") and request["key"] in recovered:
         return 503, {"error": "not-loaded"}
@@ -137,10 +140,6 @@ def serve(kind, request):
     if kind == "append" and "replaces-in-audit" in FLAWS and request["key"] in recovered:
         if int(request["value"]) >= 10**9:
             values.pop(request["key"])
-    # no-creation-after-restart: refuses a compare-and-set of an absent key.
-    if kind == "compare-and-set" and "no-creation-after-restart" in FLAWS and WAS_RESTARTED:
-        if is_write and request["key"] not in values:
-            return 503, {"error": "no-index"}
     # keys-max=N: refuses to create a key once it has N.
     if is_write and request["key"] not in values and len(values) >= int(FLAWS.get("keys-max", 1 << 62)):
         return 503, {"error": "index-full"}
@@ -222,6 +221,9 @@ def replicate():
             committed = len(log) + len(entries)
             # slow-replica=SECONDS: applies entries that much later.
             time.sleep(float(FLAWS.get("slow-replica", 0)))
+            # lazy-replica: applies an entry only when the next one has arrived.
+            if "lazy-replica" in FLAWS:
+                entries = entries[:-1]
             # stuck-replica: stops applying entries.
             if "stuck-replica" in FLAWS and len(log) > HEALTHY_WRITES:
                 entries = []
@@ -259,13 +261,15 @@ class Handler(BaseHTTPRequestHandler):
         # refuse: a follower refuses what it would forward.
         if "refuse" in FLAWS and not IS_LEADER and not request.get("local"):
             return self.reply(503, {"error": "not-leader", "leader": "n1"})
-        # refuse-reads: a follower serves lists, but no read of a key.
-        if "refuse-reads" in FLAWS and not IS_LEADER and kind == "read":
-            return self.reply(503, {"error": "not-leader", "leader": "n1"})
         # refuse-after-restart=REGEX: a restarted node refuses all but local reads of these keys.
         if WAS_RESTARTED and not request.get("local"):
             if re.fullmatch(FLAWS.get("refuse-after-restart", ""), request["key"]):
                 return self.reply(503, {"error": "unreadable"})
+        # flaky-after-restart: a restarted node serves one ordinary request in eight.
+        if "flaky-after-restart" in FLAWS and WAS_RESTARTED and not request.get("local"):
+            requests["flaky"] += 1
+            if requests["flaky"] % 8:
+                return self.reply(503, {"error": "broken-pipe"})
         # throttles: a follower refuses every other ordinary read.
         if "throttles" in FLAWS and not IS_LEADER and kind == "read" and not request.get("local"):
             requests["throttled", request["key"]] += 1

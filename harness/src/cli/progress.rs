@@ -83,6 +83,7 @@ struct CurrentRun {
     leaders: BTreeSet<NodeId>,
     faults: BTreeMap<FaultId, ShownFault>,
     rate: OperationRate,
+    audit_step: Option<&'static str>,
 }
 
 /// The recent rate of successful operations.
@@ -144,6 +145,7 @@ impl Progress for Bar {
                 current.leaders.remove(node);
             }
             Some(Event::Fault { fault, step }) => current.update_fault(*fault, step),
+            Some(Event::Phase(phase)) => current.audit_step = text::progress::audit_step(*phase),
             // A violation in a canary is expected.
             Some(Event::ViolationFound(EarlyViolation { kind, what, .. })) if current.is_test => {
                 self.bar.println(text::progress::violation(at, *kind, what, &self.style));
@@ -192,6 +194,10 @@ impl CurrentRun {
 impl fmt::Display for CurrentRun {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{}  {:>3} s  {:>5}/s", self.run, self.at.0 / 1_000_000, self.rate.per_second)?;
+
+        if let Some(step) = self.audit_step {
+            return write!(f, "  audit: {step}");
+        }
 
         let leaders: Vec<String> = self.leaders.iter().map(ToString::to_string).collect();
         if !leaders.is_empty() {
@@ -262,6 +268,11 @@ impl Progress for Lines {
             Some(Event::Fault { fault, step }) => self.print_fault(at, *fault, step, operations_ok),
             Some(Event::ViolationFound(EarlyViolation { kind, what, .. })) => {
                 print_fitted(|| text::progress::violation(at, *kind, what, &self.style));
+            }
+            Some(Event::Phase(phase)) => {
+                if let Some(step) = text::progress::audit_step(*phase) {
+                    print_fitted(|| text::progress::audit(at, step, &self.style));
+                }
             }
             Some(Event::Frozen { nodes }) => {
                 print_fitted(|| text::progress::frozen(at, nodes, &self.style));

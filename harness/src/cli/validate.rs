@@ -1,14 +1,17 @@
 //! `splitbrain validate`: prints all errors of suites and descriptions without running them.
 
+use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 
 use splitbrain_reports::judge::ExitCode;
+use splitbrain_reports::record::Purpose;
 use splitbrain_reports::{Diagnostic, text, units};
 use splitbrain_workloads::seed::Seed;
 
 use super::sources::HashedSuite;
 use super::{CommandResult, Failure, print, sources, style};
 use crate::run::batch::machine;
+use crate::run::not_applicable;
 use crate::store::loading::standalone;
 use crate::store::{self, KnownTargets};
 use crate::suite::Suite;
@@ -90,6 +93,10 @@ impl ValidationReport {
         let runs = units::counted(planned.len() as u64, "run");
         self.lines.push_str(&format!("ok: {}, {runs}{controls}\n", suite.suite));
 
+        let ruled_out: BTreeSet<String> =
+            planned.iter().flat_map(|run| not_checked(run, kinds)).collect();
+        self.lines.extend(ruled_out);
+
         let obstacle =
             planned.iter().find_map(|run| machine::obstacle(run, run.target.kind_in(kinds)?));
         if let Some(obstacle) = obstacle {
@@ -103,4 +110,18 @@ impl ValidationReport {
 fn refusal_of_hosts(run: &PlannedRun, kinds: &KnownTargets) -> Option<String> {
     let description = run.target.kind_in(kinds)?.with(&run.target.all_settings()).ok()?;
     run.refusal_of_hosts(&description)
+}
+
+/// Returns a line for each check that does not apply to one of the suite's own runs.
+fn not_checked(run: &PlannedRun, kinds: &KnownTargets) -> Vec<String> {
+    let description =
+        run.target.kind_in(kinds).and_then(|kind| kind.with(&run.target.all_settings()).ok());
+    let (Some(description), Purpose::Test | Purpose::Canary) = (description, &run.purpose) else {
+        return Vec::new();
+    };
+
+    let checks = not_applicable(run, &description).into_iter();
+    checks
+        .map(|check| format!("  not checked: {} ({})\n", check.name, check.outcome.text()))
+        .collect()
 }

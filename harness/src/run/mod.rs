@@ -32,6 +32,7 @@ use anyhow::Context as _;
 use parking_lot::Mutex;
 use splitbrain_reports::record::{Event, FaultRecord, Phase, RunSetup};
 use splitbrain_workloads::history::Header;
+use splitbrain_workloads::operation::Op;
 use tokio::sync::watch;
 
 use self::by_hand::{ByHand, Prompt};
@@ -40,7 +41,7 @@ use self::load::SharedGenerator;
 use self::load::clients::ClientPool;
 use self::pool::panics;
 use self::recording::{Listener, Recording};
-pub use self::setup::setup;
+pub use self::setup::{not_applicable, setup};
 use crate::faults::Injection;
 use crate::results::directory::RunDirectory;
 use crate::results::{secret, space};
@@ -233,8 +234,8 @@ struct ActiveRun<'a> {
     cluster: Arc<Cluster>,
     clients: Arc<ClientPool>,
     generator: SharedGenerator,
-    /// How the preflight could read an element of a set by its key; `None` if it has not tried.
-    readable_levels: Mutex<Option<audit::ReadableLevels>>,
+    /// A write of the preflight, to a key outside the workload.
+    scratch_write: Mutex<Option<Op>>,
     /// The other workloads on the same cluster. Empty except in the run that drives the phases.
     alongside: Vec<ActiveRun<'a>>,
     /// `Some` if the user's commands take the place of the load.
@@ -279,7 +280,7 @@ impl<'a> ActiveRun<'a> {
             cluster: cluster.clone(),
             clients: Arc::new(clients),
             generator: Arc::new(Mutex::new(plan.workload.generator(plan.seed))),
-            readable_levels: Mutex::default(),
+            scratch_write: Mutex::default(),
             alongside: Vec::new(),
             by_hand: None,
             _ports: Vec::new(),

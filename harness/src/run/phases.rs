@@ -3,9 +3,9 @@
 use std::convert::Infallible;
 use std::pin::pin;
 use std::sync::Arc;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
-use futures_util::future::{FusedFuture as _, FutureExt as _, try_join_all};
+use futures_util::future::try_join_all;
 use splitbrain_reports::Diagnostic;
 use splitbrain_reports::record::{Backup, Event, FaultRecord, FaultStep, Phase, StopRecord};
 use splitbrain_workloads::history::Micros;
@@ -82,6 +82,7 @@ impl ActiveRun<'_> {
         let wanted = self.plan.stop.trigger(&self.plan.expect);
         let live_check = LiveCheck::start(self.directory.history(), wanted, self.events.clone());
         let before_load = self.cluster.status().borrow().clone();
+        let load_began = Instant::now();
         match &self.by_hand {
             None => self.run_load(&live_check, unfinished).await?,
             Some(by_hand) => {
@@ -91,18 +92,32 @@ impl ActiveRun<'_> {
             }
         }
 
-        // Close before the heal, so that no request that a fault has held back can still arrive.
+        // No request that a fault has held back may arrive during the audit.
         self.events.emit(Event::Phase(Phase::CloseClients));
-        for workload in self.workloads() {
-            workload.clients.close_connections().await?;
-        }
+        self.close_connections().await?;
 
-        self.events.emit(Event::Phase(Phase::Heal));
+        // A load that ran to its end has already healed the faults.
+        self.begin_heal();
         self.heal(unfinished.injection.as_mut().expect("the load started it")).await?;
         unfinished.injection = None;
 
-        self.unless_interrupted(self.examine_healed_cluster(&before_load)).await?;
+        self.unless_interrupted(self.examine_healed_cluster(&before_load, load_began.elapsed()))
+            .await?;
         Ok(())
+    }
+
+    /// Resets the connections of all clients.
+    pub(super) async fn close_connections(&self) -> anyhow::Result<()> {
+        for workload in self.workloads() {
+            workload.clients.close_connections().await?;
+        }
+        Ok(())
+    }
+
+    fn begin_heal(&self) {
+        if !self.events.contains(&Event::Phase(Phase::Heal)) {
+            self.events.emit(Event::Phase(Phase::Heal));
+        }
     }
 
     /// Ends the load and heals the faults, if the phases did not get that far. After an error, a
@@ -132,13 +147,17 @@ impl ActiveRun<'_> {
     }
 
     /// Runs the final audit of every workload, and then the user's checks.
-    async fn examine_healed_cluster(&self, before_load: &ClusterStatus) -> anyhow::Result<()> {
+    async fn examine_healed_cluster(
+        &self,
+        before_load: &ClusterStatus,
+        load: Duration,
+    ) -> anyhow::Result<()> {
         // The time limits of the audit are for the store, which cannot make TCP send earlier.
         if self.uses_links() {
             tokio::time::sleep(self.cluster.links().backoff()?).await;
         }
 
-        try_join_all(self.workloads().map(|workload| workload.audit(before_load))).await?;
+        self.audit(before_load, load).await?;
         self.run_checks().await
     }
 
@@ -213,7 +232,7 @@ impl ActiveRun<'_> {
         anyhow::anyhow!("{what} within {} s of the start{diagnosis}\n  {cause}", bound.as_secs())
     }
 
-    /// Runs the clients, the faults and the backup until the duration is over or the run must stop.
+    /// Runs the clients, the faults and the backup until there is enough evidence or the run must stop.
     async fn run_load(
         &self,
         live_check: &LiveCheck,
@@ -227,14 +246,10 @@ impl ActiveRun<'_> {
 
         self.events.emit(Event::Phase(Phase::Load));
         let cpu_before = CpuTime::now();
-        let injection = self.inject();
-        // With `stop: after-faults`, this future ends the load early: when the store has recovered from
-        // all faults, has had its time for that, or has failed.
-        let outcome_is_certain = self.outcome_is_certain(injection.ended(), injection.failed());
-        unfinished.injection = Some(injection);
+        let injection = unfinished.injection.insert(self.inject());
         unfinished.is_under_load = true;
 
-        let shed_by_workload = self.drive_clients(loads, live_check, outcome_is_certain).await?;
+        let shed_by_workload = self.drive_clients(loads, live_check, injection).await?;
 
         let background_cpu = cpu_before.and_then(background_cpu_since);
         for (workload, shed) in self.workloads().zip(shed_by_workload) {
@@ -250,53 +265,50 @@ impl ActiveRun<'_> {
         &self,
         loads: Vec<Load>,
         live_check: &LiveCheck,
-        outcome_is_certain: impl Future<Output = ()>,
+        injection: &mut Injection,
     ) -> anyhow::Result<Vec<u64>> {
         let plan = self.plan;
-        // A run with a backup does not stop after its faults, because the backup must be made under load.
-        let stops_after_faults = plan.stop == Stop::AfterFaults && plan.backup.is_none();
         let routers: Vec<Arc<Router>> = loads.iter().map(|load| load.router.clone()).collect();
 
         let (stop, is_stopped) = watch::channel(false);
         let drive = |load: Load| load.drive(plan.duration.duration(), is_stopped.clone());
         let mut clients = pin!(try_join_all(loads.into_iter().map(drive)));
 
-        let mut backup = pin!(self.back_up_under_load().fuse());
-        let mut sampling = pin!(self.sample_replicas());
-        let mut adjusting = pin!(self.adjust_load_to_faults(&routers));
-        let mut recording_functions = pin!(self.record_functions());
-        let mut outcome_is_certain = pin!(outcome_is_certain);
-
-        // Each `break` is a reason to stop the clients before the duration is over. Sampling and adjusting
-        // never end; they are polled only so that they run.
-        loop {
-            // While a branch below runs, `clients` is not polled and starts no operation.
-            tokio::select! {
-                shed = &mut clients => {
-                    if !backup.is_terminated() {
-                        backup.await;
-                    }
-                    return shed;
-                }
-                () = &mut backup => {}
-                never = &mut sampling => match never {},
-                never = &mut adjusting => match never {},
-                recorded = &mut recording_functions, if plan.records_functions => {
-                    // A run that records the nodes' functions needs its load only for that.
-                    recorded?;
-                    break;
-                }
-                kind = live_check.proven() => {
-                    self.stop_early(kind).await?;
-                    break;
-                }
-                () = &mut outcome_is_certain, if stops_after_faults => break,
-                () = self.interrupted() => break,
-            }
+        // Sampling and adjusting never end; they are polled only so that they run.
+        let schedule =
+            async { tokio::join!(self.run_faults(injection), self.back_up_under_load()).0 };
+        tokio::select! {
+            shed = &mut clients => return shed,
+            never = self.sample_replicas() => match never {},
+            never = self.adjust_load_to_faults(&routers) => match never {},
+            ended = schedule => ended?,
+            // A run that records the nodes' functions needs its load only for that.
+            recorded = self.record_functions(), if plan.records_functions => recorded?,
+            // During the stop, `clients` is not polled and starts no operation.
+            kind = live_check.proven() => self.stop_early(kind).await?,
+            () = self.interrupted() => {}
         }
 
         stop.send_replace(true);
         clients.await
+    }
+
+    /// Lets the faults run for the planned duration, heals them, and waits until there is enough evidence.
+    async fn run_faults(&self, injection: &mut Injection) -> anyhow::Result<()> {
+        // A run with a backup does not stop after its faults, because the backup must be made under load.
+        let stops_after_faults = self.plan.stop == Stop::AfterFaults && self.plan.backup.is_none();
+        tokio::select! {
+            () = tokio::time::sleep(self.plan.duration.duration()) => {}
+            () = self.outcome_is_certain(injection.ended(), injection.failed()), if stops_after_faults => {}
+        }
+
+        self.begin_heal();
+        self.heal(injection).await?;
+
+        tokio::select! {
+            () = injection.failed() => Ok(()),
+            ended = try_join_all(self.workloads().map(ActiveRun::await_evidence)) => ended.map(drop),
+        }
     }
 
     /// Makes the planned backup at its time, if there is one, and records the result. The run continues
@@ -319,7 +331,7 @@ impl ActiveRun<'_> {
     }
 
     /// Connects new clients for the workload.
-    pub(super) async fn new_load(&self) -> anyhow::Result<Load> {
+    async fn new_load(&self) -> anyhow::Result<Load> {
         let plan = self.plan;
         let mut workers = Vec::new();
         let nodes = self.target.client_nodes();

@@ -1,11 +1,14 @@
 //! Builds the first event of a run from its plan and its target.
 
 use chrono::{SecondsFormat, Utc};
-use splitbrain_reports::record::{Day, RunSetup, TargetRecord};
+use splitbrain_reports::judge;
+use splitbrain_reports::record::{Check, Day, RunSetup, TargetRecord};
+use splitbrain_workloads::operation::Capability;
 use splitbrain_workloads::workload::WorkloadSpec;
 
 use super::audit;
 use crate::store::Target;
+use crate::store::description::Description;
 use crate::suite::plan::PlannedRun;
 use crate::testbed::Placement;
 use crate::testbed::clock::micros;
@@ -18,9 +21,25 @@ pub(super) fn subdirectory(workload: &WorkloadSpec) -> String {
 /// Returns the content of the first event of a run that begins now: what is tested, and by which criteria.
 /// If the run has several workloads, the clients and the rate are the share of the first.
 pub fn setup(plan: &PlannedRun, target: &Target, record: TargetRecord) -> RunSetup {
+    RunSetup {
+        spares: target.spares(),
+        promises_progress: target.promises_progress(),
+        invariants: target.invariants(),
+        ..described_setup(plan, target.description(), record)
+    }
+}
+
+/// Returns the checks that a plan and a description rule out. The store need not be installed.
+pub fn not_applicable(plan: &PlannedRun, description: &Description) -> Vec<Check> {
+    let record = TargetRecord { nodes: plan.target.nodes, ..TargetRecord::default() };
+    judge::not_applicable(&described_setup(plan, description, record))
+}
+
+/// Returns the part of the setup that is known without opening the target.
+fn described_setup(plan: &PlannedRun, description: &Description, record: TargetRecord) -> RunSetup {
     let now = chrono::Local::now();
     let first_workload = plan.by_workload().remove(0);
-    let placement = Placement::choose(target.description(), &plan.hosts);
+    let placement = Placement::choose(description, &plan.hosts);
 
     RunSetup {
         name: plan.name.clone(),
@@ -32,20 +51,22 @@ pub fn setup(plan: &PlannedRun, target: &Target, record: TargetRecord) -> RunSet
             network: placement.path(),
             ..record
         },
-        spares: target.spares(),
+        spares: 0,
         is_external: !placement.owns_nodes(),
-        leaders: target.description().general.leaders,
-        reads_locally: target.reads_locally(),
-        promises_progress: target.promises_progress(),
-        invariants: target.invariants(),
+        leaders: description.general.leaders,
+        reads_locally: description.capabilities().contains(&Capability::LocalRead),
+        promises_progress: description.admin.progress == Some(true),
+        invariants: Vec::new(),
         workload: plan.workload.clone(),
         alongside: plan.alongside.iter().map(subdirectory).collect(),
         clients: first_workload.clients,
         rate: first_workload.rate.per_second(),
         by_hand: false,
         timeout: micros(plan.timeout.duration()),
-        settle_bound: micros(target.description().timeouts().settle),
-        convergence_timeout: audit::convergence_timeout(plan, target),
+        settle_bound: micros(description.timeouts().settle),
+        convergence_timeout: audit::convergence_timeout(plan, description),
+        restart: audit::planned_restart(plan, description),
+        needs_operator: description.admin.final_write == Some(false),
         faults: plan.faults.len(),
         has_backup: plan.backup.is_some(),
         expectation: plan.expect.clone(),

@@ -56,6 +56,16 @@ impl EventLog {
         self.state.lock().records.iter().any(|record| record.event == *event)
     }
 
+    /// Returns whether such an event has been emitted.
+    pub fn any(&self, is_wanted: impl Fn(&Event) -> bool) -> bool {
+        self.state.lock().records.iter().any(|record| is_wanted(&record.event))
+    }
+
+    /// Returns the events so far.
+    pub fn records(&self) -> Vec<EventRecord> {
+        self.state.lock().records.clone()
+    }
+
     /// Returns for how long since `from` the harness or a node wanted a processor and got none.
     pub fn starved_since(&self, from: Micros) -> Micros {
         Starvation::from_events(&self.state.lock().records, from)

@@ -2,7 +2,7 @@
 
 use splitbrain_workloads::operation::Consistency;
 
-use crate::record::{Check, CheckName, Outcome, RunSetup};
+use crate::record::{Check, CheckName, Outcome, Restart, RunSetup};
 
 /// Returns the checks that the suite or the description rules out, each with the reason.
 pub fn not_applicable(setup: &RunSetup) -> Vec<Check> {
@@ -16,6 +16,13 @@ pub fn not_applicable(setup: &RunSetup) -> Vec<Check> {
     }
     if setup.is_external && setup.promises_progress && setup.liveness.is_none() {
         rule_out(CheckName::Progress, "Splitbrain did not start the nodes");
+    }
+
+    if setup.needs_operator {
+        rule_out(CheckName::Serving, "the description has `final-write: false`");
+    }
+    if setup.restart == Restart::Nothing {
+        rule_out(CheckName::Durable, "no final restart");
     }
 
     let has_replicas = setup.target.nodes > 1;

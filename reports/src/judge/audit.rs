@@ -6,14 +6,15 @@
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 
 use splitbrain_workloads::history::{History, Micros, Operation};
-use splitbrain_workloads::operation::{Consistency, Key, NodeId, Op, Outcome};
+use splitbrain_workloads::operation::{Consistency, Key, NodeId, Outcome};
 use splitbrain_workloads::verdict::{Judgement, VerifiedWrites};
 use splitbrain_workloads::workload::written_keys;
 
 use super::facts::Facts;
 use crate::measure::END;
 use crate::measure::groups::Groups;
-use crate::record::{self, Cause, Check, CheckName, FaultRecord};
+use crate::measure::serving::time_of;
+use crate::record::{self, Cause, Check, CheckName, FaultRecord, Phase, Restart};
 use crate::units;
 
 /// If this many writes were sent before a fault, one must have been acknowledged. A fault at the very
@@ -22,6 +23,9 @@ const WRITES_SENT: usize = 20;
 
 /// The load has stopped writing if it sent no write for this long, beyond the timeout of an operation.
 const WRITE_GAP: Micros = Micros(1_000_000);
+
+/// The text of a final read and, for a local read, its node.
+type FinalRead = (String, Option<NodeId>);
 
 /// Checks the evidence for the three answers of the audit.
 pub(super) fn evidence(run: &Facts<'_>, judgements: &[Judgement]) -> Vec<Check> {
@@ -32,23 +36,39 @@ pub(super) fn evidence(run: &Facts<'_>, judgements: &[Judgement]) -> Vec<Check> 
         local_reads = run.setup.workload.final_reads(&written, Consistency::Local);
     }
 
-    let mut checks =
-        vec![final_reads(run.history, &reads, &local_reads), durability(run, judgements)];
+    let mut required: Vec<FinalRead> = reads.iter().map(|read| (read.to_string(), None)).collect();
+    for node in run.history.header.client_nodes() {
+        required.extend(local_reads.iter().map(|read| (read.to_string(), Some(node))));
+    }
+
+    let rule = "every key and every node answers after the heal";
+    let final_reads =
+        Check::new(CheckName::FinalReads, rule, responses(run.history, &required, Micros(0)));
+    let mut checks = vec![final_reads, durability(run, judgements), durable(run, &required)];
     if run.history.header.client_nodes().count() > 1 {
         checks.push(replicas(run, &written));
     }
     checks
 }
 
-/// Requires an answer to every final read, at any attempt; to a local read from every node.
-fn final_reads(history: &History, reads: &[Op], local_reads: &[Op]) -> Check {
-    let best_attempts = best_attempts(history);
+/// Requires that all data was read again after the final restart. The checkers judge those reads.
+fn durable(run: &Facts<'_>, required: &[FinalRead]) -> Check {
+    let outcome = match (run.restart_failure, time_of(run.events, Phase::Restart)) {
+        (Some(why), _) => {
+            let help = "if the store cannot come back from that, set `survives` in its description";
+            run.unknown(Cause::NoResponse, &format!("{why}; {help}"))
+        }
+        (None, Some(restarted)) => responses(run.history, required, restarted),
+        (None, None) => run.unknown(Cause::NoResponse, "the audit ended before the restart"),
+    };
 
-    let mut required: Vec<_> = reads.iter().map(|read| (read.to_string(), None)).collect();
-    for node in history.header.client_nodes() {
-        required.extend(local_reads.iter().map(|read| (read.to_string(), Some(node))));
-    }
+    let event = if run.setup.restart == Restart::PowerCut { "lost power" } else { "were killed" };
+    Check::new(CheckName::Durable, format!("every key is read after all nodes {event}"), outcome)
+}
 
+/// Requires a response to each of these reads, at any attempt after `since`.
+fn responses(history: &History, required: &[FinalRead], since: Micros) -> record::Outcome {
+    let best_attempts = best_attempts(history, since);
     let attempts = || required.iter().filter_map(|read| best_attempts.get(read).copied());
     let answered = attempts().filter(|read| is_answered(read)).count();
     let mut observed = format!("{answered} of {}", required.len());
@@ -59,18 +79,18 @@ fn final_reads(history: &History, reads: &[Op], local_reads: &[Op]) -> Check {
         observed += &format!("; `{}` at {node}: {why}", read.op);
     }
 
-    let rule = "every key and every node answers after the heal";
-    let outcome =
-        record::Outcome::evidence(answered == required.len(), Cause::NoResponse, observed);
-    Check::new(CheckName::FinalReads, rule, outcome)
+    record::Outcome::evidence(answered == required.len(), Cause::NoResponse, observed)
 }
 
-/// Returns the first answered attempt of each final read, or else its last attempt. The key is the text of
-/// the read and, for a local read, its node.
-fn best_attempts(history: &History) -> HashMap<(String, Option<NodeId>), &Operation> {
-    let mut attempts: HashMap<(String, Option<NodeId>), &Operation> = HashMap::new();
+/// Returns the first answered attempt of each final read, or else its last attempt.
+fn best_attempts(history: &History, since: Micros) -> HashMap<FinalRead, &Operation> {
+    let mut attempts: HashMap<FinalRead, &Operation> = HashMap::new();
     let is_outdated = history.precedes_last_write();
-    for read in history.operations.iter().filter(|read| read.is_final && !is_outdated(read)) {
+    for read in history
+        .operations
+        .iter()
+        .filter(|read| read.is_final && read.invoked.at >= since && !is_outdated(read))
+    {
         let node = if read.op.is_local() { read.node } else { None };
         let best = attempts.entry((read.op.to_string(), node)).or_insert(read);
         if !is_answered(best) {
@@ -105,9 +125,10 @@ fn durability(run: &Facts<'_>, judgements: &[Judgement]) -> Check {
 fn why_missed_by_writes(run: &Facts<'_>, fault: &FaultRecord) -> Option<String> {
     let began = fault.in_force?;
     let id = fault.id.0;
-    let writes = || run.history.operations.iter().filter(|operation| !operation.op.is_read());
+    let load = || run.history.operations.iter().take_while(|operation| !operation.is_final);
+    let writes = || load().filter(|operation| !operation.op.is_read());
 
-    let last_sent = writes().next_back()?.invoked.at;
+    let last_sent = writes().last()?.invoked.at;
     if last_sent < began && last_sent.0 + run.setup.timeout.0 + WRITE_GAP.0 < run.load().to.0 {
         let time = units::moment(last_sent);
         return Some(format!(

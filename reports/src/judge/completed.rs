@@ -35,6 +35,9 @@ fn outcome(run: &Facts<'_>, judgements: &[Judgement]) -> Outcome {
 
     let why = if let Some(node) = run.overdue_stop {
         format!("{node} did not end in time; if it is only slow, raise `timeouts.stop`")
+    } else if run.is_audit_overdue {
+        "the final audit ran out of time; if the store is only slow, raise `timeouts.settle`"
+            .to_string()
     } else if run.is_interrupted {
         "interrupted".to_string()
     } else if !run.is_complete {

@@ -16,7 +16,8 @@ use crate::measure::fault_coverage::Hit;
 use crate::measure::groups::Groups;
 use crate::measure::{self, END, Window};
 use crate::record::{
-    Backup, Cause, Check, CheckName, FaultRecord, Outcome, RegionsRecord, Requirement,
+    Backup, Cause, Check, CheckName, Event, EventRecord, FaultRecord, Outcome, RegionsRecord,
+    Requirement, Role,
 };
 use crate::units;
 
@@ -54,7 +55,7 @@ pub(super) fn of_load(run: &Facts<'_>) -> Vec<Check> {
     if kinds.contains(&OpKind::CompareAndSet) {
         checks.push(branches(&coverage, history));
     }
-    checks.push(nodes(&coverage, history, setup.clients));
+    checks.push(nodes(&coverage, run.events, history, setup.clients));
     checks
 }
 
@@ -115,12 +116,12 @@ fn branches(coverage: &Coverage, history: &History) -> Check {
 }
 
 /// Requires that clients reached every node.
-fn nodes(coverage: &Coverage, history: &History, clients: u16) -> Check {
+fn nodes(coverage: &Coverage, events: &[EventRecord], history: &History, clients: u16) -> Check {
     let mut observed = Vec::new();
     let mut is_met = true;
     for (node, served) in &coverage.ok_by_node {
         let has_served = *served >= BY_EACH_NODE;
-        if !has_served && refuses_as_follower(history, *node) {
+        if !has_served && refuses_as_follower(events, history, *node) {
             observed.push(format!("{node} only refused"));
         } else {
             observed.push(format!("{node} {served}"));
@@ -217,10 +218,17 @@ fn drained_node(history: &History, groups: &Groups) -> Option<NodeId> {
     groups.members(began).into_values().flatten().find(|node| !is_still_member(node))
 }
 
-/// Returns whether clients reached a node, which refused them. In many stores only the leader serves.
-fn refuses_as_follower(history: &History, node: NodeId) -> bool {
+/// Returns whether clients tried a node, which refused them. In many stores only the leader serves, and a
+/// standby may not even listen.
+fn refuses_as_follower(events: &[EventRecord], history: &History, node: NodeId) -> bool {
+    let is_standby = events.iter().any(|record| {
+        matches!(record.event, Event::Role { node: of, role: Role::Follower, .. } if of == node)
+    });
+    let is_refused = |outcome: &operation::Outcome| {
+        outcome.is_refusal() || (is_standby && matches!(outcome, operation::Outcome::Fail(_)))
+    };
     let mut at_node = history.operations.iter().filter(|operation| operation.node == Some(node));
-    at_node.any(|operation| !operation.is_final && operation.outcome.is_refusal())
+    at_node.any(|operation| !operation.is_final && is_refused(&operation.outcome))
 }
 
 /// Describes the kind of operation that the store nearly always refused, if there is one. A longer
@@ -359,7 +367,7 @@ fn join(items: impl Iterator<Item = String>) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::record::{ClusterState, FaultId, VictimRole};
+    use crate::record::{ClusterState, Event, EventRecord, FaultId, Role, VictimRole};
     use crate::samples::{HistoryBuilder, fault};
 
     #[test]
@@ -409,7 +417,7 @@ mod tests {
     fn fewer_clients_than_nodes_get_advice_on_clients() {
         let history = HistoryBuilder::new("register", 3).history();
         let coverage = Coverage::from_history(&history);
-        let advice = |clients| nodes(&coverage, &history, clients).outcome.text().to_string();
+        let advice = |clients| nodes(&coverage, &[], &history, clients).outcome.text().to_string();
 
         assert!(advice(2).contains("raise `clients`"));
         assert!(advice(3).contains("a longer `duration`"));

@@ -8,7 +8,7 @@ use crate::record::CheckName::{self, *};
 use crate::record::{Expect, Expectation, Metric, Purpose, RunSetup, Symptom};
 
 /// The evidence that makes a clean history mean something. A canary that shows its anomaly needs none of it.
-const EVIDENCE_OF_ABSENCE: [CheckName; 10] = [
+const EVIDENCE_OF_ABSENCE: [CheckName; 11] = [
     Operations,
     CompareAndSet,
     Nodes,
@@ -18,6 +18,7 @@ const EVIDENCE_OF_ABSENCE: [CheckName; 10] = [
     WaitsMet,
     FinalReads,
     Durability,
+    Durable,
     Replicas,
 ];
 
@@ -42,6 +43,12 @@ pub(super) fn of_run(setup: &RunSetup) -> Expectation {
     // failover, the writes or the replication.
     if let Purpose::Control { .. } = setup.purpose {
         expectation.optional.extend([WaitsMet, Durability, Replicas]);
+    }
+
+    // The audit does not restart a cluster with such damage, because that could repair it.
+    let repairable = [AnomalyKind::LostWrite, AnomalyKind::Divergence].map(Symptom::Anomaly);
+    if repairable.iter().any(|symptom| expectation.allows(symptom)) {
+        expectation.optional.insert(Durable);
     }
 
     // Replicas that may diverge need not converge, unless the suite sets that gate itself.

@@ -10,8 +10,7 @@ use crate::measure::starvation::Starvation;
 use crate::measure::{END, Window, convergence};
 use crate::record::{
     Backup, Cause, Convergence, Event, EventRecord, ExitCause, FaultRecord, LiveCheckRecord,
-    Outcome, Phase, ProcessChange, RegionsRecord, RunSetup, Serving, Settling, UserCheckRecord,
-    WorkerExit,
+    Outcome, Phase, ProcessChange, RegionsRecord, RunSetup, Settling, UserCheckRecord, WorkerExit,
 };
 use crate::units;
 
@@ -34,7 +33,9 @@ pub(super) struct Facts<'a> {
     pub groups: Groups,
     pub convergence: Option<Convergence>,
     pub settling: Option<&'a Settling>,
-    pub serving: Option<&'a Serving>,
+    pub restart_failure: Option<&'a str>,
+    /// Whether the audit reached its deadline, which interrupts it.
+    pub is_audit_overdue: bool,
     pub user_checks: Vec<UserCheckRecord>,
     pub backup: Option<&'a Backup>,
     pub regions: Option<&'a RegionsRecord>,
@@ -84,7 +85,8 @@ impl<'a> Facts<'a> {
             groups: Groups::from_events(events),
             convergence: convergence::measure(events),
             settling: None,
-            serving: None,
+            restart_failure: None,
+            is_audit_overdue: false,
             user_checks: Vec::new(),
             backup: None,
             regions: None,
@@ -120,7 +122,11 @@ impl<'a> Facts<'a> {
             }
 
             Event::Settling(settling) => self.settling = Some(settling),
-            Event::Serving(serving) => self.serving = Some(serving),
+            Event::RestartFailed(why) => self.restart_failure = Some(why),
+            Event::AuditTimedOut => {
+                self.is_audit_overdue = true;
+                self.is_interrupted = true;
+            }
             Event::Check(check) => self.user_checks.push(check.clone()),
             Event::Backup(backup) => self.backup = Some(backup),
 

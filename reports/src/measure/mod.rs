@@ -27,6 +27,7 @@ pub mod regions;
 pub mod regression;
 pub mod restored;
 pub mod schedule;
+pub mod serving;
 pub mod starvation;
 pub mod timeline;
 

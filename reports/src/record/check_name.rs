@@ -99,6 +99,8 @@ check_names! {
         FinalReads "final-reads",
         /// Writes met the faults, and were read back.
         Durability "durability",
+        /// The data was read after a restart of all nodes.
+        Durable "durable",
         /// Several replicas were compared.
         Replicas "replicas",
         /// A canary's control and fault-free run passed.

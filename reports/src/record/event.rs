@@ -6,7 +6,7 @@ use splitbrain_workloads::operation::{Key, NodeId};
 
 use super::{
     Bypass, Decrease, EarlyViolation, FaultId, FaultRecord, GroupId, Leadership, Link,
-    NetworkFinding, RegionsRecord, ReplicaComparison, ReplicaRecord, RunSetup, Serving, StopRecord,
+    NetworkFinding, RegionsRecord, ReplicaComparison, ReplicaRecord, RunSetup, StopRecord,
     UserCheckRecord,
 };
 
@@ -187,8 +187,10 @@ pub enum Event {
     Settling(Settling),
     /// The nodes' data was compared: a sample during the load, or all of it after the heal.
     Compared(ReplicaComparison),
-    /// The result of the probes after the final reads.
-    Serving(Serving),
+    /// The cluster did not come back from the audit's restart, for this reason.
+    RestartFailed(String),
+    /// The audit reached its deadline before it was done.
+    AuditTimedOut,
     /// A user's check ended.
     Check(UserCheckRecord),
     /// Traffic bypassed the proxies at some time during the load.
@@ -265,14 +267,18 @@ pub enum Phase {
     Ready,
     /// Clients send operations, and faults are injected.
     Load,
+    /// The planned duration is over, and the faults are being healed. The load may go on.
+    Heal,
     /// Client connections are being closed.
     CloseClients,
-    /// Faults are being healed.
-    Heal,
     /// The run waits until every node has applied all committed entries, or until the nodes converge.
     Quiesce,
     /// The final state is being read.
     FinalReads,
+    /// Some keys are written and read once more.
+    Rewrite,
+    /// All nodes are restarted, and the final state is read again.
+    Restart,
     /// All processes are gone. This is the last event.
     Stopped,
 }

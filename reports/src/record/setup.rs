@@ -62,6 +62,12 @@ pub struct RunSetup {
     /// The time that the healed nodes have to converge, if the run waits for that.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub convergence_timeout: Option<Micros>,
+    /// The restart of all nodes with which the audit ends.
+    #[serde(default)]
+    pub restart: Restart,
+    /// Whether the store accepts no write after a fault until an operator acts.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub needs_operator: bool,
     /// The number of planned faults. A complete run has a `fault-ended` event for each.
     #[serde(default)]
     pub faults: usize,
@@ -87,6 +93,21 @@ pub struct RunSetup {
     /// The known bugs of the target.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub known: Vec<KnownBug>,
+}
+
+/// What happens to all nodes before they are restarted, from the mildest to the hardest.
+#[derive(
+    Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, JsonSchema,
+)]
+#[serde(rename_all = "kebab-case")]
+pub enum Restart {
+    /// There is no restart.
+    #[default]
+    Nothing,
+    /// SIGKILL, which loses what is only in the memory of the processes.
+    Kill,
+    /// A power cut, which also loses unsynced data.
+    PowerCut,
 }
 
 /// The replication model of a store, by its number of leaders.

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use splitbrain_workloads::checker::final_state::agreement;
 use splitbrain_workloads::checker::needs_final_reads;
-use splitbrain_workloads::verdict::{Judgement, Verdict, VerifiedWrites};
+use splitbrain_workloads::verdict::{Judgement, Verdict};
 
 use crate::record::{CheckName, Outcome, RunRecord};
 use crate::units;
@@ -43,21 +43,14 @@ fn checkers(run: &RunRecord) -> impl Iterator<Item = String> {
 
 /// Returns `None` unless all runs lost nothing. A run can pass with a loss that is a known bug.
 fn durable(runs: &[&RunRecord]) -> Option<String> {
-    let mut sum = VerifiedWrites::default();
+    let mut verified = 0;
     for run in runs {
-        let writes = passed(run).find_map(Judgement::verified_writes)?;
-        sum.verified += writes.verified;
-        sum.acknowledged += writes.acknowledged;
+        verified += passed(run).find_map(Judgement::verified_writes)?.verified;
     }
 
-    let all = units::counted(sum.acknowledged, "acknowledged write");
-    if sum.verified == sum.acknowledged {
-        return Some(format!("durable (all {all} verified)"));
-    }
-    Some(format!(
-        "durable ({} of {all} verified; other writes hide the rest)",
-        units::count(sum.verified)
-    ))
+    let were_restarted = runs.iter().all(|run| run.has_held(&CheckName::Durable));
+    let claim = if were_restarted { "durable" } else { "no lost writes" };
+    Some(format!("{claim} ({} read back)", units::counted(verified, "write")))
 }
 
 fn has_equal_replicas(run: &RunRecord) -> bool {

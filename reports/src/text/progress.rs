@@ -8,7 +8,7 @@ use splitbrain_workloads::operation::NodeId;
 use splitbrain_workloads::verdict::AnomalyKind;
 
 use super::{Style, theme, words};
-use crate::record::{FaultId, FaultStep, Purpose, RunRecord, RunResult, TargetRecord};
+use crate::record::{FaultId, FaultStep, Phase, Purpose, RunRecord, RunResult, TargetRecord};
 use crate::units;
 
 /// A run begins: `RUN 3 of 9  leader-killed  proof on store raft, register, 8 keys`.
@@ -60,6 +60,22 @@ pub fn frozen(at: Micros, nodes: &[NodeId], style: &Style) -> String {
         nodes => format!("the data of {} is kept as it is", words::nodes(nodes)),
     };
     styled(format!("{}  stopping early, {data}", clock(at)), style)
+}
+
+/// Returns what the final audit does in a phase; `None` for the other phases.
+pub fn audit_step(phase: Phase) -> Option<&'static str> {
+    match phase {
+        Phase::Quiesce => Some("comparing replicas"),
+        Phase::FinalReads => Some("reading all keys"),
+        Phase::Rewrite => Some("rewriting keys"),
+        Phase::Restart => Some("restarting all nodes"),
+        _ => None,
+    }
+}
+
+/// The audit takes a step: `[  8.1 s]  audit  restarting all nodes`.
+pub fn audit(at: Micros, step: &str, style: &Style) -> String {
+    styled(format!("{}  audit  {step}", clock(at)), style)
 }
 
 /// A run ends: `PASS        [  8.1 s]  leader-killed  4 106 operations ok  3 of 3 faults  nothing`.

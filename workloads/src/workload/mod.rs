@@ -15,6 +15,7 @@ mod lock;
 mod log;
 mod queue;
 mod register;
+pub mod rewrite;
 mod sessions;
 mod set;
 mod set_by_key;

@@ -11,7 +11,7 @@ use serde_with::skip_serializing_none;
 use super::set_by_key::ByKeyGenerator;
 use super::{Generator, Workload};
 use crate::history::level::Level;
-use crate::operation::{Capability, ClientId, Consistency, Key, Op, OpKind, Value};
+use crate::operation::{Capability, ClientId, Consistency, Key, Op, OpKind, Outcome, Value};
 use crate::seed::Seed;
 use consistency_checker::counted;
 
@@ -38,8 +38,6 @@ pub struct SetSpec {
     /// no `list`, and with `disk-flip`, because a list does not show a damaged key.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub by_key: bool,
-    /// The most elements of each final list that the final audit also reads by their keys. Default: 5000.
-    pub key_reads: Option<u32>,
 }
 
 fn is_zero(percentage: &u8) -> bool {
@@ -64,8 +62,8 @@ impl SetSpec {
 
     /// Returns the prefix of the set to which an element belongs. Elements are numbered from 1.
     fn prefix(&self, element: u32) -> Key {
-        match element.saturating_sub(1) / self.size() {
-            0 => Key::new("s/"),
+        match element.saturating_sub(1) / SET_SIZE {
+            set if set == 0 || self.elements.is_some() => Key::new("s/"),
             set => Key::new(format!("s{set}/")),
         }
     }
@@ -82,7 +80,7 @@ impl SetSpec {
 
 impl Default for SetSpec {
     fn default() -> Self {
-        SetSpec { lists: 20, elements: None, removes: 0, by_key: false, key_reads: None }
+        SetSpec { lists: 20, elements: None, removes: 0, by_key: false }
     }
 }
 
@@ -142,6 +140,7 @@ impl Workload for SetSpec {
             spec: self.clone(),
             lists_left: self.lists,
             next_element: 1,
+            failed: 0,
             list_at: FIRST_LIST,
             ratio,
         })
@@ -184,6 +183,8 @@ struct SetGenerator {
     spec: SetSpec,
     lists_left: u32,
     next_element: u32,
+    /// The number of adds that certainly had no effect. They do not fill the set.
+    failed: u32,
     /// The number of adds at which the next list is due.
     list_at: f64,
     /// The factor by which `list_at` grows with each list.
@@ -191,9 +192,13 @@ struct SetGenerator {
 }
 
 impl Generator for SetGenerator {
+    fn completed(&mut self, _client: ClientId, op: &Op, outcome: &Outcome) {
+        self.failed += u32::from(!op.is_read() && matches!(outcome, Outcome::Fail(_)));
+    }
+
     fn next(&mut self, _client: ClientId) -> Option<Op> {
         let added = self.next_element - 1;
-        let full = Some(added) == self.spec.elements;
+        let full = Some(added - self.failed) == self.spec.elements;
         if self.lists_left > 0 && (full || f64::from(added) >= self.list_at) {
             self.lists_left -= 1;
             self.list_at = (self.list_at * self.ratio).max(f64::from(added) + BETWEEN_LISTS);

@@ -229,7 +229,12 @@ when:
       seen: null
       consistency: { session: null }
       http: { watch: null, send: null, poll: null }
+  fsync:
+    always: { survives: power-cut }
+    "*": &unsynced { survives: kill }
   profile:
+    redis-sentinel: *unsynced
+    kafka-isr: *unsynced
     sharded: *shards
     redis-cluster: *shards
     leased-ranges: *shards

@@ -36,6 +36,7 @@ set:
     values: ["true", "false"]
     about: whether the replicas must become equal; only a repair guarantees that
   options: { about: "more options for Java, such as `-Dcassandra.settings.write_request_timeout=5s`" }
+survives: kill
 run: sh {folder}/start.sh [{options}...]
 links: namespaces
 start-timeout: 180s
@@ -62,6 +63,8 @@ conformance:
   - { set: { reads: quorum, writes: quorum, timestamps: client, read-repair: none }, loads: [deletes] }
   - { set: { reads: all, writes: all, lwt: "true" }, loads: [compare-and-set], duration: 10s }
 when:
+  sync:
+    batch: { survives: power-cut }
   converges:
     "false": { can: [delete] }
   lwt:

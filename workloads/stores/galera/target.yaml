@@ -19,6 +19,7 @@ set:
     values: [plain, for-update]
     about: "whether transactions read with `FOR UPDATE`"
   options: { about: "more options for the servers, such as `--innodb-snapshot-isolation=ON`" }
+survives: power-cut
 run: sh {folder}/start.sh [{options}...]
 first: --wsrep-new-cluster
 one-by-one: true

@@ -23,6 +23,8 @@ set:
   partitions: { default: "4", about: "the number of partitions, at least the `logs` of the workload" }
   session-timeout-ms: { default: "3000", about: "broker.session.timeout.ms; Kafka's default is 9000" }
   replica-lag-ms: { default: "5000", about: "replica.lag.time.max.ms; Kafka's default is 30000" }
+# Brokers rely on replication, and by default never sync their logs.
+survives: kill
 run: sh {folder}/start.sh {folder}/{kind}.properties
 before: ["sh {folder}/format.sh"]
 start-timeout: 120s

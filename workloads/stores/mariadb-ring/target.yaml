@@ -16,6 +16,8 @@ set:
     about: "auto_increment_increment; with the number of servers, each generates different keys, because its offset is its ID"
   options: { about: "more options for the servers, such as `--sync-binlog=1`" }
 leaders: many
+# By default, the binary log and the replication positions are not synced.
+survives: kill
 run: sh {folder}/server.sh start [{options}...]
 # InnoDB aborts if it cannot write or sync its log.
 exits-by-design: { disk-error: [SIGABRT] }

@@ -13,6 +13,7 @@ set:
     values: [plain, for-update]
     about: "whether transactions read with `FOR UPDATE`"
   options: { about: "more options for the servers, such as `--sync-binlog=0`" }
+survives: power-cut
 run: sh {folder}/operator.sh start [{options}...]
 check: sh {folder}/check.sh [{options}...]
 one-by-one: true

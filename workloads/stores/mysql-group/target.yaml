@@ -20,6 +20,8 @@ set:
   binlog-format: null
   writes: null
   position: null
+# A group whose members were all down waits until an operator bootstraps it again.
+survives: nothing
 run: sh {folder}/member.sh start [{options}...]
 first: --group-replication-bootstrap-group=ON
 check: null

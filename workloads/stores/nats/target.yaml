@@ -7,12 +7,13 @@ set:
   program: { default: nats-server, about: "the server, such as `/opt/bin/nats-server`" }
   sync: { values: [always], about: "`always` syncs every write (sync_interval, since 2.10); the default is every 2 minutes" }
   reads: { default: any, values: [any, leader], about: "who answers reads; the client libraries make buckets with `any`" }
+survives: kill
 run: >-
   {program} --name {node} --addr {client.host} --port {client.port} --jetstream --store_dir {data}
   --config {folder}/nats.conf
 include: [nats.conf]
 files: { sync.conf: "jetstream: { }" }
-when: { sync: { always: { files: { sync.conf: "jetstream: { sync_interval: always }" } } } }
+when: { sync: { always: { survives: power-cut, files: { sync.conf: "jetstream: { sync_interval: always }" } } } }
 version: "{program} --version"
 on-disk: { log: "*/_js_/*.blk", data: "*/streams/*.blk", snapshot: "*/snapshots/*", metadata: "*/meta.inf" }
 package: nats

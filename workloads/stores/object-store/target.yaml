@@ -13,6 +13,7 @@ services:
       exec weed -logtostderr filer -ip {client.host} -port {client.port} -master {client.host}:29333
       -defaultStoreDir . -localSocket filer.sock -saveToFilerLimit 1024'
     ready: { GET: / }
+survives: kill
 run: python3 {folder}/node.py {client} {objects.dial}
 status: { GET: /ready }
 http:

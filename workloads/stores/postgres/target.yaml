@@ -30,6 +30,7 @@ set:
     values: [stay]
     about: "with `stay`, no client moves to the primary, so standbys get their share of the transactions that only read"
   options: { about: "more options for the servers, such as `-c fsync=off`" }
+survives: power-cut
 run: sh {folder}/operator.sh start [{options}...]
 when:
   clients: { stay: { routing: stay } }

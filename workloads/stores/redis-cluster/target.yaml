@@ -10,6 +10,8 @@ set:
   options: { about: "more options for the servers, such as `--cluster-require-full-coverage no`" }
   appendonly: { default: "no", values: ["yes", "no"], about: "whether a server keeps a log" }
   sync: { default: everysec, values: [always, everysec, "no"], about: "when the log is synced (appendfsync)" }
+survives: nothing
+when: { appendonly: { "yes": { survives: kill } } }
 run: "{program}-server {folder}/redis.conf [{options}...]"
 links: namespaces
 before: ["mkdir -p {data}"]

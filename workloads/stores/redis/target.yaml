@@ -12,6 +12,8 @@ set:
   rewrite-size: { about: "the size from which the log is rewritten (auto-aof-rewrite-min-size)" }
   min-replicas: { default: "0", counts: others, about: "how many replicas a master needs to accept writes (min-replicas-to-write)" }
   backup-of: { default: master, values: [master, replica], about: "whether the first master is backed up or n2, a replica" }
+survives: nothing
+when: { appendonly: { "yes": { survives: kill } } }
 run: "{program}-server {folder}/redis.conf [{options}...] [--auto-aof-rewrite-min-size {rewrite-size}]"
 sidecars: { sentinel: "sh {folder}/sentinel.sh" }
 before: ["sh {folder}/prepare.sh"]

@@ -3,18 +3,21 @@
 //! All rounds are final reads in the history, and the checkers take the last answer of each node. Under
 //! eventual consistency each round is also an event, from which the judge measures convergence.
 
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 use futures_util::future::join_all;
 use splitbrain_reports::measure::{Window, convergence};
 use splitbrain_reports::record::{Bound, Event, Metric, ReplicaComparison, Settling};
 use splitbrain_workloads::history::Micros;
-use splitbrain_workloads::operation::{Consistency, Op, Outcome};
+use splitbrain_workloads::operation::{Consistency, Key, Op, Outcome};
 
+use super::connections::shares;
 use super::replicas::{Answers, Replicas};
+use super::{CLIENTS, Stage};
 use crate::run::ActiveRun;
 use crate::run::load::clients::Worker;
-use crate::store::Target;
+use crate::store::description::Description;
 use crate::suite::plan::PlannedRun;
 use crate::testbed::clock::{Clock, micros};
 
@@ -30,13 +33,15 @@ const TIMEOUTS_MAX: u32 = 3;
 /// Returns the time that the healed nodes have to converge; `None` if log positions show when they are
 /// done. It is at least twice the limit of the gate, so that late nodes break the gate instead of being
 /// reported as divergent.
-pub(in crate::run) fn convergence_timeout(plan: &PlannedRun, target: &Target) -> Option<Micros> {
+pub(in crate::run) fn convergence_timeout(
+    plan: &PlannedRun,
+    description: &Description,
+) -> Option<Micros> {
     let twice_the_gate = plan.gates.iter().find_map(|gate| match (gate.metric, gate.bound) {
         (Metric::Convergence, Bound::Time(limit)) => Some(Micros(limit.0 * 2)),
         _ => None,
     });
 
-    let description = target.description();
     let is_eventual = plan.consistency.is_some_and(|level| level.conflicts().is_some());
     let is_measured =
         !description.general.leaders.is_one() || is_eventual || twice_the_gate.is_some();
@@ -48,14 +53,12 @@ pub(in crate::run) fn convergence_timeout(plan: &PlannedRun, target: &Target) ->
 
 /// A comparison in progress.
 pub(super) struct Comparison {
-    /// One for each node, in their order. Empty if the target or the workload has no local reads.
+    /// [`CLIENTS`] for each node, in their order. Empty if the target or the workload has no local reads.
     clients: Vec<Worker>,
     replicas: Replicas,
     rounds: Vec<ReplicaComparison>,
     /// Whether convergence is measured, so that an agreement counts only if it lasts.
     is_converging: bool,
-    /// Whether the rounds of a convergence are recorded for the judge.
-    has_events: bool,
     /// The time for which replicas may differ.
     timeout: Duration,
     /// The time for which a node may fail to answer.
@@ -67,11 +70,6 @@ pub(super) struct Comparison {
 }
 
 impl Comparison {
-    /// Keeps the rounds out of the measured convergence, which is that after the heal.
-    pub(super) fn without_events(self) -> Comparison {
-        Comparison { has_events: false, ..self }
-    }
-
     pub(super) fn elapsed(&self) -> Duration {
         Duration::from_micros(self.clock.now().0 - self.began.0)
     }
@@ -109,27 +107,26 @@ impl ActiveRun<'_> {
     /// measure convergence: the time from `healed` until the replicas agree.
     pub(super) async fn begin_comparison(
         &self,
+        stage: Stage,
+        keys: &BTreeSet<Key>,
         healed: Micros,
         settling: &Settling,
     ) -> anyhow::Result<Comparison> {
-        // In a sharded store, the owner of a key says which nodes have a replica of it.
-        self.refresh_owners(&self.reads_of_all_data(Consistency::Linearizable)).await;
-
         let mut nodes = self.running_nodes().await;
-        let time_to_converge = convergence_timeout(self.plan, &self.target);
-        let measures_convergence = time_to_converge.is_some();
+        let measures_convergence =
+            convergence_timeout(self.plan, self.target.description()).is_some();
         if !measures_convergence && let Settling::Never { behind, .. } = settling {
             // Nodes that never caught up already fail the gate `settled`. Leave them out, so that the data
             // they lack is not also reported as a divergence.
             nodes.retain(|node| !behind.contains(node));
         }
-        let timeout = self.comparison_timeout(time_to_converge, settling);
+        let timeout = self.comparison_timeout(stage, settling);
 
         // Without local reads there are no clients, and nothing is compared.
-        let reads = self.reads_of_all_data(Consistency::Local);
+        let reads = self.plan.workload.final_reads(keys, Consistency::Local);
         let mut clients = Vec::new();
         if self.target.reads_locally() && !reads.is_empty() {
-            for node in &nodes {
+            for node in nodes.iter().flat_map(|node| [node; CLIENTS]) {
                 clients.push(self.clients.auditor(*node).await?);
             }
         }
@@ -139,8 +136,7 @@ impl ActiveRun<'_> {
             replicas: Replicas::new(&nodes, reads),
             rounds: Vec::new(),
             // To measure convergence, an agreement must last, and the rounds are emitted for the judge.
-            is_converging: measures_convergence,
-            has_events: measures_convergence,
+            is_converging: measures_convergence && stage == Stage::Healed,
             // Replicas may differ for `timeout`, and a node may fail to answer for `silence_timeout`.
             timeout,
             silence_timeout: timeout.max(self.settle_timeout()),
@@ -150,20 +146,18 @@ impl ActiveRun<'_> {
         })
     }
 
-    /// Returns the time for which replicas may differ. `convergence` is the [`convergence_timeout`].
-    fn comparison_timeout(&self, convergence: Option<Micros>, settling: &Settling) -> Duration {
-        let have_caught_up = match settling {
-            Settling::After(_) => true,
-            Settling::NoPositions => false,
-            Settling::Never { .. } => self.cluster.status().borrow().has_positions(),
-        };
+    /// Returns the time for which replicas may differ.
+    fn comparison_timeout(&self, stage: Stage, settling: &Settling) -> Duration {
+        // Right after a restart, even the leader may not know what is committed.
+        let have_caught_up = stage != Stage::Restarted
+            && *settling != Settling::NoPositions
+            && self.cluster.status().borrow().has_positions();
 
-        match convergence {
-            Some(timeout) => Duration::from_micros(timeout.0),
-            // A store may count an entry as applied shortly before a read can see it.
-            None if have_caught_up => self.settle_timeout() / 4,
-            None => self.settle_timeout(),
+        // A store may count an entry as applied shortly before a read can see it.
+        if have_caught_up && convergence_timeout(self.plan, self.target.description()).is_none() {
+            return self.settle_timeout() / 4;
         }
+        self.catch_up_timeout()
     }
 
     /// Returns whether the time for which replicas may differ is over.
@@ -191,16 +185,24 @@ impl ActiveRun<'_> {
         }
 
         let from = self.clock.now();
-        let reading =
-            clients.iter_mut().map(|client| self.read_locally(client, &replicas.reads, &asked));
+        let reading = clients
+            .chunks_mut(CLIENTS)
+            .map(|of_node| self.read_node(of_node, &replicas.reads, &asked));
         let answers = join_all(reading).await;
         let round = replicas.update(answers, asked.len(), Window { from, to: self.clock.now() });
 
-        let has_all_nodes = clients.len() == self.target.client_nodes().len();
-        if comparison.has_events && has_all_nodes {
+        let has_all_nodes = clients.len() == CLIENTS * self.target.client_nodes().len();
+        if comparison.is_converging && has_all_nodes {
             self.events.emit_own(Event::Compared(round.clone()));
         }
         comparison.rounds.push(round);
+    }
+
+    /// Divides the reads among the clients of one node.
+    async fn read_node(&self, clients: &mut [Worker], reads: &[Op], asked: &[usize]) -> Answers {
+        let work = clients.iter_mut().zip(shares(asked));
+        let answers = join_all(work.map(|(client, share)| self.read_locally(client, reads, share)));
+        answers.await.into_iter().flatten().collect()
     }
 
     /// Sends the `reads` with the indices `asked` to the node of `client`, and returns its answers by

@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use splitbrain_workloads::operation::{NodeId, Op};
 use tokio::sync::watch;
 
+use super::CLIENTS;
 use crate::run::ActiveRun;
 use crate::run::load::clients::Worker;
 use crate::testbed::status::ClusterStatus;
@@ -17,22 +18,19 @@ pub(super) struct Connections {
 }
 
 impl ActiveRun<'_> {
-    /// Creates `count` clients, each with its own proxies to `nodes`.
-    pub(super) async fn connect(
-        &self,
-        count: usize,
-        nodes: &[NodeId],
-    ) -> anyhow::Result<Vec<Connections>> {
-        let mut clients = Vec::new();
-        for _ in 0..count {
-            let mut workers = BTreeMap::new();
-            for node in nodes {
-                workers.insert(*node, self.clients.auditor(*node).await?);
-            }
-            clients.push(Connections { workers, status: self.cluster.status(), last_used: None });
+    /// Creates a client with its own proxies to `nodes`.
+    pub(super) async fn connect(&self, nodes: &[NodeId]) -> anyhow::Result<Connections> {
+        let mut workers = BTreeMap::new();
+        for node in nodes {
+            workers.insert(*node, self.clients.auditor(*node).await?);
         }
-        Ok(clients)
+        Ok(Connections { workers, status: self.cluster.status(), last_used: None })
     }
+}
+
+/// Divides requests among the clients of the audit.
+pub(super) fn shares<T>(requests: &[T]) -> impl Iterator<Item = &[T]> {
+    requests.chunks(requests.len().div_ceil(CLIENTS).max(1))
 }
 
 impl Connections {

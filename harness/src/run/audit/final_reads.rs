@@ -1,67 +1,68 @@
-//! The final reads, which show whether the acknowledged writes are durable.
+//! The final reads, which show whether the acknowledged writes are still there.
 //!
-//! With one leader, each read is sent until some node has answered it; [`super::followers`] asks the
-//! others. Otherwise each node answers in its own way, so every node gets every read. The judge finds
-//! unanswered reads in the history.
+//! With one leader, each read is sent until some node has responded; [`super::followers`] asks the
+//! others. Otherwise each node responds in its own way, so every node gets every read.
 
-use async_trait::async_trait;
+use std::collections::VecDeque;
+
 use futures_util::future::try_join_all;
 use splitbrain_workloads::operation::{NodeId, Op};
+use tokio::time::{Instant, sleep};
 
+use super::RETRY_PAUSE;
 use super::compare::is_answer;
-use super::connections::Connections;
-use super::retry::{self, Attempt};
+use super::connections::{Connections, shares};
 use crate::run::ActiveRun;
 
-/// The number of clients that share the reads.
-const CLIENTS: usize = 4;
-
 impl ActiveRun<'_> {
-    /// Sends these reads, each until it is answered or time is up.
+    /// Sends these reads, each until it succeeds or time is up.
     pub(super) async fn send_final_reads(&self, reads: &[Op]) -> anyhow::Result<()> {
         let nodes = self.running_nodes().await;
         let (watches, reads): (Vec<Op>, Vec<Op>) =
             reads.iter().cloned().partition(|read| matches!(read, Op::Watch { .. }));
 
-        if self.target.description().general.leaders.is_one() {
+        if self.has_one_leader() && !nodes.is_empty() {
             self.read_at_any(&nodes, &reads).await?;
         } else {
-            self.read_at_each(&nodes, &reads).await?;
+            try_join_all(nodes.chunks(1).map(|node| self.read_at_any(node, &reads))).await?;
         }
 
         // Each node serves watches from its own events. They come last, to show all that the reads saw.
-        self.read_at_each(&nodes, &watches).await
+        try_join_all(nodes.chunks(1).map(|node| self.read_at_any(node, &watches))).await?;
+        Ok(())
     }
 
-    /// Sends each read to every one of `nodes`.
-    async fn read_at_each(&self, nodes: &[NodeId], reads: &[Op]) -> anyhow::Result<()> {
-        try_join_all(nodes.chunks(1).map(|node| self.read_at_any(node, reads))).await.map(drop)
+    async fn read_at_any(&self, nodes: &[NodeId], reads: &[Op]) -> anyhow::Result<()> {
+        try_join_all(shares(reads).map(|share| self.read_share(nodes, share))).await.map(drop)
     }
 
-    /// Sends each read until one of `nodes` has answered it, or time is up.
-    pub(super) async fn read_at_any(&self, nodes: &[NodeId], reads: &[Op]) -> anyhow::Result<()> {
-        if nodes.is_empty() || reads.is_empty() {
-            return Ok(());
-        }
-
-        let mut clients = self.connect(CLIENTS.min(reads.len()), nodes).await?;
+    /// Sends the reads from one client, which gives up when none has succeeded for `timeouts.settle`.
+    async fn read_share(&self, nodes: &[NodeId], reads: &[Op]) -> anyhow::Result<()> {
+        let mut client = self.connect(nodes).await?;
+        let mut pending: VecDeque<&Op> = reads.iter().collect();
         let began = self.clock.now();
-        let timeout = || self.extended(self.settle_timeout(), began);
-        retry::until_done(&mut clients, reads.to_vec(), timeout).await;
+        let mut last_success = Instant::now();
+
+        while let Some(read) = pending.pop_front() {
+            if try_read(&mut client, read).await {
+                last_success = Instant::now();
+            } else if last_success.elapsed() < self.extended(self.settle_timeout(), began) {
+                pending.push_back(read);
+                sleep(RETRY_PAUSE).await;
+            } else {
+                break;
+            }
+        }
         Ok(())
     }
 }
 
-#[async_trait]
-impl Attempt<Op> for Connections {
-    type Failure = ();
-
-    async fn attempt(&mut self, read: &Op) -> Result<(), ()> {
-        for node in self.nodes_for(read) {
-            if is_answer(&self.at(node).final_read(read).await) {
-                return Ok(());
-            }
+/// Sends a read to one node after the other, and returns whether one of them has served it.
+async fn try_read(client: &mut Connections, read: &Op) -> bool {
+    for node in client.nodes_for(read) {
+        if is_answer(&client.at(node).final_read(read).await) {
+            return true;
         }
-        Err(())
     }
+    false
 }

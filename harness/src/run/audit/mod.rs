@@ -1,120 +1,178 @@
 //! The final audit, which examines the healed cluster in the same way for every workload and model.
 //!
-//! | question | collected by | judged by |
-//! |---|---|---|
-//! | Are the replicas equal? | [`compare`]: local reads at every node | the checker `agreement` |
-//! | Are the writes durable? | [`final_reads`]: reads of every written key | the checker `lost-write` |
-//! | Does the cluster serve? | [`serving`]: probes of each kind of operation, node and key | the gate `serving` |
+//! 1. Read the final state: [`settle`], [`compare`] the replicas, and send the [`final_reads`].
+//! 2. [`rewrite`] some keys, and read them again.
+//! 3. [`restart`] all nodes, and read everything again.
 //!
-//! The order matters: an ordinary read can repair a replica, and a write can repair a key. The audit
-//! decides only when to stop waiting, and whether to [`resume`] the load after the first comparison.
+//! The order matters: a read can repair a replica, a write can repair a key, and a restart can repair a
+//! node. For the same reason the audit ends as soon as a violation is proven. It decides nothing else: its
+//! operations go into the history, and the checkers judge them with the load.
 
-mod answers;
 mod compare;
 mod connections;
-mod effect;
-mod elements;
-mod expectation;
 mod final_reads;
 mod followers;
-mod probe;
-mod read_back;
 mod replicas;
-mod requirements;
-mod resume;
-mod retry;
+mod restart;
+mod rewrite;
 mod sample;
-mod serving;
 mod settle;
 
+use std::collections::BTreeSet;
 use std::time::Duration;
 
-use splitbrain_reports::record::{Event, Phase, Settling};
+use futures_util::future::try_join_all;
+use splitbrain_reports::record::{Event, Phase, Restart, Settling};
 use splitbrain_workloads::history::{History, Micros};
-use splitbrain_workloads::judge::final_state_fails;
-use splitbrain_workloads::operation::{Consistency, NodeId, Op};
+use splitbrain_workloads::judge::{Options, final_state_fails, judge};
+use splitbrain_workloads::operation::{Consistency, Key, NodeId};
+use splitbrain_workloads::verdict::{AnomalyKind, Judgement};
 use splitbrain_workloads::workload::WorkloadSpec;
 use tokio::task::spawn_blocking;
+use tokio::time::{Instant, sleep};
 
 pub(super) use self::compare::convergence_timeout;
-pub(super) use self::elements::ReadableLevels;
+pub(super) use self::restart::planned_restart;
 use super::ActiveRun;
 use super::evaluate::read_history;
+use crate::suite::stop::is_provable_early;
 use crate::testbed::status::ClusterStatus;
 
-/// The shortest pause before the final state is read again.
-const REREAD_PAUSE: Duration = Duration::from_millis(250);
+/// The pause before a request is sent again. A store may refuse at once during a whole election.
+const RETRY_PAUSE: Duration = Duration::from_millis(100);
+
+/// The number of clients that share a list of requests.
+const CLIENTS: usize = 4;
 
 /// A starved machine extends a timeout by at most this many times its length.
 const EXTENSIONS_MAX: u32 = 4;
 
+/// The occasions on which the audit reads the final state.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Stage {
+    Healed,
+    Rewritten,
+    Restarted,
+}
+
 impl ActiveRun<'_> {
-    /// Audits the healed cluster. `before` is its status before the load.
-    pub(super) async fn audit(&self, before: &ClusterStatus) -> anyhow::Result<()> {
-        let healed = self.clock.now();
-        self.events.emit_own(Event::Phase(Phase::Quiesce));
-
-        // Without a leader there are no positions to wait for, and waiting would count as convergence.
-        let settling;
-        if self.target.description().general.leaders.is_one() {
-            settling = self.settle(before).await;
-            self.read_final_state(healed, &settling).await?;
-        } else {
-            self.read_final_state(healed, &Settling::NoPositions).await?;
-            settling = self.settle(before).await;
+    /// Audits all workloads, until that is done or its deadline has passed. `before` is the cluster's
+    /// status before the load, which lasted for `load`.
+    pub(super) async fn audit(&self, before: &ClusterStatus, load: Duration) -> anyhow::Result<()> {
+        tokio::select! {
+            result = self.run_stages(before) => result?,
+            () = self.await_deadline(load) => self.events.emit(Event::AuditTimedOut),
         }
-
-        let serving = self.probe_serving(&settling).await?;
-        self.events.emit_own(Event::Serving(serving));
-        self.clients.close_connections().await
+        self.close_connections().await
     }
 
-    /// Compares the replicas, and reads all data. The answers go into the history, for the checkers.
-    /// `settling` says whether the nodes have caught up with the log since the faults were `healed`.
-    ///
-    /// Replicas can agree while an acknowledged write still waits in a queue or a hint. If the store may
-    /// answer with old data, both steps are therefore repeated until nothing is missing or time is up.
-    async fn read_final_state(&self, healed: Micros, settling: &Settling) -> anyhow::Result<()> {
-        let mut comparison = self.begin_comparison(healed, settling).await?;
-        self.compare(&mut comparison).await;
+    /// Waits until the audit has had its time. A slow store has written less, so the time for reading its
+    /// data is in proportion to the load.
+    async fn await_deadline(&self, load: Duration) {
+        let limit =
+            4 * (load + self.catch_up_timeout()) + self.target.description().timeouts().start;
+        let from = self.clock.now();
+        let began = Instant::now();
+        while let Some(rest) = self.extended(limit, from).checked_sub(began.elapsed()) {
+            sleep(rest).await;
+        }
+    }
 
-        // If the load ended before the cluster had recovered, run more of it and compare again.
-        if self.needs_more_load(settling).await? {
-            self.resume_load().await?;
-            // It is not known which nodes have caught up with the new writes.
-            let unknown = Settling::NoPositions;
-            // The judge measures from events how long the replicas took to agree after the heal, so a
-            // second comparison must emit none.
-            comparison = self.begin_comparison(self.clock.now(), &unknown).await?.without_events();
-            self.compare(&mut comparison).await;
+    /// Takes all workloads through each stage together, because the restart affects them all.
+    async fn run_stages(&self, before: &ClusterStatus) -> anyhow::Result<()> {
+        self.events.emit(Event::Phase(Phase::Quiesce));
+        self.run_stage(Stage::Healed, before).await?;
+        let mut known: Vec<AnomalyKind> = self.plan.known.iter().map(|bug| bug.anomaly).collect();
+        if self.has_failed(&known).await? {
+            return Ok(());
         }
 
-        self.events.emit_own(Event::Phase(Phase::FinalReads));
-        let reads = self.reads_of_all_data(Consistency::Linearizable);
-        // A follower can hold the right data and still answer wrongly, so followers get the reads too.
-        if !matches!(settling, Settling::Never { .. }) {
-            self.read_at_followers(&reads).await?;
+        if self.may_write() {
+            self.events.emit(Event::Phase(Phase::Rewrite));
+            self.run_stage(Stage::Rewritten, before).await?;
+        }
+
+        // A known bug must still show at the end, and the restart could repair the final state.
+        known.retain(|kind| is_provable_early(*kind));
+        let restart = planned_restart(self.plan, self.target.description());
+        if restart == Restart::Nothing || self.has_failed(&known).await? {
+            return Ok(());
+        }
+        if self.restart_all(restart).await? {
+            self.run_stage(Stage::Restarted, before).await?;
+        }
+        Ok(())
+    }
+
+    async fn run_stage(&self, stage: Stage, before: &ClusterStatus) -> anyhow::Result<()> {
+        try_join_all(self.workloads().map(|workload| workload.examine(stage, before))).await?;
+        Ok(())
+    }
+
+    /// Runs one stage for this workload.
+    async fn examine(&self, stage: Stage, before: &ClusterStatus) -> anyhow::Result<()> {
+        let keys = match stage {
+            Stage::Healed | Stage::Restarted => self.clients.recorder.written_keys(),
+            Stage::Rewritten => self.rewrite_keys().await?,
+        };
+        if stage == Stage::Rewritten && keys.is_empty() {
+            return Ok(());
+        }
+
+        // Without a leader there are no positions to wait for, and waiting would count as convergence.
+        let began = self.clock.now();
+        if stage == Stage::Healed && !self.has_one_leader() {
+            self.read_final_state(stage, &keys, began, &Settling::NoPositions).await?;
+            self.settle(stage, before).await;
+            return Ok(());
+        }
+
+        let settling = self.while_nudging(self.settle(stage, before)).await;
+        if stage == Stage::Restarted && matches!(settling, Settling::Never { .. }) {
+            return Ok(());
+        }
+        self.read_final_state(stage, &keys, began, &settling).await
+    }
+
+    /// Compares the replicas of `keys`, and reads them.
+    ///
+    /// Replicas can agree while an acknowledged write still waits in a queue or a hint. If the store may
+    /// return old data, both steps are therefore repeated until nothing is missing or time is up.
+    async fn read_final_state(
+        &self,
+        stage: Stage,
+        keys: &BTreeSet<Key>,
+        began: Micros,
+        settling: &Settling,
+    ) -> anyhow::Result<()> {
+        let reads = self.plan.workload.final_reads(keys, Consistency::Linearizable);
+        // In a sharded store, the owner of a key says which nodes have a replica of it.
+        self.refresh_owners(&reads).await;
+
+        let mut comparison = self.begin_comparison(stage, keys, began, settling).await?;
+        self.while_nudging(self.compare(&mut comparison)).await;
+
+        if stage == Stage::Healed {
+            self.events.emit_own(Event::Phase(Phase::FinalReads));
+            if !matches!(settling, Settling::Never { .. }) {
+                self.read_at_followers(&reads).await?;
+            }
         }
 
         loop {
             // This is decided before the reads, so that the last ones begin after the time is up.
             let may_repeat = !self.is_late(&comparison) && self.may_read_old_data();
             self.send_final_reads(&reads).await?;
-            let must_repeat = may_repeat && self.final_state_fails().await?;
-            if !must_repeat {
+            if !may_repeat || !self.with_history(final_state_fails).await? {
                 return Ok(());
             }
 
-            tokio::time::sleep(REREAD_PAUSE.max(comparison.elapsed() / 4)).await;
+            sleep(RETRY_PAUSE.max(comparison.elapsed() / 4)).await;
             self.compare(&mut comparison).await;
         }
     }
 
-    fn reads_of_all_data(&self, consistency: Consistency) -> Vec<Op> {
-        self.plan.workload.final_reads(&self.clients.recorder.written_keys(), consistency)
-    }
-
-    /// Returns whether the promise under test allows a read to miss an acknowledged write.
+    /// Returns whether the guarantee under test allows a read to miss an acknowledged write.
     fn may_read_old_data(&self) -> bool {
         use WorkloadSpec::{Bank, BoundedReads, Sessions, Siblings, UniqueIds, Watch};
 
@@ -125,20 +183,40 @@ impl ActiveRun<'_> {
             )
     }
 
-    /// Returns whether the final reads so far already show a violation.
-    async fn final_state_fails(&self) -> anyhow::Result<bool> {
-        let history = self.history_so_far().await?;
-        Ok(spawn_blocking(move || final_state_fails(history)).await?)
+    /// Returns whether the cluster has not settled, or a history has an anomaly that is not `tolerated`.
+    async fn has_failed(&self, tolerated: &[AnomalyKind]) -> anyhow::Result<bool> {
+        for workload in self.workloads() {
+            if workload.events.any(|event| matches!(event, Event::Settling(Settling::Never { .. })))
+            {
+                return Ok(true);
+            }
+
+            let judgements = workload.judge_so_far().await?;
+            let mut found = judgements.iter().flat_map(|judgement| judgement.found.keys());
+            if found.any(|kind| !tolerated.contains(kind)) {
+                return Ok(true);
+            }
+        }
+        Ok(false)
     }
 
-    async fn history_so_far(&self) -> anyhow::Result<History> {
+    async fn judge_so_far(&self) -> anyhow::Result<Vec<Judgement>> {
+        let assess = |history| judge(&History { complete: true, ..history }, Options::default());
+        Ok(self.with_history(assess).await?.judgements)
+    }
+
+    /// Applies a function to the history so far, on a thread that may block.
+    pub(super) async fn with_history<T: Send + 'static>(
+        &self,
+        function: impl FnOnce(History) -> T + Send + 'static,
+    ) -> anyhow::Result<T> {
         let recorder = self.clients.recorder.clone();
         let path = self.directory.history();
-        let read = move || {
+        let apply = move || {
             recorder.flush()?;
-            read_history(&path)
+            read_history(&path).map(function)
         };
-        spawn_blocking(read).await?
+        spawn_blocking(apply).await?
     }
 
     /// Returns the members that serve clients and whose processes have not exited.
@@ -152,17 +230,21 @@ impl ActiveRun<'_> {
 
     /// Returns the timeout of a wait that began at `from`, plus the time in which the store could not
     /// work because it had no processor.
-    fn extended(&self, timeout: Duration, from: Micros) -> Duration {
+    pub(super) fn extended(&self, timeout: Duration, from: Micros) -> Duration {
         let starved = Duration::from_micros(self.events.starved_since(from).0);
         timeout + starved.min(timeout * EXTENSIONS_MAX)
     }
 
     /// Returns whether the healed store must accept writes without the help of an operator.
-    fn may_write(&self) -> bool {
+    pub(super) fn may_write(&self) -> bool {
         self.target.description().admin.final_write != Some(false)
     }
 
-    fn settle_timeout(&self) -> Duration {
+    pub(super) fn has_one_leader(&self) -> bool {
+        self.target.description().general.leaders.is_one()
+    }
+
+    pub(super) fn settle_timeout(&self) -> Duration {
         self.target.description().timeouts().settle
     }
 }

@@ -25,7 +25,7 @@ impl ActiveRun<'_> {
     /// Compares some keys again and again. A run at the maximum rate is a benchmark, and is not disturbed.
     pub(in crate::run) async fn sample_replicas(&self) -> Infallible {
         let is_benchmark = self.plan.rate.per_second().is_none();
-        let converges = convergence_timeout(self.plan, &self.target).is_some();
+        let converges = convergence_timeout(self.plan, self.target.description()).is_some();
         if is_benchmark || !converges || !self.target.reads_locally() {
             return std::future::pending().await;
         }
@@ -33,7 +33,8 @@ impl ActiveRun<'_> {
         let nodes = self.target.client_nodes();
         let pause = PAUSE_MIN.max(self.plan.duration.duration() / SAMPLES_MAX);
         loop {
-            let all = self.reads_of_all_data(Consistency::Local);
+            let written = self.clients.recorder.written_keys();
+            let all = self.plan.workload.final_reads(&written, Consistency::Local);
             let step = all.len().div_ceil(READS).max(1);
             let reads: Vec<Op> = all.into_iter().step_by(step).collect();
 

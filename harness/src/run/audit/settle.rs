@@ -9,7 +9,7 @@ use splitbrain_workloads::history::Micros;
 use splitbrain_workloads::operation::NodeId;
 use tokio::time::timeout;
 
-use super::convergence_timeout;
+use super::{Stage, convergence_timeout};
 use crate::results::secret;
 use crate::run::ActiveRun;
 use crate::store::GroupId;
@@ -17,7 +17,7 @@ use crate::testbed::status::{ClusterStatus, CommitIndices};
 
 impl ActiveRun<'_> {
     /// Waits for the cluster, and records the result. `before` is its status before the load.
-    pub(super) async fn settle(&self, before: &ClusterStatus) -> Settling {
+    pub(super) async fn settle(&self, stage: Stage, before: &ClusterStatus) -> Settling {
         let exited = self.cluster.exited_nodes().await;
         let settling = if self.may_lose_nodes() {
             self.await_primary().await
@@ -27,8 +27,23 @@ impl ActiveRun<'_> {
             self.with_nodes_down(exited).await
         };
 
-        self.events.emit_own(Event::Settling(settling.clone()));
+        match (stage, &settling) {
+            (Stage::Restarted, Settling::Never { why, .. }) => {
+                self.events.emit_own(Event::RestartFailed(why.clone()));
+            }
+            (Stage::Healed, _) | (_, Settling::Never { .. }) => {
+                self.events.emit_own(Event::Settling(settling.clone()));
+            }
+            _ => {}
+        }
         settling
+    }
+
+    /// Returns the time that the nodes have to catch up or converge.
+    pub(super) fn catch_up_timeout(&self) -> Duration {
+        let convergence =
+            convergence_timeout(self.plan, self.target.description()).unwrap_or_default();
+        self.settle_timeout().max(Duration::from_micros(convergence.0))
     }
 
     /// Returns whether a node need not come back. The operator's own failover can remove one for good.
@@ -71,8 +86,7 @@ impl ActiveRun<'_> {
     /// ready, and every node has applied what was committed by then. Returns how long that took, or which
     /// nodes stayed behind. If the nodes report no log positions, the third step is left out.
     async fn await_settled(&self, before: &ClusterStatus) -> Settling {
-        let convergence = convergence_timeout(self.plan, &self.target).unwrap_or_default();
-        let limit = self.settle_timeout().max(Duration::from_micros(convergence.0));
+        let limit = self.catch_up_timeout();
         // The same moment on two clocks: that of the run's events, and that of the status polls.
         let healed = self.clock.now();
         let began = Instant::now();

@@ -192,11 +192,16 @@ impl Worker {
     /// Executes and records one of the final reads. A watch or a poll is continued until it returns
     /// nothing new, and the result is the last outcome.
     pub(crate) async fn final_read(&mut self, op: &Op) -> Outcome {
+        // Each step returns a message, so a stream with far more steps than writes has no end.
+        let mut steps_left = 2 * self.pool.recorder.writes_sent();
         let mut op = op.clone();
         loop {
             let outcome = self.call(&op, Origin::Final).await;
             let Outcome::Ok(reply) = &outcome else { return outcome };
-            let Some(next) = op.continuation(reply) else { return outcome };
+            let Some(next) = op.continuation(reply).filter(|_| steps_left > 0) else {
+                return outcome;
+            };
+            steps_left -= 1;
             op = next;
         }
     }

@@ -8,6 +8,7 @@
 //! | [`recorder`] | writes the history |
 //! | [`live_check`] | judges the history so far, and can end the load at a violation |
 //! | [`after_faults`] | ends the load when more of it would not change the result |
+//! | [`extension`] | continues the load after the heal until there is enough evidence |
 //!
 //! This file decides when each client starts its next operation.
 //!
@@ -19,6 +20,7 @@
 pub(crate) mod after_faults;
 pub(crate) mod clients;
 pub(crate) mod direct_client;
+mod extension;
 pub(crate) mod live_check;
 pub(crate) mod recorder;
 pub(crate) mod routing;
@@ -72,9 +74,9 @@ enum WorkerState {
 }
 
 impl Load {
-    /// Runs the clients until `duration` is over or `stop` becomes true, then waits for the open
-    /// operations to complete or time out. Returns the number of shed arrivals: requests that were due,
-    /// but found no free client in time.
+    /// Runs the clients until `stop` becomes true, then waits for the open operations
+    /// to complete or time out. Returns the number of shed arrivals: requests that were due
+    /// within the planned `duration`, but found no free client in time.
     ///
     /// # Errors
     ///
@@ -109,7 +111,7 @@ impl Load {
                     let arrivals = Arrivals { rate, random: self.arrivals, queue_timeout, end };
                     open_loop(&turns, &mut states, arrivals, &mut shed).await;
                 }
-                None => closed_loop(&turns, &mut states, end).await,
+                None => closed_loop(&turns, &mut states).await,
             }
         };
         tokio::select! {
@@ -196,7 +198,7 @@ struct Arrivals {
     random: Stream,
     /// The longest time that an arrival waits for a free client.
     queue_timeout: Duration,
-    /// The time from which nothing arrives.
+    /// The end of the planned duration. Later arrivals are not counted as shed.
     end: Instant,
 }
 
@@ -208,7 +210,7 @@ impl Arrivals {
     }
 }
 
-/// Lets requests arrive at random times until `arrivals.end`, however fast the store answers. Each waits in
+/// Lets requests arrive at random times, however fast the store answers. Each waits in
 /// a queue for a free client, or is dropped after `arrivals.queue_timeout` and counted in `shed`. Clients
 /// report in `states` when they are free, and get a request through their entry in `turns`.
 async fn open_loop(
@@ -221,12 +223,11 @@ async fn open_loop(
     let mut queue = ArrivalQueue::new(turns);
     let mut next_arrival = Instant::now() + arrivals.gap();
 
-    while next_arrival < end || !queue.waiting.is_empty() {
+    loop {
         // Sleep until a client reports, the next arrival is due, or the oldest one expires.
         let wake_up = match queue.waiting.front() {
             None => next_arrival,
-            Some(oldest) if next_arrival < end => next_arrival.min(*oldest + queue_timeout),
-            Some(oldest) => *oldest + queue_timeout,
+            Some(oldest) => next_arrival.min(*oldest + queue_timeout),
         };
         let mut report = tokio::select! {
             report = states.recv() => report,
@@ -240,15 +241,14 @@ async fn open_loop(
         // Queue the arrivals that are due. Their wait counts from `now` and not from the planned time,
         // because a late timer of the harness is no latency of the store.
         let now = Instant::now();
-        while next_arrival < end && next_arrival <= now {
+        while next_arrival <= now {
             next_arrival += arrivals.gap();
             queue.add_arrival(now);
         }
 
         queue.dispatch(now);
-        *shed += queue.shed_expired(now, queue_timeout);
+        *shed += queue.shed_expired(now, queue_timeout, end);
     }
-    tokio::time::sleep_until(end).await;
 }
 
 /// The arrivals of an open loop that wait for a client, and the clients that wait for an arrival.
@@ -310,11 +310,10 @@ impl<'a> ArrivalQueue<'a> {
         }
     }
 
-    /// Removes the arrivals that have waited for `timeout`, and returns their number.
-    fn shed_expired(&mut self, now: Instant, timeout: Duration) -> u64 {
+    /// Removes the arrivals that have waited for `timeout`, and counts those from before `end`.
+    fn shed_expired(&mut self, now: Instant, timeout: Duration, end: Instant) -> u64 {
         let expired = self.waiting.iter().take_while(|arrived| now - **arrived >= timeout).count();
-        self.waiting.drain(..expired);
-        expired as u64
+        self.waiting.drain(..expired).filter(|arrived| *arrived < end).count() as u64
     }
 }
 
@@ -322,9 +321,8 @@ impl<'a> ArrivalQueue<'a> {
 async fn closed_loop(
     turns: &[mpsc::Sender<Micros>],
     states: &mut mpsc::UnboundedReceiver<WorkerState>,
-    end: Instant,
 ) {
-    while let Ok(Some(state)) = tokio::time::timeout_at(end, states.recv()).await {
+    while let Some(state) = states.recv().await {
         if let WorkerState::Free(slot) = state {
             dispatch_to(turns, slot, Micros(0));
         }
@@ -353,7 +351,8 @@ mod tests {
             end: Instant::now() + Duration::from_millis(100),
         };
         let mut shed = 0;
-        open_loop(&turns, &mut states, arrivals, &mut shed).await;
+        let load = open_loop(&turns, &mut states, arrivals, &mut shed);
+        tokio::time::timeout(Duration::from_millis(500), load).await.unwrap_err();
         shed
     }
 

@@ -12,7 +12,7 @@ use std::sync::atomic::{AtomicU32, Ordering};
 use parking_lot::Mutex;
 use splitbrain_workloads::history::jsonl::Writer;
 use splitbrain_workloads::history::{Header, Micros, Origin, Timestamp};
-use splitbrain_workloads::operation::{ClientId, Key, NodeId, Op, OpKind, Outcome};
+use splitbrain_workloads::operation::{ClientId, Key, NodeId, Op, Outcome};
 
 use crate::results::write_behind::WriteBehind;
 use crate::testbed::clock::Clock;
@@ -31,7 +31,8 @@ pub(crate) struct Recorder {
 /// What the load has done so far.
 #[derive(Default)]
 struct LoadCounts {
-    succeeded: BTreeMap<OpKind, u64>,
+    succeeded: u64,
+    writes_sent: u64,
     acknowledged: BTreeMap<NodeId, u64>,
     written: BTreeSet<Key>,
 }
@@ -93,15 +94,10 @@ impl Recorder {
     /// Counts a completed operation of the load, which `node` answered.
     pub(crate) fn count(&self, node: NodeId, op: &Op, outcome: &Outcome) {
         let mut load = self.load.lock();
-        *load.succeeded.entry(op.kind()).or_default() +=
-            u64::from(matches!(outcome, Outcome::Ok(_)));
+        load.succeeded += u64::from(matches!(outcome, Outcome::Ok(_)));
         *load.acknowledged.entry(node).or_default() += u64::from(op.is_acknowledged_write(outcome));
+        load.writes_sent += u64::from(!op.is_read());
         load.written.extend(op.written_keys(outcome).into_iter().cloned());
-    }
-
-    /// Returns the number of operations of the load with this kind that have succeeded.
-    pub(super) fn successes_of(&self, kind: OpKind) -> u64 {
-        self.load.lock().succeeded.get(&kind).copied().unwrap_or(0)
     }
 
     /// Returns the number of writes of the load that one node, or any node, has acknowledged.
@@ -115,7 +111,12 @@ impl Recorder {
 
     /// Returns the number of successful operations of the load.
     pub(crate) fn succeeded(&self) -> u64 {
-        self.load.lock().succeeded.values().sum()
+        self.load.lock().succeeded
+    }
+
+    /// Returns the number of writes that the load has sent.
+    pub(super) fn writes_sent(&self) -> u64 {
+        self.load.lock().writes_sent
     }
 
     /// Returns the keys that the load has tried to change.

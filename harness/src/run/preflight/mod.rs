@@ -93,12 +93,12 @@ impl ActiveRun<'_> {
             result.map_err(|rejection| self.explain(trial, &rejection))?;
         }
 
+        *self.scratch_write.lock() = runner.first_write;
+
         // With a description of the user's own, also check that the writes reach a second node.
         if !usage.is_shipped {
             self.await_replication(&runner.local_reads).await;
         }
-        // The audit of a set needs to know which nodes can read an element by its key.
-        self.try_key_reads(runner.last_write).await;
         Ok(())
     }
 

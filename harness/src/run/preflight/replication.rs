@@ -14,6 +14,9 @@ use crate::testbed::Testbed as _;
 
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
 
+/// The time after which a wait for the followers gets its first extra write.
+const FIRST_NUDGE: Duration = Duration::from_millis(750);
+
 impl ActiveRun<'_> {
     /// Records a finding if the nodes talk, but the writes of the preflight stay on one of them for the whole
     /// `timeouts.settle`. `local_reads` have shown these writes.
@@ -25,17 +28,22 @@ impl ActiveRun<'_> {
 
         let goals = self.cluster.fresh_status().await.commit_indices();
         let replicated = async {
+            let at_first = self.read_copies(local_reads).await;
             loop {
                 let status = self.cluster.status().borrow().clone();
                 let all_but_one_lag = status.has_positions()
                     && status.lagging_nodes(&goals).len() + 1 >= self.replicas().len();
-                if !all_but_one_lag && !self.has_single_copy(local_reads).await {
+                let copies = self.read_copies(local_reads).await;
+                let is_stuck =
+                    copies.iter().zip(&at_first).any(|(now, then)| now.is_stuck_since(then));
+                if !all_but_one_lag && !is_stuck {
                     return;
                 }
                 sleep(POLL_INTERVAL).await;
             }
         };
 
+        let replicated = self.while_nudging(replicated);
         if timeout(self.cluster.timeouts().settle, replicated).await.is_err() && self.nodes_talk() {
             self.events.emit(Event::Network(NetworkFinding::NoReplication));
         }
@@ -50,20 +58,64 @@ impl ActiveRun<'_> {
             .any(|traffic| traffic.passed > 0)
     }
 
-    /// Returns whether all other replicas contradict the node that has answered one of these reads.
-    async fn has_single_copy(&self, local_reads: &[(NodeId, Op)]) -> bool {
+    /// Sends each read to the node that has shown the write, and to the other replicas.
+    async fn read_copies(&self, local_reads: &[(NodeId, Op)]) -> Vec<Copies> {
+        let mut copies = Vec::new();
         for (holder, read) in local_reads {
             let held = self.clients.direct(*holder).call(read).await;
-
-            let mut is_single = true;
+            let mut others = Vec::new();
             for other in self.replicas().into_iter().filter(|other| other != holder) {
-                let outcome = self.clients.direct(other).call(read).await;
-                is_single &= matches!(outcome, Outcome::Ok(_)) && outcome != held;
+                others.push(self.clients.direct(other).call(read).await);
             }
-            if is_single {
-                return true;
+            copies.push(Copies { held, others });
+        }
+        copies
+    }
+
+    /// Awaits `wait`, and repeats a write of the preflight if that takes long. Some followers learn of a
+    /// commit only from the next entry, so they never catch up in an idle cluster.
+    pub(in crate::run) async fn while_nudging<T>(&self, wait: impl Future<Output = T>) -> T {
+        let write = self.scratch_write.lock().clone();
+        let Some(write) = write.filter(|_| self.has_one_leader() && self.may_write()) else {
+            return wait.await;
+        };
+
+        let nudge = async {
+            // The pauses grow, because other stores report a lag until they have been idle for a while.
+            let mut pause = FIRST_NUDGE;
+            loop {
+                sleep(pause).await;
+                self.write_anywhere(&write).await;
+                pause *= 2;
+            }
+        };
+        tokio::select! {
+            result = wait => result,
+            never = nudge => never,
+        }
+    }
+
+    /// Sends a write to the leader first, and then to the other nodes until one accepts it.
+    async fn write_anywhere(&self, write: &Op) {
+        let leader = self.cluster.status().borrow().leader_of(write.key());
+        for node in leader.into_iter().chain(self.target.client_nodes()) {
+            if let Outcome::Ok(_) = self.clients.direct(node).call(write).await {
+                return;
             }
         }
-        false
+    }
+}
+
+/// The responses of all replicas to one local read.
+struct Copies {
+    held: Outcome,
+    others: Vec<Outcome>,
+}
+
+impl Copies {
+    /// Returns whether all other replicas contradict the holder, and none has changed its data.
+    fn is_stuck_since(&self, earlier: &Copies) -> bool {
+        let contradicts = |other: &Outcome| matches!(other, Outcome::Ok(_)) && *other != self.held;
+        self.others == earlier.others && self.others.iter().all(contradicts)
     }
 }

@@ -436,7 +436,7 @@ parts:
       weight: 2
       is: [lasting, contended]
       choose:
-        workload: [{ set: { lists: 0, key-reads: 20 } }]
+        workload: [{ set: { lists: 0 } }]
         alongside: [[{ register: { keys: 1..8, reads: 60, compare-and-sets: 0 } }]]
         clients: [24]
     - name: watch-and-lock
@@ -448,14 +448,13 @@ parts:
     - name: long-watch
       weight: 4
       choose: { workload: [{ watch: { watchers: 12, wait-ms: 6000 } }], clients: [24] }
-    # Reading every element by its key, at each node and level, would cost more than the load.
     - name: set
       weight: 2
       is: [lasting]
-      choose: { workload: [{ set: { lists: 0, key-reads: 20 } }] }
+      choose: { workload: [{ set: { lists: 0 } }] }
     - name: listed-set
       is: [lasting]
-      choose: { workload: [{ set: { lists: 300, elements: 20000, key-reads: 20 } }] }
+      choose: { workload: [{ set: { lists: 300, elements: 20000 } }] }
     - { name: log, weight: 4, is: [lasting], choose: { workload: [{ log: {} }] } }
     - { name: siblings, weight: 6, is: [lasting], choose: { workload: [{ siblings: { keys: 4..16, blind: 20..50 } }] } }
     - { name: counter, weight: 2, choose: { workload: [{ counter: {} }] } }

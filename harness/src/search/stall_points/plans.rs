@@ -202,7 +202,7 @@ impl<'a> Planner<'a> {
     fn workloads(&self) -> (WorkloadSpec, Vec<WorkloadSpec>) {
         let variant = self.variant;
         let lasting = variant.first_supported(&json!([
-            { "set": { "lists": 0, "key-reads": 40 } },
+            { "set": { "lists": 0 } },
             { "append": { "reads": 25 } },
             "log",
         ]));

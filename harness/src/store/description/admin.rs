@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
+use splitbrain_reports::record::Restart;
 
 use super::request::Request;
 use super::task::Task;
@@ -22,6 +23,9 @@ pub struct Administration {
     pub progress: Option<bool>,
     /// `false` for a store that accepts no write after a fault until an operator acts.
     pub final_write: Option<bool>,
+    /// What the data survives if it happens to all nodes at once: `power-cut`, `kill` or `nothing`. The final
+    /// audit tests that. By default `power-cut`, or `nothing` if the description never uses `{data}`.
+    pub survives: Option<Restart>,
     /// The request that makes a node the leader, for the fault `promote`.
     pub promote: Option<Request>,
     /// The request that makes the node `{member}` a member.

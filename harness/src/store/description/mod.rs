@@ -38,6 +38,7 @@ use std::sync::LazyLock;
 use schemars::JsonSchema;
 use serde::{Deserialize, Deserializer, Serialize};
 use serde_json::Value as Json;
+use splitbrain_reports::record::Restart;
 use splitbrain_reports::record::{Invariant, Leaders};
 use splitbrain_workloads::operation::{Capability, NodeId, OpKind};
 
@@ -236,6 +237,12 @@ impl Description {
     /// Returns whether the nodes are processes that splitbrain itself starts.
     pub fn has_own_processes(&self) -> bool {
         !self.is_external() && self.containers.compose.is_none()
+    }
+
+    /// Returns the hardest restart of all nodes that the store's data must survive.
+    pub fn survives(&self) -> Restart {
+        let has_data = self.mentions(|name| name == "data");
+        self.admin.survives.unwrap_or(if has_data { Restart::PowerCut } else { Restart::Nothing })
     }
 
     /// Returns whether another program has started the nodes.

@@ -10,6 +10,8 @@
 //! known, so it finds all, and this module explains each by that order. No session may read a value that was
 //! never written, or not yet.
 
+use std::borrow::Cow;
+
 use rustc_hash::{FxHashMap, FxHashSet};
 
 use super::search::Budget;
@@ -38,7 +40,20 @@ pub fn check(history: &History, budget: Budget<'_>) -> Judgement {
     if let Some(unknown) = unjudged(NAME, history) {
         return unknown;
     }
-    judge(history, None, budget).unwrap_or_else(|why| Judgement::unknown(NAME, why))
+    judge(&before_rewrites(history), None, budget)
+        .unwrap_or_else(|why| Judgement::unknown(NAME, why))
+}
+
+/// Cuts a run off where its audit rewrites keys, because those then have a second writer.
+fn before_rewrites(history: &History) -> Cow<'_, History> {
+    let mut audit = history.operations.iter().skip_while(|operation| !operation.is_final);
+    match audit.find(|operation| !operation.op.is_read()) {
+        Some(rewrite) if history.header.nodes > 0 => {
+            let earlier = history.operations[..rewrite.id.0 as usize].to_vec();
+            Cow::Owned(history.translated(history.header.kind.clone(), earlier))
+        }
+        _ => Cow::Borrowed(history),
+    }
 }
 
 /// Judges a single guarantee, which local reads must keep too. It does not depend on real time.

@@ -29,6 +29,7 @@ mod operations;
 
 use derive_more::{Add, Sub};
 use serde::{Deserialize, Serialize};
+use std::collections::BTreeMap;
 
 pub use error::HistoryError;
 pub use kind::Kind;
@@ -148,8 +149,8 @@ pub enum Origin {
     Load(Micros),
     /// It reads the final state.
     Final,
-    /// The harness examines the store: in the preflight, for a sample of the replicas, or to see whether
-    /// the healed cluster serves. A probe changes no key of the workload before the final reads.
+    /// The harness examines the store: in the preflight, or for a sample of the replicas. A probe changes
+    /// no key of the workload, and no checker sees it.
     Probe,
 }
 
@@ -241,12 +242,28 @@ impl History {
         self.header.nodes == 0 || self.operation(last_read).is_final
     }
 
-    /// Returns whether a read was sent before the last write, as a predicate. The audit may resume the
-    /// load after its first final reads, which then no longer show the final state.
-    pub fn precedes_last_write(&self) -> impl Fn(&Operation) -> bool + use<> {
-        let last_write = self.operations.iter().rfind(|operation| !operation.op.is_read());
-        let last = last_write.map(|write| write.id);
-        move |read| last.is_some_and(|last| read.id < last)
+    /// Returns whether a read was sent before the last write of its data, as a predicate. The audit rewrites
+    /// some keys after its first final reads, which then no longer show the final state.
+    pub fn precedes_last_write(&self) -> impl Fn(&Operation) -> bool + use<'_> {
+        let mut last_writes = BTreeMap::new();
+        for write in self.operations.iter().skip_while(|operation| !operation.is_final) {
+            last_writes.extend(
+                write.op.written_keys(&write.outcome).into_iter().map(|key| (key, write.id)),
+            );
+        }
+        let last_of_all = last_writes.values().max().copied();
+
+        move |read| match &read.op.keys()[..] {
+            [key] => last_writes.get(key).is_some_and(|last| read.id < *last),
+            _ => last_of_all.is_some_and(|last| read.id < last),
+        }
+    }
+
+    /// Like [`History::precedes_last_write`], but only for the final reads of a run. Other tools do not read
+    /// again after a late write.
+    pub(crate) fn is_superseded_final_read(&self) -> impl Fn(&Operation) -> bool + use<'_> {
+        let precedes_last_write = self.precedes_last_write();
+        move |read| self.header.nodes > 0 && read.is_final && precedes_last_write(read)
     }
 
     /// Returns the number of operations, not counting those that set up initial values.

@@ -57,8 +57,8 @@ pub(in crate::run) struct Runner<'a> {
     /// The same for local reads.
     replicas: VecDeque<NodeId>,
     scratch: Scratch<'a>,
-    /// The latest write that met its expectation.
-    pub(in crate::run) last_write: Option<(Key, Value)>,
+    /// The first write that met its expectation.
+    pub(in crate::run) first_write: Option<Op>,
     /// The local reads that met their expectation, each with the node that answered.
     pub(in crate::run) local_reads: Vec<(NodeId, Op)>,
 }
@@ -79,7 +79,7 @@ impl<'a> Runner<'a> {
             servers: servers.into(),
             replicas: replicas.into(),
             scratch: Scratch { usage, attempt: first_attempt },
-            last_write: None,
+            first_write: None,
             local_reads: Vec::new(),
         }
     }
@@ -210,8 +210,8 @@ impl<'a> Runner<'a> {
             return Err(Box::new(rejection));
         }
 
-        if let Op::Write { key, value } = op {
-            self.last_write = Some((key.clone(), *value));
+        if op.is_acknowledged_write(&outcome) {
+            self.first_write.get_or_insert_with(|| op.clone());
         }
         if op.is_local() {
             self.local_reads.push((node, op.clone()));

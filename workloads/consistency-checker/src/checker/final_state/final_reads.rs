@@ -64,9 +64,10 @@ impl<'h> FinalReads<'h> {
             return FinalReads::for_replicas(history);
         }
 
+        let is_outdated = history.is_superseded_final_read();
         let mut keys = BTreeMap::new();
         for read in final_reads(history) {
-            if read.reply().is_some() && !read.op.is_local() {
+            if read.reply().is_some() && !read.op.is_local() && !is_outdated(read) {
                 let replicas = Replicas { reads: vec![read], incomplete: None };
                 keys.insert(ObjectId::for_operation(read), replicas);
             }
@@ -130,8 +131,9 @@ fn local_node(read: &Operation) -> Option<NodeId> {
 /// ordinary final read of each client. A local read asks one node for its own data; all others are
 /// ordinary. Also notes which nodes have acted as replicas of the key.
 fn last_reads(history: &History, with_ordinary: bool) -> BTreeMap<ObjectId<'_>, LastReads<'_>> {
-    // The load may have resumed after some final reads, which then no longer show the final state.
+    // Keys may have been rewritten after some final reads, which then no longer show the final state.
     let is_outdated = history.precedes_last_write();
+    let is_superseded = history.is_superseded_final_read();
     let mut last: BTreeMap<ObjectId<'_>, LastReads<'_>> = BTreeMap::new();
     for read in final_reads(history) {
         let object = ObjectId::for_operation(read);
@@ -143,7 +145,7 @@ fn last_reads(history: &History, with_ordinary: bool) -> BTreeMap<ObjectId<'_>, 
             if is_answered && !is_outdated(read) {
                 answers.local.insert(node, read);
             }
-        } else if with_ordinary && read.reply().is_some() {
+        } else if with_ordinary && read.reply().is_some() && !is_superseded(read) {
             last.entry(object).or_default().ordinary.insert(read.client, read);
         }
     }

@@ -86,7 +86,9 @@ pub fn check(history: &History, budget: Budget<'_>) -> Judgement {
 /// Returns the operations by queue, or the reason why the history cannot be judged.
 fn group_by_queue(history: &History) -> Result<BTreeMap<&Key, QueueHistory>, String> {
     let mut queues: BTreeMap<&Key, QueueHistory> = BTreeMap::new();
-    for operation in history.operations.iter().filter(|operation| !operation.op.is_local()) {
+    let is_superseded = history.is_superseded_final_read();
+    for operation in history.operations.iter().filter(|op| !op.op.is_local() && !is_superseded(op))
+    {
         queues.entry(operation.op.key()).or_default().record(operation)?;
     }
     Ok(queues)

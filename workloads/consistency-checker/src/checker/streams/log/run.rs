@@ -68,6 +68,10 @@ impl Converter {
         let log = self.log_id(name);
         if operation.is_final {
             self.first_finals.entry(log).or_insert(operation.invoked.seq);
+        } else if !operation.op.is_read() {
+            // The audit has written to the log again, so it has a new end.
+            self.first_finals.remove(&log);
+            self.has_end[log as usize] = false;
         }
 
         let steps = match (&operation.op, operation.reply()) {
