@@ -80,8 +80,6 @@ impl ActiveRun<'_> {
 
         for trial in TRIALS.iter().filter(|trial| (trial.is_needed)(&usage)) {
             let probes = (trial.script)(&Scratch { usage: &usage, attempt: 0 });
-            // Fails if the description would send a local read exactly like an ordinary one.
-            self.require_local_reads(&probes)?;
 
             // If the store ignores keys, as with a single counter, the workload would later see the writes
             // of the trial. Then only its reads are sent.
@@ -121,26 +119,6 @@ impl ActiveRun<'_> {
     fn would_be_visible(&self, probes: &[Probe]) -> bool {
         let description = self.target.description();
         probes.iter().any(|(op, _)| !is_of_register(op) && omissions::ignores_key(description, op))
-    }
-
-    /// Rejects a local read that is sent like an ordinary one. No answer would reveal that.
-    fn require_local_reads(&self, probes: &[Probe]) -> anyhow::Result<()> {
-        if self.target.nodes() == 1 {
-            return Ok(());
-        }
-
-        for (op, _) in probes {
-            if op.is_local() && omissions::ignores_local_level(self.target.description(), op) {
-                let message = format!(
-                    "the description has `consistency.local`, but its request for `{}` lacks \
-                     `{{consistency}}`, so the leader would be compared with itself",
-                    op.kind()
-                );
-                let help = "add `{consistency}` to that request, or remove `local`";
-                bail!(Diagnostic::new(message, help));
-            }
-        }
-        Ok(())
     }
 
     /// Returns the error for a trial that never succeeded.

@@ -5,6 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 
 use serde_json::Value as Json;
+use splitbrain_reports::record::Leaders;
 use splitbrain_workloads::operation::{NodeId, OpKind};
 
 pub(crate) use super::placeholders::NameChecker;
@@ -30,7 +31,11 @@ pub(crate) fn problems(
     switches: &[String],
 ) -> Vec<Problem> {
     let problems_with = |settings: &BTreeMap<String, String>| match description.with(settings) {
-        Ok(patched) => validate(&patched, spec, switches),
+        Ok(patched) => {
+            let mut found = validate(&patched, spec, switches);
+            found.extend(check_local_level(description, &patched, spec.nodes));
+            found
+        }
         Err(why) => vec![problem(&["when"], why)],
     };
 
@@ -53,6 +58,27 @@ pub(crate) fn problems(
         }
     }
     all
+}
+
+/// Rejects local reads that are sent like linearizable ones. The reverse is fine: a patch may weaken the
+/// ordinary reads of `base` to local ones, for a canary.
+fn check_local_level(base: &Description, patched: &Description, nodes: u16) -> Option<Problem> {
+    let local = template::plain(patched.client.consistency.get("local")?);
+    let is_linearizable_in = |description: &Description| {
+        let level = description.client.consistency.get("linearizable");
+        level.map(template::plain).unwrap_or_default() == local
+    };
+
+    let must_differ =
+        nodes > 1 && patched.general.leaders != Leaders::Many && patched.client.driver.is_none();
+    if !must_differ || !is_linearizable_in(base) || !is_linearizable_in(patched) {
+        return None;
+    }
+
+    let message =
+        "`local` is the same as `linearizable`, so the leader would be compared with itself";
+    let help = "give `local` the value that makes a node read its own data, or remove it";
+    Some(Problem::at(&["consistency", "local"], message).with_help(help))
 }
 
 /// Returns why the patch for a value of a setting can never apply, if that is so.

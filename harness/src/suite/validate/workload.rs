@@ -8,7 +8,7 @@ use splitbrain_workloads::operation::Op;
 use splitbrain_workloads::workload::WorkloadSpec;
 
 use crate::config::{Path, Problems};
-use crate::store::client::omissions;
+use crate::store::client::omissions::{self, Omission};
 use crate::store::description::Description;
 use crate::store::loading::spec::TargetSpec;
 use crate::suite::Run;
@@ -42,7 +42,7 @@ pub(super) fn check_level(
     });
 }
 
-/// Checks that the target has the operations of the workload.
+/// Checks that the target has the operations of the workload, and sends all their arguments.
 pub(super) fn check_needs(
     problems: &mut Problems,
     path: &Path,
@@ -64,6 +64,22 @@ pub(super) fn check_needs(
             (_, Some(_)) => "describe it in the target, or choose another workload",
             _ => "choose another workload; `splitbrain list workloads` prints all of them",
         });
+    }
+
+    // The generator needs valid parameters.
+    if workload.validate().is_err() {
+        return;
+    }
+    for Omission { kind, placeholder } in omissions::find(description, workload, target.nodes) {
+        problems
+            .add(
+                path.clone(),
+                format!("the target's request for `{kind}` lacks `{{{placeholder}}}`"),
+            )
+            .label(format!("the workload `{}` needs it", workload.name()))
+            .help(format!(
+                "add `{{{placeholder}}}` to the path, the body or a header of `http.{kind}`"
+            ));
     }
 }
 
