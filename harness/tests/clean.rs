@@ -115,6 +115,29 @@ fn nothing_survives_a_killed_harness_at_any_moment() {
     }
 }
 
+#[test]
+#[cfg_attr(not(long_tests), ignore = "long")]
+fn a_server_behind_a_shell_dies_even_if_the_harness_and_the_reaper_are_killed() {
+    let directory = tempfile::tempdir().unwrap();
+    let suite = Toy::new()
+        .command("sh {folder}/start.sh python3 toy_store.py {node} {client} {peer}")
+        .target(r#"files: { start.sh: '"$@"; echo ended' }"#)
+        .run("duration: 110s")
+        .write_to(&directory);
+    let mut harness =
+        KillOnDrop(start_suite(directory.path(), &suite.replace("name: only", "name: busy")));
+    until(&harness.0, "the load", |_| events(directory.path()).contains("\"phase\":\"load\""));
+
+    // The stopped harness cannot react to the reaper's death.
+    let seen = family(harness.0.id());
+    kill(Pid::from_raw(harness.0.id() as i32), Signal::SIGSTOP).unwrap();
+    for child in ProcessTable::read().children(harness.0.id()) {
+        kill(Pid::from_raw(child.pid as i32), Signal::SIGKILL).unwrap();
+    }
+    harness.0.kill().unwrap();
+    all_end(&seen, "a killed reaper");
+}
+
 /// Starts a run in which one node is stalled and has a slow clock.
 fn start_traced(directory: &Path) -> KillOnDrop {
     let suite = "suite: busy\ntarget: store\nruns: [{ name: busy, workload: set, duration: 110s, faults: [\

@@ -14,6 +14,7 @@ pub mod intercept;
 pub(crate) mod interfaces;
 mod ipc_cleanup;
 mod launch;
+mod lifeline;
 pub mod limits;
 mod message;
 pub mod namespace;

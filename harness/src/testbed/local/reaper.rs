@@ -29,6 +29,7 @@ use nix::unistd::{Pid, setsid};
 use super::intercept;
 use super::ipc_cleanup;
 use super::launch;
+use super::lifeline::Lifeline;
 use super::message::{ProcessSpec, ReaperCall, Report};
 use super::namespace;
 use super::process_table::{DIRECTORY_VARIABLE, ProcessStat, ProcessTable, Root};
@@ -121,6 +122,8 @@ struct Supervisor {
 /// A process that the harness requested. Processes forked by nodes are not tracked.
 struct Child {
     root: Root,
+    /// Kills the process group if the reaper is killed; `None` if the kernel does not support that.
+    _lifeline: Option<Lifeline>,
     /// The socket that releases the prepared process; `None` once it runs.
     release: Option<UnixStream>,
     /// Whether the prepared process runs when the reaper ends.
@@ -207,6 +210,7 @@ impl Supervisor {
 
         let child = Child {
             root: spec.root(pid, std::process::id()),
+            _lifeline: Lifeline::attach(pid).ok(),
             release: Some(release),
             is_deferred: false,
             since,
