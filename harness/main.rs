@@ -35,7 +35,7 @@ fn main() -> ExitCode {
     }
 
     let arguments = std::env::args_os().skip(1);
-    match std::env::args().nth(1).as_deref() {
+    match std::env::args_os().nth(1).unwrap_or_default().to_str() {
         Some("node") => splitbrain_node::run(Node::parse_from(arguments).arguments),
         Some("disk") => file_layer::run(Disk::parse_from(arguments).arguments),
         Some(agent::COMMAND) => agent::main(std::io::stdout()),

@@ -630,3 +630,15 @@ fn every_heading_of_a_report_can_be_explained() {
         assert_eq!(code, 0, "{word}: {stderr}");
     }
 }
+
+#[test]
+fn an_argument_that_is_not_utf_8_is_a_usage_error() {
+    use std::os::unix::ffi::OsStrExt as _;
+
+    for before in [&[][..], &["run", "--out"]] {
+        let mut command = Command::new(env!("CARGO_BIN_EXE_splitbrain"));
+        let output =
+            command.args(before).arg(std::ffi::OsStr::from_bytes(b"\xff")).output().unwrap();
+        assert_eq!(output.status.code(), Some(2), "{output:?}");
+    }
+}

@@ -384,3 +384,19 @@ async fn the_error_of_a_driver_is_passed_on_and_its_pipes_are_closed() {
     tokio::time::timeout(limit, closed).await.expect("the pipes are closed");
     processes.shutdown().await.unwrap();
 }
+
+#[test]
+#[cfg_attr(not(long_tests), ignore = "long")]
+fn a_password_that_a_secret_script_prints_is_not_saved() {
+    let project = Project::with_target("store");
+    let fault = r#"{ command: { node: n1, at: 500ms, for: 100ms, inject: 'sh -c ''s={env.SCRIPT}; eval "$s"''' } }"#;
+    project.write("suite.yaml", &format!("suite: s\ntarget: store\nruns: [{{ name: a, workload: set, duration: 2s, faults: [{fault}] }}]"));
+
+    let text =
+        project.call(&["run", "suite.yaml"], &[("SCRIPT", "set -x; false -a tiger-lily")], 4);
+    assert!(text.contains("+ false -a"), "{text}");
+    for file in project.files() {
+        let contents = fs::read(&file).unwrap();
+        assert!(!String::from_utf8_lossy(&contents).contains("tiger-lily"), "{}", file.display());
+    }
+}

@@ -40,7 +40,8 @@ pub(super) struct Args {
     #[arg(long, value_name = "COMMAND", requires = "inject")]
     heal: Option<String>,
     /// How long the failover may take after --inject has returned. Then --heal runs
-    #[arg(long, value_name = "TIME", default_value = "30s", requires = "inject")]
+    #[arg(long, value_name = "TIME", default_value = "30s", requires = "inject",
+          value_parser = database::parse_observe)]
     observe: Time,
 }
 

@@ -280,6 +280,12 @@ pub fn command() -> clap::Command {
 pub fn main() -> std::process::ExitCode {
     panic::install_hook();
 
+    // Arguments end up in plans, reports and commands for replays, all of which are text.
+    if let Some(argument) = std::env::args_os().find(|argument| argument.to_str().is_none()) {
+        eprint(&format!("error: the argument `{}` is not valid UTF-8", argument.display()));
+        return std::process::ExitCode::from(ExitCode::Usage as u8);
+    }
+
     let parsed = command().try_get_matches().and_then(|matches| Cli::from_arg_matches(&matches));
     let cli = match parsed {
         Ok(cli) => cli,

@@ -13,6 +13,9 @@ use crate::store::description::{Description, to_json};
 
 const FILE: &str = "url.yaml";
 
+/// The time that a run has besides `--observe`: for `--inject`, for `--heal`, and for the recovery.
+const COMMANDS_AND_RECOVERY: Time = Time::from_secs(25 * 60);
+
 /// What the user has asked for. The URLs and commands are names in braces, such as `{env.NAME}`.
 pub struct Test {
     /// One of [`stores`].
@@ -39,6 +42,20 @@ pub struct Failover {
 pub fn stores() -> Vec<&'static str> {
     let stores = embedded::descriptions().map(|(store, _)| store);
     stores.filter(|store| embedded::file(store, FILE).is_some()).collect()
+}
+
+/// Parses the value of `--observe`.
+///
+/// # Errors
+///
+/// If it is not a time, or does not fit into a run.
+pub fn parse_observe(text: &str) -> Result<Time, String> {
+    let time: Time = text.parse()?;
+    let longest = super::limits::DURATION_MAX.minus(COMMANDS_AND_RECOVERY);
+    if time.is_zero() || time > longest {
+        return Err(format!("expected 1ms to {}m", longest.duration().as_secs() / 60));
+    }
+    Ok(time)
 }
 
 /// Returns a suite of one run.
@@ -114,7 +131,7 @@ fn failover_run(failover: &Failover) -> Json {
         "workload": "append",
         "clients": 8,
         "rate": 50,
-        "duration": failover.observe.plus(Time::from_secs(25 * 60)),
+        "duration": failover.observe.plus(COMMANDS_AND_RECOVERY),
         "timeout": "2s",
         "stop": "after-faults",
         "faults": [{ "command": fault }],
@@ -130,7 +147,7 @@ mod tests {
         assert_eq!(stores().len(), 5);
         for store in stores() {
             let script = "{env.SCRIPT}".to_string();
-            let observe = Time::from_secs(30);
+            let observe = parse_observe("35m").unwrap();
             let failover = Failover { inject: script.clone(), heal: Some(script), observe };
 
             for failover in [None, Some(failover)] {
@@ -140,6 +157,13 @@ mod tests {
                 suite(&test, &KnownTargets::default())
                     .unwrap_or_else(|why| panic!("{store}: {why}"));
             }
+        }
+    }
+
+    #[test]
+    fn an_observation_that_does_not_fit_into_a_run_is_rejected() {
+        for time in ["0s", "40m"] {
+            assert_eq!(parse_observe(time).unwrap_err(), "expected 1ms to 35m");
         }
     }
 }

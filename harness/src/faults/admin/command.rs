@@ -18,6 +18,8 @@ use crate::faults::{
     Action, ClusterView, Evidence, Fault, FaultContext, Needs, ResolvedFault, Resource, Selector,
     Skip, VictimKinds,
 };
+use crate::results::secret;
+use crate::store::template;
 
 /// How often `proof` is run while it still succeeds after `heal`.
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
@@ -96,8 +98,18 @@ struct CommandAction {
 /// Runs the command `line` of the key `key` for a node, and fails unless it succeeds.
 async fn run(ctx: &FaultContext<'_>, node: NodeId, key: &str, line: &str) -> anyhow::Result<()> {
     let (status, text) = ctx.run(node, line).await?;
-    ensure!(status == 0, "`{key}: {line}` failed for {node} with exit code {status}: {text}");
-    Ok(())
+    if status == 0 {
+        return Ok(());
+    }
+
+    let failure = format!("`{key}: {line}` failed for {node} with exit code {status}");
+    // Errors are saved, and masking finds only whole values. With `--inject`, the value is a script, which
+    // can print a password that is just a part of it.
+    if template::names(line).iter().any(|name| name.starts_with(template::ENVIRONMENT)) {
+        tracing::warn!("`{key}` printed: {}", secret::masked(&text));
+        bail!("{failure}; its output is not saved, because it may contain a secret");
+    }
+    bail!("{failure}: {text}")
 }
 
 impl CommandAction {

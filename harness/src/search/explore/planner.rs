@@ -116,11 +116,34 @@ impl Planner {
             return Err(usage(Diagnostic::new("no workload fits this target", help)));
         }
 
+        planner.check_selection()?;
+
         match failover {
             Some(given) => planner.set_failover(given),
             None => planner.learn_failover(log),
         }
         Ok(planner)
+    }
+
+    /// Fails if the parts that the user has selected fit into no plan together.
+    fn check_selection(&self) -> anyhow::Result<()> {
+        let parts = self.selectable();
+        let mut rng = self.seed.stream("selection");
+        let mut shapes = parts.iter().filter(|part| part.dimension == Dimension::Shape);
+        let has_plan = |shape: &&Part| {
+            (0..LAST_ATTEMPTS).any(|_| composer::complete(&[*shape], &parts, &mut rng).is_some())
+        };
+        if self.selected.is_empty() || shapes.any(has_plan) {
+            return Ok(());
+        }
+
+        let mut wanted = Vec::new();
+        for (dimension, names) in &self.selected {
+            wanted.push(format!("the {dimension} {}", Vec::from_iter(names.clone()).join(" or ")));
+        }
+        let message = format!("--shape: no plan has {}", wanted.join(" and "));
+        let help = "parts of different dimensions must fit into one plan; search them separately";
+        Err(usage(Diagnostic::new(message, help)))
     }
 
     /// Takes the failover from the log, once the runs that measure it have ended.

@@ -329,3 +329,13 @@ fn another_description_of_the_same_name_is_another_search() {
     assert_eq!(fingerprint("nodes: 3"), fingerprint("nodes: 3"));
     assert_ne!(fingerprint("nodes: 3"), fingerprint("nodes: 3, one-by-one: true"));
 }
+
+#[test]
+fn parts_that_fit_into_no_plan_together_are_named() {
+    let shapes = ["successor-knows-less", "new-leader"].map(String::from).into();
+    let options = Options { shapes, ..with_election(400) };
+
+    let search = Explorer::new(subject(full(), Given::default()), options, Seed(1), None, &|_| {});
+    let error = search.map(drop).unwrap_err().to_string();
+    assert!(error.contains("the shape successor-knows-less and the state new-leader"), "{error}");
+}
