@@ -6,7 +6,7 @@ use serde::{Deserialize, Serialize};
 
 use super::keys::Keys;
 use super::register::key;
-use super::{Generator, Workload};
+use super::{Generator, Preserve, Workload};
 use crate::operation::{Capability, ClientId, Consistency, Op, OpKind, Outcome, Value};
 use crate::seed::{Seed, Stream};
 use consistency_checker::counted;
@@ -90,6 +90,10 @@ impl Generator for BoundedReadsGenerator {
 
     fn completed(&mut self, _client: ClientId, op: &Op, outcome: &Outcome) {
         self.keys.completed(op, outcome);
+    }
+
+    fn preserve_next_writes(&mut self, share: Preserve) {
+        self.keys.preserve_next_writes(share);
     }
 
     fn retire_keys(&mut self) {

@@ -6,6 +6,8 @@
 //! - When a fault begins or ends, the most recently written keys are retired and get successors. The
 //!   other keys stay in use, because some bugs need a key that lives through the fault.
 //! - Some writes go to a new key that is retired at once. They show damage at any other time.
+//! - While a node recovers, far more writes do. The harness learns of a catch-up or an election only from
+//!   the next status, when a key in use may already have been overwritten.
 //!
 //! A new key is named after a first one, such as `r3-17` after `r3`, so that both lie in the same range
 //! of a sharded store.
@@ -14,6 +16,7 @@ use std::cmp::Reverse;
 
 use rustc_hash::FxHashMap;
 
+use super::Preserve;
 use crate::operation::{Key, Op, Outcome};
 
 /// The most keys that are retired together.
@@ -25,6 +28,13 @@ const FIRST_INTERVAL: u64 = 8;
 /// That interval grows by one for this many new keys. The number of final reads then grows only with the
 /// square root of the number of writes.
 const KEYS_PER_STEP: u64 = 16;
+
+/// The number of writes that are preserved after the first step of a recovery.
+const PRESERVED_AT_FIRST: u64 = 32;
+
+/// That number has halved when this many writes were preserved, so that their total grows only with the
+/// square root of the number of faults.
+const PRESERVED_UNTIL_HALVED: u64 = 64;
 
 /// The keys in use. Each has a *slot*, an index that its successor inherits.
 #[derive(Default)]
@@ -40,6 +50,10 @@ pub(super) struct Keys {
     acknowledged_at_retirement: u64,
     /// The slot of the last acknowledged write.
     last_written: Option<usize>,
+    /// For each of the next writes, whether it goes to a key of its own because a node is recovering.
+    to_preserve: Vec<bool>,
+    /// The number of writes that did.
+    preserved: u64,
     reads: u64,
 }
 
@@ -121,6 +135,14 @@ impl Keys {
 
     /// Returns the key for a write that does not depend on the old value.
     pub(super) fn for_write(&mut self, slot: usize) -> Key {
+        if self.to_preserve.pop() == Some(true) && !self.slots[slot].is_pinned {
+            self.preserved += 1;
+            let key = self.create(slot);
+            // Reads must follow the writes, or none could be stale during a recovery.
+            self.slots[slot].predecessor = Some(key.clone());
+            return key;
+        }
+
         self.writes += 1;
         let interval = FIRST_INTERVAL + self.created / KEYS_PER_STEP;
         if self.writes < interval || self.slots[slot].is_pinned {
@@ -129,6 +151,14 @@ impl Keys {
 
         self.writes = 0;
         self.create(slot)
+    }
+
+    /// Sends the next writes to keys of their own. The keys in use live on.
+    pub(super) fn preserve_next_writes(&mut self, share: Preserve) {
+        let writes = (PRESERVED_AT_FIRST * PRESERVED_UNTIL_HALVED)
+            .div_ceil(PRESERVED_UNTIL_HALVED + self.preserved);
+        self.to_preserve =
+            (0..writes).map(|write| share == Preserve::All || write % 2 == 0).collect();
     }
 
     /// Records the outcome of any operation.
@@ -243,5 +273,30 @@ mod tests {
         let mut keys = four_keys();
         let written: BTreeSet<Key> = (0..100_000).map(|_| keys.for_write(0)).collect();
         assert!((1_000..2_000).contains(&written.len()), "{}", written.len());
+    }
+
+    #[test]
+    fn writes_during_a_recovery_are_read_but_never_overwritten() {
+        let mut keys = four_keys();
+        keys.preserve_next_writes(Preserve::All);
+
+        let written: BTreeSet<Key> = (0..32).map(|_| keys.for_write(0)).collect();
+        assert_eq!(written.len(), 32);
+        assert_eq!(keys.for_read(0).as_str(), "a-32");
+        assert_eq!(keys.for_write(0).as_str(), "a");
+
+        keys.preserve_next_writes(Preserve::Half);
+        assert_eq!((0..8).filter(|_| keys.for_write(0).as_str() == "a").count(), 4);
+    }
+
+    #[test]
+    fn a_thousand_recoveries_create_few_keys() {
+        let mut keys = four_keys();
+        let mut written = BTreeSet::new();
+        for _ in 0..1_000 {
+            keys.preserve_next_writes(Preserve::All);
+            written.extend((0..100).map(|_| keys.for_write(0)));
+        }
+        assert!(written.len() < 4_000, "{}", written.len());
     }
 }

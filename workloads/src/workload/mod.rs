@@ -148,8 +148,21 @@ pub trait Generator {
     fn completed(&mut self, _client: ClientId, _op: &Op, _outcome: &Outcome) {}
 
     /// Stops writing to the most recently written keys, so that no later write repairs them. Call this
-    /// when a fault has taken effect, and when its heal begins.
+    /// when a fault has taken effect, when its heal begins, and when a node has recovered.
     fn retire_keys(&mut self) {}
+
+    /// Sends the next few writes to keys that are never overwritten. Call this at each step of a node's
+    /// recovery.
+    fn preserve_next_writes(&mut self, _share: Preserve) {}
+}
+
+/// Which writes [`Generator::preserve_next_writes`] preserves.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Preserve {
+    /// Every write.
+    All,
+    /// Every second write. The others can still conflict with older versions of their keys.
+    Half,
 }
 
 impl WorkloadSpec {

@@ -7,7 +7,7 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use super::keys::Keys;
-use super::{Generator, Workload};
+use super::{Generator, Preserve, Workload};
 use crate::history::level::Level;
 use crate::operation::{Capability, ClientId, Consistency, Key, Op, OpKind, Outcome, Reply, Value};
 use crate::seed::{Seed, Stream};
@@ -156,6 +156,10 @@ impl Generator for RegisterGenerator {
             return Some(Op::CompareAndSet { key: self.keys.current(slot), expect, value });
         }
         Some(Op::Write { key: self.keys.for_write(slot), value })
+    }
+
+    fn preserve_next_writes(&mut self, share: Preserve) {
+        self.keys.preserve_next_writes(share);
     }
 
     fn retire_keys(&mut self) {

@@ -9,7 +9,7 @@ use serde::{Deserialize, Serialize};
 use serde_with::skip_serializing_none;
 
 use super::keys::Keys;
-use super::{Generator, Workload};
+use super::{Generator, Preserve, Workload};
 use crate::operation::{Capability, ClientId, Consistency, Key, Op, OpKind, Outcome, Value};
 use crate::seed::{Seed, Stream};
 
@@ -162,6 +162,10 @@ impl Generator for SessionsGenerator {
 
     fn completed(&mut self, _client: ClientId, op: &Op, outcome: &Outcome) {
         self.keys.completed(op, outcome);
+    }
+
+    fn preserve_next_writes(&mut self, share: Preserve) {
+        self.keys.preserve_next_writes(share);
     }
 
     fn retire_keys(&mut self) {
