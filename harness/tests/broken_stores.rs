@@ -415,3 +415,16 @@ fn a_store_is_named_after_its_script_and_not_after_an_option_of_the_interpreter(
     let command = COMMAND.replace("python3", "python3 -u");
     Toy::new().command(&command).ends(PASS, &["test on toy_store.py"]);
 }
+
+#[test]
+#[cfg_attr(not(long_tests), ignore = "long")]
+fn a_write_that_a_follower_misses_after_its_catch_up_is_not_overwritten() {
+    Toy::new()
+        .nodes(3)
+        .with_positions()
+        .flaw("skips-after-catch-up")
+        .target("timeouts: { settle: 5s }")
+        .run("duration: 6s")
+        .run("faults: [{ kill: { node: n3, at: 1s, for: 500ms } }]")
+        .ends(FAIL, &["diverge"]);
+}

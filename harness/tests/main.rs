@@ -3,6 +3,7 @@
 mod alongside;
 mod architecture;
 mod audit;
+mod blame;
 mod broken_stores;
 mod by_hand;
 mod bypass;

@@ -4,7 +4,7 @@ use splitbrain::run::evaluate::read_history;
 use splitbrain_workloads::history::Operation;
 use splitbrain_workloads::operation::NodeId;
 
-use crate::broken_stores::{PASS, Toy};
+use crate::broken_stores::{FAIL, PASS, Toy};
 
 /// Runs three nodes, which must pass, and returns the operations of the load.
 fn load(toy: Toy) -> Vec<Operation> {
@@ -50,4 +50,27 @@ fn a_partition_of_the_clients_stops_redirected_operations() {
     assert!(
         operations.iter().any(|operation| operation.via.is_some() && operation.reply().is_none())
     );
+}
+
+fn with_sessions(behavior: &str) -> Toy {
+    Toy::new()
+        .nodes(3)
+        .flaw(&format!("sessions={behavior}"))
+        .flaw("slow-replica=0.2")
+        .instead_of("local: true }", "local: true, session: session }")
+        .instead_of("/read, body: {", r#"/read, body: { seen: "{seen}","#)
+        .target("seen: /position")
+        .workload("{ sessions: { consistency: session } }")
+        .run("duration: 4s")
+}
+
+#[test]
+fn a_session_that_changes_its_node_shows_that_its_token_is_ignored() {
+    with_sessions("ignores").ends(FAIL, &["sessions"]);
+}
+
+#[test]
+#[cfg_attr(not(long_tests), ignore = "long")]
+fn a_session_takes_its_token_to_the_other_node() {
+    with_sessions("waits").ends(PASS, &[]);
 }

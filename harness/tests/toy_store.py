@@ -156,6 +156,8 @@ def serve(kind, request):
         time.sleep(float(FLAWS.pop("starve-harness")))
         os.kill(harness, signal.SIGCONT)
     status, body = execute(kind, request)
+    if "sessions" in FLAWS:
+        body["position"] = len(log)
     # absent=TEXT: answers a read of an absent key with 200 and TEXT.
     if "absent" in FLAWS and status == 404:
         return 200, FLAWS["absent"]
@@ -212,13 +214,23 @@ def ask_leader(path, request):
         connection.close()
 
 
+def await_position(position):
+    while len(log) < position:
+        time.sleep(0.005)
+
+
 def replicate():
     global committed
+    may_skip, has_caught_up = "skips-after-catch-up" in FLAWS and WAS_RESTARTED, False
     while True:
         status, text = ask_leader("/pull", {"from": len(log)})
         if status == 200:
             entries = json.loads(text)
             committed = len(log) + len(entries)
+            # skips-after-catch-up: a restarted follower misses the first entry after its catch-up.
+            if may_skip and has_caught_up and entries:
+                entries[0], may_skip = ["skipped", None], False
+            has_caught_up = True
             # slow-replica=SECONDS: applies entries that much later.
             time.sleep(float(FLAWS.get("slow-replica", 0)))
             # lazy-replica: applies an entry only when the next one has arrived.
@@ -256,6 +268,9 @@ class Handler(BaseHTTPRequestHandler):
     def do_POST(self):
         request = json.loads(self.rfile.read(int(self.headers["Content-Length"])))
         kind = self.path[1:]
+        # sessions=waits|ignores: responses have a position, and a session read waits for it or does not.
+        if FLAWS.get("sessions") == "waits" and request.get("local") == "session":
+            await_position(int(request["seen"]))
         if kind == "pull":
             return self.reply(200, log[request["from"] :])
         # refuse: a follower refuses what it would forward.
@@ -296,11 +311,18 @@ class Handler(BaseHTTPRequestHandler):
             return self.wfile.write(head.encode())
         if not IS_LEADER and not request.get("local"):
             code, body = ask_leader(self.path, request)
+            if "sessions" in FLAWS and code == 200:
+                await_position(json.loads(body)["position"])
             # late-fallback: a follower uses its own copy once it has waited in vain for the leader.
             if code != 504 or "late-fallback" not in FLAWS:
                 return self.reply(code, body)
         with lock:
             answer = serve(kind, request)
+        # streams: sends a value as plain text without a length, and pauses after a leading zero.
+        if "streams" in FLAWS and kind == "read" and answer[0] == 200:
+            self.reply(None, "HTTP/1.0 200 -\r\n\r\n0")
+            time.sleep(0.1)
+            return self.reply(None, answer[1]["value"])
         self.reply(*answer)
 
     def reply(self, status, body):
@@ -333,6 +355,9 @@ if WAS_RESTARTED:
 log_file = open("log.jsonl", "a")
 # on-stop=END: answers SIGTERM by ending with that exit code, or of that signal.
 signal.signal(signal.SIGTERM, lambda *_: end(FLAWS.get("on-stop", "0")))
+# exit-after-pause=END: ends with that exit code half a second after it is resumed.
+if "exit-after-pause" in FLAWS:
+    signal.signal(signal.SIGCONT, lambda *_: threading.Timer(0.5, end, [FLAWS["exit-after-pause"]]).start())
 # panic-after-pause: crashes when it is resumed.
 if "panic-after-pause" in FLAWS:
     signal.signal(signal.SIGCONT, lambda *_: panic("the lease has expired"))

@@ -8,9 +8,10 @@ use std::sync::Arc;
 use std::time::Instant;
 
 use splitbrain_reports::record::{Event, FaultId};
+use splitbrain_workloads::operation::NodeId;
 use tokio::sync::watch;
 
-use crate::testbed::events::EventLog;
+use crate::testbed::events::{EventLog, Subscription};
 use crate::testbed::status::{ClusterStatus, CommitIndices};
 
 /// Spawns a task that emits [`Event::CaughtUp`] once for each node, when it has applied what was committed
@@ -52,4 +53,13 @@ pub(super) fn report(
             }
         }
     });
+}
+
+/// Waits until [`report`] has reported all of `nodes` for the fault `id`, or the run is over.
+pub(super) async fn wait(id: FaultId, mut nodes: Vec<NodeId>, mut events: Subscription) {
+    while !nodes.is_empty()
+        && let Some(record) = events.recv().await
+    {
+        nodes.retain(|&node| record.event != Event::CaughtUp { fault: id, node });
+    }
 }

@@ -19,6 +19,7 @@ use super::acknowledgements::HeldClient;
 use super::schedule::PlannedFault;
 use super::trigger::{Awaited, EventKind, Trigger};
 use super::{Injector, Selector};
+use crate::results::logs;
 use crate::testbed::clock::Clock;
 use crate::testbed::events::Subscription;
 use crate::testbed::status::ClusterStatus;
@@ -165,7 +166,9 @@ async fn ends_of_logs(injector: &Injector) -> BTreeMap<NodeId, LogPosition> {
     let nodes: Vec<NodeId> = injector.status.borrow().nodes().collect();
     let mut positions = BTreeMap::new();
     for node in nodes {
-        injector.testbed.new_log_lines(node, positions.entry(node).or_default()).await;
+        let position = positions.entry(node).or_default();
+        // A long log takes several reads, and a busy node never lets one come back empty.
+        while injector.testbed.new_log_lines(node, position).await.len() as u64 > logs::CHUNK / 2 {}
     }
     positions
 }

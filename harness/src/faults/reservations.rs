@@ -10,7 +10,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use parking_lot::Mutex;
-use splitbrain_reports::record::FaultId;
+use splitbrain_reports::record::{FaultId, OnData};
 use splitbrain_workloads::operation::NodeId;
 use tokio::sync::{Mutex as AsyncMutex, OwnedMutexGuard, watch};
 
@@ -75,6 +75,7 @@ pub(super) struct Claim {
     id: FaultId,
     resource: Resource,
     kills: bool,
+    destroys_data: bool,
     is_drawn: bool,
     /// `None` unless the fault begins at a fixed time.
     planned: Option<PlannedPeriod>,
@@ -98,16 +99,27 @@ impl Claim {
             id: fault.id,
             resource: needs.resource(),
             kills: needs.kills,
+            destroys_data: needs.data.is_some_and(OnData::is_destructive),
             is_drawn: fault.drawn,
             planned,
         }
     }
 
+    fn is_planned_after(&self, holder: &Holder) -> bool {
+        self.planned.zip(holder.claim.planned).is_some_and(|(own, other)| own.start >= other.end)
+    }
+
+    /// Returns whether this fault would destroy a second copy of the data only because `holder` has not
+    /// recovered yet. A suite can still plan two such faults at the same time.
+    fn awaits_recovery_of(&self, holder: &Holder) -> bool {
+        let is_later = holder.is_healing || self.is_planned_after(holder);
+        self.destroys_data && holder.claim.destroys_data && is_later
+    }
+
     /// Returns whether this fault has to wait for `holder` before it can hit `node`.
     fn waits_for(&self, holder: &Holder, node: NodeId) -> bool {
         // A mix promises one fault after the other, even if a heal takes long.
-        let periods = self.planned.zip(holder.claim.planned);
-        if self.is_drawn && periods.is_some_and(|(own, other)| own.start >= other.end) {
+        if self.is_drawn && self.is_planned_after(holder) {
             return true;
         }
 
@@ -250,6 +262,13 @@ fn add_holder(
     testbed: &dyn Testbed,
     choose: impl FnOnce(&Occupied) -> Result<ResolvedFault, Skip>,
 ) -> Result<ResolvedFault, Skip> {
+    if let Some(holder) = holders.values().find(|holder| claim.awaits_recovery_of(holder)) {
+        let earlier = holder.claim.id.0;
+        return Err(Skip::wait(format!(
+            "the node that lost data in fault {earlier} has not caught up"
+        )));
+    }
+
     let occupied = Occupied::for_claim(claim, holders);
     let fault = choose(&occupied)?;
     if let Some(node) = fault.reserves.iter().find(|node| occupied.reserved.contains(node)) {

@@ -361,6 +361,12 @@ impl RunDirectory {
         remove_data(&self.location.open()?)
     }
 
+    /// Removes all but the end of each very long log.
+    pub fn trim_logs(&self) -> io::Result<()> {
+        let nodes = self.location.join(NODES).open()?;
+        nodes.subdirectories()?.iter().try_for_each(|node| super::logs::trim(&nodes.dir(node)?))
+    }
+
     /// Keeps the nodes' data but frees its preallocated space, and removes copies of programs.
     /// Fails if the file system cannot punch holes.
     pub fn shrink_data(&self) -> io::Result<()> {

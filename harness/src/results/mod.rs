@@ -4,6 +4,7 @@ pub mod abandoned;
 pub mod compressed;
 pub mod directory;
 pub(crate) mod hash;
+pub(crate) mod logs;
 pub(crate) mod nofollow;
 pub(crate) mod secret;
 pub(crate) mod space;

@@ -16,18 +16,26 @@ const BYTES_AT_START: u64 = 64 << 20;
 /// The minimum free space. A run is aborted below it.
 const BYTES_MIN: u64 = 24 << 20;
 
-const INTERVAL: Duration = Duration::from_millis(100);
+/// The minimum number of files that can still be created.
+const INODES_MIN: u64 = 16;
+
+const INTERVAL: Duration = Duration::from_millis(25);
 
 /// Returns an error if there is too little space to start a run with `nodes` nodes.
 pub(crate) fn require_for_start(folder: &Path, nodes: u16) -> anyhow::Result<()> {
     require(folder, BYTES_AT_START * (u64::from(nodes) + 1))
 }
 
-/// Waits until the disk is nearly full, and returns the error to report.
-pub(crate) async fn runs_out(folder: &Path) -> anyhow::Error {
+/// Returns an error if the disk is nearly out of blocks or inodes.
+pub(crate) fn require_to_continue(folder: &Path) -> anyhow::Result<()> {
+    require(folder, BYTES_MIN)
+}
+
+/// Repeats a check of the free space until it fails, and returns its error.
+pub(crate) async fn poll(check: impl Fn() -> anyhow::Result<()>) -> anyhow::Error {
     loop {
         tokio::time::sleep(INTERVAL).await;
-        if let Err(error) = require(folder, BYTES_MIN) {
+        if let Err(error) = check() {
             return error;
         }
     }
@@ -37,16 +45,18 @@ fn require(folder: &Path, needed: u64) -> anyhow::Result<()> {
     // Continue if the file system does not report its free space.
     let Ok(stats) = statvfs(folder) else { return Ok(()) };
     let free = stats.blocks_available() * stats.fragment_size();
-    if free >= needed {
-        return Ok(());
-    }
+    // File systems that allocate inodes on demand, such as Btrfs, report a total of 0.
+    let lacks_inodes = stats.files() > 0 && stats.files_available() < INODES_MIN;
 
-    let message = format!(
-        "the disk of {} is full: {} are free, and a run needs {}",
-        folder.display(),
-        units::bytes(free),
-        units::bytes(needed)
-    );
+    let shortage = if free < needed {
+        format!("{} are free, and a run needs {}", units::bytes(free), units::bytes(needed))
+    } else if lacks_inodes {
+        format!("fewer than {INODES_MIN} inodes are free")
+    } else {
+        return Ok(());
+    };
+
+    let message = format!("the disk of {} is full: {shortage}", folder.display());
     let help =
         "remove old results with `splitbrain prune`, or give --out a directory on another disk";
     anyhow::bail!(Diagnostic::new(message, help))

@@ -1,13 +1,12 @@
 //! The sequence of phases of a run, from a started cluster to a stopped one.
 
-use std::convert::Infallible;
 use std::pin::pin;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use futures_util::future::try_join_all;
 use splitbrain_reports::Diagnostic;
-use splitbrain_reports::record::{Backup, Event, FaultRecord, FaultStep, Phase, StopRecord};
+use splitbrain_reports::record::{Backup, Event, FaultRecord, Phase, StopRecord};
 use splitbrain_workloads::history::Micros;
 use splitbrain_workloads::operation::NodeId;
 use splitbrain_workloads::verdict::AnomalyKind;
@@ -21,7 +20,7 @@ use super::observers::starvation;
 use super::{ActiveRun, CleanupState, first_start};
 use crate::faults::schedule::FaultPlan;
 use crate::faults::{Feature, Injection, Injector};
-use crate::results::{secret, space};
+use crate::results::secret;
 use crate::store::GroupId;
 use crate::store::disk::DiskControl;
 use crate::suite::stop::Stop;
@@ -44,7 +43,8 @@ impl ActiveRun<'_> {
             result = self.run_phases(&mut unfinished) => result,
             never = starvation::watch(&self.events) => match never {},
             never = self.watch_data() => match never {},
-            full = space::runs_out(self.directory.path()) => Err(full),
+            full = self.cluster.runs_out_of_space() => Err(full),
+            error = self.cluster.supervise() => Err(error),
             lost = self.cluster.loses_host() => Err(lost),
         };
         self.wind_up(unfinished).await;
@@ -349,23 +349,6 @@ impl ActiveRun<'_> {
             rate: plan.rate.per_second(),
             arrivals: plan.seed.stream("arrivals"),
         })
-    }
-
-    /// Makes the workload keep the last writes before each fault, and the last ones during it, and makes sure
-    /// that no client sleeps through one.
-    async fn adjust_load_to_faults(&self, routers: &[Arc<Router>]) -> Infallible {
-        let mut events = self.events.subscribe();
-        while let Some(record) = events.recv().await {
-            if let Event::Fault { step: FaultStep::InForce | FaultStep::HealRequested, .. } =
-                record.event
-            {
-                for (workload, router) in self.workloads().zip(routers) {
-                    workload.generator.lock().retire_keys();
-                    router.wake_clients();
-                }
-            }
-        }
-        std::future::pending().await
     }
 
     /// Waits until `count` more writes have been acknowledged.

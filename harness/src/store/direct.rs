@@ -5,7 +5,7 @@ use std::net::SocketAddr;
 use std::time::Duration;
 
 use serde_json::{Value as Json, json};
-use splitbrain_workloads::operation::{Key, NodeId};
+use splitbrain_workloads::operation::{Key, NodeId, Outcome};
 use tokio::net::TcpStream;
 use tokio::time::timeout;
 
@@ -143,7 +143,10 @@ impl DirectRequest<'_> {
         let built = self.request.build(client, (&base, headers), &values, self.limit);
 
         let answer = exchange::send(built.expect("the request has a method")).await;
-        answer.map_err(|_| Transient(format!("no answer within {} ms", self.limit.as_millis())))
+        answer.map_err(|outcome| match outcome {
+            Outcome::Fail(_) => Permanent("its URL or one of its headers is not valid".to_string()),
+            _ => Transient(format!("no answer within {} ms", self.limit.as_millis())),
+        })
     }
 
     /// Returns the value of a placeholder in an HTTP request.

@@ -67,6 +67,13 @@ impl From<RequestError> for String {
     }
 }
 
+/// Tells clients when the store's processes end.
+#[async_trait]
+pub trait ExitWatch: Send + Sync {
+    /// Returns whether any process has exited, or was being killed or stopped, since this time.
+    async fn has_exit_since(&self, since: std::time::Instant) -> bool;
+}
+
 /// A connection of one logical client to one node.
 #[async_trait]
 pub trait Client: Send {

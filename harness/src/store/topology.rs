@@ -2,9 +2,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
-use std::io::{self, Read, Seek, SeekFrom};
 use std::net::{Ipv4Addr, Ipv6Addr, SocketAddr};
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
@@ -13,7 +12,9 @@ use serde::{Deserialize, Serialize};
 use splitbrain_workloads::operation::NodeId;
 
 use super::client::driver::Driver;
-use super::{Launcher, RemoteNodes};
+use super::{ExitWatch, Launcher, RemoteNodes};
+use crate::results::logs;
+pub use crate::results::logs::LOGS;
 
 /// The addresses and the directory of one process.
 #[derive(Debug, Serialize, Deserialize)]
@@ -51,9 +52,6 @@ pub fn ipv6_of(address: Ipv4Addr) -> Ipv6Addr {
     Ipv6Addr::new(0xfd73, 0x6200, 0, 0, 0, 0, 0, 0) | address.to_ipv6_compatible()
 }
 
-/// The names of the logs in the directory of a node.
-pub const LOGS: [&str; 2] = ["stdout.log", "stderr.log"];
-
 impl Endpoints {
     /// Creates endpoints with these listen addresses, and no proxies or directory.
     pub fn at(client: SocketAddr, peer: SocketAddr) -> Endpoints {
@@ -84,20 +82,9 @@ impl Endpoints {
     /// Returns whether the process has logged `text` since its last start.
     pub(super) fn logged(&self, text: &str) -> bool {
         LOGS.iter().zip(self.log_offsets()).any(|(log, offset)| {
-            let new_part = read_from(&self.folder.join(log), offset);
-            new_part.is_ok_and(|bytes| String::from_utf8_lossy(&bytes).contains(text))
+            logs::lines(&self.folder.join(log), offset).any(|line| line.contains(text))
         })
     }
-}
-
-/// Reads a file from an offset to its end.
-fn read_from(path: &Path, offset: u64) -> io::Result<Vec<u8>> {
-    let mut file = std::fs::File::open(path)?;
-    file.seek(SeekFrom::Start(offset))?;
-
-    let mut bytes = Vec::new();
-    file.read_to_end(&mut bytes)?;
-    Ok(bytes)
 }
 
 /// The addresses and the identity of a running cluster, and its command launcher and driver.
@@ -123,6 +110,9 @@ pub struct Topology {
     /// The way to the nodes' own machines, if they are not on this one.
     #[serde(skip)]
     pub remote: Option<Arc<dyn RemoteNodes>>,
+    /// The exits of the processes, which can cut a response short.
+    #[serde(skip)]
+    pub exits: Option<Arc<dyn ExitWatch>>,
     /// The running driver, if the description has one.
     #[serde(skip)]
     pub driver: Option<Arc<Driver>>,

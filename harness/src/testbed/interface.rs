@@ -75,13 +75,11 @@ pub trait Testbed: Send + Sync {
     /// Returns the links, to change and to observe.
     fn links(&self) -> &dyn Links;
 
-    /// Allows the victims of a partition the exits that the description lists under `cut-off`.
-    fn expect_fencing(&self, _victims: &[NodeId]) {}
+    /// Allows the exits that the description declares, because a fault begins.
+    fn begin_fault(&self) {}
 
-    /// Ends [`Testbed::expect_fencing`], and restarts the victims that have exited in that way.
-    async fn end_fencing(&self, _victims: &[NodeId]) -> anyhow::Result<()> {
-        Ok(())
-    }
+    /// Ends [`Testbed::begin_fault`]. TCP may hold back the nodes' messages for another `backoff`.
+    fn end_fault(&self, _backoff: Duration) {}
 
     /// Asks a node to become the leader. Returns the store's refusal, if any; a failing command is an error.
     async fn promote(&self, node: NodeId) -> anyhow::Result<Option<String>>;

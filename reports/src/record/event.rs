@@ -312,7 +312,7 @@ pub enum ExitCause {
     Crash,
     /// A fault after which exiting with an error is correct, such as a failing disk.
     Fault,
-    /// A SIGKILL that the harness did not send, most likely from the OOM killer.
+    /// A SIGKILL that the harness did not send, most likely from the OOM killer, or a full results disk.
     Environment,
 }
 

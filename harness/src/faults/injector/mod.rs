@@ -288,10 +288,12 @@ impl FaultTask {
             }
         };
 
+        let testbed = self.shared.injector.testbed.clone();
+        testbed.begin_fault();
         let executed = self.execute_with_timeout(fault, &mut record).await;
-        match record.healed {
-            Some(_) => self.shared.reservations.release(record.id),
-            None => self.shared.reservations.abandon(record.id),
+        testbed.end_fault(Duration::from_micros(record.backoff.map_or(0, |backoff| backoff.0)));
+        if record.healed.is_none() {
+            self.shared.reservations.abandon(record.id);
         }
 
         let result = executed.or_else(|error| self.record_target_failure(error, &mut record));
@@ -420,7 +422,7 @@ impl FaultTask {
             fault = next;
         }
 
-        self.release_and_check_evidence(injections, record).await;
+        self.check_evidence(injections, record).await;
         Ok(())
     }
 
@@ -461,15 +463,27 @@ impl FaultTask {
         Some(fault)
     }
 
-    /// Frees the victims of a healed fault, and withdraws its evidence if that of one of its `injections`
-    /// also appears without the fault.
-    async fn release_and_check_evidence(
-        &self,
-        injections: Vec<ResolvedFault>,
-        record: &mut FaultRecord,
-    ) {
-        self.shared.reservations.release(record.id);
+    /// Frees the nodes of a healed fault. If it has destroyed data, the cluster lacks a copy until the
+    /// victims have caught up, so the fault holds its nodes until then.
+    fn release(&self, record: &FaultRecord) {
+        let id = record.id;
+        let reservations = self.shared.reservations.clone();
+        let mut behind = record.victims.clone();
+        behind.retain(|node| self.before.can_show_catch_up(*node));
+        if behind.is_empty() || !record.on_data.is_some_and(OnData::is_destructive) {
+            return reservations.release(id);
+        }
 
+        let events = self.shared.injector.events.subscribe();
+        tokio::spawn(async move {
+            catch_up::wait(id, behind, events).await;
+            reservations.release(id);
+        });
+    }
+
+    /// Withdraws the evidence of a healed fault if that of one of its `injections` also appears without
+    /// the fault.
+    async fn check_evidence(&self, injections: Vec<ResolvedFault>, record: &mut FaultRecord) {
         // The controls run concurrently, because all must end within the time limit of one heal.
         let mut controls = Vec::new();
         for injection in injections {
@@ -607,8 +621,8 @@ impl FaultTask {
         }
     }
 
-    /// Completes the record of a fault with its evidence and, if it succeeded, its heal. Returns
-    /// `healed`.
+    /// Completes the record of a fault with its evidence and, if it succeeded, its heal, which also
+    /// frees its nodes. Returns `healed`.
     fn finish_record(
         &self,
         record: &mut FaultRecord,
@@ -621,6 +635,7 @@ impl FaultTask {
             record.backoff = self.backoff(record);
             self.report(FaultStep::Healed);
             catch_up::report(record.id, self.before.clone(), events.clone(), status.clone());
+            self.release(record);
         }
 
         // A fault that follows the leader is injected several times, and each must take effect.

@@ -19,6 +19,7 @@ use tokio::time::Instant;
 use super::direct_client::DirectClient;
 use super::recorder::{Recorder, Route};
 use crate::faults::Acknowledgements;
+use crate::store::description::Routing;
 use crate::store::{Client, Target, Topology};
 use crate::testbed::cluster::Cluster;
 use crate::testbed::network::ClientProxy;
@@ -173,6 +174,45 @@ impl Worker {
         self.node
     }
 
+    /// Returns the other nodes that this client may use.
+    pub(super) fn other_nodes(&self) -> Vec<NodeId> {
+        let target = &self.pool.target;
+        if target.description().client.routing == Routing::Stay {
+            return Vec::new();
+        }
+        target.client_nodes().into_iter().filter(|node| *node != self.node).collect()
+    }
+
+    /// Executes one operation of the current session at `node`. A session without a token is tied to its
+    /// own node, and stays there.
+    pub(super) async fn visit(&mut self, node: NodeId, op: &Op, origin: Origin) -> Outcome {
+        let Some(token) = self.client.session_position() else {
+            return self.call(op, origin).await;
+        };
+        if let Err(error) = self.open_proxy(node) {
+            tracing::warn!("a session cannot move to {node}: {error:#}");
+            return self.call(op, origin).await;
+        }
+
+        let mut visitor = self.pool.connect(node, &self.proxies, self.timeout);
+        visitor.resume_session(Some(token));
+        let home = std::mem::replace(&mut self.node, node);
+        let mut home_client = std::mem::replace(&mut self.client, visitor);
+        let outcome = self.call(op, origin).await;
+
+        home_client.resume_session(self.client.session_position());
+        self.client = home_client;
+        self.node = home;
+        outcome
+    }
+
+    fn open_proxy(&mut self, node: NodeId) -> anyhow::Result<()> {
+        if let Entry::Vacant(entry) = self.proxies.entry(node) {
+            entry.insert(self.pool.open_proxy(node)?);
+        }
+        Ok(())
+    }
+
     /// Continues at `node`. If that is another one, a new logical client begins, because a session
     /// ends with its connection.
     pub(super) async fn move_to(&mut self, node: NodeId) -> anyhow::Result<()> {
@@ -180,9 +220,7 @@ impl Worker {
             return Ok(());
         }
 
-        if let Entry::Vacant(entry) = self.proxies.entry(node) {
-            entry.insert(self.pool.open_proxy(node)?);
-        }
+        self.open_proxy(node)?;
         self.client = self.pool.connect(node, &self.proxies, self.timeout);
         self.id = self.pool.next_id();
         self.node = node;

@@ -5,6 +5,8 @@
 //! | [`clients`] | send operations through the proxies, for the load and for the audit |
 //! | [`direct_client`] | sends the harness's own probes straight to a node |
 //! | [`routing`] | decides which node a client asks |
+//! | [`roaming`] | takes sessions to other nodes |
+//! | [`retirement`] | keeps the load from overwriting damage |
 //! | [`recorder`] | writes the history |
 //! | [`live_check`] | judges the history so far, and can end the load at a violation |
 //! | [`after_faults`] | ends the load when more of it would not change the result |
@@ -23,6 +25,8 @@ pub(crate) mod direct_client;
 mod extension;
 pub(crate) mod live_check;
 pub(crate) mod recorder;
+mod retirement;
+mod roaming;
 pub(crate) mod routing;
 
 use std::collections::VecDeque;
@@ -41,6 +45,7 @@ use tokio::task::JoinSet;
 use tokio::time::Instant;
 
 use self::clients::Worker;
+use self::roaming::Roaming;
 use self::routing::Router;
 use crate::testbed::clock::micros;
 
@@ -143,6 +148,7 @@ async fn work(
     // If the dispatcher is gone, `turns` is closed too and ends the loop.
     let report = |state| drop(reports.send(state));
     let mut has_failed = false;
+    let mut roaming = Roaming::new(slot, worker.other_nodes());
 
     loop {
         report(WorkerState::Free(slot));
@@ -171,7 +177,7 @@ async fn work(
             report(WorkerState::Resumed);
         }
 
-        let outcome = worker.call(&op, Origin::Load(waited)).await;
+        let outcome = roaming.call(&mut worker, &op, Origin::Load(waited)).await;
         generator.lock().completed(id, &op, &outcome);
         router.observe(worker.node(), &op, &outcome);
 

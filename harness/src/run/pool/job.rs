@@ -86,6 +86,7 @@ fn clean_up_data(
     }
 
     directory.remove_data().context("cannot remove the nodes' data")?;
+    directory.trim_logs().context("cannot trim the nodes' logs")?;
     if let Some(stop) = &mut record.live_check.stopped {
         // The frozen copies were removed with the data.
         stop.frozen.clear();

@@ -8,10 +8,12 @@ use std::time::{Duration, Instant};
 use anyhow::Context as _;
 use splitbrain_workloads::operation::{Consistency, Key, NodeId, Op, Outcome, Reply, Value};
 
+use crate::results::logs;
 use crate::run::pool::Pool;
 use crate::run::preflight::trials::{Runner, TRIALS, Usage};
 use crate::store::client::driver::Driver;
 use crate::store::loading::anchor::file_named;
+use crate::testbed::host::log_tail::tail;
 use crate::testbed::local::command::Commands;
 
 /// The timeout of an operation. The first ones include the start of the driver.
@@ -60,7 +62,7 @@ pub fn probe(
         };
 
         driver.stop().await;
-        let log = std::fs::read_to_string(directory.path().join("driver.log")).unwrap_or_default();
+        let log = tail(&directory.path().join("driver.log"), logs::CHUNK).unwrap_or_default();
         Ok(checks.map_err(|problem| Defect { problem, log }))
     })?
 }
@@ -92,7 +94,7 @@ pub(super) async fn write_and_read(
     }
 
     driver.stop().await;
-    let log = std::fs::read_to_string(directory.path().join("driver.log")).unwrap_or_default();
+    let log = tail(&directory.path().join("driver.log"), logs::CHUNK).unwrap_or_default();
     Ok(result.map_err(|problem| match log.lines().next_back() {
         Some(line) => format!("{problem}\n  | {line}"),
         None => problem,

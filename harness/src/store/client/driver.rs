@@ -425,6 +425,14 @@ pub(crate) struct DriverClient {
 
 #[async_trait]
 impl Client for DriverClient {
+    fn session_position(&self) -> Option<String> {
+        (self.seen > 0).then(|| self.seen.to_string())
+    }
+
+    fn resume_session(&mut self, position: Option<String>) {
+        self.seen = position.and_then(|position| position.parse().ok()).unwrap_or(0);
+    }
+
     async fn call(&mut self, op: &Op) -> Outcome {
         self.ask(op, false).await
     }

@@ -239,6 +239,7 @@ impl HttpClient {
         version: &Json,
         until: Instant,
     ) -> Result<Response, Outcome> {
+        let sent = Instant::now();
         let first = self.build(request, self.address, op, version, until)?;
         let mut answer = send(first, request, op).await;
 
@@ -256,7 +257,16 @@ impl HttpClient {
         }
 
         self.redirected_to = redirected_to;
-        answer
+        let response = answer?;
+
+        // The kernel closes the sockets of a dying process, which looks like the regular end of such a body.
+        if response.may_be_truncated()
+            && let Some(exits) = &self.topology.exits
+            && exits.has_exit_since(sent).await
+        {
+            return Err(Outcome::Info(Reason::new("connection-lost")));
+        }
+        Ok(response)
     }
 
     /// Expands the request for `op` to the node at `address`.

@@ -9,7 +9,7 @@ use splitbrain_workloads::operation::{Outcome, Reason};
 use tokio::time::{Instant, timeout_at};
 
 use super::answer::Answer;
-use super::exchange::{indefinite, location_of};
+use super::exchange::{extend_body, indefinite, location_of};
 use crate::store::description::request::{NO_CONTENT, Response};
 
 /// Sends the request of a watch, whose response is a possibly endless stream of JSON documents. Reads it
@@ -37,7 +37,7 @@ pub(super) async fn receive(request: RequestBuilder, wait: Duration) -> Result<R
             None => response.chunk().await,
         };
         match chunk {
-            Ok(Some(chunk)) => bytes.extend_from_slice(&chunk),
+            Ok(Some(chunk)) => extend_body(&mut bytes, &chunk)?,
             Err(error) if complete_length == 0 => return Err(indefinite(&error)),
             Ok(None) | Err(_) => break,
         }

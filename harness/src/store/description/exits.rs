@@ -13,10 +13,18 @@ use crate::config::as_text;
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields, default, rename_all = "kebab-case")]
 pub struct ExitsByDesign {
-    /// While its disk fails or its data is damaged, in addition to ordinary error codes.
+    /// After a disk error or damage to its data, in addition to ordinary error codes. A panic or a signal
+    /// such as `SIGABRT` is allowed only then, and other exits under any fault.
     pub disk_error: Vec<AllowedExit>,
-    /// While it is a victim of a partition.
+    /// After it has lost its peers or its lease. Allowed under any fault.
     pub cut_off: Vec<AllowedExit>,
+}
+
+impl ExitsByDesign {
+    /// Returns whether no exit is declared.
+    pub fn is_empty(&self) -> bool {
+        self.disk_error.is_empty() && self.cut_off.is_empty()
+    }
 }
 
 /// An exit code such as `3`, or a signal such as `SIGABRT`.

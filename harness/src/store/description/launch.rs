@@ -74,7 +74,7 @@ pub struct Launch {
     /// The allowed exit codes after the signal `stop`, such as `[0, 143]`. Any other fails the gate
     /// `no-crash`. By default every code is allowed that does not indicate a crash.
     pub exits: Vec<i32>,
-    /// The exits that are the store's intended reaction to a disk error or a partition.
+    /// The exits that are the store's intended reaction to a fault.
     pub exits_by_design: ExitsByDesign,
     /// Strings in a node's log that indicate a crash or a failed assertion. They fail the gate
     /// `no-crash`.

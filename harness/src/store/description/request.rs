@@ -228,6 +228,12 @@ impl Response {
         }
     }
 
+    /// Whether neither the framing nor the content shows that the body is complete. `12` may be the
+    /// beginning of `123`.
+    pub(crate) fn may_be_truncated(&self) -> bool {
+        self.is_close_delimited && !self.json.is_object() && !self.json.is_array()
+    }
+
     /// Whether the body is a JSON document.
     pub(crate) fn is_json(&self) -> bool {
         !self.json.is_null() || self.text.trim() == "null"
@@ -286,6 +292,26 @@ pub(crate) fn pointer(template: &str, values: Values<'_>) -> String {
     template::replace(template, |placeholder| {
         template::plain(&placeholder.value(values)).replace('~', "~0").replace('/', "~1")
     })
+}
+
+/// Expands the template of a full URL, or of a path below `base`.
+fn expand_url(template: &str, base: &str, values: Values<'_>) -> String {
+    let mut origin = base.to_string();
+    let mut path = template;
+    if let Some(rest) = template.strip_prefix("http://").or(template.strip_prefix("https://")) {
+        path = rest.trim_start_matches(|c| c != '/' && c != '?');
+        let (login, address) = split_before_host(&template[..template.len() - path.len()]);
+        // The colon in an address such as `{admin}` must not be encoded.
+        origin = template::url(login, values, "") + &template::text(address, values);
+    }
+
+    // `{consistency}` is itself a piece of a URL.
+    origin + &template::url(path, values, "consistency")
+}
+
+/// Splits `scheme://user:password@host` at the `@`. Without a login, the first part is empty.
+fn split_before_host(origin: &str) -> (&str, &str) {
+    origin.split_at(origin.rfind('@').unwrap_or(0))
 }
 
 impl Request {
@@ -365,9 +391,7 @@ impl Request {
         limit: Duration,
     ) -> Option<RequestBuilder> {
         let (method, path) = self.line()?;
-        // Values are percent-encoded, except that of `{consistency}`, which is itself a piece of a URL.
-        let path = template::url(path, values, "consistency");
-        let url = if path.starts_with("http") { path } else { format!("{base}{path}") };
+        let url = expand_url(path, base, values);
         let mut request = client.request(method, url).timeout(limit);
 
         for (name, value) in headers.iter().chain(&self.headers) {
@@ -441,5 +465,14 @@ mod tests {
         assert_eq!(Response::new(200, " 7\n".into()).find(""), json!(7));
         assert_eq!(Response::new(200, "done".into()).find(""), json!("done"));
         assert_eq!(pointer("/{key}", &|_| Some(json!("s/1"))), "/s~11");
+    }
+
+    #[test]
+    fn values_are_encoded_everywhere_in_a_url_but_in_its_address() {
+        let url = |template| expand_url(template, "http://node", &|_| Some("a:1".into()));
+
+        assert_eq!(url("/{key}?{consistency}"), "http://node/a%3A1?a:1");
+        assert_eq!(url("http://{admin}/{key}"), "http://a:1/a%3A1");
+        assert_eq!(url("https://me:{word}@{admin}?{key}"), "https://me:a%3A1@a:1?a%3A1");
     }
 }

@@ -29,72 +29,26 @@ use crate::testbed::status::ClusterStatus;
 use crate::testbed::tracer::{ClocksRead, Stall, TraceCall};
 
 /// How long to wait for an exit that a fault has already set in motion.
-const EXIT_GRACE: Duration = Duration::from_millis(200);
+pub(super) const EXIT_GRACE: Duration = Duration::from_millis(200);
 
 #[async_trait]
 impl Testbed for Cluster {
-    /// Applies a change to a node.
-    ///
-    /// A *freeze* pauses all nodes to copy their data, and holds the lock `activity` for writing meanwhile.
-    /// A change that must not overlap with a freeze holds it for reading.
     async fn change(&self, node: NodeId, change: NodeChange) -> anyhow::Result<()> {
-        match change {
-            NodeChange::Kill => self.signal(node, Signal::Kill).await?,
-            NodeChange::Terminate => self.terminate(node).await?,
-            NodeChange::Pause => self.signal(node, Signal::Pause).await?,
-            NodeChange::PauseSome(sample) => self.signal(node, Signal::PauseSome(sample)).await?,
-            NodeChange::Resume => {
-                let _guard = self.activity.read().await;
-                self.signal(node, Signal::Resume).await?;
-            }
-            // `Start` does not wait until the node is ready. `Restart` is `Start` and then `AwaitReady`.
-            NodeChange::Start => self.start_node(node).await?,
-            NodeChange::AwaitReady => self.await_restart(node).await?,
-            NodeChange::Restart => self.restart(node).await?,
-            // Get a spare or a removed member ready to be added to the cluster.
-            NodeChange::Join => self.join(node).await?,
-            // Until `Revive`, an exit of the node is blamed on the fault, and does not count as a crash.
-            NodeChange::ExpectExit => {
-                let pid = self.process(node).await.map(|process| process.pid);
-                self.exits.expected().begin(node, pid);
-            }
-            // Start the node if it has exited, and wait until it is ready.
-            NodeChange::Revive => self.revive(node).await?,
-            NodeChange::Install(program) => self.install(node, program),
-            NodeChange::Data(change) => self.change_data(node, change).await?,
-            NodeChange::Disk(orders) => self.send_disk_orders(node, orders).await?,
-            NodeChange::ForbidWrites(forbid) => self.host.forbid_writes(node, forbid).await?,
-            NodeChange::Clocks(skew) => self.trace(node, TraceCall::Skew(skew)).await?,
-            // While a stall begins or ends, one thread is stopped and the others still or already run. A
-            // freeze could not pause such a process.
-            NodeChange::Stall(function, within) => {
-                let _guard = self.activity.read().await;
-                self.trace::<()>(node, TraceCall::Stall(function, within)).await?;
-            }
-            NodeChange::EndStall(late) => {
-                let _guard = self.activity.read().await;
-                self.trace::<()>(node, TraceCall::EndStall(late)).await?;
-            }
-        }
-        Ok(())
+        let result = self.apply(node, change).await;
+        // A node that cannot start on our full disk is not a failure of the store.
+        result.map_err(|error| self.exits.space.check().err().unwrap_or(error))
     }
 
     fn links(&self) -> &dyn Links {
         &self.links
     }
 
-    fn expect_fencing(&self, victims: &[NodeId]) {
-        victims.iter().for_each(|node| self.exits.expected().cut_off(*node));
+    fn begin_fault(&self) {
+        self.exits.expected().begin_fault();
     }
 
-    async fn end_fencing(&self, victims: &[NodeId]) -> anyhow::Result<()> {
-        if !self.target.description().launch.exits_by_design.cut_off.is_empty() {
-            tokio::time::sleep(EXIT_GRACE).await;
-        }
-
-        let mut fenced = victims.to_vec();
-        fenced.retain(|node| self.exits.expected().reconnected(*node));
-        join_all(fenced.into_iter().map(|node| self.restart(node))).await.into_iter().collect()
+    fn end_fault(&self, backoff: Duration) {
+        self.exits.expected().end_fault(Instant::now() + backoff);
     }
 
     async fn promote(&self, node: NodeId) -> anyhow::Result<Option<String>> {
@@ -124,6 +78,8 @@ impl Testbed for Cluster {
     }
 
     async fn run(&self, node: NodeId, line: &str) -> anyhow::Result<(u16, String)> {
+        // The command may kill a node.
+        let _shutdown = self.exits.begin_shutdown();
         run_line(&*self.host, &self.target, &self.topology, node, line).await
     }
 
@@ -153,7 +109,7 @@ impl Testbed for Cluster {
     }
 
     async fn probe(&self, node: NodeId, line: &str) -> anyhow::Result<u16> {
-        Ok(self.run(node, line).await?.0)
+        Ok(run_line(&*self.host, &self.target, &self.topology, node, line).await?.0)
     }
 
     async fn fresh_status(&self) -> ClusterStatus {
@@ -287,6 +243,52 @@ impl Testbed for Cluster {
 }
 
 impl Cluster {
+    /// Applies a change to a node.
+    ///
+    /// A *freeze* pauses all nodes to copy their data, and holds the lock `activity` for writing meanwhile.
+    /// A change that must not overlap with a freeze holds it for reading.
+    async fn apply(&self, node: NodeId, change: NodeChange) -> anyhow::Result<()> {
+        match change {
+            NodeChange::Kill => self.signal(node, Signal::Kill).await?,
+            NodeChange::Terminate => self.terminate(node).await?,
+            NodeChange::Pause => self.signal(node, Signal::Pause).await?,
+            NodeChange::PauseSome(sample) => self.signal(node, Signal::PauseSome(sample)).await?,
+            NodeChange::Resume => {
+                let _guard = self.activity.read().await;
+                self.signal(node, Signal::Resume).await?;
+            }
+            // `Start` does not wait until the node is ready. `Restart` is `Start` and then `AwaitReady`.
+            NodeChange::Start => self.start_node(node).await?,
+            NodeChange::AwaitReady => self.await_restart(node).await?,
+            NodeChange::Restart => self.restart(node).await?,
+            // Get a spare or a removed member ready to be added to the cluster.
+            NodeChange::Join => self.join(node).await?,
+            // Until `Revive`, an exit of the node is blamed on the fault, and does not count as a crash.
+            NodeChange::ExpectExit => {
+                let pid = self.process(node).await.map(|process| process.pid);
+                self.exits.expected().begin(node, pid);
+            }
+            // Start the node if it has exited, and wait until it is ready.
+            NodeChange::Revive => self.revive(node).await?,
+            NodeChange::Install(program) => self.install(node, program),
+            NodeChange::Data(change) => self.change_data(node, change).await?,
+            NodeChange::Disk(orders) => self.send_disk_orders(node, orders).await?,
+            NodeChange::ForbidWrites(forbid) => self.host.forbid_writes(node, forbid).await?,
+            NodeChange::Clocks(skew) => self.trace(node, TraceCall::Skew(skew)).await?,
+            // While a stall begins or ends, one thread is stopped and the others still or already run. A
+            // freeze could not pause such a process.
+            NodeChange::Stall(function, within) => {
+                let _guard = self.activity.read().await;
+                self.trace::<()>(node, TraceCall::Stall(function, within)).await?;
+            }
+            NodeChange::EndStall(late) => {
+                let _guard = self.activity.read().await;
+                self.trace::<()>(node, TraceCall::EndStall(late)).await?;
+            }
+        }
+        Ok(())
+    }
+
     /// Sets the program for the next start of a node; `None` restores the target's own.
     fn install(&self, node: NodeId, program: Option<Replacement>) {
         let mut replacements = self.replacements.lock();
@@ -331,16 +333,29 @@ impl Cluster {
 
     /// Signals a node and its sidecars concurrently.
     async fn signal(&self, node: NodeId, signal: Signal) -> anyhow::Result<()> {
-        // Wait for a first start that is in progress.
-        drop(self.first_start.lock().await);
+        // Wait for a start that is in progress.
+        drop(self.starting.lock().await);
 
-        let sent = self.with_sidecars(node).into_iter().map(|id| self.host.signal(id, signal));
-        join_all(sent).await.into_iter().collect::<anyhow::Result<()>>()?;
-
-        if let Signal::Kill | Signal::Terminate = signal {
-            self.proxies.refresh(self.parent(node)).await?;
+        if !matches!(signal, Signal::Kill | Signal::Terminate) {
+            return self.send_signal(node, signal).await;
         }
+
+        let _shutdown = self.exits.begin_shutdown();
+        for process in self.with_sidecars(node) {
+            self.exits.expected().keep_down(process);
+        }
+        self.send_signal(node, signal).await?;
+        self.proxies.refresh(self.parent(node)).await?;
         Ok(())
+    }
+
+    async fn send_signal(&self, node: NodeId, signal: Signal) -> anyhow::Result<()> {
+        let send = |process| async move {
+            let sent = self.host.signal(process, signal).await;
+            // A declared exit may come just before a pause, or before a resume is confirmed.
+            if self.exits.expected().needs_restart(process) { Ok(()) } else { sent }
+        };
+        join_all(self.with_sidecars(node).into_iter().map(send)).await.into_iter().collect()
     }
 
     /// Sends the stop signal to a node and its sidecars, and waits at most the stop timeout for their exit.

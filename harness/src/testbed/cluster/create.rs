@@ -68,7 +68,8 @@ impl Cluster {
         topology.commands = Some(Arc::new(commands.clone()));
 
         let exits_by_design = target.description().launch.exits_by_design.clone();
-        let exits = Arc::new(ExitLog::new(events.clone(), exits_by_design));
+        let exits = Arc::new(ExitLog::new(events.clone(), exits_by_design, directory.path()));
+        topology.exits = Some(exits.clone());
         let links = AllLinks(vec![Arc::new(proxies.clone())]);
         let mut parts = Parts {
             target,
@@ -107,7 +108,7 @@ impl Cluster {
             replacements: Mutex::default(),
             power_cuts: Mutex::default(),
             activity: RwLock::default(),
-            first_start: Default::default(),
+            starting: Default::default(),
         })
     }
 }

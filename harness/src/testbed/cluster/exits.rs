@@ -1,7 +1,10 @@
 //! Records the exits of nodes as events, and notices unexpected ones.
 
+use std::path::Path;
 use std::sync::Arc;
+use std::time::{Duration, Instant};
 
+use async_trait::async_trait;
 use parking_lot::{Mutex, MutexGuard};
 use splitbrain_reports::record::{Event, ExitCause, ProcessChange, TargetFailure, WorkerExit};
 use splitbrain_workloads::operation::NodeId;
@@ -9,7 +12,8 @@ use tokio::sync::watch;
 
 use super::Cluster;
 use super::expected_exits::ExpectedExits;
-use crate::store::ExitsByDesign;
+use super::free_space::FreeSpace;
+use crate::store::{ExitWatch, ExitsByDesign};
 use crate::testbed::events::EventLog;
 use crate::testbed::host::exit_kind::ExitKind;
 use crate::testbed::host::log_tail::LogTail;
@@ -20,18 +24,75 @@ use crate::testbed::local::process::{Exit, Purpose};
 const TRACER_NOTE: &str = "\n  = note: the nodes are traced for clock faults or stalls; if they start without \
     those, please report that as a bug of splitbrain";
 
+/// How long after a process has closed its sockets its exit may be reported.
+const REPORT_DELAY: Duration = Duration::from_millis(50);
+
 /// The exits of one cluster's nodes.
 pub(super) struct ExitLog {
     events: Arc<EventLog>,
     expected: Mutex<ExpectedExits>,
     /// The first exit that neither a signal from the harness nor a fault explains.
     unexpected: watch::Sender<Option<(NodeId, ExitStatus)>>,
+    shutdowns: Mutex<Shutdowns>,
+    pub(super) space: FreeSpace,
+}
+
+/// When processes have ended, for any reason.
+#[derive(Default)]
+struct Shutdowns {
+    in_progress: u32,
+    latest: Option<Instant>,
+}
+
+/// A kill or a stop by the harness, which is in progress until this is dropped.
+pub(super) struct Shutdown<'a>(&'a ExitLog);
+
+impl Drop for Shutdown<'_> {
+    fn drop(&mut self) {
+        self.0.expected().end_fault(Instant::now());
+
+        let mut shutdowns = self.0.shutdowns.lock();
+        shutdowns.in_progress -= 1;
+        shutdowns.latest = Some(Instant::now());
+    }
+}
+
+#[async_trait]
+impl ExitWatch for ExitLog {
+    async fn has_exit_since(&self, since: Instant) -> bool {
+        // Our own kills are known beforehand, but a node's own exit only afterwards.
+        if self.expected().allows_any() {
+            tokio::time::sleep(REPORT_DELAY).await;
+        }
+
+        let shutdowns = self.shutdowns.lock();
+        shutdowns.in_progress > 0 || shutdowns.latest.is_some_and(|latest| latest >= since)
+    }
 }
 
 impl ExitLog {
-    pub(super) fn new(events: Arc<EventLog>, by_design: ExitsByDesign) -> ExitLog {
+    pub(super) fn new(
+        events: Arc<EventLog>,
+        by_design: ExitsByDesign,
+        directory: &Path,
+    ) -> ExitLog {
         let expected = Mutex::new(ExpectedExits::new(by_design));
-        ExitLog { events, expected, unexpected: watch::Sender::default() }
+        let space = FreeSpace::new(directory, events.clone());
+        ExitLog {
+            events,
+            expected,
+            unexpected: watch::Sender::default(),
+            shutdowns: Mutex::default(),
+            space,
+        }
+    }
+
+    /// Notes that the harness is about to end a process. To the other nodes that is a fault, even in the
+    /// audit.
+    pub(super) fn begin_shutdown(&self) -> Shutdown<'_> {
+        self.expected().begin_fault();
+        self.shutdowns.lock().in_progress += 1;
+        Shutdown(self)
     }
 
     pub(super) fn expected(&self) -> MutexGuard<'_, ExpectedExits> {
@@ -40,10 +101,19 @@ impl ExitLog {
 
     /// Classifies an exit and emits its event. The exit of a command concerns only its caller.
     pub(super) fn record(&self, exit: Exit) {
-        let exit = self.expected().classify(exit);
+        if exit.purpose == Purpose::Command {
+            return;
+        }
+        self.shutdowns.lock().latest = Some(Instant::now());
+
+        let mut exit = self.expected().classify(exit);
+        if exit.cause == ExitCause::Crash && self.space.check().is_err() {
+            exit.cause = ExitCause::Environment;
+        }
+
         match exit.purpose {
             Purpose::Node(node) => self.record_main(node, &exit),
-            Purpose::Worker(node) if exit.cause != ExitCause::Fault => {
+            Purpose::Worker(node) if exit.cause == ExitCause::Crash => {
                 self.record_worker(node, &exit)
             }
             Purpose::Worker(_) | Purpose::Command => {}
@@ -78,7 +148,10 @@ impl Cluster {
     pub async fn exited_nodes(&self) -> Vec<NodeId> {
         let mut exited = Vec::new();
         for node in NodeId::first(self.target.nodes()) {
-            if self.host.owns_nodes() && self.host.main_process(node).await.is_none() {
+            if self.host.owns_nodes()
+                && self.host.main_process(node).await.is_none()
+                && !self.restart_if_declared(node).await.unwrap_or(false)
+            {
                 exited.push(node);
             }
         }

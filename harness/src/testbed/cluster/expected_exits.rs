@@ -1,10 +1,11 @@
 //! Tracks which exits a fault explains.
 //!
 //! A node whose disk fails, or whose data was damaged, is right to exit with an error, and in some stores a
-//! member that is removed or cut off exits too. Any other exit of its own is a crash. Expectations are
-//! kept per process, because exits are reported after they happen.
+//! removed member exits too. An exit that the description declares is allowed under any fault. Any other
+//! exit is a crash. Expectations are kept per process, because exits are reported after they happen.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::time::{Duration, Instant};
 
 use splitbrain_reports::record::ExitCause;
 use splitbrain_workloads::operation::NodeId;
@@ -16,6 +17,10 @@ use crate::testbed::local::process::{Exit, Purpose};
 
 /// The C library's messages for the errors of a failing disk (strerror(3)).
 const DISK_ERRORS: [&str; 3] = ["No space left on device", "Input/output error", "File too large"];
+
+/// How long declared exits stay allowed after a heal. A paused node, for example, notices that its lease
+/// has expired only once it runs again.
+const AFTER_HEAL: Duration = Duration::from_secs(3);
 
 /// The nodes and processes that may exit with an error.
 #[derive(Debug, Default)]
@@ -29,10 +34,14 @@ pub(super) struct ExpectedExits {
     latest: BTreeMap<NodeId, u32>,
     /// The processes whose removal from the cluster was requested, with each exit code that they may have.
     removed: BTreeSet<(NodeId, u32, i32)>,
-    /// The number of active partitions of which each node is a victim.
-    partitions: BTreeMap<NodeId, u32>,
-    /// The nodes that are down because they were cut off.
-    fenced: BTreeSet<NodeId>,
+    /// The number of active faults, on any node: a follower also loses its lease if the leader is hit.
+    active_faults: u32,
+    /// The time until which healed faults still allow declared exits.
+    allowed_until: Option<Instant>,
+    /// The nodes that are down after a declared exit.
+    to_restart: BTreeSet<NodeId>,
+    /// The nodes that the harness has killed or stopped. Whoever did that also restarts them.
+    kept_down: BTreeSet<NodeId>,
     by_design: ExitsByDesign,
 }
 
@@ -63,7 +72,8 @@ impl ExpectedExits {
     /// Notes the start of a node's main process.
     pub(super) fn started(&mut self, node: NodeId, pid: u32) {
         self.latest.insert(node, pid);
-        self.fenced.remove(&node);
+        self.to_restart.remove(&node);
+        self.kept_down.remove(&node);
         if self.nodes.contains(&node) {
             self.pids.insert((node, pid));
         }
@@ -87,17 +97,36 @@ impl ExpectedExits {
         self.ever.contains(&node) && DISK_ERRORS.iter().any(|error| line.contains(error))
     }
 
-    /// Notes that a partition has made a node its victim.
-    pub(super) fn cut_off(&mut self, node: NodeId) {
-        *self.partitions.entry(node).or_default() += 1;
+    /// Allows the declared exits, until shortly after the matching [`ExpectedExits::end_fault`].
+    pub(super) fn begin_fault(&mut self) {
+        self.active_faults += 1;
     }
 
-    /// Notes the end of a partition. Returns whether the node must be started again, because this was
-    /// its last one and it has exited by design.
-    pub(super) fn reconnected(&mut self, node: NodeId) -> bool {
-        let partitions = self.partitions.entry(node).or_default();
-        *partitions = partitions.saturating_sub(1);
-        *partitions == 0 && self.fenced.remove(&node)
+    /// Notes that the nodes can feel a fault until `end`.
+    pub(super) fn end_fault(&mut self, end: Instant) {
+        self.active_faults -= 1;
+        self.allowed_until = self.allowed_until.max(Some(end + AFTER_HEAL));
+    }
+
+    fn is_under_fault(&self) -> bool {
+        self.active_faults > 0 || self.allowed_until.is_some_and(|until| Instant::now() < until)
+    }
+
+    /// Returns whether any node is allowed to exit by itself now.
+    pub(super) fn allows_any(&self) -> bool {
+        let is_leaving = self.latest.keys().any(|node| self.may_have_left(*node));
+        let has_reason = is_leaving || !self.by_design.is_empty();
+        !self.nodes.is_empty() || (has_reason && self.is_under_fault())
+    }
+
+    /// Prevents the automatic restart of a node that the harness is about to kill or stop.
+    pub(super) fn keep_down(&mut self, node: NodeId) {
+        self.kept_down.insert(node);
+    }
+
+    /// Returns whether a node is down after a declared exit, and no fault will restart it.
+    pub(super) fn needs_restart(&self, node: NodeId) -> bool {
+        self.to_restart.contains(&node) && !self.kept_down.contains(&node)
     }
 
     /// Attributes an expected exit to the fault.
@@ -112,17 +141,28 @@ impl ExpectedExits {
         }
 
         let status = exit.status;
-        let is_cut_off = self.partitions.get(&node).is_some_and(|count| *count > 0);
-        let is_fenced = is_cut_off && status.is_among(&self.by_design.cut_off);
-        if is_fenced && exit.purpose == Purpose::Node(node) {
-            self.fenced.insert(node);
-        }
-
         let reports_error =
             status.kind() == ExitKind::Error || status.is_among(&self.by_design.disk_error);
-        let is_expected =
-            is_fenced || (has_disk_fault && reports_error) || self.has_left(node, &exit);
-        if is_expected { Exit { cause: ExitCause::Fault, ..exit } } else { exit }
+        if (has_disk_fault && reports_error) || self.has_left(node, &exit) {
+            // The heal of that fault restarts the node.
+            return Exit { cause: ExitCause::Fault, ..exit };
+        }
+
+        if !self.is_under_fault() || !self.is_declared(status) {
+            return exit;
+        }
+        if exit.purpose == Purpose::Node(node) {
+            self.to_restart.insert(node);
+        }
+        Exit { cause: ExitCause::Fault, ..exit }
+    }
+
+    /// Returns whether the description allows an exit on a healthy disk. A store that aborts after a disk
+    /// error also aborts after a failed assertion, which must remain a crash.
+    fn is_declared(&self, status: ExitStatus) -> bool {
+        let ExitsByDesign { disk_error, cut_off } = &self.by_design;
+        status.is_among(cut_off)
+            || (status.is_among(disk_error) && status.kind() != ExitKind::Crash)
     }
 
     /// Returns whether this is an allowed exit of a node whose removal was requested.
@@ -219,6 +259,7 @@ mod tests {
     #[test]
     fn an_abort_by_design_is_allowed_under_a_disk_fault_also_behind_a_shell() {
         let mut expected = by_design("{ disk-error: [SIGABRT] }");
+        expected.begin_fault();
         assert_eq!(cause(&mut expected, 7, ExitStatus::Signal(6)), ExitCause::Crash);
 
         expected.begin(NodeId(1), Some(7));
@@ -228,15 +269,35 @@ mod tests {
     }
 
     #[test]
-    fn a_node_that_exits_when_cut_off_is_started_after_its_last_partition() {
-        let mut expected = by_design("{ cut-off: [3] }");
-        expected.cut_off(NodeId(1));
-        expected.cut_off(NodeId(1));
-        assert_eq!(cause(&mut expected, 7, ExitStatus::Code(1)), ExitCause::Crash);
-        assert_eq!(cause(&mut expected, 7, ExitStatus::Code(3)), ExitCause::Fault);
+    fn a_declared_exit_is_allowed_from_the_start_of_any_fault_until_shortly_after_its_heal() {
+        for exits in ["{ cut-off: [3] }", "{ disk-error: [3] }"] {
+            let mut expected = by_design(exits);
+            assert_eq!(cause(&mut expected, 7, ExitStatus::Code(3)), ExitCause::Crash);
 
-        assert!(!expected.reconnected(NodeId(1)));
-        assert!(expected.reconnected(NodeId(1)));
-        assert_eq!(cause(&mut expected, 8, ExitStatus::Code(3)), ExitCause::Crash);
+            expected.begin_fault();
+            assert_eq!(cause(&mut expected, 7, ExitStatus::Code(1)), ExitCause::Crash);
+            assert_eq!(cause(&mut expected, 7, ExitStatus::Code(3)), ExitCause::Fault);
+            expected.end_fault(Instant::now() - AFTER_HEAL);
+            assert_eq!(cause(&mut expected, 7, ExitStatus::Code(3)), ExitCause::Crash);
+
+            expected.begin_fault();
+            expected.end_fault(Instant::now());
+            assert_eq!(cause(&mut expected, 7, ExitStatus::Code(3)), ExitCause::Fault);
+        }
+    }
+
+    #[test]
+    fn a_node_is_restarted_after_a_declared_exit_unless_a_fault_keeps_it_down() {
+        let mut expected = by_design("{ cut-off: [3] }");
+        expected.begin_fault();
+
+        for pid in [7, 8] {
+            expected.started(NodeId(1), pid);
+            assert!(!expected.needs_restart(NodeId(1)));
+            cause(&mut expected, pid, ExitStatus::Code(3));
+            assert!(expected.needs_restart(NodeId(1)));
+            expected.keep_down(NodeId(1));
+            assert!(!expected.needs_restart(NodeId(1)));
+        }
     }
 }

@@ -78,7 +78,7 @@ impl Cluster {
     /// Starts a member for the first time, and waits until the next one may be started.
     async fn launch_member(&self, node: NodeId) -> anyhow::Result<()> {
         self.prepare(node).await?;
-        let starting = self.first_start.lock().await;
+        let starting = self.starting.lock().await;
         self.start_node(node).await?;
         drop(starting);
 
@@ -290,12 +290,15 @@ impl Cluster {
         Ok(())
     }
 
-    /// Waits until a node is ready. Returns `false` if its process exits instead.
+    /// Waits until a node is ready. Returns `false` if its process exits instead, unless that exit
+    /// is declared.
     pub(super) async fn wait_until_ready(&self, node: NodeId) -> anyhow::Result<bool> {
         let timeout = self.timeouts().start;
         let deadline = Instant::now() + timeout;
         while !self.is_ready(node).await {
-            if self.host.main_process(node).await.is_none() {
+            if self.host.main_process(node).await.is_none()
+                && !self.restart_if_declared(node).await?
+            {
                 return Ok(false);
             }
             if Instant::now() >= deadline {

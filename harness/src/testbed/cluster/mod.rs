@@ -6,10 +6,13 @@ mod create;
 mod database;
 mod exits;
 mod expected_exits;
+mod free_space;
 mod freeze;
 mod launch;
+mod logged_crashes;
 mod preview;
 mod replication;
+mod restarts;
 mod seed;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -31,7 +34,7 @@ pub use preview::preview;
 use super::events::EventLog;
 use super::host::files::NodeFile;
 use super::host::log_tail::log_tail;
-use super::host::{Host, Instrument, Replacement, run_template};
+use super::host::{Host, Instrument, Replacement, run_line, run_template};
 use super::interface::Testbed as _;
 use super::local::process::Processes;
 use super::network::{AllLinks, ClientProxy, LinkProfile, Links as _, Proxies};
@@ -39,7 +42,6 @@ use super::ssh::HostName;
 use super::status::{ClusterStatus, StatusPoller};
 use super::tracer::TraceCall;
 use crate::results::directory::RunDirectory;
-use crate::results::secret;
 use crate::store::disk::PowerCut;
 use crate::store::{Target, Topology};
 use crate::testbed::status::Polling;
@@ -79,8 +81,8 @@ pub struct Cluster {
     power_cuts: Mutex<BTreeMap<NodeId, PowerCut>>,
     /// Held for reading to start or resume a node or to touch its data, and for writing to prevent that.
     activity: RwLock<()>,
-    /// Held during the first start of a node and its sidecars, so that a kill does not overtake it.
-    first_start: tokio::sync::Mutex<()>,
+    /// Held while a node is started outside any fault, so that a kill does not overtake the start.
+    starting: tokio::sync::Mutex<()>,
 }
 
 impl Cluster {
@@ -225,45 +227,14 @@ impl Cluster {
         let Some(line) = &self.target.description().external.logs else { return Ok(()) };
         let files = self.host.files();
         for &node in self.topology.nodes.keys() {
-            let (code, log) = self.run(node, line).await?;
+            let (code, log) =
+                run_line(&*self.host, &self.target, &self.topology, node, line).await?;
             ensure!(code == 0, "`{line}` failed for {node} ({code}): {log}");
             let before = files.read(node, NodeFile::Stdout).await?.unwrap_or_default();
             let new = log.as_bytes().strip_prefix(&before[..]).unwrap_or(log.as_bytes());
             files.write(node, NodeFile::Stdout, new).await?;
         }
         Ok(())
-    }
-
-    /// Returns each node's first log line that contains one of the description's `crash` strings. Errors
-    /// that a disk fault explains are skipped.
-    pub async fn crashes_in_logs(&self) -> Vec<(NodeId, String)> {
-        let mut crashes = Vec::new();
-        for &node in self.topology.nodes.keys() {
-            if let Some(line) = self.first_crash_line(node).await {
-                crashes.push((node, line));
-            }
-        }
-        crashes
-    }
-
-    async fn first_crash_line(&self, node: NodeId) -> Option<String> {
-        let listed = &self.target.description().launch.crash;
-        let hidden = self.exits.expected().hidden_crash_marker(node);
-        let markers: Vec<&str> = listed.iter().map(String::as_str).chain(hidden).collect();
-        if markers.is_empty() {
-            return None;
-        }
-
-        for file in [NodeFile::Stdout, NodeFile::Stderr] {
-            let Ok(Some(log)) = self.host.files().read(node, file).await else { continue };
-            for line in String::from_utf8_lossy(&log).lines() {
-                let has_marker = markers.iter().any(|marker| line.contains(marker));
-                if has_marker && !self.exits.expected().excuses(node, line) {
-                    return Some(secret::masked(line));
-                }
-            }
-        }
-        None
     }
 
     /// Reads the names of the functions of all members, so that no stall has to wait for that.

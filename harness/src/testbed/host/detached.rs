@@ -4,7 +4,7 @@
 //! server, and that is the operator's database, which must outlive the run.
 
 use std::fs::File;
-use std::io::{self, Read as _, Seek as _};
+use std::io::{self, Read as _, Seek as _, SeekFrom};
 use std::os::unix::process::{CommandExt as _, ExitStatusExt as _};
 use std::process::{Child, Command, ExitStatus, Stdio};
 use std::time::Duration;
@@ -15,7 +15,7 @@ use nix::unistd::Pid;
 use tokio::time::{Instant, sleep};
 
 use super::POLL_INTERVAL;
-use crate::results::secret;
+use crate::results::{logs, secret};
 
 /// The characters at the end of the output that a message quotes.
 const QUOTED_MAX: usize = 2_000;
@@ -70,8 +70,9 @@ pub(in crate::testbed) async fn run(
 /// Returns the last [`QUOTED_MAX`] characters of a command's output, with secrets masked.
 fn read_end(output: &mut File) -> io::Result<String> {
     let mut bytes = Vec::new();
-    output.rewind()?;
-    output.read_to_end(&mut bytes)?;
+    let start = output.metadata()?.len().saturating_sub(logs::CHUNK);
+    output.seek(SeekFrom::Start(start))?;
+    output.take(logs::CHUNK).read_to_end(&mut bytes)?;
 
     let text = secret::masked(String::from_utf8_lossy(&bytes).trim());
     let skipped = text.chars().count().saturating_sub(QUOTED_MAX);

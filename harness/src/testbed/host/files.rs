@@ -24,7 +24,7 @@ pub trait NodeFiles: Send + Sync {
     async fn log_tail(&self, node: NodeId, since: [u64; 2]) -> LogTail;
 
     /// Returns the complete lines that a node has printed since `position`, and advances that. Secrets are
-    /// masked.
+    /// masked. One call returns at most a few megabytes.
     async fn new_log_lines(&self, node: NodeId, position: &mut LogPosition) -> String;
 
     /// Lists a data directory; `None` if it does not exist.

@@ -15,6 +15,10 @@ use super::process::{PreparedProcess, Process, ProcessError, ProcessSpec, Proces
 use crate::results::secret;
 use crate::store::{Child, Launcher, Target, Topology};
 use crate::testbed::host::ExitStatus;
+use crate::testbed::host::log_tail::tail;
+
+/// The bytes at the end of a command's output that are read.
+const OUTPUT_MAX: u64 = 64 << 20;
 
 /// The error that a command did not end in time, and was killed. Secrets are masked.
 #[derive(Debug, thiserror::Error)]
@@ -156,10 +160,10 @@ impl Commands {
             process.kill().await.ok();
         }
 
-        let printed = std::fs::read(&log).unwrap_or_default();
+        let printed = tail(&log, OUTPUT_MAX).unwrap_or_default();
         std::fs::remove_file(&log).ok();
         std::fs::remove_file(&error_log).ok();
-        let output = String::from_utf8_lossy(&printed).trim().to_string();
+        let output = printed.trim().to_string();
 
         match exit {
             Ok(status) => Ok((shell_exit_code(status), output)),

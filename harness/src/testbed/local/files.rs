@@ -1,7 +1,7 @@
 //! The files of nodes on this machine, in the run directory.
 
 use std::fs;
-use std::io::{self, ErrorKind, Read as _, Seek as _, SeekFrom};
+use std::io::{self, ErrorKind};
 use std::os::unix::fs::{FileExt as _, MetadataExt as _};
 use std::path::{Path, PathBuf};
 
@@ -13,8 +13,8 @@ use tokio::task::spawn_blocking;
 
 use crate::results::directory::RunDirectory;
 use crate::results::nofollow::{self, Dir};
-use crate::results::secret;
 use crate::results::sparse::{self, Links};
+use crate::results::{logs, secret};
 use crate::store::description::files::FilePattern;
 use crate::store::disk;
 use crate::testbed::host::files::{
@@ -56,10 +56,9 @@ impl NodeFiles for LocalFiles {
     async fn new_log_lines(&self, node: NodeId, position: &mut LogPosition) -> String {
         let mut lines = Vec::new();
         for (log, offset) in [NodeFile::Stdout, NodeFile::Stderr].into_iter().zip(&mut position.0) {
-            let added = read_from(&self.path(node, log), *offset);
-            let complete = added.iter().rposition(|byte| *byte == b'\n').map_or(0, |end| end + 1);
-            *offset += complete as u64;
-            lines.extend_from_slice(&added[..complete]);
+            let added = logs::next_chunk(&self.path(node, log), *offset);
+            *offset += added.len() as u64;
+            lines.extend(added);
         }
         secret::masked(&String::from_utf8_lossy(&lines))
     }
@@ -145,17 +144,6 @@ impl LocalFiles {
         }
         Ok(())
     }
-}
-
-/// Returns what a log has from an offset on. A node that was never started has no log.
-fn read_from(log: &Path, offset: u64) -> Vec<u8> {
-    let mut bytes = Vec::new();
-    if let Ok(mut file) = nofollow::open(log, nofollow::Access::Read)
-        && file.seek(SeekFrom::Start(offset)).is_ok()
-    {
-        file.read_to_end(&mut bytes).ok();
-    }
-    bytes
 }
 
 /// Replaces the files of `live` that match a pattern by those of `older` that do.

@@ -473,7 +473,7 @@ impl Agent {
 
         let error = tokio::select! {
             error = copying => error,
-            error = space::runs_out(run.host.files.0.path()) => full_disk(error),
+            error = space::poll(|| space::require_to_continue(run.host.files.0.path())) => full_disk(error),
             error = run.proxies.loses_host() => error,
             error = run.host.fails() => error,
         };

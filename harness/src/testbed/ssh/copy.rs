@@ -13,7 +13,7 @@ use splitbrain_workloads::operation::NodeId;
 use super::message::Report;
 use crate::results::directory::RunDirectory;
 use crate::results::nofollow::{Access, Dir};
-use crate::results::sparse;
+use crate::results::{logs, sparse};
 use crate::store::LOGS;
 use crate::testbed::channel::Message;
 use crate::testbed::channel::frame::Sender;
@@ -43,9 +43,13 @@ impl Copier {
             let Ok(mut file) = self.directory.open_node(node)?.file(log, Access::Read) else {
                 continue;
             };
-            let mut added = Vec::new();
+            let length = file.metadata()?.len();
             file.seek(SeekFrom::Start(*offset))?;
-            if file.read_to_end(&mut added)? > 0 {
+            while *offset < length {
+                let mut added = Vec::new();
+                if (&file).take(logs::CHUNK).read_to_end(&mut added)? == 0 {
+                    break;
+                }
                 self.send(Report::Log(node, log.into()), &added)?;
                 *offset += added.len() as u64;
             }

@@ -226,6 +226,14 @@ impl ClusterStatus {
         self.all_replicas().any(|(_, replica)| replica.position != Position::Unknown)
     }
 
+    /// Returns whether a process is a member that reports positions, or presumably will once it responds.
+    pub fn can_show_catch_up(&self, node: NodeId) -> bool {
+        let mut replicas = self.status(node).into_iter().flat_map(|status| &status.replicas);
+        self.has_positions()
+            && self.nodes().any(|member| member == node)
+            && replicas.all(|replica| replica.position != Position::Unknown)
+    }
+
     /// Returns whether all nodes answer, and every group either follows one leader in one epoch or
     /// has no roles at all.
     pub fn is_ready(&self) -> bool {

@@ -148,7 +148,6 @@ impl CutStats {
 #[async_trait]
 impl Action for PartitionAction {
     async fn inject(&mut self, ctx: &FaultContext<'_>) -> anyhow::Result<()> {
-        ctx.expect_fencing(ctx.victims);
         self.cut_links(ctx).await
     }
 
@@ -172,8 +171,7 @@ impl Action for PartitionAction {
     }
 
     async fn heal(&mut self, ctx: &FaultContext<'_>) -> anyhow::Result<()> {
-        self.heal_links(ctx).await?;
-        ctx.end_fencing(ctx.victims).await
+        self.heal_links(ctx).await
     }
 
     async fn evidence(&self, ctx: &FaultContext<'_>) -> Evidence {
