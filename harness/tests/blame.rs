@@ -6,31 +6,31 @@ use std::process::Command;
 use crate::broken_stores::{ENVIRONMENT, FAIL, PASS, Toy, USAGE, ends};
 
 /// Returns a store that is in the middle of several responses at almost any time.
-fn streaming(fault: &str) -> Toy {
+fn streaming(fault: &str, victim: &str) -> Toy {
     Toy::new()
         .flaw("streams")
         .instead_of(r#""{consistency}" }, value: /value }"#, r#""{consistency}" } }"#)
         .run("clients: 8")
         .run("duration: 4s")
-        .run(&format!("faults: [{{ {fault}: {{ node: n1, at: 1500ms, for: 200ms }} }}]"))
+        .run(&format!("faults: [{{ {fault}: {{ {victim}, at: 1500ms, for: 200ms }} }}]"))
 }
 
 #[test]
 fn a_response_that_a_kill_cuts_short_is_unknown() {
-    streaming("kill").ends(PASS, &["connection-lost"]);
+    streaming("kill", "node: n1").ends(PASS, &["connection-lost"]);
 }
 
 #[test]
 #[cfg_attr(not(long_tests), ignore = "long")]
 fn a_response_that_a_stop_or_a_reset_cuts_short_is_unknown() {
-    streaming("stop").ends(PASS, &["connection-lost"]);
-    streaming("reset").ends(PASS, &["connection-lost"]);
+    streaming("stop", "node: n1").ends(PASS, &["connection-lost"]);
+    streaming("reset", "node: n1, scope: clients").ends(PASS, &["connection-lost"]);
 }
 
 #[test]
 #[cfg_attr(not(long_tests), ignore = "long")]
 fn a_complete_response_without_a_length_is_still_checked() {
-    streaming("kill").flaw("stale-reads").ends(FAIL, &["stale read"]);
+    streaming("kill", "node: n1").flaw("stale-reads").ends(FAIL, &["stale read"]);
 }
 
 fn exiting_after_pause(code: u8) -> Toy {
