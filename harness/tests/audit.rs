@@ -86,7 +86,9 @@ fn with_a_follower_that_hides_a_key() -> Toy {
 #[test]
 #[cfg_attr(not(long_tests), ignore = "long")]
 fn a_follower_must_return_each_element_by_its_key() {
-    with_a_follower_that_hides_a_key().workload("{ set: { by-key: true } }").ends(FAIL, &["stale"]);
+    with_a_follower_that_hides_a_key()
+        .workload("{ set: { by-key: true, elements: 30 } }")
+        .ends(FAIL, &["stale"]);
 }
 
 #[test]

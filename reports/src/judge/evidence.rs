@@ -225,7 +225,8 @@ fn refuses_as_follower(events: &[EventRecord], history: &History, node: NodeId) 
         matches!(record.event, Event::Role { node: of, role: Role::Follower, .. } if of == node)
     });
     let is_refused = |outcome: &operation::Outcome| {
-        outcome.is_refusal() || (is_standby && matches!(outcome, operation::Outcome::Fail(_)))
+        let is_closed = *outcome == operation::Outcome::Fail(Reason::new(Reason::NOT_SENT));
+        outcome.is_refusal() || (is_standby && is_closed)
     };
     let mut at_node = history.operations.iter().filter(|operation| operation.node == Some(node));
     at_node.any(|operation| !operation.is_final && is_refused(&operation.outcome))

@@ -22,6 +22,7 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use futures_util::future::try_join_all;
+use splitbrain_reports::measure::serving::{self, Service};
 use splitbrain_reports::record::{Event, Phase, Restart, Settling};
 use splitbrain_workloads::history::{History, Micros};
 use splitbrain_workloads::judge::{Options, final_state_fails, judge};
@@ -87,6 +88,8 @@ impl ActiveRun<'_> {
             return Ok(());
         }
 
+        // Replicas that are still missing are not waited for again.
+        let before = &self.cluster.status().borrow().clone();
         if self.may_write() {
             self.events.emit(Event::Phase(Phase::Rewrite));
             self.run_stage(Stage::Rewritten, before).await?;
@@ -183,7 +186,7 @@ impl ActiveRun<'_> {
             )
     }
 
-    /// Returns whether the cluster has not settled, or a history has an anomaly that is not `tolerated`.
+    /// Returns whether the cluster has not settled or does not serve, or a history has an anomaly that is not `tolerated`.
     async fn has_failed(&self, tolerated: &[AnomalyKind]) -> anyhow::Result<bool> {
         for workload in self.workloads() {
             if workload.events.any(|event| matches!(event, Event::Settling(Settling::Never { .. })))
@@ -191,18 +194,20 @@ impl ActiveRun<'_> {
                 return Ok(true);
             }
 
-            let judgements = workload.judge_so_far().await?;
+            let events = workload.events.records();
+            let assess =
+                move |history| (serving::of_nodes(&events, &history), judge_so_far(history));
+            let (service, judgements) = workload.with_history(assess).await?;
+            if self.may_write() && self.by_hand.is_none() && matches!(service, Service::Failed(_)) {
+                return Ok(true);
+            }
+
             let mut found = judgements.iter().flat_map(|judgement| judgement.found.keys());
             if found.any(|kind| !tolerated.contains(kind)) {
                 return Ok(true);
             }
         }
         Ok(false)
-    }
-
-    async fn judge_so_far(&self) -> anyhow::Result<Vec<Judgement>> {
-        let assess = |history| judge(&History { complete: true, ..history }, Options::default());
-        Ok(self.with_history(assess).await?.judgements)
     }
 
     /// Applies a function to the history so far, on a thread that may block.
@@ -247,4 +252,9 @@ impl ActiveRun<'_> {
     pub(super) fn settle_timeout(&self) -> Duration {
         self.target.description().timeouts().settle
     }
+}
+
+/// Judges the history of a run in progress as if it ended here.
+fn judge_so_far(history: History) -> Vec<Judgement> {
+    judge(&History { complete: true, ..history }, Options::default()).judgements
 }

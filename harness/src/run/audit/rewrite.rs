@@ -15,8 +15,8 @@ use splitbrain_workloads::workload::rewrite::{self, LastWrite};
 use splitbrain_workloads::workload::written_keys;
 use tokio::time::sleep;
 
-use super::RETRY_PAUSE;
 use super::connections::{Connections, shares};
+use super::{RETRY_PAUSE, judge_so_far};
 use crate::run::ActiveRun;
 
 /// The time that watches get to open before the first write.
@@ -62,12 +62,16 @@ impl ActiveRun<'_> {
         let mut writes = rewrite::choose(&history, &self.fault_periods(), self.sample_size());
         if !self.plan.known.is_empty() {
             // A rewrite would erase the proof of a known bug.
-            let judgements = self.judge_so_far().await?;
+            let judgements = self.with_history(judge_so_far).await?;
             let culprits =
                 judgements.iter().flat_map(|judgement| judgement.culprits.values().flatten());
             let damaged: BTreeSet<&Key> =
                 culprits.map(|id| history.operation(*id).op.key()).collect();
             writes.retain(|write| !damaged.contains(write.op.key()));
+        }
+
+        if writes.is_empty() {
+            return Ok(BTreeSet::new());
         }
 
         let nodes = self.running_nodes().await;

@@ -153,7 +153,7 @@ impl ClientPool {
 
 /// A sequence of logical clients, one at a time.
 pub(crate) struct Worker {
-    pool: Arc<ClientPool>,
+    pub(super) pool: Arc<ClientPool>,
     /// The node to which requests go first.
     node: NodeId,
     /// The proxies to that node, to earlier ones, and to those that a redirect can name.

@@ -53,11 +53,13 @@ impl ActiveRun<'_> {
                     sleep(OVERTIME).await;
                     break;
                 }
-                Service::Unproven(_) if !self.has_new_violation() => proof_limit,
+                Service::Unproven(_) if !self.has_new_violation() => {
+                    self.extended(proof_limit, from)
+                }
                 _ if evidence.is_thin => self.settle_timeout(),
                 _ => break,
             };
-            if began.elapsed() >= self.extended(limit, from) {
+            if began.elapsed() >= limit || self.clients.recorder.is_exhausted() {
                 break;
             }
             sleep(PAUSE.max(4 * look.elapsed())).await;

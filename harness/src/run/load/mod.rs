@@ -164,6 +164,7 @@ async fn work(
         let id = worker.id();
         let Some((op, pause)) = next_operation(&generator, id) else {
             // The workload has run out of operations, so the client pauses for the rest of the run.
+            worker.pool.recorder.note_exhausted();
             report(WorkerState::Pausing);
             return;
         };

@@ -33,6 +33,7 @@ pub(crate) struct Recorder {
 struct LoadCounts {
     succeeded: u64,
     writes_sent: u64,
+    is_exhausted: bool,
     acknowledged: BTreeMap<NodeId, u64>,
     written: BTreeSet<Key>,
 }
@@ -117,6 +118,15 @@ impl Recorder {
     /// Returns the number of writes that the load has sent.
     pub(super) fn writes_sent(&self) -> u64 {
         self.load.lock().writes_sent
+    }
+
+    /// Notes that the workload has reached its limit.
+    pub(super) fn note_exhausted(&self) {
+        self.load.lock().is_exhausted = true;
+    }
+
+    pub(super) fn is_exhausted(&self) -> bool {
+        self.load.lock().is_exhausted
     }
 
     /// Returns the keys that the load has tried to change.

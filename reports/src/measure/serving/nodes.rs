@@ -90,7 +90,9 @@ impl<'h> HealedLoad<'h> {
 
         match failed.last().zip(failed.first()) {
             Some((first, last)) => self.deadline.judge("no node accepted a write", first, last),
-            None => Service::Unproven("the load wrote nothing after the last heal".to_string()),
+            None => Service::Unproven(
+                "no write after the last heal; raise any limit on the workload's size".to_string(),
+            ),
         }
     }
 

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;
 
-use splitbrain_workloads::operation::{Key, NodeId, Op, Outcome, Reply, Value};
+use splitbrain_workloads::operation::{NodeId, Op, Outcome, Reply};
 use tokio::time::{Instant, sleep};
 
 use super::{Expect, Probe, Scratch, Trial, Usage};
