@@ -1,5 +1,6 @@
 //! The writes with which a workload ends. They show whether the keys that it has retired are still writable.
 
+use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 
@@ -33,23 +34,14 @@ pub fn is_done(outcome: &Outcome) -> bool {
     }
 }
 
-/// Chooses up to `count` keys: those last written closest to the start or end of one of the `faults`, or to
-/// the end of the load.
+/// Chooses up to `count` keys that the `faults` are most likely to have left locked.
 ///
 /// Of the keys last written during a fault, every second one is left alone. Such a write may exist only in
 /// memory, and a rewrite would hide that from the final restart.
 pub fn choose(history: &History, faults: &[Range<Micros>], count: usize) -> Vec<LastWrite> {
-    let mut writes = Vec::from_iter(last_writes(history));
-    let end = writes.iter().map(|(_, write)| write.invoked.at).max();
-    let edges: Vec<Micros> =
-        faults.iter().flat_map(|fault| [fault.start, fault.end]).chain(end).collect();
-    writes.sort_by_cached_key(|(_, write)| {
-        edges.iter().map(|edge| edge.0.abs_diff(write.invoked.at.0)).min()
-    });
-
     let mut chosen = Vec::new();
     let mut during_faults = 0;
-    for (key, write) in writes {
+    for (key, write) in by_suspicion(last_writes(history), faults) {
         if is_done(&write.outcome) && faults.iter().any(|fault| fault.contains(&write.invoked.at)) {
             during_faults += 1;
             if during_faults % 2 == 1 {
@@ -62,6 +54,33 @@ pub fn choose(history: &History, faults: &[Range<Micros>], count: usize) -> Vec<
         }
     }
     chosen
+}
+
+/// Orders the keys by taking turns among these lists, each from the newest write to the oldest: the writes
+/// before each fault began, those before it ended, and those that failed.
+fn by_suspicion<'h>(
+    last_writes: BTreeMap<&'h Key, &'h Operation>,
+    faults: &[Range<Micros>],
+) -> Vec<(&'h Key, &'h Operation)> {
+    let mut writes = Vec::from_iter(last_writes);
+    writes.sort_by_key(|(_, write)| Reverse(write.id));
+
+    let mut turns = BTreeMap::new();
+    let mut add_list = |interval: usize, is_listed: &dyn Fn(&Operation) -> bool| {
+        for (index, (key, _)) in writes.iter().filter(|(_, write)| is_listed(write)).enumerate() {
+            let turn = turns.entry(*key).or_insert(usize::MAX);
+            *turn = (index * interval).min(*turn);
+        }
+    };
+    add_list(2, &|write| !is_done(&write.outcome));
+    for fault in faults {
+        // Most faults do their damage when they begin, so that list gets twice as many turns.
+        add_list(1, &|write| write.invoked.at < fault.start);
+        add_list(2, &|write| write.invoked.at < fault.end);
+    }
+
+    writes.sort_by_key(|(key, _)| turns.get(key).copied().unwrap_or(usize::MAX));
+    writes
 }
 
 /// Returns each key's last write. If the last one at some node failed, that takes precedence.
@@ -228,6 +247,6 @@ mod tests {
         let chosen = choose(&history, &[fault], 4);
 
         let keys: Vec<&str> = chosen.iter().map(|write| write.key.as_str()).collect();
-        assert_eq!(keys, ["r500", "r99", "r103", "r105"]);
+        assert_eq!(keys, ["r99", "r10", "r104", "r102"]);
     }
 }

@@ -5,7 +5,7 @@ use std::time::Duration;
 use splitbrain_reports::judge::lacks_load;
 use splitbrain_reports::measure::serving::{self, Service};
 use splitbrain_reports::record::{Event, EventRecord};
-use splitbrain_workloads::history::History;
+use splitbrain_workloads::history::{History, Operations};
 use tokio::time::{Instant, sleep};
 
 use crate::run::ActiveRun;
@@ -24,12 +24,22 @@ struct Evidence {
 }
 
 impl Evidence {
-    fn collect(events: &[EventRecord], history: &History) -> Evidence {
-        Evidence {
-            service: serving::of_nodes(events, history),
-            is_thin: lacks_load(events, history) || serving::lacks_writes(events, history),
-        }
+    fn collect(events: &[EventRecord], history: History) -> Evidence {
+        let service = serving::of_nodes(events, &history);
+        let history = ended_now(history);
+        let is_thin = lacks_load(events, &history) || serving::lacks_writes(events, &history);
+        Evidence { service, is_thin }
     }
+}
+
+/// Ends the open operations of a running load, which would otherwise look like an outage without end.
+fn ended_now(history: History) -> History {
+    let mut operations = history.operations.into_vec();
+    let now = operations.last().map(|last| last.invoked);
+    for operation in &mut operations {
+        operation.completed = operation.completed.or(now);
+    }
+    History { operations: Operations::in_order(operations), ..history }
 }
 
 impl ActiveRun<'_> {
@@ -46,7 +56,7 @@ impl ActiveRun<'_> {
             let look = Instant::now();
             let events = self.events.records();
             let evidence =
-                self.with_history(move |history| Evidence::collect(&events, &history)).await?;
+                self.with_history(move |history| Evidence::collect(&events, history)).await?;
 
             let limit = match evidence.service {
                 Service::Failed(_) => {
