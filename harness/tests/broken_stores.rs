@@ -230,7 +230,7 @@ fn non_http_bytes_are_a_malformed_answer_but_a_closed_connection_is_not() {
 #[test]
 #[cfg_attr(not(long_tests), ignore = "long")]
 fn integers_that_come_back_as_doubles_pass() {
-    Toy::new().flaw("doubles").ends(PASS, &["not measured: settled"]);
+    Toy::new().flaw("doubles").ends(PASS, &["Checked: linearizable"]);
 }
 
 #[test]
@@ -314,7 +314,7 @@ fn a_store_that_is_read_only_after_a_restart_fails() {
         toy.run("faults: [{ kill: { node: n1, at: 1500ms, for: 100ms } }]")
     };
     killed().run("liveness: 1s").ends(FAIL, &["serving BROKEN", "at n1: read-only"]);
-    killed().target("final-write: false").ends(PASS, &["serving not measured"]);
+    killed().target("final-write: false").ends(PASS, &["serving not applicable"]);
 }
 
 #[test]
@@ -337,7 +337,7 @@ fn a_lag_that_falls_to_zero_settles() {
 #[cfg_attr(not(long_tests), ignore = "long")]
 fn a_slow_replica_is_no_divergence_without_positions() {
     let slow = Toy::new().nodes(2).flaw("slow-replica=1.5");
-    slow.ends(PASS, &["settled not measured", "2 nodes hold the same data"]);
+    slow.ends(PASS, &["none reports a log", "2 nodes hold the same data"]);
 }
 
 #[test]
@@ -366,7 +366,7 @@ fn a_starved_harness_is_not_charged_to_the_store() {
         .run("duration: 4s")
         .run("timeout: 3s")
         .run("liveness: 1500ms")
-        .ends(UNDECIDED, &["the machine did not let Splitbrain or a node run"]);
+        .ends(UNDECIDED, &["progress UNKNOWN", "the machine was overloaded for"]);
 }
 
 #[test]
@@ -377,7 +377,7 @@ fn a_short_pause_is_not_charged_for_a_long_one_that_overlaps_it() {
                  timeout: 300ms\n  gates: { recovery: <= 4s }\n  faults:\n  \
                  - pause: { node: follower, at: 800ms, for: 400ms }\n  \
                  - pause: { node: follower, at: 1s, for: 6s }\n";
-    ends(tempfile::tempdir().unwrap().path(), suite, PASS, &["recovery held"]);
+    ends(tempfile::tempdir().unwrap().path(), suite, UNDECIDED, &["recovery UNKNOWN"]);
 }
 
 #[test]

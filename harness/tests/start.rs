@@ -168,17 +168,17 @@ runs:
     let summary: serde_json::Value = serde_json::from_slice(&summary).unwrap();
     let run = &summary["runs"][0];
 
-    let mut gates = run["gates"].as_array().unwrap().iter();
+    let mut gates = run["checks"].as_array().unwrap().iter();
     let came_back = gates.find(|gate| gate["name"] == "came-back").expect(&report);
-    let observed = came_back["observed"].as_str().unwrap();
+    let observed = came_back["outcome"].to_string();
     assert!(observed.contains("n2 did not answer for 15 s"), "{observed}");
 
     // Other tests can starve this run. The missed time limit then proves nothing, but is no pass either.
-    if observed.contains("the machine did not let Splitbrain or a node run") {
+    if observed.contains("the machine was overloaded for") {
         assert!(matches!(output.status.code(), Some(1 | 3)), "{report}");
     } else {
         assert_eq!(output.status.code(), Some(1), "{report}");
-        assert!(run["why"].as_str().unwrap().contains(observed), "{report}");
+        assert!(run["why"].as_str().unwrap().contains("n2 did not answer for 15 s"), "{report}");
     }
 
     let faults = run["faults"].as_array().unwrap();
