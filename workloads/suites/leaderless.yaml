@@ -137,4 +137,5 @@ runs:
     faults:
       - kill: { node: n3, at: 2s, for: 4s }
     expect: { fail: resurrected }
+    may-break: [lost-write] # The resurrected value also outlives the writes before the delete.
     control: { store: { profile: leaderless, set: { tombstone-grace: forever } } }

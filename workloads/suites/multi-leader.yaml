@@ -117,6 +117,7 @@ runs:
     workload: unique-ids
     faults: *cut-off
     expect: { fail-without-faults: duplicate }
+    may-break: [lost-write] # Two increments that return the same ID count once.
     control: { store: { profile: multi-leader, set: { auto-increment-offset: on } } }
 
   # --- topologies ---

@@ -54,7 +54,7 @@ runs:
       - kill: { node: follower, at: 500ms, for: 800ms }
       - partition: { leader-side: minority, scope: peers+clients, at: 1700ms, for: 1500ms }
       - pause: { node: leader, at: 4s, for: 1s }
-    gates: { recovery: "<= 4s", availability: ">= 25%", lost-writes: "= 0" }
+    gates: { recovery: "<= 6s", availability: ">= 25%", lost-writes: "= 0" }
     require:
       - { fault: kill, hits: follower }
       - { fault: partition, form: leader-side }

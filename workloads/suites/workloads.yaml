@@ -138,6 +138,7 @@ runs:
     faults:
       - partition: { isolate: leader, at: 1s, until: { acknowledged_by_victim: 10, other_leader: true }, at_most: 3s }
     expect: { fail: duplicate }
+    may-break: [lost-write] # The old leader's writes are dropped.
     control: { store: { profile: raft, set: { replication: quorum } } }
 
   # A client writes to the old leader, and after the heal its own writes are gone. Canary and
@@ -151,6 +152,7 @@ runs:
     faults:
       - partition: { isolate: leader, at: 1s, until: { acknowledged_by_victim: 10, other_leader: true }, at_most: 3s }
     expect: { fail: read-your-writes }
+    may-break: [lost-write] # The old leader's writes are dropped.
     control: { store: { profile: raft, set: { replication: quorum, reads: leader } } }
 
   # Two leaders dequeue the same elements.
@@ -160,6 +162,7 @@ runs:
     faults:
       - partition: { isolate: leader, at: 1s, until: { acknowledged_by_victim: 10, other_leader: true }, at_most: 3s }
     expect: { fail: duplicate }
+    may-break: [lost-write] # The old leader's writes are dropped.
     control: { store: { profile: raft, set: { replication: quorum } } }
 
   # Two leaders grant the same lock to two clients.
@@ -170,6 +173,7 @@ runs:
     faults:
       - partition: { isolate: leader, at: 1s, until: { acknowledged_by_victim: 10, other_leader: true }, at_most: 3s }
     expect: { fail: two-holders }
+    may-break: [lost-write] # The old leader's writes are dropped.
     control: { store: { profile: raft, set: { replication: quorum } } }
 
   # Requests arrive and are executed, but the answers are held back. So the clients send the
@@ -190,6 +194,7 @@ runs:
     faults:
       - partition: { isolate: leader, at: 1s, until: { acknowledged_by_victim: 10, other_leader: true }, at_most: 3s }
     expect: { fail: poll-skip }
+    may-break: [lost-write] # The old leader's writes are dropped.
     control: { store: { profile: raft, set: { replication: quorum } } }
 
   # The messages that the old leader acknowledged alone are lost.

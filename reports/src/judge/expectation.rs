@@ -8,7 +8,8 @@ use crate::record::CheckName::{self, *};
 use crate::record::{Expect, Expectation, Metric, Purpose, RunSetup, Symptom};
 
 /// The evidence that makes a clean history mean something. A canary that shows its anomaly needs none of it.
-const EVIDENCE_OF_ABSENCE: [CheckName; 11] = [
+const EVIDENCE_OF_ABSENCE: [CheckName; 12] = [
+    Backup,
     Operations,
     CompareAndSet,
     Nodes,
@@ -29,11 +30,16 @@ const LIVENESS: [CheckName; 3] = [Settled, Progress, Serving];
 pub(super) fn of_run(setup: &RunSetup) -> Expectation {
     let mut expectation = match &setup.expectation {
         Expect::Pass => Expectation::default(),
-        Expect::Fail(kind) | Expect::FailWithoutFaults(kind) => of_canary(*kind, setup),
+        Expect::Fail(kind) | Expect::FailWithoutFaults(kind) => expecting(Symptom::Anomaly(*kind)),
         Expect::FailCheck(name) => expecting(Symptom::Check(User(name.clone()))),
     };
     expectation.must_break.extend(setup.known.iter().map(|bug| Symptom::Anomaly(bug.anomaly)));
     expectation.may_break.extend(setup.may_break.iter().cloned());
+    for kind in
+        setup.may_break.iter().filter_map(Symptom::anomaly).chain(setup.expectation.anomaly())
+    {
+        expectation.may_break.extend(consequences_of(kind, setup));
+    }
 
     if let Expect::FailWithoutFaults(_) = setup.expectation {
         expectation.optional.extend([FaultsTookEffect, AnyFault]);
@@ -68,18 +74,16 @@ pub fn of_random_faults() -> Expectation {
     Expectation { optional: optional.into(), ..Expectation::default() }
 }
 
-fn of_canary(kind: AnomalyKind, setup: &RunSetup) -> Expectation {
-    let mut expectation = expecting(Symptom::Anomaly(kind));
-    expectation.may_break.extend(consequences::of(kind).into_iter().map(Symptom::Anomaly));
-
+fn consequences_of(kind: AnomalyKind, setup: &RunSetup) -> Vec<Symptom> {
     // A user check looks at the same data as the checkers.
     let mut gates: Vec<CheckName> = setup.checks.iter().cloned().map(User).collect();
     if consequences::forks_the_log(kind) {
         gates.extend(LIVENESS);
         gates.extend(setup.invariants.iter().copied().map(Invariant));
     }
-    expectation.may_break.extend(gates.into_iter().map(Symptom::Check));
-    expectation
+
+    let anomalies = consequences::of(kind).into_iter().map(Symptom::Anomaly);
+    anomalies.chain(gates.into_iter().map(Symptom::Check)).collect()
 }
 
 fn expecting(symptom: Symptom) -> Expectation {

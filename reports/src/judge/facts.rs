@@ -202,9 +202,7 @@ impl<'a> Facts<'a> {
 
     /// Returns the load without the time for which it continued after its `duration`.
     pub(super) fn planned_load(&self) -> Window {
-        let over = self.events.iter().find(|record| {
-            matches!(record.event, Event::Phase(Phase::Heal) | Event::Frozen { .. })
-        });
+        let over = self.events.iter().find(|record| record.event == Event::Phase(Phase::Heal));
         self.load().within(Window { from: Micros(0), to: over.map_or(END, |record| record.us) })
     }
 

@@ -72,18 +72,9 @@ fn recovery(run: &Facts<'_>) -> Measured {
 }
 
 fn of_faults(run: &Facts<'_>, longest: Option<Interval>) -> Measured {
-    let longest =
-        longest.ok_or_else(|| run.unknown(Cause::FaultMissed, "no fault began and ended"))?;
-    let reading = Reading::time(longest);
-
-    // Backoff is the one doubt that neither the timeline nor the list of faults shows.
-    let doubt = longest.at_most.map(|at_most| at_most.saturating_sub(longest.at_least));
-    match run.faults.iter().filter_map(|fault| fault.backoff).max() {
-        Some(backoff) if doubt.is_some_and(|doubt| doubt.min(backoff) > Micros(1_000_000)) => {
-            Ok(reading.with_note(&format!("TCP backed off for up to {}", units::duration(backoff))))
-        }
-        _ => Ok(reading),
-    }
+    longest
+        .map(Reading::time)
+        .ok_or_else(|| run.unknown(Cause::FaultMissed, "no fault began and ended"))
 }
 
 /// Returns a duration of which it is unknown when it was measured, and so how much of it was starved.
@@ -131,7 +122,7 @@ fn from_zero_if_starved(run: &Facts<'_>, reading: Reading) -> Reading {
     if run.starvation().at_most_in(Micros(1_000_000)) < ELECTION_TIMEOUT {
         return reading;
     }
-    Reading { at_least: 0.0, ..reading.with_note("the machine was overloaded") }
+    Reading { at_least: 0.0, ..reading }
 }
 
 fn convergence(run: &Facts<'_>) -> Measured {

@@ -9,8 +9,8 @@ use splitbrain_workloads::operation::NodeId;
 
 use super::facts::Facts;
 use super::reading::{Limit, Reading};
-use crate::measure::Window;
 use crate::measure::progress::{self, MajorityWindow};
+use crate::measure::{END, Window};
 use crate::record::{Bound, Cause, Check, CheckName, Comparison, FaultRecord, Interval, Leaders};
 use crate::units;
 
@@ -80,7 +80,10 @@ fn longest_wait(run: &Facts<'_>, bound: Micros) -> Option<Reading> {
 /// Returns the windows in which the store had to accept writes, given these faults.
 fn demanded(run: &Facts<'_>, faults: &[FaultRecord]) -> Vec<MajorityWindow> {
     let nodes = run.setup.target.nodes;
-    let load = run.planned_load();
+    // An early stop pauses the nodes.
+    let stopped = run.live_check.stopped.as_ref().map_or(END, |stop| stop.at);
+    let load = run.load().within(Window { from: Micros(0), to: stopped });
+
     if run.groups.is_sharded() {
         progress::demanded_of_groups(run.history, &run.groups, load, run.events, faults)
     } else if run.setup.leaders == Leaders::Many {

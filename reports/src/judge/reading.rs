@@ -3,6 +3,7 @@
 use splitbrain_workloads::history::Micros;
 
 use super::facts::Facts;
+use crate::measure::gaps::OUTAGE_MIN;
 use crate::record::{
     Bound, Cause, Check, CheckName, Comparison, Interval, Measurement, Outcome, Unit,
 };
@@ -54,7 +55,7 @@ impl Reading {
         let outcome = match candidates.map(|value| comparison.holds(value, limit)) {
             [true, true, true] => Outcome::Held(text),
             [false, false, false] => run.too_slow(&text),
-            _ => run.unknown(Cause::Imprecise, &text),
+            _ => run.unknown(Cause::Imprecise, &(text + &hidden_doubts(run))),
         };
 
         let at_most = at_most.is_finite().then_some(at_most);
@@ -65,6 +66,19 @@ impl Reading {
             measurement: Some(Measurement { unit, limit, at_least, at_most }),
         }
     }
+}
+
+/// Names the doubts that the list of faults does not show, each after a semicolon.
+fn hidden_doubts(run: &Facts<'_>) -> String {
+    let mut text = String::new();
+    let starved = run.starvation().within(run.load());
+    if starved >= OUTAGE_MIN {
+        text += &format!("; the machine was overloaded for {}", units::duration(starved));
+    }
+    if let Some(backoff) = run.faults.iter().filter_map(|fault| fault.backoff).max() {
+        text += &format!("; TCP backed off for up to {}", units::duration(backoff));
+    }
+    text
 }
 
 /// What a gate requires of a [`Reading`].

@@ -54,13 +54,17 @@ impl Coverage {
 
 /// Counts the operations that were pending at each victim at some time between the start of the
 /// fault and the request to heal it, whatever their outcome. If the fault stops or starts processes, the
-/// restart counts too.
+/// shutdown and the restart count too.
 ///
 /// For a victim without clients, such as a lock service, all operations count, because all nodes
 /// use it. The result is empty if the fault never took effect.
 pub fn operations_during(history: &History, fault: &FaultRecord) -> BTreeMap<NodeId, u64> {
-    let Some(from) = fault.began() else { return BTreeMap::new() };
-    let to = if fault.may_restart { fault.healed } else { fault.heal_requested.or(fault.healed) };
+    let Some(in_force) = fault.in_force else { return BTreeMap::new() };
+    let (from, to) = if fault.may_restart {
+        (fault.requested.unwrap_or(in_force), fault.healed)
+    } else {
+        (in_force, fault.heal_requested.or(fault.healed))
+    };
     let window = Window { from, to: to.unwrap_or(Micros(u64::MAX)) };
 
     let client_nodes: Vec<NodeId> = history.header.client_nodes().collect();

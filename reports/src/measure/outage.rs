@@ -45,11 +45,12 @@ impl Outages {
         for (group, gaps) in &self.0 {
             let own = gaps.iter().filter(|gap| gap.possible.to > since.from);
             for gap in own.filter(|gap| gap.possible.from < next_fault) {
-                if is_end_of_load(gap, healed) || is_caused_at(gap, next_fault) {
+                if is_caused_at(gap, next_fault) {
                     continue;
                 }
 
-                let outage = doubt.interval(gap.certain.within(since), gap.possible.within(since));
+                let possible = if is_end_of_load(gap, healed) { gap.waited } else { gap.possible };
+                let outage = doubt.interval(gap.certain.within(since), possible.within(since));
                 if outage.at_least > longest.at_least {
                     hardest_hit = *group;
                 }
@@ -63,7 +64,7 @@ impl Outages {
 /// Returns whether a gap is only the end of the load, on a store that was seen to serve after the heal.
 fn is_end_of_load(gap: &Gap, healed: Micros) -> bool {
     gap.possible.to == END
-        && gap.waited.length() < OUTAGE_MIN
+        && gap.certain.length() < OUTAGE_MIN
         && gap.possible.from.saturating_sub(healed) >= STABLE
 }
 

@@ -39,8 +39,11 @@ impl<'a> Recoveries<'a> {
         let first_fault = first_fault.unwrap_or(END);
 
         let mut services: Vec<Vec<Gap>> = outages.0.iter().map(|(_, gaps)| gaps.clone()).collect();
-        for requests in served_by_every_node(run.history, first_fault) {
-            services.push(gaps::find(&requests, run.load.from));
+
+        // A node of a sharded store may serve only the groups that it leads, so the groups stand for it.
+        if outages.0.iter().all(|(group, _)| group.is_default()) {
+            let nodes = served_by_every_node(run.history, first_fault);
+            services.extend(nodes.iter().map(|requests| gaps::find(requests, run.load.from)));
         }
         Recoveries { run, services, first_fault }
     }
@@ -86,11 +89,8 @@ impl<'a> Recoveries<'a> {
             }
 
             let served = served_since(back.latest);
-            let may_continue = match gap.possible.to {
-                END => served < STABLE || gap.waited.length() > unusual,
-                _ => gap.waited.length() > served.max(unusual),
-            };
-            if spans_heal || may_continue {
+            let is_cut_short = gap.possible.to == END && served < STABLE;
+            if spans_heal || is_cut_short || gap.waited.length() > served.max(unusual) {
                 back.latest = gap.possible.to;
             }
         }

@@ -204,7 +204,7 @@ mod tests {
         let newer = br#"{"schema_version": 9, "surprise": true}"#;
         let error = read_suite(&newer[..]).unwrap_err();
         insta::assert_snapshot!(error, @"
-        expected schema version 2, got 9
+        expected schema version 3, got 9
           = help: use the release of splitbrain that wrote the file
         ");
     }

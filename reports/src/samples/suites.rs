@@ -53,7 +53,9 @@ fn register_load(answer: impl Fn(u16, u64) -> Answer) -> HistoryBuilder {
         let key = (step % 4) as usize;
         let name = format!("r{key}");
         value += 1;
-        match (answer(node, from), step % 3) {
+        // One step in three is a read. Later steps take turns, so that every node gets writes.
+        let turn = if step < 72 { step } else { step + step / 3 };
+        match (answer(node, from), turn % 3) {
             (Answer::Ok, 0) => builder.read(client, node, &name, held[key], from, from + took),
             (Answer::Ok, _) => {
                 builder.write(client, node, &name, value, from, from + took);
@@ -381,8 +383,6 @@ fn evidence(faults: &[FaultRecord], history: &History) -> Vec<Check> {
     let finals = format!("{finals} of {finals}");
     let every = "every key and every node answers after the heal";
     questions.push(question("final-reads", every, finals, true));
-    let settled = "every node applies all committed entries after the heal";
-    questions.push(question("settled", settled, "yes".into(), true));
     questions
 }
 

@@ -210,7 +210,7 @@ fn last_healed(faults: &[FaultRecord], at: Micros) -> Option<(Micros, &FaultReco
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::samples::{HistoryBuilder, fault, release_gate};
+    use crate::samples::fault;
 
     #[test]
     fn faults_are_sorted_by_start_and_an_unobserved_outage_is_unknown() {
@@ -229,16 +229,15 @@ mod tests {
         insta::assert_snapshot!(lines.join("\n"), @"
 
         FAULTS  2 of 2 took effect
-          #  fault  hit          active           writes stopped  nodes back  lost
-          2  pause  n2 (leader)  2.000 – 3.000 s  not known       -           2
+          #  fault  hit          active           writes stopped  recovery  lost
+          2  pause  n2 (leader)  2.000 – 3.000 s  unknown         -         2
              planned: leader
              effect: seen
-          1  kill   n1 (leader)  3.500 – 4.000 s  not known       -           -
+          1  kill   n1 (leader)  3.500 – 4.000 s  -               -         -
              planned: leader
              effect: seen
           timing: the one fault with a fixed time began within 1.24 s of it (fault 2); 1 waited for a
                   condition
-          writes stopped: not known, because no write was sent after 2.400 s
           lost: acknowledged writes that were sent while the fault was active, or outside all faults but
                 nearest to this one; a write can count for several faults
         ");

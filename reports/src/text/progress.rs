@@ -153,7 +153,7 @@ mod tests {
         let line = run_ends(&suite.runs[0], Micros(9_000_000), &Style::default());
         insta::assert_snapshot!(line, @"
         FAIL        [   9.0 s]  leader-killed  184 operations ok  1 of 1 fault took effect  found 1 lost write, 1 more kind
-                    1 of 125 acknowledged writes lost and 1 stale read, sent at 2.996 s, 7.8 ms before fault 1 (kill of the leader n1)
+                    1 of 125 acknowledged writes lost and 1 stale read, sent at 2.996 s, 4.8 ms before fault 1 (kill of the leader n1)
         ");
         let line = run_ended_badly(&suite.runs[0], &Style::default());
         insta::assert_snapshot!(line, @"FAIL        leader-killed  found 1 lost write, 1 more kind");

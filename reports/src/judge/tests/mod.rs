@@ -105,7 +105,8 @@ fn nodes_that_agree_only_at_the_final_reads_do_not_pass() {
 #[test]
 fn replicas_that_differ_when_the_audit_is_interrupted_are_undecided() {
     assert_eq!(judge_case("diverged", &[], &[]).result, RunResult::Fail);
-    assert_eq!(judge_case("diverged", &[], &[r#""interrupted""#]).result, RunResult::Undecided);
+    let interrupted = (r#"{"phase":"final-reads"}"#, r#""interrupted""#);
+    assert_eq!(judge_case("diverged", &[interrupted], &[]).result, RunResult::Undecided);
 }
 
 #[test]
@@ -130,7 +131,13 @@ fn a_problem_of_the_environment_prevents_a_pass_but_hides_no_violation_or_crash(
     assert_eq!(results(&[r#"{"panicked":"index"}"#], &[]), [HarnessBug, HarnessBug, Fail, Fail]);
     assert_eq!(results(&[killed], &[]), [Environment, Environment, Fail, Fail]);
     assert_eq!(results(&[r#"{"aborted":"no port"}"#], &[]), [Environment, Environment, Fail, Fail]);
-    assert_eq!(results(&[r#"{"backup":{"failed":"no"}}"#], &[]), [Environment, Fail, Fail, Fail]);
+    assert_eq!(
+        results(
+            &[r#"{"backup":{"failed":"no"}}"#],
+            &[(r#""has_backup":false"#, r#""has_backup":true"#)]
+        ),
+        [Environment, Fail, Fail, Fail]
+    );
     assert_eq!(results(&[r#""interrupted""#], &[]), [Undecided, Undecided, Fail, Fail]);
     assert_eq!(
         results(&[r#"{"network":{"dropped-udp":{"from":null,"to":"n1"}}}"#], &[])[1..],
@@ -196,12 +203,12 @@ fn a_crash_before_the_load_is_a_problem_of_the_environment() {
 #[test]
 fn a_known_bug_fails_the_run_when_it_is_overdue_or_absent() {
     let next_day = (r#""day":"2026-11-21""#, r#""day":"2026-11-22""#);
-    insta::assert_snapshot!(decision("known-bug", &[next_day], &[]), @"fail: the known bug stale-read (#7) was to be fixed by 2026-11-21");
+    insta::assert_snapshot!(decision("known-bug", &[next_day], &[]), @"fail: gate known-bugs: required none is past its date, measured stale-read (#7) was to be fixed by 2026-11-21");
     let known =
         (r#""expectation""#, r##""known":[{"anomaly":"stale-read","issue":"#7"}],"expectation""##);
-    insta::assert_snapshot!(decision("pass", &[known], &[]), @"fail: the known bug stale-read (#7) did not show; if it is fixed, remove `known`");
+    insta::assert_snapshot!(decision("pass", &[known], &[]), @"fail: no stale-read was found; if the bug is fixed, remove it from `known`: stale-read (#7)");
     assert_eq!(judge_case("pass", &[known, NO_EFFECT], &[]).result, RunResult::Undecided);
-    insta::assert_snapshot!(decision("lost-write", &[known], &[]), @"fail: 1 of 17 acknowledged writes lost, sent at 2.850 s, 151 ms before fault 1 (kill of n2)");
+    insta::assert_snapshot!(decision("lost-write", &[known], &[]), @"fail: expected stale-read, but not lost-write: 1 of 17 acknowledged writes lost, sent at 2.850 s, 150 ms before fault 1 (kill of n2)");
 }
 
 #[test]
@@ -221,13 +228,13 @@ fn a_canary_must_show_its_anomaly_after_a_fault_took_effect() {
     ];
     insta::assert_snapshot!(decisions.join("\n"), @"
     pass: found stale-read, as predicted
-    fail: every stale-read began before the first fault took effect
+    fail: gate caused-by-fault: required stale-read follows a fault, measured every stale-read began before the first fault
     pass: found stale-read, as predicted
-    undecided: found lost-write, but no fault took effect
+    undecided: fault 1 (kill of n2) had no effect: process 102 of n2 ended, process 104 replaced it
     pass: found lost-write, as predicted
-    fail: found lost-write, as predicted, but gate lost-writes: required <= 0, measured 1
-    undecided: found lost-write, as predicted, but gate lag was not measured: not every node reported its position
-    fail: expected stale-read, found 1 of 17 acknowledged writes lost, sent at 2.850 s, 151 ms before fault 1 (kill of n2)
+    fail: gate lost-writes: required <= 0, measured 1
+    undecided: gate lag (<= 5) is unknown: not every node reported its position
+    fail: expected stale-read, but not lost-write: 1 of 17 acknowledged writes lost, sent at 2.850 s, 150 ms before fault 1 (kill of n2)
     ");
 }
 
@@ -243,10 +250,9 @@ fn a_canary_without_its_anomaly_fails_only_if_every_fault_worked() {
     ];
     insta::assert_snapshot!(decisions.join("\n"), @"
     fail: no lost-write was found although every fault took effect
-    fail: no lost-write was found although every fault took effect; fault 1 (switch): process 102 of n2 ended, process 104 replaced it
-    undecided: no lost-write was found, but fault 1 had no proven effect
-    undecided: no lost-write was found, but fault 1 had no proven effect
-    undecided: no lost-write was found, but after fault 1 n2 hangs
+    undecided: fault 1 (kill of n2) had no effect: process 102 of n2 ended, process 104 replaced it
+    undecided: fault 1 (kill of n2) had no effect: process 102 of n2 ended, process 104 replaced it
+    fail: gate came-back: required every node comes back from a fault, measured n2 hangs (fault 1, kill)
     ");
 }
 
@@ -279,7 +285,7 @@ fn a_canary_passes_only_if_its_control_passes() {
         format!("{}: {}", canary.result, canary.why)
     };
     insta::assert_snapshot!(with_control("pass"), @"pass: found lost-write, as predicted; control passed");
-    insta::assert_snapshot!(with_control("lost-write"), @"undecided: found lost-write, as predicted, but its control case-control did not pass");
+    insta::assert_snapshot!(with_control("lost-write"), @"undecided: its control case-control did not pass");
 }
 
 #[test]
@@ -307,9 +313,9 @@ fn a_run_that_stopped_early_needs_the_violation_in_its_whole_history() {
     ];
     insta::assert_snapshot!(decisions.join("\n"), @"
     harness-bug: stopped at 6.900 s because of stale-read, but the checkers do not find it in the whole history
-    fail: 1 of 17 acknowledged writes lost, sent at 2.850 s, 151 ms before fault 1 (kill of n2); stopped early at 6.900 s
-    pass: found lost-write, as predicted; stopped early at 6.900 s
-    undecided: stopped at 6.900 s because of stale-read; the checkers found 1 of 17 acknowledged writes lost, sent at 2.850 s, 151 ms before fault 1 (kill of n2) in the end
+    fail: 1 of 17 acknowledged writes lost, sent at 2.850 s, 150 ms before fault 1 (kill of n2)
+    undecided: stopped at 6.900 s because of stale-read, but the checkers do not find it in the whole history
+    fail: expected stale-read, but not lost-write: 1 of 17 acknowledged writes lost, sent at 2.850 s, 150 ms before fault 1 (kill of n2)
     ");
 }
 

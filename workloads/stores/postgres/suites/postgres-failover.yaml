@@ -13,6 +13,7 @@ runs:
       - kill: { node: n1, at: 1s, until: { other_leader: true, acknowledged: 20 }, at_most: 5s }
       - promote: { node: follower, at: 1500ms, for: 2s }
     expect: { fail: stale-read }
+    may-break: [divergence] # The old primary never follows the new one.
     control: { set: { return: rewind } }
 
   # `synchronous_commit = local` disables the wait for a standby, regardless of `synchronous_standby_names`.

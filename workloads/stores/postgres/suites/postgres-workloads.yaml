@@ -10,6 +10,7 @@ runs:
     workload: bank
     duration: 4s
     expect: { fail-without-faults: wrong-total }
+    may-break: [lost-update] # Two transfers can start from the same balance.
     control: { set: { isolation: repeatable-read } }
 
   # The old and the new primary increment from the same value. There are no reads, because the old
@@ -39,4 +40,5 @@ runs:
       - promote: { node: follower, at: 3s, for: 2s }
       - stop: { node: n1, at: 6s, for: 100ms }
     expect: { fail: duplicate }
+    may-break: [lost-write] # The IDs repeat because the standby lacks the increments.
     control: { set: { synchronous: "ANY 1 (n1, n2, n3)" } }

@@ -15,4 +15,5 @@ runs:
     workload: { lock: { locks: 6, ttl-ms: 1000, late: 5 } }
     faults: [{ partition: { isolate: leader, scope: peers, at: 1s, for: 8s } }]
     expect: { fail: two-holders }
+    may-break: [lost-write] # The old master's writes are dropped.
     control: { set: { wait: 1 } }
