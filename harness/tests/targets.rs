@@ -194,10 +194,13 @@ fn final_reads_are_marked_for_the_driver() {
     let of_clients = requests.lines().filter(|line| line.contains(r#""key":"r"#));
     let are_final: Vec<bool> = of_clients.map(|line| line.contains(r#""final":true"#)).collect();
     let first = are_final.iter().position(|is_final| *is_final).expect("some reads are final");
-    // The operations of the final write come after them.
     let finals = are_final[first..].iter().take_while(|is_final| **is_final).count();
     assert!(first > 0 && finals >= 4, "{are_final:?}");
-    assert!(!are_final[first + finals..].contains(&true), "{are_final:?}");
+
+    // The load, the final reads, the rewrites, and the final reads again.
+    let mut rounds = are_final;
+    rounds.dedup();
+    assert_eq!(rounds, [false, true, false, true]);
 }
 
 #[test]
