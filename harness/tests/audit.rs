@@ -153,7 +153,7 @@ fn followers_are_not_blamed_for_a_refusal_that_the_description_does_not_list() {
         .instead_of("      create: {}\n", "")
         .instead_of("status: 503", "status: 599")
         .run("rate: 200")
-        .ends(UNDECIDED, &["serving held", "nodes NOT ENOUGH"]);
+        .ends(UNDECIDED, &["serving held", "nodes UNKNOWN"]);
 }
 
 #[test]

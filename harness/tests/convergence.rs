@@ -13,7 +13,8 @@ const HTTP: &str = r#"http:
     read: { GET: "/kv/{key}", value: /value }
     write: { PUT: "/kv/{key}", body: "{value}" }
     list: { GET: "/list/{prefix}", values: /values }
-  fails: [{ status: 503 }]"#;
+  fails: [{ status: 503 }]
+  survives: nothing"#;
 
 const REGISTER: &str = "workload: { register: { keys: 2, compare-and-sets: 0 } }";
 const SET: &str = "workload: { set: { lists: 0 } }";
@@ -105,8 +106,8 @@ fn a_node_whose_ordinary_reads_stay_old_fails() {
 
 #[test]
 #[cfg_attr(not(long_tests), ignore = "long")]
-fn the_final_write_is_tried_although_the_set_is_full() {
-    let run = ["workload: { set: { lists: 0, elements: 10 } }", "liveness: 4s"];
+fn refused_adds_do_not_fill_a_limited_set() {
+    let run = ["workload: { set: { lists: 0, elements: 20 } }", "liveness: 4s"];
     gossip("0.2 full", MANY, &run, FAIL, &["serving BROKEN"]);
 }
 

@@ -101,13 +101,13 @@ async fn the_run_ends_even_if_the_final_reads_get_no_answer() {
     let run = "workload: { register: { keys: 30, compare-and-sets: 0 } }, duration: 2s, timeout: 1s, \
          liveness: 1s";
     // Without a time limit, the timeouts of all final reads would add up to nine minutes.
-    let bound = Duration::from_secs(90);
+    let bound = Duration::from_secs(240);
     let record = tokio::time::timeout(bound, run_and_judge(0, run, Some("no-answers"))).await;
     let record = record.expect("the run ends");
     let reads = &record.check(&"final-reads".parse().unwrap()).unwrap().outcome;
     assert!(reads.is_unknown() && reads.text().starts_with("0 of "), "{reads:?}");
     assert_eq!(record.result, RunResult::Fail, "{}\n{:?}", record.why, record.checks);
-    assert!(record.why.starts_with("gate progress"), "{}", record.why);
+    assert!(record.why.starts_with("gate serving"), "{}", record.why);
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -6,8 +6,8 @@ use std::ops::Range;
 
 use crate::history::{History, Kind, Micros, Operation};
 use crate::operation::{
-    ClientId, Condition, Key, NodeId, Op, Outcome, Reply, RequestKey, Step, StepReply, Transaction,
-    Value,
+    ClientId, Condition, Key, NodeId, Op, Outcome, Reply, RequestKey, Step, StepReply, Token,
+    Transaction, Value,
 };
 
 /// Rewrites use values from here on, which no generator reaches.
@@ -41,7 +41,7 @@ pub fn is_done(outcome: &Outcome) -> bool {
 pub fn choose(history: &History, faults: &[Range<Micros>], count: usize) -> Vec<LastWrite> {
     let mut chosen = Vec::new();
     let mut during_faults = 0;
-    for (key, write) in by_suspicion(last_writes(history), faults) {
+    for (key, write) in by_suspicion(history, faults) {
         if is_done(&write.outcome) && faults.iter().any(|fault| fault.contains(&write.invoked.at)) {
             during_faults += 1;
             if during_faults % 2 == 1 {
@@ -56,31 +56,51 @@ pub fn choose(history: &History, faults: &[Range<Micros>], count: usize) -> Vec<
     chosen
 }
 
-/// Orders the keys by taking turns among these lists, each from the newest write to the oldest: the writes
-/// before each fault began, those before it ended, and those that failed.
+/// Returns the keys with their last writes. It takes turns among several lists: the keys whose last write
+/// failed, and for each fault the keys written around its start and around its end.
 fn by_suspicion<'h>(
-    last_writes: BTreeMap<&'h Key, &'h Operation>,
+    history: &'h History,
     faults: &[Range<Micros>],
 ) -> Vec<(&'h Key, &'h Operation)> {
-    let mut writes = Vec::from_iter(last_writes);
+    let mut writes = Vec::from_iter(last_writes(history));
     writes.sort_by_key(|(_, write)| Reverse(write.id));
 
     let mut turns = BTreeMap::new();
-    let mut add_list = |interval: usize, is_listed: &dyn Fn(&Operation) -> bool| {
-        for (index, (key, _)) in writes.iter().filter(|(_, write)| is_listed(write)).enumerate() {
-            let turn = turns.entry(*key).or_insert(usize::MAX);
+    let mut add_list = |interval: usize, keys: Vec<&'h Key>| {
+        for (index, key) in keys.into_iter().enumerate() {
+            let turn = turns.entry(key).or_insert(usize::MAX);
             *turn = (index * interval).min(*turn);
         }
     };
-    add_list(2, &|write| !is_done(&write.outcome));
+    let failed = writes.iter().filter(|(_, write)| !is_done(&write.outcome));
+    add_list(2, failed.map(|(key, _)| *key).collect());
     for fault in faults {
         // Most faults do their damage when they begin, so that list gets twice as many turns.
-        add_list(1, &|write| write.invoked.at < fault.start);
-        add_list(2, &|write| write.invoked.at < fault.end);
+        add_list(1, keys_around(history, fault.start));
+        add_list(2, keys_around(history, fault.end));
     }
 
     writes.sort_by_key(|(key, _)| turns.get(key).copied().unwrap_or(usize::MAX));
     writes
+}
+
+/// Returns the keys written around the last acknowledged write before `time`, the nearest first. If a fault
+/// stopped the store, that write shows when.
+fn keys_around(history: &History, time: Micros) -> Vec<&Key> {
+    const DISTANCE_MAX: usize = 1_000;
+
+    let all = &history.operations;
+    let earlier = &all[..all.partition_point(|operation| operation.invoked.at < time)];
+    let last = earlier
+        .iter()
+        .rposition(|write| write.op.is_acknowledged_write(&write.outcome))
+        .unwrap_or(0);
+
+    let mut nearby =
+        Vec::from_iter(last.saturating_sub(DISTANCE_MAX)..all.len().min(last + DISTANCE_MAX));
+    nearby.sort_by_key(|index| index.abs_diff(last));
+    let writes = nearby.into_iter().map(|index| &all[index]).filter(|write| !write.op.is_read());
+    writes.flat_map(keys_under_test).collect()
 }
 
 /// Returns each key's last write. If the last one at some node failed, that takes precedence.
@@ -96,12 +116,19 @@ fn last_writes(history: &History) -> BTreeMap<&Key, &Operation> {
         for key in keys_under_test(write) {
             let chosen = last.entry(key).or_insert(write);
             let is_last_at_node = seen.insert((key, write.node));
-            if is_last_at_node && write.outcome.is_refusal() && is_done(&chosen.outcome) {
+            let is_refused =
+                is_last_at_node && write.outcome.is_refusal() && is_done(&chosen.outcome);
+            // Only the greatest fencing token can still write.
+            if token(write) > token(chosen) || (is_refused && token(write) == token(chosen)) {
                 *chosen = write;
             }
         }
     }
     last
+}
+
+fn token(write: &Operation) -> Option<Token> {
+    if let Op::WriteGuarded { token, .. } = write.op { Some(token) } else { None }
 }
 
 /// Returns the keys that a write has changed or may have left locked.
@@ -247,6 +274,6 @@ mod tests {
         let chosen = choose(&history, &[fault], 4);
 
         let keys: Vec<&str> = chosen.iter().map(|write| write.key.as_str()).collect();
-        assert_eq!(keys, ["r99", "r10", "r104", "r102"]);
+        assert_eq!(keys, ["r99", "r10", "r104", "r103"]);
     }
 }

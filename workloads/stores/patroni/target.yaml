@@ -28,6 +28,8 @@ services:
     ready: { log: enabled capabilities for version }
 # The agent starts the server, which outlives it.
 run: sleep infinity
+# After a crash of all nodes, the agents restart the servers only over several rounds of their loop.
+timeouts: { settle: 60s }
 sidecars:
   agent: sh {folder}/agent.sh
 before: ["sh {folder}/protect-etcd.sh"]

@@ -19,6 +19,9 @@ use super::connections::{Connections, shares};
 use super::{RETRY_PAUSE, judge_so_far};
 use crate::run::ActiveRun;
 
+/// Each fault adds this many keys to the sample, for the writes that it has interrupted.
+const KEYS_PER_FAULT: usize = 16;
+
 /// The time that watches get to open before the first write.
 const WATCH_HEAD_START: Duration = Duration::from_millis(200);
 
@@ -59,7 +62,9 @@ impl ActiveRun<'_> {
     /// Rewrites a sample of the keys, and returns the keys that may have changed.
     pub(super) async fn rewrite_keys(&self) -> anyhow::Result<BTreeSet<Key>> {
         let history = self.with_history(|history| history).await?;
-        let mut writes = rewrite::choose(&history, &self.fault_periods(), self.sample_size());
+        let faults = self.fault_periods();
+        let count = self.sample_size() + KEYS_PER_FAULT * faults.len();
+        let mut writes = rewrite::choose(&history, &faults, count);
         if !self.plan.known.is_empty() {
             // A rewrite would erase the proof of a known bug.
             let judgements = self.with_history(judge_so_far).await?;
