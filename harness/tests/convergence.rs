@@ -106,9 +106,9 @@ fn a_node_whose_ordinary_reads_stay_old_fails() {
 
 #[test]
 #[cfg_attr(not(long_tests), ignore = "long")]
-fn refused_adds_do_not_fill_a_limited_set() {
-    let run = ["workload: { set: { lists: 0, elements: 20 } }", "liveness: 4s"];
-    gossip("0.2 full", MANY, &run, FAIL, &["serving BROKEN"]);
+fn a_leader_that_fills_up_without_any_fault_fails() {
+    let run = [SET, "liveness: 4s", "duration: 10s"];
+    gossip("0.2 full", MANY, &run, FAIL, &["progress BROKEN"]);
 }
 
 #[test]
