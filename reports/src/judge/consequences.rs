@@ -35,7 +35,8 @@ const FORKED_LOG: &[AnomalyKind] =
 const WRONG_POSITION: &[AnomalyKind] = &[Duplicate, OutOfOrder, PollSkip, NonmonotonicPoll];
 
 /// How it appears that a lock was granted while it was held.
-const BROKEN_LOCK: &[AnomalyKind] = &[TwoHolders, LockLost, TokenOrder, StaleToken, SpuriousMismatch];
+const BROKEN_LOCK: &[AnomalyKind] =
+    &[TwoHolders, LockLost, TokenOrder, StaleToken, SpuriousMismatch];
 
 /// The isolation anomalies. A store that allows one of them usually allows all later ones (Adya, 1999).
 const ISOLATION: &[AnomalyKind] =

@@ -3,7 +3,7 @@
 //! Both carry a version, and a file of another version is rejected rather than misread.
 //!
 //! ```text
-//! {"events":3}
+//! {"events":4}
 //! {"us":1520,"event":{"phase":"load"}}
 //! {"us":2104000,"event":{"fault":{"fault":1,"step":"in-force"}}}
 //! ```
@@ -153,7 +153,7 @@ fn read_header(bytes: &[u8]) -> Result<Option<EventRecord>, ReadError> {
         Ok(header) => Err(ReadError::Version { expected: EVENTS_VERSION, found: header.events }),
         Err(_) => Err(ReadError::NoVersion {
             what: "a file of events",
-            expected: "the first line {\"events\":3}",
+            expected: "the first line {\"events\":4}",
         }),
     }
 }

@@ -65,4 +65,4 @@ pub use user_check::*;
 pub const SCHEMA_VERSION: u32 = 3;
 
 /// The version of `events.jsonl` that this build writes.
-pub const EVENTS_VERSION: u32 = 3;
+pub const EVENTS_VERSION: u32 = 4;

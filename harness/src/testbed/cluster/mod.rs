@@ -35,7 +35,6 @@ use super::events::EventLog;
 use super::host::files::NodeFile;
 use super::host::log_tail::log_tail;
 use super::host::{Host, Instrument, Replacement, run_line, run_template};
-use super::interface::Testbed as _;
 use super::local::process::Processes;
 use super::network::{AllLinks, ClientProxy, LinkProfile, Links as _, Proxies};
 use super::ssh::HostName;
