@@ -7,7 +7,7 @@ use std::collections::{BTreeMap, BTreeSet, HashMap};
 
 use splitbrain_workloads::history::{History, Micros, Operation};
 use splitbrain_workloads::operation::{Consistency, Key, NodeId, Outcome};
-use splitbrain_workloads::verdict::{Judgement, VerifiedWrites};
+use splitbrain_workloads::verdict::{AnomalyKind, Judgement, VerifiedWrites};
 use splitbrain_workloads::workload::written_keys;
 
 use super::facts::Facts;
@@ -44,7 +44,8 @@ pub(super) fn evidence(run: &Facts<'_>, judgements: &[Judgement]) -> Vec<Check> 
     let rule = "every key and every node answers after the heal";
     let final_reads =
         Check::new(CheckName::FinalReads, rule, responses(run.history, &required, Micros(0)));
-    let mut checks = vec![final_reads, durability(run, judgements), durable(run, &required)];
+    let mut checks =
+        vec![final_reads, durability(run, judgements), durable(run, judgements, &required)];
     if run.history.header.client_nodes().count() > 1 {
         checks.push(replicas(run, &written));
     }
@@ -52,14 +53,20 @@ pub(super) fn evidence(run: &Facts<'_>, judgements: &[Judgement]) -> Vec<Check> 
 }
 
 /// Requires that all data was read again after the final restart. The checkers judge those reads.
-fn durable(run: &Facts<'_>, required: &[FinalRead]) -> Check {
+fn durable(run: &Facts<'_>, judgements: &[Judgement], required: &[FinalRead]) -> Check {
+    let has_loss =
+        judgements.iter().any(|judgement| judgement.found.contains_key(&AnomalyKind::LostWrite));
     let outcome = match (run.restart_failure, time_of(run.events, Phase::Restart)) {
         (Some(why), _) => {
             let help = "if the store cannot come back from that, set `survives` in its description";
             run.unknown(Cause::NoResponse, &format!("{why}; {help}"))
         }
+        (None, Some(_)) if has_loss => record::Outcome::Broken(record::Proof {
+            summary: "the restart lost writes".to_string(),
+            anomalies: [AnomalyKind::LostWrite].into(),
+        }),
         (None, Some(restarted)) => responses(run.history, required, restarted),
-        (None, None) => run.unknown(Cause::NoResponse, "the audit ended before the restart"),
+        (None, None) => run.unknown(Cause::NoResponse, "the audit stopped at an earlier problem"),
     };
 
     let event = if run.setup.restart == Restart::PowerCut { "lost power" } else { "were killed" };

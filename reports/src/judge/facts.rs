@@ -46,6 +46,7 @@ pub(super) struct Facts<'a> {
     /// The message of a panic in the harness.
     pub panic: Option<&'a str>,
     pub is_interrupted: bool,
+    is_restarted: bool,
     /// Whether the events reach the end of the run. They do not if the harness was killed.
     pub is_complete: bool,
 }
@@ -95,6 +96,7 @@ impl<'a> Facts<'a> {
             error: None,
             panic: None,
             is_interrupted: false,
+            is_restarted: false,
             is_complete: false,
         }
     }
@@ -104,6 +106,7 @@ impl<'a> Facts<'a> {
     fn note_event(&mut self, record: &'a EventRecord, end: Micros) {
         match &record.event {
             Event::Phase(Phase::Load) => self.load = Some(Window { from: record.us, to: end }),
+            Event::Phase(Phase::Restart) => self.is_restarted = true,
             Event::Phase(Phase::Stopped) => self.is_complete = true,
             Event::LoadEnded { shed, background_cpu } => {
                 self.load = self.load.map(|load| Window { to: record.us, ..load });
@@ -152,6 +155,9 @@ impl<'a> Facts<'a> {
     /// Notes the exit of a node, unless the harness or a fault caused it.
     fn note_exit(&mut self, node: NodeId, status: &'a str, cause: ExitCause) {
         match cause {
+            ExitCause::Crash if self.is_restarted => {
+                self.note_crash(format!("{node} {status} after the final restart of all nodes"))
+            }
             ExitCause::Crash => self.note_crash(format!("{node} {status}")),
             ExitCause::Environment => {
                 self.error.get_or_insert(format!(

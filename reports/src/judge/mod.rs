@@ -90,6 +90,7 @@ pub fn evaluate(events: &[EventRecord], history: &History) -> Result<Evaluation,
     let (recheck, minimal) = shown.map(|shown| recheck(history, shown)).unzip();
     let is_disputed =
         recheck.as_ref().is_some_and(|second| second.opinion == Opinion::Contradicted);
+    let proven = if is_disputed { &[] } else { &judgements[..] };
 
     run.faults = measured_faults(&run, &judgements);
     let hits = fault_coverage::hits(run.setup.target.nodes, events, &run.faults);
@@ -97,11 +98,11 @@ pub fn evaluate(events: &[EventRecord], history: &History) -> Result<Evaluation,
     // Of several checks that could be the reason for the result, the first is named.
     let mut checks = vec![completed::check(&run, &judgements)];
     checks.extend(checkers::checks(&run, &judgements, main_kind, recheck.as_ref()));
-    checks.extend(all_gates(&run, if is_disputed { &[] } else { &judgements }));
+    checks.extend(all_gates(&run, proven));
     checks.extend(run.network.check());
     checks.extend(evidence::of_load(&run));
     checks.extend(evidence::of_plan(&run, &hits));
-    checks.extend(audit::evidence(&run, &judgements));
+    checks.extend(audit::evidence(&run, proven));
 
     let ruled_out = not_applicable(run.setup);
     checks.retain(|check| ruled_out.iter().all(|other| other.name != check.name));

@@ -8,13 +8,16 @@
 use std::collections::BTreeMap;
 
 use splitbrain_workloads::history::{History, Micros, Operation};
-use splitbrain_workloads::operation::NodeId;
+use splitbrain_workloads::operation::{NodeId, OpKind};
 
 use super::doubt::Doubt;
 use super::gaps::{self, Gap, OUTAGE_MIN};
 use super::outage::{Outages, STABLE, is_caused_at};
 use super::{END, MeasureInput, Window};
 use crate::record::{Event, EventRecord, FaultRecord, Interval};
+
+/// A longer wait may continue an outage, however badly the store did before the faults.
+const USUAL_MAX: Micros = Micros(1_000_000);
 
 /// What the recovery from each fault of a run is measured with.
 pub struct Recoveries<'a> {
@@ -56,11 +59,10 @@ impl<'a> Recoveries<'a> {
         let later = self.run.faults.iter().filter(outlasts);
         let next_fault = later.clone().filter_map(FaultRecord::began).min().unwrap_or(END);
         let blocking = later.filter(|other| other.is_blocking());
-        let next_block = blocking.filter_map(FaultRecord::began).min().unwrap_or(END);
+        let blocked: Vec<Window> = blocking.filter_map(Window::from_fault).collect();
 
         let mut moments = self.catch_ups(fault);
-        moments
-            .extend(self.services.iter().map(|gaps| self.end_of_outage(gaps, healed, next_block)));
+        moments.extend(self.services.iter().map(|gaps| self.end_of_outage(gaps, healed, &blocked)));
 
         let intervals = moments.into_iter().map(|moment| {
             let certain = Window { from: healed, to: moment.earliest.min(next_fault) };
@@ -69,8 +71,9 @@ impl<'a> Recoveries<'a> {
         intervals.reduce(Interval::longer)
     }
 
-    /// Returns when one service was back for good. Gaps from `next_block` on belong to that fault.
-    fn end_of_outage(&self, gaps: &[Gap], healed: Micros, next_block: Micros) -> Moment {
+    /// Returns when one service was back for good. A gap that begins while a later fault has `blocked` the
+    /// store belongs to that fault.
+    fn end_of_outage(&self, gaps: &[Gap], healed: Micros, blocked: &[Window]) -> Moment {
         // A slow or rate-limited store keeps its clients waiting even when it is healthy.
         let healthy = gaps.iter().take_while(|gap| gap.possible.to < self.first_fault);
         let usual = healthy.map(|gap| gap.waited.length()).max().unwrap_or_default();
@@ -79,8 +82,10 @@ impl<'a> Recoveries<'a> {
         let mut back = Moment { earliest: healed, latest: healed };
         for gap in gaps.iter().filter(|gap| gap.possible.to > healed) {
             let spans_heal = gap.possible.contains(healed);
-            if !spans_heal && (gap.possible.from >= next_block || is_caused_at(gap, next_block)) {
-                break;
+            let owns =
+                |fault: &Window| fault.contains(gap.possible.from) || is_caused_at(gap, fault.from);
+            if !spans_heal && blocked.iter().any(owns) {
+                continue;
             }
 
             let served_since = |time| gap.possible.from.saturating_sub(time);
@@ -90,7 +95,10 @@ impl<'a> Recoveries<'a> {
 
             let served = served_since(back.latest);
             let is_cut_short = gap.possible.to == END && served < STABLE;
-            if spans_heal || is_cut_short || gap.waited.length() > served.max(unusual) {
+            if spans_heal
+                || is_cut_short
+                || gap.waited.length() > served.max(unusual.min(USUAL_MAX))
+            {
                 back.latest = gap.possible.to;
             }
         }
@@ -125,23 +133,25 @@ pub fn reports_positions(events: &[EventRecord]) -> bool {
     events.iter().any(|record| matches!(record.event, Event::Lag { .. } | Event::CaughtUp { .. }))
 }
 
-/// Returns each node's writes if healthy followers serve writes, or else its reads if they serve those.
-/// The result is empty if only the leader serves.
+/// Returns each node's writes if healthy followers serve writes, and its reads if they serve those.
 fn served_by_every_node(history: &History, first_fault: Micros) -> Vec<Vec<&Operation>> {
-    let reads = history.operations.iter().filter(|read| {
-        !read.is_final && read.op.is_read() && !read.op.is_local() && read.op.wait().is_zero()
-    });
+    // Lists are too rare to show when a node was back.
+    let reads = history
+        .operations
+        .iter()
+        .filter(|read| !read.is_final && read.op.kind() == OpKind::Read && !read.op.is_local());
 
+    let mut served = Vec::new();
     for requests in [gaps::writes(&history.operations), reads.collect()] {
         let mut by_node = BTreeMap::<_, Vec<_>>::new();
         for request in requests {
             by_node.entry(request.first_node()).or_default().push(request);
         }
         if by_node.values().all(|requests| serves_when_healthy(requests, first_fault)) {
-            return by_node.into_values().collect();
+            served.extend(by_node.into_values());
         }
     }
-    Vec::new()
+    served
 }
 
 /// Judges a node by its requests before the first fault or, if it got none, by all of them.

@@ -228,3 +228,11 @@ fn a_lost_request_proves_no_outage_but_a_hanging_one_does() {
     assert_eq!(outage(true), (0, Some(8_000)));
     assert_eq!(outage(false), (8_000, Some(8_000)));
 }
+
+#[test]
+fn neither_a_short_fault_nor_an_earlier_outage_hides_a_relapse() {
+    assert_eq!(Run::down(3_500..6_000).kill(3_000..3_100).recovery(), (1_000, Some(4_000)));
+
+    let unsteady = Run::new(|_, _, at| (20..900).contains(&at) || (2_500..4_000).contains(&at));
+    assert_eq!(unsteady.recovery(), (0, Some(2_000)));
+}

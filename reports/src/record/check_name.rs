@@ -30,7 +30,7 @@ macro_rules! check_names {
         impl CheckName {
             /// The gates that a suite need not list.
             pub const BUILT_IN: &[CheckName] = &[$(CheckName::$gate,)*];
-            /// The requirements on the run rather than on the store. They can be unknown, but not broken.
+            /// The requirements that a run tested enough.
             pub const EVIDENCE: &[CheckName] = &[$(CheckName::$evidence,)*];
         }
 

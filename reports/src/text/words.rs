@@ -229,12 +229,10 @@ fn finding_without_anomaly(run: &RunRecord) -> String {
     if let Some(check) = failed_check(run) {
         return check;
     }
-    if run.verdict == Verdict::Unknown {
-        return "undecided".to_string();
-    }
 
     match gate_names(run, Outcome::is_broken).first() {
         Some(gate) if run.result == RunResult::Fail => format!("broken gate {gate}"),
+        _ if run.verdict == Verdict::Unknown => "undecided".to_string(),
         _ => "nothing".to_string(),
     }
 }

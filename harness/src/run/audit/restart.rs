@@ -14,8 +14,10 @@ use crate::testbed::{NodeChange, Testbed as _};
 
 /// Returns the hardest restart that the store claims to survive and that the run can cause.
 pub(in crate::run) fn planned_restart(plan: &PlannedRun, description: &Description) -> Restart {
-    // The restart is a fault, which a canary's fault-free run must not have.
-    if description.is_external() || matches!(plan.purpose, Purpose::FaultFree { .. }) {
+    // The restart is a fault too. A canary must owe its anomaly to the faults that it lists.
+    let isolates_faults = matches!(plan.purpose, Purpose::FaultFree { .. })
+        || (plan.purpose == Purpose::Canary && !plan.faults.is_empty());
+    if description.is_external() || isolates_faults {
         return Restart::Nothing;
     }
 

@@ -34,14 +34,14 @@ pub(crate) fn kinds() -> KnownTargets {
         spare: kv
         disk: disk
         http:
-          read: { GET: "/{key}" }
+          read: { GET: "/{key}?{consistency}" }
           write: { PUT: "/{key}" }
-          compare-and-set: { POST: "/{key}" }
+          compare-and-set: { POST: "/{key}/{expect}/{value}" }
           delete: { DELETE: "/{key}" }
-          list: { GET: "/{key}" }
+          list: { GET: "/{key}?{consistency}" }
           increment: { POST: "/{key}" }
-          append: { POST: "/{key}" }
-          read-list: { GET: "/{key}" }
+          append: { POST: "/{key}/{value}" }
+          read-list: { GET: "/{key}?{consistency}" }
           transaction: { POST: "/{key}" }
         on-disk: { log: "log/*", snapshot: snapshot }
         consistency: { local: local }
@@ -59,7 +59,7 @@ pub(crate) fn kinds() -> KnownTargets {
         leader: /leader
         disk: disk
         refuses: { wipe: nobody finds its data again }
-        http: { read: { GET: / }, write: { PUT: / }, compare-and-set: { POST: / } }
+        http: { read: { GET: / }, write: { PUT: / }, compare-and-set: { POST: "/{key}/{expect}/{value}" } }
     "#;
     KnownTargets::from_iter([store, described(cache)])
 }

@@ -108,6 +108,14 @@ impl Baseline {
         }
     }
 
+    /// Like [`Baseline::expected`], but an upper bound. If nothing is known about healthy nodes, one that serves
+    /// a kind of operation at all may have served all of them.
+    pub(super) fn at_most(&self, attempt: &Attempt<'_>) -> f64 {
+        let may_serve = || share(&self.whole_load[&attempt.kind][&attempt.node]) >= SHARE_MIN;
+        let is_open = self.shares.is_empty() && attempt.role != Role::Follower && may_serve();
+        if is_open { 1.0 } else { self.expected(attempt) }
+    }
+
     /// If the first fault came too early, a node must serve what all others serve at the end. Of two
     /// others, at least one is a follower.
     fn do_others_serve(&self, attempt: &Attempt<'_>) -> bool {
@@ -119,10 +127,11 @@ impl Baseline {
     }
 }
 
+fn share(results: &[bool]) -> f64 {
+    results.iter().filter(|is_served| **is_served).count() as f64 / results.len() as f64
+}
+
 fn lowest_share(results: &Results) -> f64 {
-    let share = |of_node: &Vec<bool>| {
-        of_node.iter().filter(|is_served| **is_served).count() as f64 / of_node.len() as f64
-    };
-    let lowest = results.values().map(share).fold(1.0, f64::min);
+    let lowest = results.values().map(|of_node| share(of_node)).fold(1.0, f64::min);
     if lowest < SHARE_MIN { 0.0 } else { lowest }
 }

@@ -123,7 +123,7 @@ impl<'h> HealedLoad<'h> {
             return Service::Restored;
         };
         let what = format!(
-            "{node} served {} of its last {} operations ({}), where a healthy node served {:.0}; {}",
+            "{node} served {} of its last {} operations ({}), where a healthy node is known to serve {:.0}; {}",
             served(&lacking),
             lacking.len(),
             kinds.join(", "),
@@ -137,7 +137,8 @@ impl<'h> HealedLoad<'h> {
     }
 
     fn falls_short(&self, attempts: &[&Attempt<'_>]) -> bool {
-        (served(attempts) as f64) < self.expected(attempts) / 2.0
+        let healthy: f64 = attempts.iter().map(|attempt| self.baseline.at_most(attempt)).sum();
+        (served(attempts) as f64) < healthy / 2.0
     }
 
     fn expected(&self, attempts: &[&Attempt<'_>]) -> f64 {

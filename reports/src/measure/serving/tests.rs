@@ -117,3 +117,12 @@ fn a_key_fails_after_refusing_its_rewrite_for_half_the_limit() {
     assert!(matches!(of_keys(&events, &writes(9_000, |_, _| false)), Service::Unproven(_)));
     assert!(matches!(of_keys(&events, &writes(10_100, |_, _| false)), Service::Failed(_)));
 }
+
+#[test]
+fn a_fault_that_leaves_no_baseline_does_not_hide_a_collapsed_rate() {
+    let early = [at(0, Event::FaultEnded(crate::samples::fault(2, "pause", &[1], 0, 1).into()))];
+    let one_in_four = writes(9_000, |_, ms| ms < HEALED || ms % 40 == 0);
+
+    assert!(matches!(of_nodes(&events(&early), &one_in_four), Service::Unproven(_)));
+    assert_eq!(of_nodes(&events(&early), &writes(9_000, |_, _| true)), Service::Restored);
+}

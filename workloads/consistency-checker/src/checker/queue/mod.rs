@@ -21,7 +21,7 @@
 
 mod explain;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use rustc_hash::FxHashMap;
 
@@ -86,9 +86,19 @@ pub fn check(history: &History, budget: Budget<'_>) -> Judgement {
 /// Returns the operations by queue, or the reason why the history cannot be judged.
 fn group_by_queue(history: &History) -> Result<BTreeMap<&Key, QueueHistory>, String> {
     let mut queues: BTreeMap<&Key, QueueHistory> = BTreeMap::new();
+
+    // The audit rewrites a queue and reads it again. Only that later read shows its final state.
+    let precedes_last_write = history.precedes_last_write();
+    let final_reads = history
+        .operations
+        .iter()
+        .filter(|read| read.is_final && !read.op.is_local() && read.reply().is_some());
+    let current = final_reads.filter(|read| !precedes_last_write(read));
+    let reread: BTreeSet<&Key> = current.map(|read| read.op.key()).collect();
     let is_superseded = history.is_superseded_final_read();
-    for operation in history.operations.iter().filter(|op| !op.op.is_local() && !is_superseded(op))
-    {
+    let is_replaced = |read: &Operation| is_superseded(read) && reread.contains(read.op.key());
+
+    for operation in history.operations.iter().filter(|op| !op.op.is_local() && !is_replaced(op)) {
         queues.entry(operation.op.key()).or_default().record(operation)?;
     }
     Ok(queues)
