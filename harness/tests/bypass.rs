@@ -48,9 +48,8 @@ fn udp_past_the_proxies_is_found() {
 #[cfg_attr(not(long_tests), ignore = "long")]
 fn udp_to_a_proxy_is_reported_instead_of_other_advice() {
     let report = with_side_channel("udp", "{n1.dial}")
-        // The load is extended for at most this long, so the evidence stays too thin.
         .target("timeouts: { settle: 3s }")
-        .run("rate: 2")
+        .flaw("read-only-after=40")
         .ends(ENVIRONMENT, &["n2 sent UDP to n1, which was dropped"]);
     assert!(!report.contains("longer `duration`"), "{report}");
 }

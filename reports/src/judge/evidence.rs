@@ -368,7 +368,7 @@ fn join(items: impl Iterator<Item = String>) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::record::{ClusterState, Event, EventRecord, FaultId, Role, VictimRole};
+    use crate::record::{ClusterState, FaultId, VictimRole};
     use crate::samples::{HistoryBuilder, fault};
 
     #[test]

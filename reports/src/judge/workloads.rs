@@ -25,7 +25,8 @@ pub fn extended(run: &RunRecord, wider: &Expectation, checks: &[Check]) -> RunRe
     let mut records = Vec::new();
     for workload in run.workloads() {
         let mut record = RunRecord { alongside: Vec::new(), ..workload.clone() };
-        record.checks.extend_from_slice(checks);
+        // They come first, so that they are named among checks with the same cause.
+        record.checks = [checks, &workload.checks].concat();
         record.expectation.may_break.extend(wider.may_break.iter().cloned());
         record.expectation.optional.extend(wider.optional.iter().cloned());
         records.push(fold::decided(record));

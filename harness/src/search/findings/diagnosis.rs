@@ -102,7 +102,7 @@ fn record_failure(
     if is_at_worst_a_crash && has_refused_damage(run) {
         let why =
             format!("a node stopped on its damaged or missing data, as it may: {}", worst.what);
-        return Some(untested(Cause::NoResponse, why));
+        return Some(untested(Cause::Interrupted, why));
     }
 
     lines.truncate(LINES_MAX);
