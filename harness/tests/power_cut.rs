@@ -143,7 +143,7 @@ fn a_write_is_visible_while_other_threads_open_the_file() {
     let mut command = Command::new(env!("CARGO_BIN_EXE_splitbrain"));
     command.args(["disk", "--data", "data", "--orders", "orders", "--"]);
     command.arg(std::env::current_exe().unwrap());
-    command.arg("a_write_is_visible_while_other_threads_open_the_file");
+    command.args(["--include-ignored", "a_write_is_visible_while_other_threads_open_the_file"]);
     let run = command.env(UNDER_THE_LAYER, "1").current_dir(temporary.path()).output().unwrap();
     assert!(run.status.success(), "{run:?}");
     assert!(temporary.path().join("data/log").exists(), "it ran: {run:?}");

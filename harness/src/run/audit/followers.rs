@@ -56,9 +56,9 @@ impl ActiveRun<'_> {
     }
 }
 
-/// Tries the reads in turn, and returns the first that succeeds.
+/// Tries each read twice, and returns the first that succeeds.
 async fn first_served<'r>(client: &mut Worker, reads: &[&'r Op]) -> Option<&'r Op> {
-    for read in reads.iter().cycle().take(FAILURES_MAX) {
+    for read in reads.iter().flat_map(|read| [read, read]).cycle().take(FAILURES_MAX) {
         if is_answer(&client.final_read(read).await) {
             return Some(read);
         }
