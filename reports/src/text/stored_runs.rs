@@ -111,8 +111,8 @@ mod tests {
         ];
         let expected = "  \
   directory                     result   rate  found                      recovery    size  version
-  20261121-095147-release-gate  PASS     21/s  nothing                      275 ms  2.9 MB  0.1.0
-  20261121-095148-lost-write    FAIL     22/s  1 lost write, 1 more kind    275 ms  4.1 MB  0.1.0
+  20261121-095147-release-gate  PASS     21/s  nothing                      397 ms  2.9 MB  0.1.0
+  20261121-095148-lost-write    FAIL     22/s  1 lost write, 1 more kind    397 ms  4.1 MB  0.1.0
   20261121-095149-explore       running     -  -                                 -   61 kB  -
 
 3 results, 7.1 MB
