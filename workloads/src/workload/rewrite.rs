@@ -48,7 +48,7 @@ pub fn choose(history: &History, faults: &[Range<Micros>], count: usize) -> Vec<
                 continue;
             }
         }
-        chosen.extend(LastWrite::new(&history.header.kind, key, write));
+        chosen.extend(LastWrite::new(history, key, write));
         if chosen.len() == count {
             break;
         }
@@ -156,11 +156,19 @@ fn keys_under_test(write: &Operation) -> Vec<&Key> {
 
 impl LastWrite {
     /// Returns `None` if the workload must not write the key again: it adds an element or does a job once.
-    fn new(kind: &Kind, key: &Key, write: &Operation) -> Option<LastWrite> {
-        let Operation { op, outcome, node, .. } = write.clone();
+    fn new(history: &History, key: &Key, write: &Operation) -> Option<LastWrite> {
+        let kind = &history.header.kind;
+        let Operation { mut op, outcome, node, .. } = write.clone();
         let is_done_job = *kind == Kind::Jobs && outcome == Outcome::Ok(Reply::Appended);
         if *kind == Kind::Set || is_done_job {
             return None;
+        }
+
+        // A store may refuse a write that has not seen the current version of its key.
+        if let Op::WriteSiblings { seen, .. } = &mut op
+            && let Some(Reply::Siblings(current)) = last_final_reply(history, key)
+        {
+            seen.clone_from(current);
         }
         Some(LastWrite { op, outcome, node: node?, key: key.clone(), kind: kind.clone() })
     }
@@ -190,7 +198,9 @@ impl LastWrite {
             }
 
             (Op::Increment { .. } | Op::Add { .. }, _) => self.op.clone(),
-            (Op::WriteSiblings { .. }, _) => Op::WriteSiblings { key, value, seen: Box::default() },
+            (Op::WriteSiblings { seen, .. }, _) => {
+                Op::WriteSiblings { key, value, seen: seen.clone() }
+            }
             (Op::Append { .. }, _) => Op::Append { key, value },
             (Op::Send { .. }, _) => Op::Send { log: key, value },
 
@@ -219,6 +229,11 @@ impl LastWrite {
             _ => return None,
         })
     }
+}
+
+fn last_final_reply<'h>(history: &'h History, key: &Key) -> Option<&'h Reply> {
+    let reads = history.operations.iter().rev().take_while(|read| read.is_final);
+    reads.filter(|read| read.op.key() == key).find_map(Operation::reply)
 }
 
 /// Returns a transfer of nothing between the accounts of `last`. A mismatch reports their current balances.

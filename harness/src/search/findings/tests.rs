@@ -2,7 +2,6 @@
 
 use std::path::Path;
 
-use splitbrain_reports::record::Symptom;
 use splitbrain_workloads::seed::Seed;
 
 use super::*;
