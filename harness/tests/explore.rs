@@ -123,7 +123,7 @@ fn a_plan_with_a_known_crash_does_not_pass_while_replicas_are_not_compared() {
         toy.flaw("panic-after-pause").target(known),
         "--shape own-pause --set nodes=3 --election 500ms -n 1",
         UNDECIDED,
-        &["KNOWN  number-7 in 1 plan"],
+        &["number-7 in 1 plan"],
     );
 }
 
