@@ -111,6 +111,7 @@ print_summary() {
     printf '\n== why %s failed: the first and the last lines of its output\n' "$name"
     head -n 12 "$out/$name.log"
     printf '...\n'
+    grep -m 3 -A 20 'panicked at' "$out/$name.log" | cut -c 1-200
     tail -n 12 "$out/$name.log"
   done
 }
