@@ -197,7 +197,7 @@ impl ActiveRun<'_> {
     pub(super) async fn await_ready(&self) -> anyhow::Result<()> {
         let bound = self.target.description().timeouts().start;
         let stable = tokio::select! {
-            stable = self.await_stable(bound, ClusterStatus::is_ready) => stable,
+            stable = self.await_stable(tokio::time::sleep(bound), ClusterStatus::is_ready) => stable,
             ended = self.cluster.exit_before_ready() => anyhow::bail!(ended),
         };
         if stable.is_none() {
@@ -440,14 +440,14 @@ impl ActiveRun<'_> {
         injector.start(plan)
     }
 
-    /// Waits at most `bound` until `wanted` has held for [`STABLE_FOR`]. Returns when it began to hold.
+    /// Waits until `wanted` has held for [`STABLE_FOR`]. Returns when it began to hold, or `None` at the deadline.
     pub(super) async fn await_stable(
         &self,
-        bound: Duration,
+        deadline: impl Future<Output = ()>,
         wanted: impl Fn(&ClusterStatus) -> bool,
     ) -> Option<Micros> {
         let mut status = self.cluster.status();
-        let deadline = tokio::time::Instant::now() + bound;
+        let mut deadline = std::pin::pin!(deadline);
         let mut holds_since: Option<Micros> = None;
 
         loop {
@@ -463,7 +463,7 @@ impl ActiveRun<'_> {
             }
 
             tokio::select! {
-                () = tokio::time::sleep_until(deadline) => return None,
+                () = &mut deadline => return None,
                 changed = status.changed() => changed.ok()?,
             }
         }

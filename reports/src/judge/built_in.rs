@@ -3,7 +3,7 @@
 use super::facts::Facts;
 use super::wording;
 use crate::measure::Window;
-use crate::record::{Cause, Check, CheckName, Convergence, Event, Metric, Outcome, Settling};
+use crate::record::{Cause, Check, CheckName, Convergence, Metric, Outcome, Settling};
 use crate::units;
 
 /// Returns the gates. The first broken one becomes the reason for the result, and `came-back` explains a crash.
@@ -25,10 +25,14 @@ fn came_back(run: &Facts<'_>) -> Vec<Check> {
 
         let began = if fault.healed.is_some() { fault.requested } else { fault.heal_requested };
         let wait = began.zip(fault.failed).map(|(from, to)| Window { from, to });
-        let outcome = if run.crashes.is_empty() {
-            run.timed_out(wait.unwrap_or_default(), &what)
-        } else {
-            Outcome::broken(what)
+        let outcome = match run.doubt().starvation.explains(wait.unwrap_or_default()) {
+            _ if !run.crashes.is_empty() => Outcome::broken(what),
+            Some(starved) => {
+                let starved = units::duration(starved);
+                let why = format!("{what}, but the machine was overloaded for {starved}");
+                run.unknown(Cause::Imprecise, &why)
+            }
+            None => run.too_slow(&what),
         };
         checks.push(Check::new(CheckName::CameBack, "every node comes back from a fault", outcome));
     }
@@ -53,10 +57,7 @@ fn settled(run: &Facts<'_>) -> Check {
         Some(Settling::NoPositions) => {
             Outcome::Held("all respond; none reports a log position".into())
         }
-        Some(Settling::Never { why, .. }) => {
-            let wait = run.audit_until(|event| matches!(event, Event::Settling(_)));
-            run.timed_out(wait, &format!("never: {why}"))
-        }
+        Some(Settling::Never { why, .. }) => run.too_slow(&format!("never: {why}")),
         None => Facts::not_reached(),
     };
 
@@ -69,18 +70,21 @@ fn settled(run: &Facts<'_>) -> Check {
 /// last reads, which can agree by chance. A suite's own gate `convergence` replaces this one.
 fn converged(run: &Facts<'_>) -> Option<Check> {
     let has_own_gate = run.setup.gates.iter().any(|gate| gate.metric == Metric::Convergence);
-    let timeout =
-        run.setup.convergence_timeout.filter(|_| run.setup.reads_locally && !has_own_gate)?;
+    if has_own_gate || !run.setup.reads_locally {
+        return None;
+    }
+    let timeout = run.setup.convergence_timeout?;
 
     let observed = wording::convergence(run.convergence.as_ref(), true);
     let outcome = match run.convergence {
         Some(Convergence::After { at_most, .. }) if at_most <= timeout => Outcome::Held(observed),
-        Some(Convergence::After { at_least, .. }) if at_least <= timeout => {
+        Some(Convergence::After { from, at_least, .. })
+            if at_least - run.starvation().within(Window { from, to: from + at_least })
+                <= timeout =>
+        {
             Outcome::Unknown(Cause::Imprecise, observed)
         }
-        Some(
-            Convergence::After { from, at_least, .. } | Convergence::Never { from, at_least, .. },
-        ) => run.timed_out(Window { from, to: from + at_least }, &observed),
+        Some(Convergence::After { .. } | Convergence::Never { .. }) => run.too_slow(&observed),
         Some(Convergence::Unknown { .. }) | None => run.unknown(Cause::NoResponse, &observed),
     };
     let rule =

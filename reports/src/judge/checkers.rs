@@ -6,39 +6,18 @@ use splitbrain_workloads::verdict::{AnomalyKind, Judgement, Verdict};
 
 use super::facts::Facts;
 use super::violation;
-use crate::measure::Window;
-use crate::record::{Cause, Check, CheckName, Convergence, Opinion, Outcome, Proof, Recheck};
+use crate::record::{Cause, Check, CheckName, Opinion, Outcome, Proof, Recheck};
 
-/// Returns each checker's judgement. The final state proves nothing unless the store had its time to reach it.
+/// Returns each checker's judgement. The last reads of an interrupted audit do not show the final state,
+/// because replicas may still have been catching up.
 pub(super) fn judgements(run: &Facts<'_>) -> Vec<Judgement> {
-    let judge_in_time = |judgement: Judgement| match why_premature(run, &judgement) {
-        Some(why) => Judgement::unknown(&judgement.checker, why),
-        None => judgement,
-    };
-    judge(run.history, Options::default()).judgements.into_iter().map(judge_in_time).collect()
-}
-
-/// Returns why replicas that a checker finds wrong may only be late.
-fn why_premature(run: &Facts<'_>, judgement: &Judgement) -> Option<String> {
-    if judgement.verdict != Verdict::Fail || !needs_final_reads(&judgement.checker) {
-        return None;
-    }
-    if run.is_interrupted {
-        return Some("the final audit was interrupted".to_string());
-    }
-
-    // With one leader, log positions show that a replica is not late.
-    let wait = match run.convergence {
-        Some(Convergence::Never { from, at_least, .. }) if !run.setup.leaders.is_one() => {
-            Window { from, to: from + at_least }
+    let mut judgements = judge(run.history, Options::default()).judgements;
+    for judgement in &mut judgements {
+        if run.is_interrupted && needs_final_reads(&judgement.checker) {
+            *judgement = Judgement::unknown(&judgement.checker, "the run was interrupted");
         }
-        _ => Window::default(),
-    };
-    let is_divergence = judgement.found.keys().all(|kind| *kind == AnomalyKind::Divergence);
-    match run.timed_out(wait, "the replicas differ") {
-        Outcome::Unknown(_, why) if is_divergence => Some(why),
-        _ => None,
     }
+    judgements
 }
 
 /// Returns a check for each judgement. `main_kind` is the anomaly that a violation's summary describes.

@@ -12,7 +12,6 @@ use crate::record::{
     Backup, Cause, Convergence, Event, EventRecord, ExitCause, FaultRecord, LiveCheckRecord,
     Outcome, Phase, ProcessChange, RegionsRecord, RunSetup, Settling, UserCheckRecord, WorkerExit,
 };
-use crate::units;
 
 /// The recorded facts of one run. An optional one is `None` if the run did not get that far.
 pub(super) struct Facts<'a> {
@@ -212,13 +211,6 @@ impl<'a> Facts<'a> {
         self.load().within(Window { from: Micros(0), to: over.map_or(END, |record| record.us) })
     }
 
-    /// Returns the period from the start of the audit to the last event of a kind.
-    pub(super) fn audit_until(&self, is_end: fn(&Event) -> bool) -> Window {
-        let began = self.events.iter().find(|record| record.event == Event::Phase(Phase::Quiesce));
-        let ended = self.events.iter().rfind(|record| is_end(&record.event));
-        began.zip(ended).map(|(from, to)| Window { from: from.us, to: to.us }).unwrap_or_default()
-    }
-
     /// Returns whether only a part of the run took place, which is no sample of the whole.
     pub(super) fn is_cut_short(&self) -> bool {
         self.is_interrupted
@@ -251,16 +243,5 @@ impl<'a> Facts<'a> {
             Some(problem) => Outcome::Unknown(Cause::Setup, problem),
             None => Outcome::broken(what),
         }
-    }
-
-    /// Returns the outcome of a `wait` for the store that the harness gave up. Its duration has no upper
-    /// bound, so it never holds. It is unknown if starvation cut deeply into the lower bound.
-    pub(super) fn timed_out(&self, wait: Window, what: &str) -> Outcome {
-        let Some(starved) = self.doubt().starvation.explains(wait) else {
-            return self.too_slow(what);
-        };
-        let why =
-            format!("{what}, but the machine was overloaded for {}", units::duration(starved));
-        self.unknown(Cause::Imprecise, &why)
     }
 }

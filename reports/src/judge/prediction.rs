@@ -31,8 +31,10 @@ pub(super) fn caused_by_fault(run: &Facts<'_>, judgements: &[Judgement]) -> Opti
 
 /// A watch that was opened before a fault can get its events after it.
 fn anomaly_time(culprit: &Operation) -> Micros {
-    let is_watch = !culprit.op.wait().is_zero();
-    culprit.completed.filter(|_| is_watch).unwrap_or(culprit.invoked).at
+    match culprit.completed {
+        Some(completed) if !culprit.op.wait().is_zero() => completed.at,
+        _ => culprit.invoked.at,
+    }
 }
 
 /// Requires that no known bug is past its `until`. Returns `None` if the run has no known bugs.

@@ -48,7 +48,7 @@ fn default_bound(run: &Facts<'_>) -> Micros {
     Micros(run.planned_load().length().0 / 2).max(BOUND_MIN).min(run.setup.settle_bound)
 }
 
-/// Returns the longest wait for an acknowledgement, or `None` if the suite's `liveness` was not put to the test.
+/// Returns the longest wait for an acknowledgement, or `None` if the limit was not put to the test.
 fn longest_wait(run: &Facts<'_>, bound: Micros) -> Option<Reading> {
     // Backoff and faults that block nothing may be harmless, so a wait during them counts for the upper bound.
     let blocking = run.faults.iter().filter(|fault| fault.is_blocking());
@@ -67,9 +67,7 @@ fn longest_wait(run: &Facts<'_>, bound: Micros) -> Option<Reading> {
         longest = longest.longer(doubt.interval(gap.certain, gap.waited));
     }
 
-    let Some((gap, demand)) = waits.iter().max_by_key(|(gap, _)| gap.waited.length()) else {
-        return Some(Reading::time(longest).with_note("no write was sent to a connected majority"));
-    };
+    let (gap, demand) = waits.iter().max_by_key(|(gap, _)| gap.waited.length())?;
     let reading = Reading::time(longest.longer(doubt.interval(Window::default(), gap.waited)));
     if gap.waited.length() <= bound {
         return Some(reading);

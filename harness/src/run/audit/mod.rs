@@ -30,7 +30,7 @@ use splitbrain_workloads::operation::{Consistency, Key, NodeId};
 use splitbrain_workloads::verdict::{AnomalyKind, Judgement};
 use splitbrain_workloads::workload::WorkloadSpec;
 use tokio::task::spawn_blocking;
-use tokio::time::{Instant, sleep};
+use tokio::time::{sleep, timeout};
 
 pub(super) use self::compare::convergence_timeout;
 pub(super) use self::restart::planned_restart;
@@ -45,9 +45,6 @@ const RETRY_PAUSE: Duration = Duration::from_millis(100);
 /// The number of clients that share a list of requests.
 const CLIENTS: usize = 4;
 
-/// A starved machine extends a timeout by at most this many times its length.
-const EXTENSIONS_MAX: u32 = 4;
-
 /// The occasions on which the audit reads the final state.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Stage {
@@ -60,23 +57,15 @@ impl ActiveRun<'_> {
     /// Audits all workloads, until that is done or its deadline has passed. `before` is the cluster's
     /// status before the load, which lasted for `load`.
     pub(super) async fn audit(&self, before: &ClusterStatus, load: Duration) -> anyhow::Result<()> {
-        tokio::select! {
-            result = self.run_stages(before) => result?,
-            () = self.await_deadline(load) => self.events.emit(Event::AuditTimedOut),
-        }
-        self.close_connections().await
-    }
-
-    /// Waits until the audit has had its time. A slow store has written less, so the time for reading its
-    /// data is in proportion to the load.
-    async fn await_deadline(&self, load: Duration) {
+        // A slow store has written less, so the time for reading its data is in proportion to the load.
         let limit =
             4 * (load + self.catch_up_timeout()) + self.target.description().timeouts().start;
-        let from = self.clock.now();
-        let began = Instant::now();
-        while let Some(rest) = self.extended(limit, from).checked_sub(began.elapsed()) {
-            sleep(rest).await;
+        let deadline = timeout(2 * limit, self.sleep_unstarved(self.clock.now(), limit));
+        tokio::select! {
+            result = self.run_stages(before) => result?,
+            _ = deadline => self.events.emit(Event::AuditTimedOut),
         }
+        self.close_connections().await
     }
 
     /// Takes all workloads through each stage together, because the restart affects them all.
@@ -236,8 +225,15 @@ impl ActiveRun<'_> {
     /// Returns the timeout of a wait that began at `from`, plus the time in which the store could not
     /// work because it had no processor.
     pub(super) fn extended(&self, timeout: Duration, from: Micros) -> Duration {
-        let starved = Duration::from_micros(self.events.starved_since(from).0);
-        timeout + starved.min(timeout * EXTENSIONS_MAX)
+        timeout + Duration::from_micros(self.events.starved_since(from).0)
+    }
+
+    /// Sleeps until the store has had `limit` to work since `from`.
+    async fn sleep_unstarved(&self, from: Micros, limit: Duration) {
+        let elapsed = || Duration::from_micros((self.clock.now() - from).0);
+        while let Some(rest) = self.extended(limit, from).checked_sub(elapsed()) {
+            sleep(rest).await;
+        }
     }
 
     /// Returns whether the healed store must accept writes without the help of an operator.

@@ -56,7 +56,8 @@ impl ActiveRun<'_> {
         let began = Instant::now();
         let is_ready = |status: &ClusterStatus| has_primary(status, began);
 
-        match self.await_stable(self.settle_timeout(), is_ready).await {
+        let deadline = self.sleep_unstarved(self.clock.now(), self.settle_timeout());
+        match self.await_stable(deadline, is_ready).await {
             Some(_) => Settling::NoPositions,
             None => self.unsettled(&CommitIndices::default()).await,
         }
@@ -96,7 +97,9 @@ impl ActiveRun<'_> {
         let mut status = self.cluster.status();
         timeout(limit, status.wait_for(|status| has_all_replicas(status, before))).await.ok();
 
-        let ready_since = self.await_stable(limit, |status| status.since(began).is_ready()).await;
+        let deadline = self.sleep_unstarved(self.clock.now(), limit);
+        let ready_since =
+            self.await_stable(deadline, |status| status.since(began).is_ready()).await;
 
         // The nodes must reach the commit indices of this moment. They might never reach the latest ones,
         // because stores keep committing entries of their own.
@@ -110,10 +113,11 @@ impl ActiveRun<'_> {
             return settled_at(ready_since);
         }
 
-        let caught_up = status.wait_for(|status| status.is_settled(&goals));
-        let rest = limit.saturating_sub(began.elapsed());
-        let is_settled = matches!(timeout(rest, caught_up).await, Ok(Ok(_)));
-        if is_settled { settled_at(self.clock.now()) } else { self.unsettled(&goals).await }
+        let deadline = self.sleep_unstarved(healed, limit);
+        match self.await_stable(deadline, |status| status.is_settled(&goals)).await {
+            Some(since) => settled_at(since),
+            None => self.unsettled(&goals).await,
+        }
     }
 
     /// Describes the nodes that are behind. A node can run and answer its status with an error, as when it

@@ -64,7 +64,7 @@ impl ActiveRun<'_> {
                     break;
                 }
                 Service::Unproven(_) if !self.has_new_violation() => {
-                    self.extended(proof_limit, from)
+                    self.extended(proof_limit, from).min(4 * proof_limit)
                 }
                 _ if evidence.is_thin => self.settle_timeout(),
                 _ => break,

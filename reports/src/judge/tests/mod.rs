@@ -447,21 +447,6 @@ fn a_gate_that_holds_only_without_the_backoff_of_tcp_is_undecided() {
 }
 
 #[test]
-fn replicas_that_differ_after_the_machine_starved_them_prove_no_divergence() {
-    let last = r#"{"us":12884231,"#;
-    let starved =
-        concat!(r#"{"us":12884000,"event":{"starved":4000000}}"#, "\n", r#"{"us":12884231,"#);
-
-    assert_eq!(judge_case("diverged", &[], &[]).result, RunResult::Fail);
-    assert_eq!(judge_case("diverged", &[(last, starved)], &[]).result, RunResult::Undecided);
-
-    let canary = (r#""expectation":"pass""#, r#""expectation":{"fail":"divergence"}"#);
-    let starved_canary = judge_case("diverged", &[canary, BY_ITSELF, (last, starved)], &[]);
-    assert_eq!(judge_case("diverged", &[canary, BY_ITSELF], &[]).result, RunResult::Pass);
-    assert_eq!(starved_canary.result, RunResult::Undecided);
-}
-
-#[test]
 fn the_wait_for_tcp_before_the_audit_does_not_help_the_gate_convergence() {
     let gate = (r#""metric":"p99""#, r#""metric":"convergence""#);
     let second = (r#"{"time":1000}"#, r#"{"time":1000000}"#);

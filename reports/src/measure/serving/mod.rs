@@ -18,8 +18,9 @@ use super::starvation::Starvation;
 use crate::record::{Event, EventRecord, FaultRecord, Phase, RunSetup};
 use crate::units;
 
-/// The number of writes after the last heal that gives the checkers something to judge.
-const WRITES_WANTED: usize = 30;
+/// The number of writes after the last heal that gives the checkers something to judge. The first 32 may
+/// all go to new keys, and some bugs show only when a key is overwritten.
+const WRITES_WANTED: usize = 64;
 
 /// What a history shows about the service. Each text says what was not served.
 #[derive(Clone, Debug, PartialEq, Eq)]
