@@ -167,7 +167,11 @@ fn faults_hit_containers_and_only_our_leftovers_are_removed() {
         assert!(report.contains(evidence), "no {evidence:?} in\n{report}");
     }
     let log = fs::read_to_string(engine.path("runs/latest/faults/nodes/n3/stderr.log")).unwrap();
-    assert_eq!(log.matches("ETCD_PRE_VOTE").count(), 2, "one line for each start:\n{log}");
+    assert_eq!(
+        log.matches("ETCD_PRE_VOTE").count(),
+        3,
+        "the first start, the heal and the audit:\n{log}"
+    );
     assert_eq!(engine.objects(), "theirs");
 }
 
