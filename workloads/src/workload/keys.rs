@@ -54,6 +54,8 @@ pub(super) struct Keys {
     to_preserve: Vec<bool>,
     /// The number of writes that did.
     preserved: u64,
+    /// The keys of those that have not completed, with their slots.
+    being_preserved: FxHashMap<Key, usize>,
     reads: u64,
 }
 
@@ -138,8 +140,7 @@ impl Keys {
         if self.to_preserve.pop() == Some(true) && !self.slots[slot].is_pinned {
             self.preserved += 1;
             let key = self.create(slot);
-            // Reads must follow the writes, or none could be stale during a recovery.
-            self.slots[slot].predecessor = Some(key.clone());
+            self.being_preserved.insert(key.clone(), slot);
             return key;
         }
 
@@ -163,6 +164,14 @@ impl Keys {
 
     /// Records the outcome of any operation.
     pub(super) fn completed(&mut self, op: &Op, outcome: &Outcome) {
+        // Reads must follow the preserved writes, or none could be stale during a recovery.
+        if let Some((key, slot)) = self.being_preserved.remove_entry(op.key())
+            && op.is_acknowledged_write(outcome)
+        {
+            self.last_written = Some(slot);
+            self.slots[slot].predecessor = Some(key);
+        }
+
         if op.is_acknowledged_write(outcome)
             && let Some(slot) = self.slot_of(op.key())
         {
@@ -282,7 +291,11 @@ mod tests {
 
         let written: BTreeSet<Key> = (0..32).map(|_| keys.for_write(0)).collect();
         assert_eq!(written.len(), 32);
-        assert_eq!(keys.for_read(0).as_str(), "a-32");
+        keys.completed(
+            &Op::Write { key: Key::new("a-7"), value: Value(1) },
+            &Outcome::Ok(Reply::Written),
+        );
+        assert_eq!(keys.for_read(0).as_str(), "a-7");
         assert_eq!(keys.for_write(0).as_str(), "a");
 
         keys.preserve_next_writes(Preserve::Half);
