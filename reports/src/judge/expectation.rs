@@ -48,7 +48,7 @@ pub(super) fn of_run(setup: &RunSetup) -> Expectation {
     // The plan was written for the canary. Its control may protect the data precisely by refusing the
     // failover, the writes or the replication.
     if let Purpose::Control { .. } = setup.purpose {
-        expectation.optional.extend([WaitsMet, Durability, Replicas]);
+        expectation.optional.extend([WaitsMet, Durability, Replicas, Serving]);
     }
 
     // The audit does not restart a cluster with such damage, because that could repair it.

@@ -10,4 +10,5 @@ runs:
     workload: { set: { lists: 0 } }
     faults: [{ disk-loss: { node: all, at: 38s, for: 500ms } }]
     expect: { fail: lost-write }
+    may-break: [came-back] # A member that kept more committed entries than the new leader cannot follow it.
     control: { set: { options: "" } }

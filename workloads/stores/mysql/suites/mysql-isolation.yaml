@@ -9,6 +9,7 @@ runs:
     workload: &transactions { append: { steps: 4, keys: 1000 } }
     consistency: read-committed
     expect: { fail-without-faults: g1b }
+    may-break: [g1a] # Dirty reads also see the appends of transactions that are then rolled back.
     control: { set: { isolation: READ-COMMITTED } }
 
   # The default level reads from a snapshot, but writes to the newest version of a row.
