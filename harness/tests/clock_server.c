@@ -4,6 +4,7 @@
 //   no-main   the same, and its first thread exits
 //   children  asks for it only in processes that exit at once
 //   read      prints how far its wall clock is ahead of the real time, in seconds, by each way to read it
+//   uptime    prints the seconds since its start, by sysinfo(2) and by times(2)
 //   MILLIS    waits for that long again and again, in one thread for each way to wait, and prints each end
 #define _GNU_SOURCE
 #include <arpa/inet.h>
@@ -17,8 +18,11 @@
 #include <sys/epoll.h>
 #include <sys/stat.h>
 #include <sys/syscall.h>
+#include <sys/sysinfo.h>
 #include <sys/time.h>
 #include <sys/timerfd.h>
+#include <sys/times.h>
+#include <sys/timex.h>
 #include <sys/wait.h>
 #include <time.h>
 #include <unistd.h>
@@ -145,8 +149,20 @@ static void read_clocks(void) {
         clock_gettime(CLOCK_REALTIME, &fast);
         syscall(SYS_clock_gettime, CLOCK_REALTIME, &raw);
         gettimeofday(&day, 0);
+        struct timex ntp = {0};
+        adjtimex(&ntp);
         long real = log.st_mtime;
-        dprintf(1, "%ld %ld %ld %ld\n", fast.tv_sec - real, raw.tv_sec - real, day.tv_sec - real, time(0) - real);
+        dprintf(1, "%ld %ld %ld %ld %ld\n", fast.tv_sec - real, raw.tv_sec - real, day.tv_sec - real,
+                ntp.time.tv_sec - real, time(0) - real);
+    }
+}
+
+static void read_uptime(void) {
+    struct sysinfo first, now;
+    sysinfo(&first);
+    for (clock_t ticks = times(0);; usleep(20000)) {
+        sysinfo(&now);
+        dprintf(1, "%ld %ld\n", now.uptime - first.uptime, (times(0) - ticks) / 100);
     }
 }
 
@@ -166,6 +182,7 @@ int main(int argc, char **argv) {
     if (argc != 4 || bind(server, (void *)&address, sizeof address) || listen(server, 999)) return 1;
 
     if (!strcmp(argv[3], "read")) read_clocks();
+    if (!strcmp(argv[3], "uptime")) read_uptime();
     if (!strcmp(argv[3], "children")) read_in_children();
     if (!strcmp(argv[3], "no-main")) pthread_create(&(pthread_t){0}, 0, wait_for_ever, 0), pthread_exit(0);
     if ((millis = atol(argv[3]))) wait_under_signals();

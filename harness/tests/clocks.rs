@@ -9,6 +9,8 @@ const WAYS_TO_WAIT: usize = 9;
 
 const HOUR_BACK: &str = "{ clock-jump: { node: n1, by: 1h, to: back, at: 1s, for: 2s } }";
 
+const STEADY_JUMP: &str = "{ clock-jump: { node: n1, clock: steady, by: 1h, at: 1s, for: 2s } }";
+
 fn server(script: &str, faults: &str) -> Server {
     Server::compile("clock_server.c", &[]).with(script, faults)
 }
@@ -124,5 +126,25 @@ fn a_server_whose_first_thread_has_exited_is_not_down() {
         let stop_and_go = "{ pause: { node: n1, at: 1s, for: 200ms } }";
         server("exec ./server $1 $2 no-main", &format!("{HOUR_BACK}, {stop_and_go}"))
             .run(UNDECIDED, "reported n1 as stopped");
+    }
+}
+
+#[test]
+fn the_tick_counter_and_the_uptime_follow_the_steady_clock() {
+    if can_trace() {
+        let server = server("exec ./server $1 $2 uptime", STEADY_JUMP);
+
+        server.run(PASS, "n1 read its steady clock 3600s ahead");
+        assert_eq!(offsets(&server), [0, 1]);
+    }
+}
+
+#[test]
+fn a_clock_that_cannot_be_shifted_is_named() {
+    if can_trace() {
+        for reader in ["exec 9</proc/uptime;", "while cat /proc/uptime; do sleep 0.1; done &"] {
+            server(&format!("{reader} exec ./server $1 $2 uptime"), STEADY_JUMP)
+                .run(UNDECIDED, "n1 read the real time from /proc/uptime");
+        }
     }
 }

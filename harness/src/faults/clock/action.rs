@@ -11,8 +11,8 @@ use crate::faults::{Action, ActivePeriod, Evidence, FaultContext, Feature, Needs
 use crate::testbed::NodeChange;
 use crate::testbed::tracer::{ClockKind, Skew};
 
-/// The time between two checks of a victim that has not yet read every wrong clock. Its server may be down later.
-const CHECK_INTERVAL: Duration = Duration::from_millis(100);
+/// The time between two checks of a victim. Its server may be down at the end of the fault.
+const CHECK_INTERVAL: Duration = Duration::from_millis(250);
 
 /// Returns the needs of a fault with this skew.
 pub(super) fn needs(skew: Skew) -> Needs {
@@ -23,11 +23,13 @@ pub(super) struct SkewAction {
     skew: Skew,
     /// The wrong clocks that each victim has read.
     read: BTreeMap<NodeId, Vec<ClockKind>>,
+    /// A source from which each victim has read the real time instead.
+    unshifted: BTreeMap<NodeId, String>,
 }
 
 impl SkewAction {
     pub(super) fn new(skew: Skew) -> SkewAction {
-        SkewAction { skew, read: BTreeMap::new() }
+        SkewAction { skew, read: BTreeMap::new(), unshifted: BTreeMap::new() }
     }
 
     /// Records which of the wrong clocks each victim has read by now.
@@ -37,20 +39,23 @@ impl SkewAction {
 
         for node in ctx.victims {
             let read = self.read.entry(*node).or_default();
-            if *read == wrong {
-                continue;
-            }
-
             let seen = ctx.clocks_read(*node).await?;
             let is_read = |clock: &ClockKind| {
                 read.contains(clock) || (seen.skew == self.skew && seen.clocks.contains(clock))
             };
             *read = wrong.iter().copied().filter(is_read).collect();
+            self.unshifted.extend(seen.unshifted.map(|source| (*node, source)));
         }
         Ok(())
     }
 
     fn evidence_for(&self, node: NodeId) -> Evidence {
+        if let Some(source) = self.unshifted.get(&node) {
+            return Err(format!(
+                "{node} read the real time from {source}, which clock faults cannot shift"
+            ));
+        }
+
         let clocks = match self.read.get(&node).map(Vec::as_slice) {
             None | Some([]) => {
                 return Err(format!("the server of {node} never read a wrong clock"));

@@ -57,6 +57,8 @@ pub struct ClocksRead {
     pub skew: Skew,
     /// The clocks that the server has read since that was set.
     pub clocks: Vec<ClockKind>,
+    /// A source from which the node has since read the real value of a wrong clock, such as `/proc/uptime`.
+    pub unshifted: Option<String>,
 }
 
 /// A thread that is stopped at the entry of a function.
@@ -161,17 +163,15 @@ impl Tracer {
     }
 
     async fn clocks_read(&self, server: Vec<u32>) -> anyhow::Result<ClocksRead> {
-        let mut skew = Skew::default();
+        let mut latest = ClocksRead::default();
         let mut read = Vec::new();
         for pid in server {
-            let (current_skew, clocks): (Skew, Vec<ClockKind>) =
-                self.call(TracerCommand::ClocksRead(pid)).await?;
-            skew = current_skew;
-            read.extend(clocks);
+            latest = self.call(TracerCommand::ClocksRead(pid)).await?;
+            read.append(&mut latest.clocks);
         }
 
         let clocks = ClockKind::ALL.into_iter().filter(|clock| read.contains(clock)).collect();
-        Ok(ClocksRead { skew, clocks })
+        Ok(ClocksRead { clocks, ..latest })
     }
 
     async fn stall(

@@ -13,7 +13,7 @@ pub(super) enum TracerCommand {
     IsStopped(u32),
     /// Make the clocks of all processes wrong, or right again.
     Skew(Skew),
-    /// Returns the current [`Skew`], and the clocks that the program of this process has read since it was set.
+    /// Returns the [`ClocksRead`](super::ClocksRead) by the program of this process.
     ClocksRead(u32),
     /// Set a breakpoint at each address of a process. The first thread to hit one removes it.
     SetBreakpoints { pid: u32, addresses: Vec<u64>, on_hit: OnHit },

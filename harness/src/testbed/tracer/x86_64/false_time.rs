@@ -10,8 +10,8 @@ use super::registers::Registers;
 use super::timers::Timers;
 use super::vdso::{self, KernelVdso, Replacement};
 use super::waits::Wait;
-use super::{processes, raw_clocks};
-use crate::testbed::tracer::ClockKind;
+use super::{other_clocks, processes, raw_clocks};
+use crate::testbed::tracer::{ClockKind, Skew};
 
 /// What the false clocks need of a thread next.
 #[derive(Default)]
@@ -24,6 +24,8 @@ pub(super) enum FalseTime {
     Mapping(Box<Replacement>),
     /// It may be in a call with a timeout.
     Waiting(Box<Wait>),
+    /// It is in a call whose results include the real time.
+    Reading,
 }
 
 /// A thread that is stopped, with the clocks of its node.
@@ -47,6 +49,7 @@ impl FalseTime {
             (FalseTime::Mapping(replacement), Status::Syscall) => {
                 stopped.finish_mapping(replacement)
             }
+            (FalseTime::Reading, Status::Syscall) => stopped.finish_reading(),
             (FalseTime::Waiting(wait), Status::Seccomp) => stopped.begin_call(Some(*wait)),
             (FalseTime::Nothing, Status::Seccomp) => stopped.begin_call(None),
             (FalseTime::Waiting(wait), _) => stopped.continue_call(Some(*wait)),
@@ -59,7 +62,7 @@ impl FalseTime {
     pub(super) fn needs_syscall_stop(&self) -> bool {
         match self {
             FalseTime::Nothing => false,
-            FalseTime::InExec | FalseTime::Mapping(_) => true,
+            FalseTime::InExec | FalseTime::Mapping(_) | FalseTime::Reading => true,
             FalseTime::Waiting(wait) => wait.needs_stop_at_end(),
         }
     }
@@ -105,6 +108,17 @@ impl Stopped<'_> {
             return Ok(FalseTime::after(previous));
         }
 
+        if other_clocks::needs_shift(&call) {
+            return Ok(FalseTime::Reading);
+        }
+        if self.clocks.skew != Skew::None {
+            self.readings.unshifted.extend(other_clocks::unshifted(
+                self.thread,
+                &call,
+                self.memory,
+            ));
+        }
+
         let wait = Wait::begin(&call, previous, self.memory, self.clocks);
         let translated = match &wait {
             Some(wait) => {
@@ -117,6 +131,15 @@ impl Stopped<'_> {
             kernel::set_registers(self.thread, &translated)?;
         }
         Ok(FalseTime::after(wait))
+    }
+
+    fn finish_reading(&mut self) -> anyhow::Result<FalseTime> {
+        let mut call = kernel::registers(self.thread)?;
+        if call.result() >= 0 {
+            self.note_reading(other_clocks::shift(&mut call, self.memory, self.clocks)?);
+            kernel::set_registers(self.thread, &call)?;
+        }
+        Ok(FalseTime::Nothing)
     }
 
     /// Returns the registers with which a thread reads a clock or sets a timer, unless its own are right.

@@ -25,7 +25,7 @@ enum Condition {
     NoCpuClock,
 }
 
-const CALLS: [(c_long, Condition); 18] = [
+const CALLS: [(c_long, Condition); 29] = [
     (libc::SYS_futex, Condition::FutexWait),
     (libc::SYS_epoll_wait, Condition::Positive(3)),
     (libc::SYS_epoll_pwait, Condition::Positive(3)),
@@ -44,6 +44,17 @@ const CALLS: [(c_long, Condition); 18] = [
     (libc::SYS_clock_gettime, Condition::NoCpuClock),
     (libc::SYS_gettimeofday, Condition::Always),
     (libc::SYS_time, Condition::Always),
+    (libc::SYS_times, Condition::Always),
+    (libc::SYS_sysinfo, Condition::Always),
+    (libc::SYS_adjtimex, Condition::Always),
+    (libc::SYS_clock_adjtime, Condition::Always),
+    (libc::SYS_setitimer, Condition::NotNull(2)),
+    (libc::SYS_getitimer, Condition::Always),
+    (libc::SYS_timer_gettime, Condition::Always),
+    (libc::SYS_timerfd_gettime, Condition::Always),
+    (libc::SYS_open, Condition::Always),
+    (libc::SYS_openat, Condition::Always),
+    (libc::SYS_openat2, Condition::Always),
 ];
 
 /// Returns the filter as a classic BPF program.

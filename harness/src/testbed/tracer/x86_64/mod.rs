@@ -9,6 +9,7 @@
 //! | `vdso.rs`, `vdso.s` | the code through which a process reads the false time without a system call |
 //! | `filter.rs` | the system calls at which a thread stops: clocks, timers and waits with a timeout |
 //! | `waits.rs`, `timers.rs`, `raw_clocks.rs` | the translation of those calls |
+//! | `other_clocks.rs` | `times`, `adjtimex`, `/proc/uptime` and similar sources of the time |
 //! | `readings.rs` | the evidence that a program has read a false clock |
 //! | `breakpoints.rs` | the breakpoints at the entries of functions |
 //!
@@ -21,6 +22,7 @@ mod false_time;
 mod filter;
 mod kernel;
 mod memory;
+mod other_clocks;
 mod processes;
 mod raw_clocks;
 mod readings;

@@ -6,6 +6,7 @@ use std::collections::HashSet;
 use std::path::PathBuf;
 
 use super::kernel::Tid;
+use super::other_clocks::Unshifted;
 use super::processes::program;
 use crate::testbed::tracer::ClockKind;
 
@@ -14,6 +15,8 @@ pub(super) struct Readings {
     /// What is noted already. Asking for the program of a process takes microseconds.
     by_process: HashSet<(Tid, ClockKind)>,
     by_program: HashSet<(PathBuf, ClockKind)>,
+    /// The sources of the real time that any process has used.
+    pub unshifted: HashSet<Unshifted>,
 }
 
 impl Readings {

@@ -36,6 +36,10 @@ impl Registers {
         self.0.rax as i64
     }
 
+    pub(super) fn set_result(&mut self, result: i64) {
+        self.0.rax = result as u64;
+    }
+
     /// Returns whether the system call has ended early, because of a signal or the tracer.
     pub(super) fn is_interrupted(&self) -> bool {
         let result = self.result();

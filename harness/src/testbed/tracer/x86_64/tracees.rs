@@ -12,12 +12,13 @@ use super::breakpoints::Breakpoints;
 use super::clocks::{Clocks, real_now};
 use super::false_time::{FalseTime, Stopped};
 use super::kernel::{self, Resume, Status, Tid};
+use super::other_clocks;
 use super::processes::{self, Memories};
 use super::readings::Readings;
 use super::timers::Timers;
 use super::vdso::{self, KernelVdso};
 use crate::testbed::tracer::message::{OnHit, StalledThread};
-use crate::testbed::tracer::{ClockKind, Skew};
+use crate::testbed::tracer::{ClockKind, ClocksRead, Skew};
 
 struct Thread {
     process: Tid,
@@ -216,11 +217,19 @@ impl Tracees {
         self.readings = Readings::default();
         self.timers.follow(old.get(ClockKind::Steady), self.clocks.get(ClockKind::Steady));
         self.interrupt(|_, thread| thread.false_time.is_outdated(&self.clocks));
+
+        // Reads do not stop a thread, so a file that is open already counts as read.
+        for (id, _) in self.threads.iter().filter(|(id, thread)| **id == thread.process) {
+            self.readings.unshifted.extend(other_clocks::held_open(*id));
+        }
     }
 
     /// Returns the current skew, and the clocks that the program of a process has read since it was set.
-    pub(super) fn clocks_read(&self, process: Tid) -> (Skew, Vec<ClockKind>) {
-        (self.clocks.skew, self.readings.of_program(process))
+    pub(super) fn clocks_read(&self, process: Tid) -> ClocksRead {
+        let skew = self.clocks.skew;
+        let unshifted = self.readings.unshifted.iter().filter(|(_, clock)| skew.affects(*clock));
+        let unshifted = unshifted.map(|(source, _)| source.to_string()).min();
+        ClocksRead { skew, clocks: self.readings.of_program(process), unshifted }
     }
 
     /// Sets breakpoints, unless the process is not traced. There they would crash it.
