@@ -10,8 +10,16 @@ const LINES_MAX: usize = 800;
 /// The crate that other projects use as a library.
 pub(crate) const CHECKER: &str = "workloads/consistency-checker";
 
-const MEMBERS: [&str; 7] =
-    ["harness", "harness/matrix", "node", "node/disk", "reports", "workloads", CHECKER];
+const MEMBERS: [&str; 8] = [
+    "harness",
+    "harness/file-layer",
+    "harness/matrix",
+    "node",
+    "node/disk",
+    "reports",
+    "workloads",
+    CHECKER,
+];
 
 pub(crate) struct Source {
     /// Relative to the workspace's root, with slashes.
@@ -77,7 +85,11 @@ fn dependencies_run_one_way() {
     assert_eq!(ours(CHECKER), Vec::<String>::new());
     assert_eq!(ours("workloads"), ["consistency-checker"]);
     assert_eq!(ours("reports"), ["splitbrain-workloads"]);
-    assert_eq!(ours("harness"), ["splitbrain-disk", "splitbrain-reports", "splitbrain-workloads"]);
+    assert_eq!(ours("harness/file-layer"), ["splitbrain-disk"]);
+    assert_eq!(
+        ours("harness"),
+        ["splitbrain-file-layer", "splitbrain-reports", "splitbrain-workloads"]
+    );
     assert_eq!(ours("."), ["splitbrain-harness", "splitbrain-node"]);
 }
 

@@ -124,3 +124,31 @@ fn datagrams_are_lost_duplicated_and_reordered() {
             .ends(PASS, &["UDP packets: "]);
     }
 }
+
+#[test]
+fn nodes_that_call_each_other_at_abstract_sockets_get_the_cause() {
+    const LISTEN_AND_CALL: &str = r"
+import socket, sys, time
+own = socket.socket(socket.AF_UNIX)
+own.bind('\0' + sys.argv[1])
+own.listen()
+while not time.sleep(0.1):
+    if socket.socket(socket.AF_UNIX).connect_ex('\0' + sys.argv[2]) == 0:
+        open(sys.path[0] + '/connected', 'w')
+";
+    if !are_possible("net") {
+        return;
+    }
+    let calling = |peer| {
+        Toy::new()
+            .nodes(2)
+            .target(&format!("files: {{ call.py: {} }}", serde_json::json!(LISTEN_AND_CALL)))
+            .target(&format!("sidecars: {{ call: 'python3 {{folder}}/call.py {{node}} {peer}' }}"))
+            .target("after: ['test -e {n1.folder}/connected']")
+            .run("duration: 4s")
+            .run(&format!("faults: [{{ {CUT} }}]"))
+    };
+
+    calling("{node}").ends(PASS, &[]);
+    calling("n1").ends(ENVIRONMENT, &["n2 tried to reach n1 at the abstract Unix socket @n1"]);
+}

@@ -40,7 +40,7 @@ fn damage_does_not_reach_a_file_through_links_in_the_data() {
             .target(&format!("before: ['mkdir {{data}}', {links}]"))
             .run("duration: 3s")
             .run(FLIP)
-            .ends(UNDECIDED, &["of hard was 37", "the keys of the load are in"]);
+            .ends(UNDECIDED, &["of hard was 37", "the load wrote to"]);
     });
 }
 

@@ -49,7 +49,7 @@ def supported_runs(store):
     workload = OTHER_WORKLOADS.get(base_name(store), WORKLOAD)
     for name, forms in FAULTS.items():
         for fault in forms:
-            run = {"name": name, "workload": workload, "faults": [fault], "sync_before_load": name == "power-cut"}
+            run = {"name": name, "workload": workload, "faults": [fault]}
             checked = subprocess.run([PROGRAM, "validate", "-"], input=suite(store, [run]), capture_output=True, text=True)
             if checked.returncode == 0:
                 yield run

@@ -16,6 +16,7 @@ use super::by_hand::{ByHand, End};
 use super::load::Load;
 use super::load::live_check::LiveCheck;
 use super::load::routing::Router;
+use super::observers::outside_files::Places;
 use super::observers::starvation;
 use super::{ActiveRun, CleanupState, first_start};
 use crate::faults::schedule::FaultPlan;
@@ -39,13 +40,15 @@ impl ActiveRun<'_> {
     /// Runs the phases, records the facts that are known only at the end, and stops the cluster.
     pub(super) async fn run_and_stop(self) -> anyhow::Result<()> {
         let mut unfinished = CleanupState::default();
+        let mut places = Places::default();
         let result = tokio::select! {
+            never = self.watch_places(&mut places) => match never {},
             result = self.run_phases(&mut unfinished) => result,
             never = starvation::watch(&self.events) => match never {},
             never = self.watch_data() => match never {},
             full = self.cluster.runs_out_of_space() => Err(full),
             error = self.cluster.supervise() => Err(error),
-            lost = self.cluster.loses_host() => Err(lost),
+            error = self.cluster.fails() => Err(error),
         };
         self.wind_up(unfinished).await;
 
@@ -54,7 +57,7 @@ impl ActiveRun<'_> {
         self.record_regions();
 
         let stopped = self.cluster.stop().await;
-        self.locate_keys().await;
+        self.locate_writes(places).await;
         self.record_logged_crashes().await;
 
         // An error of the testbed comes first, because it explains errors of the phases.
@@ -161,9 +164,9 @@ impl ActiveRun<'_> {
         self.run_checks().await
     }
 
-    /// Makes the files of all nodes durable. Only a run with a power cut keeps track of unsynced data.
+    /// Makes the files of all nodes durable. Only a file layer keeps track of unsynced data.
     async fn sync_disks(&self) -> anyhow::Result<()> {
-        if self.plan.faults.iter().any(|planned| planned.fault.needs().cuts_power()) {
+        if self.cluster.has_file_layer() {
             for node in NodeId::first(self.plan.target.nodes) {
                 let orders = DiskControl { sync_all: true, ..DiskControl::default() };
                 self.cluster.change(node, NodeChange::Disk(orders)).await?;
@@ -204,6 +207,7 @@ impl ActiveRun<'_> {
             return Err(self.explain_not_ready(bound).await);
         }
 
+        self.cluster.links().nodes_started()?;
         self.events.emit(Event::Phase(Phase::Ready));
         Ok(())
     }
@@ -398,6 +402,14 @@ impl ActiveRun<'_> {
             for bypass in bypasses.into_iter().chain(of_drivers) {
                 self.events.emit(Event::Bypass(bypass));
             }
+        }
+
+        // Nodes that never exchanged a packet may have tried that socket instead, from the very start.
+        if let Some(why) = self.cluster.links().unreachable_socket()
+            && !self.nodes_talk()
+        {
+            self.events
+                .emit(Event::InstrumentFailed { why: why.to_string(), within: self.clock.now() });
         }
 
         self.cluster.record_network_findings()

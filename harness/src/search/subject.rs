@@ -276,7 +276,6 @@ fn without_schedule(plan: PlannedRun) -> PlannedRun {
         purpose: Purpose::Test,
         faults: Vec::new(),
         in_order: false,
-        sync_before_load: false,
         gates: Gates::default(),
         liveness: None,
         backup: None,

@@ -15,6 +15,8 @@ use nix::unistd::geteuid;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use serde_with::skip_serializing_none;
+pub use splitbrain_file_layer::belongs_to_layer;
+use splitbrain_file_layer::{JOURNAL_FILE, KEPT_DIRECTORY};
 
 use crate::results::nofollow::{Access, Dir};
 
@@ -72,21 +74,10 @@ pub fn wrap_command(
     Ok(line)
 }
 
-/// The layer's own files in the data directory: the undo log of unsynced changes, and the files
-/// that a power cut would restore.
-const UNSYNCED: [&str; 2] = ["unsynced", "unsynced.kept"];
-
-/// Returns whether a path, relative to the data directory, belongs to the layer and not to the
-/// store.
-pub fn belongs_to_layer(file: &Path) -> bool {
-    UNSYNCED.iter().any(|own| file.starts_with(own))
-}
-
 /// Waits until the layer of a killed node has exited, and marks all its data as synced. The undo
 /// log becomes invalid once another process changes the files.
 pub fn settle(data: &Path) -> io::Result<()> {
-    let [log_name, kept_name] = UNSYNCED;
-    let opened = Dir::open(data).and_then(|dir| Ok((dir.file(log_name, Access::Update)?, dir)));
+    let opened = Dir::open(data).and_then(|dir| Ok((dir.file(JOURNAL_FILE, Access::Update)?, dir)));
     let (undo_log, dir) = match opened {
         Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(()),
         opened => opened?,
@@ -95,7 +86,7 @@ pub fn settle(data: &Path) -> io::Result<()> {
     // The layer holds this lock while it runs.
     let locked = Flock::lock(undo_log, FlockArg::LockExclusive).map_err(|(_, error)| error)?;
     locked.set_len(0)?;
-    dir.remove(kept_name)
+    dir.remove(KEPT_DIRECTORY)
 }
 
 /// The faults that the layer injects, from the next file system call on. The default is none.
@@ -177,7 +168,7 @@ pub struct DiskReport {
     pub power_cuts: u64,
     /// Bytes that power cuts reverted.
     pub lost_bytes: u64,
-    /// The files that lost bytes in the last power cut, relative to the data directory.
+    /// The files that lost bytes or their name in the last power cut, relative to the data directory.
     pub lost_files: Vec<String>,
     /// File creations, renames and removals that power cuts reverted.
     pub lost_names: u64,

@@ -11,7 +11,7 @@
 //! - [`installed`] finds what `splitbrain install` has unpacked, and `programs` a target's programs.
 //! - [`client`] sends the operations of a workload, over HTTP or through a driver.
 //! - `direct` sends the harness's own requests, and `status_probe` interprets a node's status.
-//! - [`disk`] and `layer_call` are the protocols of a node's disk fault layer.
+//! - [`disk`] is the protocol of a node's disk fault layer.
 
 pub mod client;
 pub mod description;
@@ -19,7 +19,6 @@ mod direct;
 pub mod disk;
 pub mod installed;
 mod launcher;
-pub(crate) mod layer_call;
 pub mod loading;
 mod members;
 mod names;

@@ -179,9 +179,9 @@ pub struct Run {
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub in_order: bool,
     /// Whether all files are synced before the load, so that no power cut loses what the first start
-    /// wrote; `false` by default.
-    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
-    pub sync_before_load: bool,
+    /// wrote; `true` by default.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub sync_before_load: Option<bool>,
     /// Thresholds on measured values, such as `recovery: "<= 3s"`.
     #[serde(default, skip_serializing_if = "Gates::is_empty")]
     pub gates: Gates,

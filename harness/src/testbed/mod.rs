@@ -22,6 +22,7 @@ mod placement;
 pub mod ssh;
 pub mod status;
 pub mod tracer;
+mod watchdog;
 
 pub use host::breakpoints::{FileCall, HeldCall};
 pub use host::files::{DataChange, DataDir, FileName, Listing, LogPosition};

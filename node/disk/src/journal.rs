@@ -1,4 +1,4 @@
-//! The undo journal of a data directory: the file `unsynced`, and the directory `unsynced.kept`
+//! The undo journal of a data directory: a file of events, and a directory
 //! with the deleted files that a power failure would bring back.
 //!
 //! It stands for the dirty state of a kernel, so it must only outlive the process and is never
@@ -12,21 +12,35 @@
 
 use std::fs;
 use std::io;
-use std::os::unix::fs::FileExt;
+use std::os::unix::fs::{FileExt, MetadataExt};
 use std::path::{Path, PathBuf};
 
 use anyhow::{Context, Result, ensure};
 use nix::fcntl::{Flock, FlockArg};
 
-use super::pending::{Event, Pending, UnlinkedFile};
+use super::file_id::FileId;
+use super::if_found;
+use super::pending::{Event, KeptLink, PAGE, Pending};
+
+/// The name of the journal in a data directory.
+pub const JOURNAL_FILE: &str = "splitbrain-unsynced";
+
+/// The name of the directory, beside the journal, that keeps deleted files until their removal is durable.
+pub const KEPT_DIRECTORY: &str = "splitbrain-unsynced.kept";
 
 const MAGIC: &[u8; 8] = b"SPLITUND";
-const VERSION: u32 = 2;
+const VERSION: u32 = 3;
 const HEADER: u64 = 12;
 
 /// At this size of the journal everything counts as written back, as with too many dirty pages
 /// (`vm.dirty_background_ratio`). With `fsync=never` nothing else would limit it.
-const WRITE_BACK_AT: u64 = 64 << 20;
+pub(super) const SIZE_MAX: u64 = 64 << 20;
+
+/// The memory that is charged for each event, and for each page of a write, beyond its bytes in the file.
+const OVERHEAD: u64 = 256;
+
+/// A shorter file is not cleared when nothing is pending, because truncating it after every sync is slow.
+const CLEARED_AT: u64 = 1 << 20;
 
 /// The file is locked while it is open.
 #[derive(Debug)]
@@ -35,33 +49,24 @@ pub(super) struct Journal {
     kept: PathBuf,
     end: u64,
     next: u64,
-    next_kept: u64,
+    /// The sum of the events' [`OVERHEAD`].
+    overhead: u64,
     pending: Pending,
-}
-
-/// The path of the journal in a data directory.
-pub fn path_in(data: &Path) -> PathBuf {
-    data.join("unsynced")
-}
-
-/// The path of the directory with the kept files.
-pub fn kept_in(data: &Path) -> PathBuf {
-    data.join("unsynced.kept")
 }
 
 impl Journal {
     /// Opens and locks the journal of a data directory, or creates it. The changes that earlier
     /// processes have left unsynced are pending again.
     pub(super) fn open(data: &Path) -> Result<Journal> {
-        let kept = kept_in(data);
+        let kept = data.join(KEPT_DIRECTORY);
         fs::create_dir_all(&kept).with_context(|| format!("cannot create {}", kept.display()))?;
 
-        let path = path_in(data);
+        let path = data.join(JOURNAL_FILE);
         let context = || format!("cannot open {}", path.display());
         let file = open_locked(&path).with_context(context)?;
         let bytes = fs::read(&path).with_context(context)?;
         let mut journal =
-            Journal { file, kept, end: HEADER, next: 1, next_kept: 1, pending: Pending::default() };
+            Journal { file, kept, end: HEADER, next: 1, overhead: 0, pending: Pending::default() };
 
         let expected_header = [&MAGIC[..], &VERSION.to_le_bytes()].concat();
         if bytes.is_empty() {
@@ -76,6 +81,11 @@ impl Journal {
             path.display()
         );
         journal.replay(&bytes);
+
+        // The events are then numbered anew, and a link that a killed process has left would be in the way.
+        if journal.pending.is_empty() {
+            journal.make_all_durable().with_context(context)?;
+        }
         Ok(journal)
     }
 
@@ -99,13 +109,13 @@ impl Journal {
         self.next
     }
 
-    pub(super) fn path_of(&self, kept: UnlinkedFile) -> PathBuf {
-        self.kept.join(kept.number.to_string())
+    /// Returns an estimate of the memory, in bytes, that the events since the last clearing can take.
+    pub(super) fn size(&self) -> u64 {
+        self.end + self.overhead
     }
 
-    /// Reserves a number for a file that is about to be unlinked.
-    pub(super) fn keep(&self, inode: u64) -> UnlinkedFile {
-        UnlinkedFile { number: self.next_kept, inode }
+    pub(super) fn path_of(&self, kept: KeptLink) -> PathBuf {
+        self.kept.join(kept.number.to_string())
     }
 
     /// Appends an event and applies it to the pending changes.
@@ -114,44 +124,40 @@ impl Journal {
         self.file.write_all_at(&frame, self.end)?;
         self.end += frame.len() as u64;
 
-        let is_write_back = matches!(event, Event::WrittenBack { .. });
         for kept in self.apply(event) {
-            // An earlier process may have removed it just before it was killed.
-            forget(&self.path_of(kept))?;
+            if remove_link(&self.path_of(kept))? {
+                self.forget_file(kept.file)?;
+            }
         }
 
-        if self.pending.is_empty() {
-            self.clear()
-        } else if self.end > WRITE_BACK_AT && !is_write_back {
-            self.write(Event::WrittenBack { upto: self.next })
-        } else {
-            Ok(())
-        }
+        if self.pending.is_empty() && self.end > CLEARED_AT { self.clear() } else { Ok(()) }
     }
 
-    /// Deletes the kept files that were not restored.
-    pub(super) fn forget_kept(&self) -> io::Result<()> {
+    /// Drops the pending changes of a deleted file.
+    pub(super) fn forget_file(&mut self, file: FileId) -> io::Result<()> {
+        if self.pending.has_file(file) { self.write(Event::Deleted { file }) } else { Ok(()) }
+    }
+
+    /// Drops all pending changes, and the files that were kept for them.
+    pub(super) fn make_all_durable(&mut self) -> io::Result<()> {
+        self.clear()?;
         for entry in fs::read_dir(&self.kept)? {
-            forget(&entry?.path())?;
+            remove_link(&entry?.path())?;
         }
         Ok(())
     }
 
-    /// Empties the journal.
-    pub(super) fn clear(&mut self) -> io::Result<()> {
+    fn clear(&mut self) -> io::Result<()> {
         self.pending = Pending::default();
         self.end = HEADER;
+        self.overhead = 0;
         self.file.set_len(HEADER)
     }
 
-    /// Gives an event the next number and applies it. Returns the kept files that can now be
-    /// deleted.
-    fn apply(&mut self, event: Event) -> Vec<UnlinkedFile> {
-        if let Event::Names(change) = &event
-            && let Some(kept) = change.kept()
-        {
-            self.next_kept = self.next_kept.max(kept.number + 1);
-        }
+    /// Gives an event the next number and applies it. Returns the kept links that can now be removed.
+    fn apply(&mut self, event: Event) -> Vec<KeptLink> {
+        let pages = if let Event::Writes { bytes, .. } = event { bytes / PAGE } else { 0 };
+        self.overhead += OVERHEAD * (1 + pages);
 
         let number = self.next;
         self.next += 1;
@@ -167,13 +173,12 @@ fn open_locked(path: &Path) -> io::Result<Flock<fs::File>> {
     Flock::lock(file, FlockArg::LockExclusiveNonblock).map_err(|(_, errno)| io::Error::from(errno))
 }
 
-/// Deletes a kept file or directory, if it still exists.
-fn forget(path: &Path) -> io::Result<()> {
-    match fs::symlink_metadata(path) {
-        Ok(found) if found.is_dir() => fs::remove_dir(path),
-        Ok(_) => fs::remove_file(path),
-        Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(()),
-        Err(error) => Err(error),
+/// Removes a kept link, if it exists. Returns whether it was the file's last link.
+fn remove_link(path: &Path) -> io::Result<bool> {
+    match if_found(fs::symlink_metadata(path))? {
+        Some(found) if found.is_dir() => fs::remove_dir(path).map(|()| true),
+        Some(found) => fs::remove_file(path).map(|()| found.nlink() == 1),
+        None => Ok(false),
     }
 }
 

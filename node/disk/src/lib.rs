@@ -16,13 +16,15 @@
 
 use std::fs;
 use std::io;
-use std::os::unix::fs::{FileExt, MetadataExt};
+use std::os::unix::fs::FileExt;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use anyhow::{Context, Result, ensure};
 
+mod extents;
 mod faulty;
+mod file_id;
 mod journal;
 mod json_file;
 mod orders;
@@ -34,7 +36,7 @@ mod tests;
 mod undo;
 
 pub use faulty::FaultyDisk;
-pub use journal::{kept_in, path_in as journal_in};
+pub use journal::{JOURNAL_FILE, KEPT_DIRECTORY};
 
 /// The exit code of a node whose disk has failed: `EX_IOERR` of `sysexits.h`.
 pub const EXIT_DISK_FAILED: u8 = 74;
@@ -52,7 +54,7 @@ impl Disk {
     /// A disk without faults. Fails if the directory was last used with faults, because its journal
     /// would become wrong.
     pub fn sound(data: &Path) -> Result<Disk> {
-        let journal = journal::path_in(data);
+        let journal = data.join(JOURNAL_FILE);
         ensure!(
             !journal.exists(),
             "{} exists: expected --disk-faults, because this data directory was last used with it; \
@@ -74,13 +76,13 @@ impl Disk {
     pub fn create(&self, path: &Path) -> io::Result<File> {
         match &self.0 {
             None => open_options().create(true).truncate(true).open(path).map(File::from),
-            Some(faulty) => self.wrap(faulty.create(path)?),
+            Some(faulty) => Ok(self.wrap(faulty.create(path)?)),
         }
     }
 
     /// Opens an existing file for reading and writing.
     pub fn open(&self, path: &Path) -> io::Result<File> {
-        self.wrap(open_options().open(path)?)
+        Ok(self.wrap(open_options().open(path)?))
     }
 
     /// Renames a file within its directory, replacing any file with the new name.
@@ -124,18 +126,21 @@ impl Disk {
     }
 
     /// Wraps an open file, so that the faults of this disk apply to it.
-    fn wrap(&self, real: fs::File) -> io::Result<File> {
-        let faulty = match &self.0 {
-            None => None,
-            Some(faulty) => Some((Arc::clone(faulty), real.metadata()?.ino())),
-        };
-        Ok(File { real, faulty })
+    fn wrap(&self, real: fs::File) -> File {
+        File { real, faulty: self.0.clone() }
     }
 }
 
 /// The directory of a path; `.` for a bare name.
 pub fn parent(path: &Path) -> &Path {
     path.parent().filter(|dir| !dir.as_os_str().is_empty()).unwrap_or(Path::new("."))
+}
+
+fn if_found<T>(result: io::Result<T>) -> io::Result<Option<T>> {
+    match result {
+        Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(None),
+        result => result.map(Some),
+    }
 }
 
 fn open_options() -> fs::OpenOptions {
@@ -148,8 +153,7 @@ fn open_options() -> fs::OpenOptions {
 #[derive(Debug)]
 pub struct File {
     real: fs::File,
-    /// With the inode number of the file.
-    faulty: Option<(Arc<FaultyDisk>, u64)>,
+    faulty: Option<Arc<FaultyDisk>>,
 }
 
 impl From<fs::File> for File {
@@ -163,7 +167,7 @@ impl File {
     pub fn write_all_at(&self, bytes: &[u8], at: u64) -> io::Result<()> {
         match &self.faulty {
             None => self.real.write_all_at(bytes, at),
-            Some((faulty, inode)) => faulty.write(&self.real, *inode, bytes, at),
+            Some(faulty) => faulty.write(&self.real, bytes, at),
         }
     }
 
@@ -182,7 +186,7 @@ impl File {
     pub fn sync_data(&self) -> io::Result<()> {
         match &self.faulty {
             None => self.real.sync_data(),
-            Some((faulty, inode)) => faulty.sync(*inode, || self.real.sync_data()),
+            Some(faulty) => faulty.sync(&self.real, fs::File::sync_data),
         }
     }
 
@@ -190,7 +194,7 @@ impl File {
     pub fn sync_all(&self) -> io::Result<()> {
         match &self.faulty {
             None => self.real.sync_all(),
-            Some((faulty, inode)) => faulty.sync(*inode, || self.real.sync_all()),
+            Some(faulty) => faulty.sync(&self.real, fs::File::sync_all),
         }
     }
 }

@@ -2,20 +2,24 @@
 //!
 //! This is a pure function of the journal's events, so the next process computes the same result.
 
-use std::collections::BTreeSet;
-use std::path::{Path, PathBuf};
+use std::collections::{BTreeMap, BTreeSet};
+use std::ffi::OsString;
+use std::path::Path;
 
 use serde::{Deserialize, Serialize};
+
+use super::extents::Extent;
+use super::file_id::FileId;
 
 /// The kernel tracks dirty data in pages of this size.
 pub(super) const PAGE: u64 = 4096;
 
-/// An entry of the journal. Files are identified by inode, because names change.
+/// An entry of the journal. Paths are `OsString`s, because serde refuses a `Path` that is not UTF-8.
 #[derive(Clone, Debug, Deserialize, PartialEq, Eq, Serialize)]
 pub(super) enum Event {
     /// A write is about to happen.
     Writes {
-        inode: u64,
+        file: FileId,
         at: u64,
         /// The length of the write.
         bytes: u64,
@@ -24,258 +28,275 @@ pub(super) enum Event {
         /// The overwritten bytes.
         before: Vec<u8>,
     },
-    /// A truncation is about to happen.
-    Cuts {
-        inode: u64,
-        /// The file's length before the change.
-        length: u64,
-        to: u64,
-        /// The removed bytes, without trailing zeros.
-        tail: Vec<u8>,
-    },
-    /// The file's writes before event `upto` are durable.
-    Synced { inode: u64, upto: u64 },
-    /// The kernel marks the file's pages as clean without writing them.
-    SyncFailed { inode: u64 },
+    /// A file of this `length` is about to be truncated, which removes `tail`.
+    Truncates { file: FileId, length: u64, tail: Vec<Extent> },
+    /// An extended attribute is about to be set or removed.
+    SetsAttribute { file: FileId, name: OsString, before: Option<Vec<u8>> },
     /// A directory is about to change.
     Names(DirectoryChange),
+    /// The latest pending directory change has failed, or was undone.
+    NamesReverted,
+    /// The file no longer exists.
+    Deleted { file: FileId },
+
+    /// The file's changes before event `upto` are durable.
+    Synced { file: FileId, upto: u64 },
+    /// The kernel marks the file's pages as clean without writing them.
+    SyncFailed { file: FileId },
     /// The directory's changes before event `upto` are durable.
-    NamesSynced { dir: PathBuf, upto: u64 },
-    /// All directory changes and truncations before event `upto` are durable.
+    NamesSynced { dir: OsString, upto: u64 },
+    /// All directory changes, truncations and extended attributes before event `upto` are durable.
     JournalSynced { upto: u64 },
-    /// All bytes written before event `upto` are durable.
+    /// All changes before event `upto` are durable.
     WrittenBack { upto: u64 },
 }
 
-/// A directory change. A file that it unlinks is kept under a number.
+/// A directory change. They are undone in reverse order, so each finds its paths as it left them.
 #[derive(Clone, Debug, Deserialize, PartialEq, Eq, Serialize)]
 pub(super) enum DirectoryChange {
-    Created { path: PathBuf },
-    Removed { path: PathBuf, kept: UnlinkedFile },
-    Renamed { from: PathBuf, to: PathBuf, replaced: Option<UnlinkedFile> },
+    Created {
+        path: OsString,
+    },
+    Removed {
+        path: OsString,
+        kept: KeptLink,
+    },
+    Renamed {
+        from: OsString,
+        to: OsString,
+        replaced: Option<KeptLink>,
+    },
+    /// `moved` is the file that was at `from`.
+    Exchanged {
+        from: OsString,
+        to: OsString,
+        moved: FileId,
+    },
 }
 
-/// An unlinked file that a power failure could restore.
+/// A hidden link that keeps a file whose name was removed, so that a power failure can restore it.
 #[derive(Clone, Copy, Debug, Deserialize, PartialEq, Eq, Serialize)]
-pub(super) struct UnlinkedFile {
+pub(super) struct KeptLink {
+    /// The link's name.
     pub(super) number: u64,
-    /// 0 if the file has other hard links.
-    pub(super) inode: u64,
+    pub(super) file: FileId,
 }
 
 impl DirectoryChange {
     fn is_in(&self, dir: &Path) -> bool {
         let path = match self {
             DirectoryChange::Created { path } | DirectoryChange::Removed { path, .. } => path,
-            DirectoryChange::Renamed { to, .. } => to,
+            DirectoryChange::Renamed { to, .. } | DirectoryChange::Exchanged { to, .. } => to,
         };
-        super::parent(path) == dir
+        super::parent(path.as_ref()) == dir
     }
 
-    /// The file that becomes unreachable when this change is durable.
-    pub(super) fn kept(&self) -> Option<UnlinkedFile> {
+    fn kept(&self) -> Option<KeptLink> {
         match self {
-            DirectoryChange::Created { .. } => None,
+            DirectoryChange::Created { .. } | DirectoryChange::Exchanged { .. } => None,
             DirectoryChange::Removed { kept, .. } => Some(*kept),
             DirectoryChange::Renamed { replaced, .. } => *replaced,
         }
     }
 }
 
+/// A change to one file, with the state that it replaced.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) enum Undo {
-    Bytes(Bytes),
-    /// Restores the length of a file that has grown.
-    Length {
-        inode: u64,
-        length: u64,
-    },
-    /// Restores a truncated file.
-    Cut {
-        inode: u64,
-        length: u64,
-        to: u64,
-        tail: Vec<u8>,
-    },
-    Names(DirectoryChange),
+pub(super) enum FileChange {
+    Write(PageWrite),
+    Growth { length: u64 },
+    Truncation { length: u64, tail: Vec<Extent> },
+    Attribute { name: OsString, before: Option<Vec<u8>> },
 }
 
-impl Undo {
-    /// The file whose bytes or length it restores; `None` for a directory change.
-    pub(super) fn inode(&self) -> Option<u64> {
-        match self {
-            Undo::Bytes(bytes) => Some(bytes.inode),
-            Undo::Length { inode, .. } | Undo::Cut { inode, .. } => Some(*inode),
-            Undo::Names(_) => None,
-        }
-    }
-}
-
-/// The overwritten bytes of one page.
+/// The part of a write that lies in one page.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) struct Bytes {
-    pub(super) inode: u64,
+pub(super) struct PageWrite {
     pub(super) at: u64,
     /// The length of the write.
     pub(super) bytes: u64,
     /// The old bytes, up to the old end of the file.
     pub(super) before: Vec<u8>,
     /// The page counts as clean although it is not on disk.
-    clean: bool,
+    is_clean: bool,
 }
 
-impl Bytes {
-    /// The inode and the number of the page in it.
-    fn page(&self) -> (u64, u64) {
-        (self.inode, self.at / PAGE)
-    }
-}
-
-/// The undo actions, oldest first, each with the number of its event.
+/// The pending changes, oldest first, each with the number of its event.
 #[derive(Debug, Default)]
 pub(super) struct Pending {
-    undo: Vec<(u64, Undo)>,
+    files: BTreeMap<FileId, Vec<(u64, FileChange)>>,
+    names: Vec<(u64, DirectoryChange)>,
+    /// The number of [`KeptLink`]s to each file.
+    kept_links: BTreeMap<FileId, u64>,
+    /// The `upto` of the latest [`Event::JournalSynced`]. Applying it to every file would slow down each sync.
+    committed: u64,
 }
 
 impl Pending {
     pub(super) fn is_empty(&self) -> bool {
-        self.undo.is_empty()
+        self.files.is_empty() && self.names.is_empty()
     }
 
-    /// The number of bytes that are not durable.
+    /// The number of written bytes that are not durable.
     pub(super) fn bytes(&self) -> u64 {
-        let bytes = self.undo.iter().map(|(_, undo)| match undo {
-            Undo::Bytes(bytes) => bytes.bytes,
+        let bytes = self.files.values().flatten().map(|(_, change)| match change {
+            FileChange::Write(write) => write.bytes,
             _ => 0,
         });
         bytes.sum()
     }
 
-    pub(super) fn all(&self) -> impl DoubleEndedIterator<Item = &Undo> {
-        self.undo.iter().map(|(_, undo)| undo)
+    pub(super) fn has_file(&self, file: FileId) -> bool {
+        self.files.contains_key(&file)
     }
 
-    /// Applies the event with this number. Returns the unlinked files that were kept for an undo,
-    /// and can now be deleted because their removal is durable.
-    pub(super) fn apply(&mut self, number: u64, event: Event) -> Vec<UnlinkedFile> {
+    /// Returns the changes of a file, oldest first.
+    pub(super) fn changes(&self, file: FileId) -> impl DoubleEndedIterator<Item = &FileChange> {
+        let all = self.files.get(&file).into_iter().flatten();
+        let pending = all.filter(|(number, change)| match change {
+            FileChange::Write(_) | FileChange::Growth { .. } => true,
+            FileChange::Truncation { .. } | FileChange::Attribute { .. } => {
+                *number >= self.committed
+            }
+        });
+        pending.map(|(_, change)| change)
+    }
+
+    /// Returns the directory changes, oldest first.
+    pub(super) fn names(&self) -> impl Iterator<Item = &DirectoryChange> {
+        self.names.iter().map(|(_, change)| change)
+    }
+
+    pub(super) fn kept_links(&self, file: FileId) -> u64 {
+        self.kept_links.get(&file).copied().unwrap_or(0)
+    }
+
+    /// Applies the event with this number. Returns the kept links that are no longer needed.
+    pub(super) fn apply(&mut self, number: u64, event: Event) -> Vec<KeptLink> {
         match event {
             // Changes that a power failure would undo.
-            Event::Writes { inode, at, bytes, length, before } => {
-                self.add_write(number, inode, at, bytes, length, &before);
+            Event::Writes { file, at, bytes, length, before } => {
+                if at + bytes > length {
+                    self.add(file, number, FileChange::Growth { length });
+                }
+                for write in split_into_pages(at, bytes, &before) {
+                    self.add(file, number, FileChange::Write(write));
+                }
             }
-            Event::Cuts { inode, length, to, tail } => {
-                self.undo.push((number, Undo::Cut { inode, length, to, tail }));
+            Event::Truncates { file, length, tail } => {
+                self.add(file, number, FileChange::Truncation { length, tail });
             }
-            Event::Names(change) => self.undo.push((number, Undo::Names(change))),
+            Event::SetsAttribute { file, name, before } => {
+                self.add(file, number, FileChange::Attribute { name, before });
+            }
+            Event::Names(change) => {
+                if let Some(kept) = change.kept() {
+                    *self.kept_links.entry(kept.file).or_default() += 1;
+                }
+                self.names.push((number, change));
+            }
 
-            // Syncs of one file.
-            Event::Synced { inode, upto } => self.sync_file(inode, upto),
-            // As in Linux, the unwritten pages then count as clean, so the next sync skips them.
-            Event::SyncFailed { inode } => self.mark_clean(inode),
+            // Events that end the changes of one file.
+            Event::Deleted { file } => drop(self.files.remove(&file)),
+            Event::Synced { file, upto } => self.sync_file(file, upto),
+            Event::SyncFailed { file } => self.mark_clean(file),
 
-            // Syncs that include directory changes. Only they can make a kept file unreachable.
+            // Events that end directory changes.
+            Event::NamesReverted => {
+                let reverted = self.names.pop();
+                return self.release(reverted);
+            }
             Event::NamesSynced { dir, upto } => {
-                return self.sync_names(|number, change| number < upto && change.is_in(&dir));
+                return self.sync_names(upto, |change| change.is_in(dir.as_ref()));
             }
-            // The file system has committed its own journal, which holds metadata but no file contents.
             Event::JournalSynced { upto } => {
-                self.sync_truncations(upto);
-                return self.sync_names(|number, _| number < upto);
+                self.committed = self.committed.max(upto);
+                return self.sync_names(upto, |_| true);
             }
-            // The kernel has also written the dirty pages of all files.
             Event::WrittenBack { upto } => {
-                self.write_back(upto);
-                return self.sync_names(|number, _| number < upto);
+                for file in Vec::from_iter(self.files.keys().copied()) {
+                    self.sync_file(file, upto);
+                }
+                return self.sync_names(upto, |_| true);
             }
         }
         Vec::new()
     }
 
-    /// Adds the undo actions of a write: one for the old `length` if the file grows, and one for
-    /// each page. `old` are the overwritten bytes.
-    fn add_write(&mut self, number: u64, inode: u64, at: u64, bytes: u64, length: u64, old: &[u8]) {
-        let end = at + bytes;
-        if end > length {
-            self.undo.push((number, Undo::Length { inode, length }));
-        }
-
-        // `old` is shorter than the write if that goes beyond the end of the file.
-        let index_in_old = |offset: u64| old.len().min((offset - at) as usize);
-        let mut from = at;
-        while from < end {
-            let to = end.min((from / PAGE + 1) * PAGE);
-            let before = old[index_in_old(from)..index_in_old(to)].to_vec();
-            let part = Bytes { inode, at: from, bytes: to - from, before, clean: false };
-            self.undo.push((number, Undo::Bytes(part)));
-            from = to;
-        }
+    fn add(&mut self, file: FileId, number: u64, change: FileChange) {
+        self.files.entry(file).or_default().push((number, change));
     }
 
     /// Drops the changes of a file before event `upto`, except in pages that are marked as clean.
-    fn sync_file(&mut self, inode: u64, upto: u64) {
+    fn sync_file(&mut self, file: FileId, upto: u64) {
+        let Some(changes) = self.files.get_mut(&file) else { return };
+
         // A dirty page is written whole, which also saves what a failed sync has left in it.
         let mut dirty_pages = BTreeSet::new();
-        for (number, undo) in &self.undo {
-            if let Undo::Bytes(bytes) = undo
-                && bytes.inode == inode
-                && !bytes.clean
-                && *number < upto
-            {
-                dirty_pages.insert(bytes.page());
+        for (_, change) in changes.iter().take_while(|(number, _)| *number < upto) {
+            if let FileChange::Write(PageWrite { at, is_clean: false, .. }) = change {
+                dirty_pages.insert(at / PAGE);
             }
         }
 
-        self.undo.retain(|(number, undo)| match undo {
+        changes.retain(|(number, change)| match change {
             _ if *number >= upto => true,
-            Undo::Bytes(bytes) => !dirty_pages.contains(&bytes.page()),
-            Undo::Length { inode: other, .. } | Undo::Cut { inode: other, .. } => *other != inode,
-            Undo::Names(_) => true,
+            FileChange::Write(write) => !dirty_pages.contains(&(write.at / PAGE)),
+            _ => false,
         });
+        if changes.is_empty() {
+            self.files.remove(&file);
+        }
     }
 
-    /// Marks the pages of a file as clean without making them durable, as a failed sync does.
-    fn mark_clean(&mut self, inode: u64) {
-        for (_, undo) in &mut self.undo {
-            if let Undo::Bytes(bytes) = undo
-                && bytes.inode == inode
-            {
-                bytes.clean = true;
+    /// Marks the pages of a file as clean without making them durable, as a failed sync does in Linux.
+    fn mark_clean(&mut self, file: FileId) {
+        for (_, change) in self.files.get_mut(&file).into_iter().flatten() {
+            if let FileChange::Write(write) = change {
+                write.is_clean = true;
             }
         }
     }
 
-    /// Drops the truncations before event `upto`.
-    fn sync_truncations(&mut self, upto: u64) {
-        self.undo.retain(|(number, undo)| *number >= upto || !matches!(undo, Undo::Cut { .. }));
-    }
-
-    /// Drops the changes of all files before event `upto`, except bytes that are marked as clean.
-    fn write_back(&mut self, upto: u64) {
-        self.undo.retain(|(number, undo)| match undo {
-            _ if *number >= upto => true,
-            Undo::Bytes(bytes) => bytes.clean,
-            Undo::Length { .. } | Undo::Cut { .. } => false,
-            Undo::Names(_) => true,
-        });
-    }
-
-    /// Drops the durable directory changes, and the files that they make unreachable.
+    /// Drops the matching directory changes before event `upto`, and returns their kept links.
     fn sync_names(
         &mut self,
-        is_durable: impl Fn(u64, &DirectoryChange) -> bool,
-    ) -> Vec<UnlinkedFile> {
-        let mut gone = Vec::new();
-        self.undo.retain(|(number, undo)| match undo {
-            Undo::Names(change) if is_durable(*number, change) => {
-                gone.extend(change.kept());
-                false
-            }
-            _ => true,
-        });
-
-        // Forget the changes of these files, because their inode numbers can be reused.
-        let is_gone = |inode: u64| gone.iter().any(|kept| kept.inode == inode);
-        self.undo.retain(|(_, undo)| !undo.inode().is_some_and(is_gone));
-        gone
+        upto: u64,
+        matches: impl Fn(&DirectoryChange) -> bool,
+    ) -> Vec<KeptLink> {
+        let durable =
+            self.names.extract_if(.., |(number, change)| *number < upto && matches(change));
+        let durable = Vec::from_iter(durable);
+        self.release(durable)
     }
+
+    /// Stops counting the kept links of these changes, and returns them.
+    fn release(
+        &mut self,
+        changes: impl IntoIterator<Item = (u64, DirectoryChange)>,
+    ) -> Vec<KeptLink> {
+        let links = Vec::from_iter(changes.into_iter().filter_map(|(_, change)| change.kept()));
+        for link in &links {
+            match self.kept_links(link.file) - 1 {
+                0 => self.kept_links.remove(&link.file),
+                others => self.kept_links.insert(link.file, others),
+            };
+        }
+        links
+    }
+}
+
+/// Splits a write of `bytes` bytes. `before` is shorter than that if the write extends the file.
+fn split_into_pages(at: u64, bytes: u64, before: &[u8]) -> Vec<PageWrite> {
+    let index = |offset: u64| before.len().min((offset - at) as usize);
+
+    let mut writes = Vec::new();
+    let mut from = at;
+    while from < at + bytes {
+        let to = (at + bytes).min((from / PAGE + 1) * PAGE);
+        let before = before[index(from)..index(to)].to_vec();
+        writes.push(PageWrite { at: from, bytes: to - from, before, is_clean: false });
+        from = to;
+    }
+    writes
 }

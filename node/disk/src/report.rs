@@ -19,7 +19,7 @@ pub(super) struct Report {
     pub(super) power_cuts: u64,
     /// Bytes that power failures changed back.
     pub(super) lost_bytes: u64,
-    /// The files that lost bytes in the last power failure, relative to the data directory.
+    /// The files that lost bytes or their name in the last power failure, relative to the data directory.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub(super) lost_files: Vec<String>,
     /// Creations, renames and removals that power failures undid.

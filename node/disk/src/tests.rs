@@ -113,7 +113,7 @@ fn a_power_cut_before_a_new_name_is_synced_leaves_the_old_file_and_after_it_the_
         let expected = if synced { "the new one" } else { "the old one" };
         assert_eq!(machine.read("snapshot").as_deref(), Some(expected));
         assert_eq!(machine.read("snapshot.tmp"), None);
-        let kept = fs::read_dir(machine.data().join("unsynced.kept")).expect("a directory").count();
+        let kept = fs::read_dir(machine.data().join(KEPT_DIRECTORY)).expect("a directory").count();
         assert_eq!(kept, 0, "files without a name are gone");
     }
 }
@@ -275,7 +275,7 @@ fn an_incomplete_event_is_not_undone() {
     file.sync_all().expect("synced");
     disk.sync_dir(&machine.data()).expect("synced");
     file.write_all_at(b"A", 0).expect("written");
-    let journal = journal::path_in(&machine.data());
+    let journal = machine.data().join(JOURNAL_FILE);
     let before = fs::read(&journal).expect("the journal");
     file.write_all_at(b"B", 1).expect("written");
     let after = fs::read(&journal).expect("the journal");
@@ -298,16 +298,15 @@ fn with_a_journal_any_sync_makes_all_names_durable_and_an_unsynced_truncation_is
     };
     let disk = start(&machine);
     let dir = machine.data();
-    let inode = |file: &fs::File| file.metadata().expect("it is there").ino();
     let log = disk.create(&dir.join("log")).expect("a file");
-    disk.write(&log, inode(&log), b"0123456789", 0).expect("written");
-    disk.sync_journal(Some(inode(&log)), || false).expect("synced");
+    disk.write(&log, b"0123456789", 0).expect("written");
+    disk.sync_journal(&log, || false).expect("synced");
     disk.add(&dir.join("folder"), |path| fs::create_dir(path)).expect("a directory");
     let other = disk.create(&dir.join("folder/other")).expect("a file");
-    disk.write(&other, inode(&other), b"text", 0).expect("written");
-    disk.sync_journal(Some(inode(&log)), || false).expect("synced");
+    disk.write(&other, b"text", 0).expect("written");
+    disk.sync_journal(&log, || false).expect("synced");
     // From here on nothing is synced.
-    disk.set_len(&log, inode(&log), 4).expect("shorter");
+    disk.set_len(&log, 4).expect("shorter");
     disk.remove(&dir.join("folder/other")).expect("removed");
     disk.remove(&dir.join("folder")).expect("removed");
     assert_eq!(machine.read("log").as_deref(), Some("0123"));
@@ -319,9 +318,9 @@ fn with_a_journal_any_sync_makes_all_names_durable_and_an_unsynced_truncation_is
     assert!(disk.remove(&dir.join("folder")).is_err(), "a directory that is not empty was removed");
     // The kernel eventually writes back old dirty pages.
     let log = super::open_options().open(dir.join("log")).expect("it is there");
-    disk.write(&log, inode(&log), b"old", 0).expect("written");
+    disk.write(&log, b"old", 0).expect("written");
     let old = disk.write_back(0).expect("committed");
-    disk.write(&log, inode(&log), b"new", 4096).expect("written");
+    disk.write(&log, b"new", 4096).expect("written");
     disk.write_back(old).expect("written back");
     drop((log, disk));
     machine.cut_power(None);
@@ -334,6 +333,56 @@ fn a_sync_that_stalls_ends_when_its_program_is_killed() {
     let machine = Machine::new();
     let disk = FaultyDisk::open(&machine.orders_dir(), &machine.data()).expect("a layer");
     machine.order(json!({ "stall-syncs": true }));
-    let error = disk.sync_journal(None, || true).expect_err("it must not be done");
+    let directory = fs::File::open(machine.data()).expect("it is there");
+    let error = disk.sync_journal(&directory, || true).expect_err("it must not be done");
     assert_eq!(error.raw_os_error(), Some(nix::errno::Errno::EINTR as i32));
+}
+
+#[test]
+fn a_failed_creation_is_not_undone() {
+    let mut machine = Machine::new();
+    let path = machine.data().join("a");
+    fs::write(&path, "old").expect("written");
+    let disk = FaultyDisk::open(&machine.orders_dir(), &machine.data()).expect("a layer");
+    disk.add(&path, |path| fs::create_dir(path)).expect_err("it exists");
+    drop(disk);
+
+    machine.cut_power(None);
+    drop(machine.start());
+
+    assert_eq!(machine.read("a").as_deref(), Some("old"));
+}
+
+#[test]
+fn a_full_disk_accepts_writes_to_preallocated_space() {
+    let machine = Machine::new();
+    let disk = FaultyDisk::open(&machine.orders_dir(), &machine.data()).expect("a layer");
+    let log = disk.create(&machine.data().join("log")).expect("a file");
+    let allocate = |range| disk.allocate(&log, rustix::fs::FallocateFlags::KEEP_SIZE, range);
+    allocate(0..8192).expect("allocated");
+
+    machine.order(json!({ "full": "growth" }));
+
+    disk.write(&log, b"fits", 8188).expect("written");
+    disk.write(&log, b"too much", 8188).expect_err("no space");
+    allocate(0..9000).expect_err("no space");
+}
+
+#[test]
+fn a_full_journal_makes_the_earlier_changes_durable() {
+    let mut machine = Machine::new();
+    let disk = machine.start();
+    machine.write(&disk, "early", "kept");
+    let block = vec![1; 1 << 20];
+    let file = machine.write(&disk, "large", "");
+    for _ in 0..(journal::SIZE_MAX >> 20) + 3 {
+        file.write_all_at(&block, 0).expect("written");
+    }
+    machine.write(&disk, "late", "lost");
+    drop((file, disk));
+
+    machine.cut_power(None);
+    drop(machine.start());
+
+    assert_eq!((machine.read("early"), machine.read("late")), (Some("kept".into()), None));
 }

@@ -5,18 +5,24 @@
 //! length survives or not.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::ffi::OsString;
 use std::fs;
 use std::io;
-use std::os::unix::fs::{FileExt, MetadataExt};
+use std::os::unix::fs::FileExt;
 use std::path::{Path, PathBuf};
 
 use anyhow::{Context, Result};
 use rand::RngExt;
 use rand_xoshiro::Xoshiro256PlusPlus;
 use rand_xoshiro::rand_core::SeedableRng;
+use rustix::fs::{CWD, RenameFlags, XattrFlags, fremovexattr, fsetxattr, renameat_with};
+use rustix::io::Errno;
 
+use super::file_id::FileId;
+use super::if_found;
 use super::journal::Journal;
-use super::pending::{Bytes, DirectoryChange, Pending, Undo};
+use super::orders::PowerCut;
+use super::pending::{DirectoryChange, Event, FileChange, PageWrite, Pending};
 
 /// A drive writes a sector atomically.
 const SECTOR: u64 = 512;
@@ -25,158 +31,146 @@ const SECTOR: u64 = 512;
 pub(super) struct Loss {
     /// The bytes that changed back.
     pub(super) bytes: u64,
-    /// The files that had those bytes, relative to the data directory.
-    pub(super) files: Vec<String>,
+    /// The files that lost bytes or their name.
+    pub(super) files: BTreeSet<PathBuf>,
     /// The directory changes that were undone.
     pub(super) names: u64,
     /// The sectors whose last unsynced write survived.
     pub(super) kept_sectors: u64,
 }
 
-/// With a seed in `torn`, a random part survives. This is idempotent, so the process may be killed
-/// during it.
-pub(super) fn undo(
-    journal: &mut Journal,
-    data: &Path,
-    torn: Option<u64>,
-    only_contents: bool,
-) -> Result<Loss> {
-    let inodes: BTreeSet<u64> = journal.pending().all().filter_map(Undo::inode).collect();
-    let mut paths = BTreeMap::new();
-    find(data, &inodes, &mut paths)
-        .with_context(|| format!("cannot look through {}", data.display()))?;
-    let files = open_all(&paths)?;
+/// Simulates a power failure. If the process is killed during it, the next one can repeat it.
+pub(super) fn undo(journal: &mut Journal, data: &Path, cut: PowerCut) -> Result<Loss> {
+    let mut rollback = Rollback {
+        rng: cut.torn.map(Xoshiro256PlusPlus::seed_from_u64),
+        only_contents: cut.only_contents,
+        settled: BTreeSet::new(),
+        loss: Loss::default(),
+    };
 
-    let mut rollback = Rollback::new(journal.pending(), files, torn, only_contents);
-    for undo in journal.pending().all().rev() {
-        rollback.undo(undo, journal).context("cannot undo what was not synced")?;
+    // Names come first, so that only the files that survive are visited, under the names that they keep.
+    rollback.undo_names(journal).context("cannot undo the directory changes")?;
+
+    let mut files = BTreeMap::new();
+    find_changed(data, journal.pending(), &mut files)
+        .with_context(|| format!("cannot search {}", data.display()))?;
+
+    // Inode numbers differ between runs, and a seed should not depend on them.
+    for (path, file) in BTreeMap::from_iter(files.into_iter().map(|(file, path)| (path, file))) {
+        let lost_before = rollback.loss.bytes;
+        rollback
+            .undo_file(&path, journal.pending().changes(file))
+            .with_context(|| format!("cannot undo the changes of {}", path.display()))?;
+        if rollback.loss.bytes > lost_before {
+            rollback.loss.files.insert(path);
+        }
     }
-    journal.forget_kept().context("cannot remove files without a name")?;
-    journal.clear().context("cannot clear the undo journal")?;
 
-    let changed = rollback.changed.iter().filter_map(|inode| paths[inode].strip_prefix(data).ok());
-    Ok(Loss { files: changed.map(|path| path.display().to_string()).collect(), ..rollback.loss })
+    journal.make_all_durable().context("cannot clear the undo journal")?;
+    Ok(rollback.loss)
 }
 
-/// Finds the files with these inode numbers, searching recursively.
-fn find(dir: &Path, wanted: &BTreeSet<u64>, files: &mut BTreeMap<u64, PathBuf>) -> io::Result<()> {
-    for entry in fs::read_dir(dir)? {
-        let entry = entry?;
-        let metadata = entry.metadata()?;
-        if metadata.is_dir() {
-            find(&entry.path(), wanted, files)?;
-        } else if wanted.contains(&metadata.ino()) {
-            files.insert(metadata.ino(), entry.path());
+/// Finds one name of each file with pending changes, at `path` and below.
+fn find_changed(
+    path: &Path,
+    pending: &Pending,
+    found: &mut BTreeMap<FileId, PathBuf>,
+) -> io::Result<()> {
+    // A process outside the layer may be deleting files.
+    let Some(metadata) = if_found(fs::metadata(path))? else { return Ok(()) };
+    if pending.has_file(FileId::from(&metadata)) {
+        found.insert(FileId::from(&metadata), path.into());
+    }
+
+    if metadata.is_dir() {
+        for entry in if_found(fs::read_dir(path))?.into_iter().flatten() {
+            let entry = entry?;
+            let kind = entry.file_type()?;
+            if (kind.is_dir() || kind.is_file()) && entry.file_name() != crate::KEPT_DIRECTORY {
+                find_changed(&entry.path(), pending, found)?;
+            }
         }
     }
     Ok(())
 }
 
-/// Opens the files for reading and writing. Both maps are by inode.
-fn open_all(paths: &BTreeMap<u64, PathBuf>) -> Result<BTreeMap<u64, fs::File>> {
-    let mut files = BTreeMap::new();
-    for (inode, path) in paths {
-        let file = fs::File::options().read(true).write(true).open(path);
-        files.insert(*inode, file.with_context(|| format!("cannot open {}", path.display()))?);
-    }
-    Ok(files)
-}
-
 /// A part of a file that reaches the disk atomically.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 enum FilePart {
-    Sector { inode: u64, number: u64 },
-    Length { inode: u64 },
+    Sector(u64),
+    /// The length and the extended attributes.
+    Inode,
 }
 
 /// Visits the pending changes, newest first, and undoes those that do not survive.
 struct Rollback {
-    /// By inode.
-    files: BTreeMap<u64, fs::File>,
     /// Selects the changes that survive; `None` if none do.
     rng: Option<Xoshiro256PlusPlus>,
     /// Whether all names and lengths survive.
     only_contents: bool,
-    /// The number of directory changes that are left to visit.
-    names_left: u64,
-    /// The number of directory changes that survive. They are the oldest ones.
-    names_on_disk: u64,
-    /// The parts of which a write survives, and so all earlier ones.
+    /// The parts of the current file in which a change survives, and so all earlier ones.
     settled: BTreeSet<FilePart>,
-    /// The inodes whose bytes were changed back.
-    changed: BTreeSet<u64>,
     loss: Loss,
 }
 
 impl Rollback {
-    fn new(
-        pending: &Pending,
-        files: BTreeMap<u64, fs::File>,
-        torn: Option<u64>,
-        only_contents: bool,
-    ) -> Self {
-        let mut rng = torn.map(Xoshiro256PlusPlus::seed_from_u64);
-        let names = pending.all().filter(|undo| matches!(undo, Undo::Names(_))).count() as u64;
-        let names_on_disk: u64 = match &mut rng {
+    fn undo_names(&mut self, journal: &mut Journal) -> io::Result<()> {
+        let changes = Vec::from_iter(journal.pending().names().cloned());
+        let survivors = match &mut self.rng {
             None => 0,
-            Some(_) if only_contents => names,
-            Some(rng) => rng.random_range(0..=names),
+            Some(_) if self.only_contents => changes.len(),
+            Some(rng) => rng.random_range(0..=changes.len()),
         };
 
-        Rollback {
-            files,
-            rng,
-            only_contents,
-            names_left: names,
-            names_on_disk,
-            settled: BTreeSet::new(),
-            changed: BTreeSet::new(),
-            loss: Loss::default(),
+        // Each step is journaled, because repeating an earlier one could hit another file with that name.
+        for change in changes[survivors..].iter().rev() {
+            undo_directory_change(change, journal)?;
+            journal.write(Event::NamesReverted)?;
+
+            self.loss.names += 1;
+            if let DirectoryChange::Created { path } | DirectoryChange::Renamed { to: path, .. } =
+                change
+            {
+                self.loss.files.insert(path.into());
+            }
         }
+        Ok(())
     }
 
-    /// Undoes one unsynced change, unless it is chosen to survive the power failure.
-    fn undo(&mut self, undo: &Undo, journal: &Journal) -> io::Result<()> {
-        match undo {
-            Undo::Bytes(bytes) => self.undo_write(bytes)?,
-            // The file has grown from `length`.
-            Undo::Length { inode, length } => {
-                if !self.survives(FilePart::Length { inode: *inode })
-                    && let Some(file) = self.files.get(inode)
-                    && file.metadata()?.len() > *length
-                {
-                    file.set_len(*length)?;
+    fn undo_file<'a>(
+        &mut self,
+        path: &Path,
+        changes: impl DoubleEndedIterator<Item = &'a FileChange>,
+    ) -> io::Result<()> {
+        let file = fs::File::options().read(true).write(!path.is_dir()).open(path)?;
+        self.settled.clear();
+
+        for change in changes.rev() {
+            match change {
+                FileChange::Write(write) => self.undo_write(&file, write)?,
+                _ if self.survives(FilePart::Inode) => {}
+                FileChange::Growth { length } => {
+                    file.set_len(file.metadata()?.len().min(*length))?
                 }
-            }
-            // The file was truncated from `length` to `to`, which removed the bytes `tail`.
-            Undo::Cut { inode, length, to, tail } => {
-                if !self.survives(FilePart::Length { inode: *inode })
-                    && let Some(file) = self.files.get(inode)
-                {
+                FileChange::Truncation { length, tail } => {
+                    self.loss.bytes += length.saturating_sub(file.metadata()?.len());
                     file.set_len(*length)?;
-                    file.write_all_at(tail, *to)?;
-                    self.loss.bytes += length - to;
-                    self.changed.insert(*inode);
+                    for extent in tail {
+                        file.write_all_at(&extent.bytes, extent.at)?;
+                    }
                 }
-            }
-            // A file was created, removed or renamed. Such changes are visited newest first, and the oldest
-            // `names_on_disk` of them survive.
-            Undo::Names(change) => {
-                self.names_left -= 1;
-                let survives = self.names_left < self.names_on_disk;
-                if !survives {
-                    self.loss.names += 1;
-                    undo_directory_change(change, journal)?;
+                FileChange::Attribute { name, before } => {
+                    self.loss.bytes += name.len() as u64;
+                    restore_attribute(&file, name, before.as_deref())?;
                 }
             }
         }
         Ok(())
     }
 
-    /// Decides whether a write to this part survives. Must be called once per write, newest first.
+    /// Decides whether a change to this part survives. Must be called once per change, newest first.
     fn survives(&mut self, part: FilePart) -> bool {
-        let is_length = matches!(part, FilePart::Length { .. });
-        if self.settled.contains(&part) || (self.only_contents && is_length) {
+        if self.settled.contains(&part) || (self.only_contents && part == FilePart::Inode) {
             return true;
         }
 
@@ -188,40 +182,37 @@ impl Rollback {
     }
 
     /// Restores the old bytes in each sector in which the write does not survive.
-    fn undo_write(&mut self, write: &Bytes) -> io::Result<()> {
+    fn undo_write(&mut self, file: &fs::File, write: &PageWrite) -> io::Result<()> {
+        // `before` is shorter than the write if that extended the file.
+        let index = |offset: u64| write.before.len().min((offset - write.at) as usize);
         let end = write.at + write.bytes;
-        let mut from = write.at;
-        while from < end {
-            let number = from / SECTOR;
-            let to = end.min((number + 1) * SECTOR);
-            self.undo_sector(write, from, to)?;
-            from = to;
+
+        for sector in write.at / SECTOR..end.div_ceil(SECTOR) {
+            if self.settled.contains(&FilePart::Sector(sector)) {
+                continue;
+            }
+            if self.survives(FilePart::Sector(sector)) {
+                self.loss.kept_sectors += 1;
+                continue;
+            }
+
+            let from = write.at.max(sector * SECTOR);
+            let to = end.min((sector + 1) * SECTOR);
+            self.loss.bytes += put_back(file, from, to, &write.before[index(from)..index(to)])?;
         }
         Ok(())
     }
+}
 
-    /// Like [`Self::undo_write`], for the offsets `from..to`, which lie in one sector.
-    fn undo_sector(&mut self, write: &Bytes, from: u64, to: u64) -> io::Result<()> {
-        let sector = FilePart::Sector { inode: write.inode, number: from / SECTOR };
-        let was_settled = self.settled.contains(&sector);
-        if self.survives(sector) {
-            if !was_settled {
-                self.loss.kept_sectors += 1;
-            }
-            return Ok(());
-        }
-
-        let Some(file) = self.files.get(&write.inode) else { return Ok(()) };
-        // `before` is shorter than the write if that went beyond the end of the file.
-        let index_in_before = |offset: u64| write.before.len().min((offset - write.at) as usize);
-        let before = &write.before[index_in_before(from)..index_in_before(to)];
-        let lost = put_back(file, from, to, before)?;
-
-        self.loss.bytes += lost;
-        if lost > 0 {
-            self.changed.insert(write.inode);
-        }
-        Ok(())
+fn restore_attribute(file: &fs::File, name: &OsString, value: Option<&[u8]>) -> io::Result<()> {
+    let result = match value {
+        Some(value) => fsetxattr(file, name, value, XattrFlags::empty()),
+        None => fremovexattr(file, name),
+    };
+    match result {
+        // The change itself had failed.
+        Err(Errno::NODATA | Errno::PERM | Errno::OPNOTSUPP) => Ok(()),
+        result => Ok(result?),
     }
 }
 
@@ -244,27 +235,30 @@ fn put_back(file: &fs::File, from: u64, to: u64, before: &[u8]) -> io::Result<u6
 
 /// Undoes a directory change, which the process may have only partly made.
 fn undo_directory_change(change: &DirectoryChange, journal: &Journal) -> io::Result<()> {
+    let inspect = |path: &OsString| if_found(fs::symlink_metadata(path));
     match change {
-        DirectoryChange::Created { path } if path.is_dir() && !path.is_symlink() => {
-            fs::remove_dir(path)
-        }
-        DirectoryChange::Created { path } => unless_missing(fs::remove_file(path)),
+        DirectoryChange::Created { path } => match inspect(path)? {
+            Some(found) if !found.is_dir() => fs::remove_file(path)?,
+            // A process outside the layer may have put files into the directory.
+            Some(_) if fs::read_dir(path)?.next().is_none() => fs::remove_dir(path)?,
+            _ => {}
+        },
         DirectoryChange::Removed { path, kept } => {
-            unless_missing(fs::rename(journal.path_of(*kept), path))
+            if_found(fs::rename(journal.path_of(*kept), path))?;
         }
         DirectoryChange::Renamed { from, to, replaced } => {
-            if !from.exists() {
-                unless_missing(fs::rename(to, from))?;
+            if inspect(from)?.is_none() {
+                if_found(fs::rename(to, from))?;
             }
-            let Some(kept) = replaced else { return Ok(()) };
-            unless_missing(fs::rename(journal.path_of(*kept), to))
+            if let Some(kept) = replaced {
+                if_found(fs::rename(journal.path_of(*kept), to))?;
+            }
+        }
+        DirectoryChange::Exchanged { from, to, moved } => {
+            if inspect(to)?.is_some_and(|found| FileId::from(&found) == *moved) {
+                renameat_with(CWD, from, CWD, to, RenameFlags::EXCHANGE)?;
+            }
         }
     }
-}
-
-fn unless_missing(result: io::Result<()>) -> io::Result<()> {
-    match result {
-        Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(()),
-        result => result,
-    }
+    Ok(())
 }

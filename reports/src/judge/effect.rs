@@ -48,7 +48,9 @@ fn why_missed(fault: &FaultRecord, run: &Facts<'_>) -> Option<String> {
     for record in run.events {
         match &record.event {
             Event::KeysOutsideData { file } if effect.is_in_data_directory() => {
-                return Some(format!("the keys of the load are in {file}; {KEEP_IN_DATA}"));
+                return Some(format!(
+                    "the load wrote to {file}, which disk faults do not reach; {KEEP_IN_DATA}"
+                ));
             }
             Event::DataChanged { .. } => data_directory_changed = true,
             _ => {}

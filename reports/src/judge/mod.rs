@@ -25,6 +25,7 @@ mod expectation;
 mod facts;
 mod fold;
 mod gates;
+mod instruments;
 mod invariants;
 mod network;
 mod prediction;
@@ -77,8 +78,20 @@ pub struct Evaluation {
 #[error("the events do not begin with the setup of a run")]
 pub struct MissingSetup;
 
-/// Judges one workload of a run.
+/// Judges one workload of a run. What follows an [`InstrumentFailed`](crate::record::Event::InstrumentFailed)
+/// is evidence only if the store came through it without a symptom.
 pub fn evaluate(events: &[EventRecord], history: &History) -> Result<Evaluation, MissingSetup> {
+    let whole = evaluate_all(events, history)?;
+    let is_unharmed = whole.record.result == RunResult::Pass
+        && !whole.record.checks.iter().any(|check| check.outcome.is_broken());
+
+    match instruments::before_failure(events, history) {
+        Some((events, history)) if !is_unharmed => evaluate_all(&events, &history),
+        _ => Ok(whole),
+    }
+}
+
+fn evaluate_all(events: &[EventRecord], history: &History) -> Result<Evaluation, MissingSetup> {
     let mut run = Facts::collect(events, history).ok_or(MissingSetup)?;
     let expectation = expectation::of_run(run.setup);
 

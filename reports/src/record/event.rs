@@ -121,9 +121,9 @@ pub enum Event {
         /// The node.
         node: NodeId,
     },
-    /// Keys of the load were found in a file of a node, but in no data directory.
+    /// A node stored the load's writes in a file outside its data directory.
     KeysOutsideData {
-        /// The file, relative to the directory of the run.
+        /// The file's path, relative to the run directory if it is in there.
         file: String,
     },
     /// A fault reached its next step.
@@ -221,6 +221,14 @@ pub enum Event {
     Interrupted,
     /// This error of the environment ended the run early.
     Aborted(String),
+    /// One of our instruments has died, or could not behave like the real thing. Nothing that was observed
+    /// since counts against the store.
+    InstrumentFailed {
+        /// The error, with advice.
+        why: String,
+        /// It happened at most this long before the event.
+        within: Micros,
+    },
     /// A thread of the harness panicked during the run, with this message.
     Panicked(String),
     /// A remark for people. No logic reads it.

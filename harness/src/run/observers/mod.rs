@@ -6,4 +6,5 @@
 
 pub(crate) mod data_location;
 pub(crate) mod functions;
+pub(super) mod outside_files;
 pub(crate) mod starvation;

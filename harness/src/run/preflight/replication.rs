@@ -50,7 +50,7 @@ impl ActiveRun<'_> {
     }
 
     /// Returns whether any traffic has passed between two replicas.
-    fn nodes_talk(&self) -> bool {
+    pub(in crate::run) fn nodes_talk(&self) -> bool {
         let nodes = self.replicas();
         let links = nodes.iter().flat_map(|from| nodes.iter().map(|to| Link::peers(*from, *to)));
         links

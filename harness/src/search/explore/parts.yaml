@@ -37,8 +37,6 @@ choose:
   # Whether the settings of `snapshots` in the description apply.
   snapshots: [true, true, true, false]
   spare: [false]
-  # A file that the first start does not sync would end every plan with a power cut, and hide other bugs.
-  sync-before-load: [true, true, false]
 
   # A state is reached at the time $at, or at the event $ready, which takes at most $wait.
   at: [200ms]

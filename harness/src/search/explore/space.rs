@@ -151,8 +151,6 @@ impl Space {
         let context = FaultContext { variant, nodes, has_leases, duration };
         let faults = context.draw_faults(parts, calibration, draw)?;
         let mix = context.draw_mix(draw)?;
-        let mut all_faults = faults.iter().chain(mix.iter().flat_map(|mix| &mix.faults));
-        let cuts_power = all_faults.any(|spec| spec.fault.needs().cuts_power());
 
         let timeout = draw_timeout(draw, calibration, duration)?;
         Ok(Run {
@@ -162,7 +160,6 @@ impl Space {
             duration: Some(duration),
             timeout: Some(timeout),
             stop: value(draw, "stop")?,
-            sync_before_load: cuts_power && value(draw, "sync-before-load")?,
             consistency: variant.base.consistency,
             workload,
             alongside,

@@ -16,7 +16,7 @@ use crate::results::secret;
 use crate::store::description::files::{FilePattern, FileRole};
 use crate::store::description::request::{Request, ResponseCheck};
 use crate::store::description::task::Task;
-use crate::store::disk::{DiskControl, DiskReport, PowerCut};
+use crate::store::disk::{DiskControl, DiskReport};
 use crate::store::{MemberChange, Members, RequestError, Timeouts};
 use crate::testbed::host::breakpoints::Breakpoints;
 use crate::testbed::host::files::{DataChange, DataDir, FileName, Listing, LogPosition, NodeFile};
@@ -306,22 +306,14 @@ impl Cluster {
         self.host.files().change_data(node, change).await
     }
 
-    async fn send_disk_orders(&self, node: NodeId, orders: DiskControl) -> anyhow::Result<()> {
-        let power_cut = self.latest_power_cut(node, orders.power_cut);
-        let json = serde_json::to_vec(&DiskControl { power_cut, ..orders })?;
-        self.host.files().write(node, NodeFile::DiskControl, &json).await
-    }
+    async fn send_disk_orders(&self, node: NodeId, mut orders: DiskControl) -> anyhow::Result<()> {
+        // The layer carries out these two orders only once, and may not have seen them yet.
+        let previous = self.disk_orders.lock().get(&node).cloned().unwrap_or_default();
+        orders.power_cut = orders.power_cut.or(previous.power_cut);
+        orders.sync_all |= previous.sync_all;
+        self.disk_orders.lock().insert(node, orders.clone());
 
-    /// Records a `new` power cut, and returns the latest one of the node.
-    ///
-    /// The file layer applies a cut only once, when it next starts. Orders that left it out before
-    /// then would turn it into a mere kill.
-    fn latest_power_cut(&self, node: NodeId, new: Option<PowerCut>) -> Option<PowerCut> {
-        let mut power_cuts = self.power_cuts.lock();
-        if let Some(cut) = new {
-            power_cuts.insert(node, cut);
-        }
-        power_cuts.get(&node).copied()
+        self.host.files().write(node, NodeFile::DiskControl, &serde_json::to_vec(&orders)?).await
     }
 
     /// Returns the limit for listing or changing the members. A request is repeated until the list is

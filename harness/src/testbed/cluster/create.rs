@@ -106,7 +106,8 @@ impl Cluster {
             is_traced: instruments.contains(&Instrument::Tracer),
             own_tables: Default::default(),
             replacements: Mutex::default(),
-            power_cuts: Mutex::default(),
+            disk_orders: Mutex::default(),
+            watchdog: Default::default(),
             activity: RwLock::default(),
             starting: Default::default(),
         })

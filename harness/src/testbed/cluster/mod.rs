@@ -19,7 +19,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
-use anyhow::{anyhow, ensure};
+use anyhow::{anyhow, bail, ensure};
 use parking_lot::Mutex;
 use serde::de::DeserializeOwned;
 use splitbrain_reports::record::{Event, Link};
@@ -40,8 +40,9 @@ use super::network::{AllLinks, ClientProxy, LinkProfile, Links as _, Proxies};
 use super::ssh::HostName;
 use super::status::{ClusterStatus, StatusPoller};
 use super::tracer::TraceCall;
+use super::watchdog::{self, Watchdog};
 use crate::results::directory::RunDirectory;
-use crate::store::disk::PowerCut;
+use crate::store::disk::DiskControl;
 use crate::store::{Target, Topology};
 use crate::testbed::status::Polling;
 
@@ -76,8 +77,9 @@ pub struct Cluster {
     own_tables: database::OwnTables,
     /// The nodes that run another program than the target's own.
     replacements: Mutex<BTreeMap<NodeId, Replacement>>,
-    /// The latest power cut that was ordered for each node.
-    power_cuts: Mutex<BTreeMap<NodeId, PowerCut>>,
+    /// The latest orders for each node's file layer.
+    disk_orders: Mutex<BTreeMap<NodeId, DiskControl>>,
+    watchdog: Watchdog,
     /// Held for reading to start or resume a node or to touch its data, and for writing to prevent that.
     activity: RwLock<()>,
     /// Held while a node is started outside any fault, so that a kill does not overtake the start.
@@ -118,7 +120,7 @@ impl Cluster {
         };
         tokio::select! {
             biased;
-            lost = self.loses_host() => Err(lost),
+            lost = self.host.fails() => Err(lost),
             launched = self.launch_all() => launched,
             _guard = interrupted => Err(anyhow!("interrupted")),
         }
@@ -185,9 +187,28 @@ impl Cluster {
         run_template(&*self.host, &self.target, &self.topology, node, line, timeout).await
     }
 
-    /// Waits until a machine with nodes or a tracer is gone or unusable, and returns the error to report.
-    pub async fn loses_host(&self) -> anyhow::Error {
-        self.host.fails().await
+    /// Returns whether the nodes run on a file layer.
+    pub fn has_file_layer(&self) -> bool {
+        self.host.has_file_layer()
+    }
+
+    /// Waits until a machine with nodes or an instrument is gone or unusable, and returns the error to report.
+    pub async fn fails(&self) -> anyhow::Error {
+        tokio::select! {
+            error = self.host.fails() => error,
+            error = watchdog::poll(|| self.check_instruments()) => error,
+        }
+    }
+
+    /// Fails if the driver or the network has failed. The host checks its own instruments.
+    fn check_instruments(&self) -> anyhow::Result<()> {
+        self.watchdog.check(&self.events, || {
+            if let Some(fault) = self.topology.driver.as_ref().and_then(|driver| driver.fault()) {
+                let tail = log_tail(&self.directory.path().join("driver.log"));
+                bail!("the driver is broken: {fault}{tail}");
+            }
+            self.links.check()
+        })
     }
 
     /// Stops polling, kills all processes and closes the proxies. All exits are events when it returns.
@@ -200,12 +221,8 @@ impl Cluster {
         self.clean_database().await;
 
         // Every step runs even after an error, and the first error is returned.
-        let mut result = self.host.shutdown().await;
+        let mut result = self.host.shutdown().await.and(self.check_instruments());
         if let Some(driver) = &self.topology.driver {
-            if let Some(fault) = driver.fault() {
-                let tail = log_tail(&self.directory.path().join("driver.log"));
-                result = result.and(Err(anyhow!("the driver is broken: {fault}{tail}")));
-            }
             driver.stop().await;
         }
         self.proxies.shutdown().await;

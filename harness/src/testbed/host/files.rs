@@ -1,5 +1,6 @@
 //! The file half of a host. Files are named by their purpose, and damage is described as data.
 
+use std::ffi::OsString;
 use std::fmt;
 use std::path::PathBuf;
 use std::time::SystemTime;
@@ -72,7 +73,20 @@ pub enum DataDir {
 
 /// The name of a file, relative to its data directory.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[serde(from = "OsString", into = "OsString")] // A `PathBuf` would have to be UTF-8.
 pub struct FileName(pub(in crate::testbed) PathBuf);
+
+impl From<OsString> for FileName {
+    fn from(name: OsString) -> FileName {
+        FileName(name.into())
+    }
+}
+
+impl From<FileName> for OsString {
+    fn from(name: FileName) -> OsString {
+        name.0.into()
+    }
+}
 
 impl FileName {
     /// Returns whether the name matches a pattern. `None` matches all names.

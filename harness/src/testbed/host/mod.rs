@@ -101,7 +101,7 @@ pub trait Host: Send + Sync {
     /// Releases the machines after [`Host::shutdown`], once no connection leads to them any more.
     async fn disconnect(&self) {}
 
-    /// Waits until a machine with nodes or a tracer is gone or unusable, and returns the error to report.
+    /// Waits until a machine with nodes or an instrument is gone or unusable, and returns the error to report.
     async fn fails(&self) -> anyhow::Error {
         std::future::pending().await
     }

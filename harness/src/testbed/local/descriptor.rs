@@ -11,7 +11,7 @@ use rustix::net::{
 };
 
 /// Sends a descriptor, together with one byte.
-pub(super) fn send(socket: &UnixStream, descriptor: BorrowedFd<'_>) -> io::Result<()> {
+pub(crate) fn send(socket: &UnixStream, descriptor: BorrowedFd<'_>) -> io::Result<()> {
     let mut space = [MaybeUninit::uninit(); rustix::cmsg_space!(ScmRights(1))];
     let mut control = SendAncillaryBuffer::new(&mut space);
     let descriptors = [descriptor];
@@ -21,7 +21,7 @@ pub(super) fn send(socket: &UnixStream, descriptor: BorrowedFd<'_>) -> io::Resul
 }
 
 /// Blocks until the other end has called [`send`], or has closed the socket, which is an error.
-pub(super) fn receive(socket: &UnixStream) -> io::Result<OwnedFd> {
+pub(crate) fn receive(socket: &UnixStream) -> io::Result<OwnedFd> {
     let mut space = [MaybeUninit::uninit(); rustix::cmsg_space!(ScmRights(1))];
     let mut control = RecvAncillaryBuffer::new(&mut space);
     let received =

@@ -5,10 +5,12 @@ use std::path::{Path, PathBuf, absolute};
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
-use anyhow::Context as _;
+use anyhow::{Context as _, bail};
 use async_trait::async_trait;
 use nix::sys::signal::Signal as UnixSignal;
 use parking_lot::Mutex;
+use splitbrain_file_layer::health;
+use splitbrain_reports::Diagnostic;
 use splitbrain_reports::record::{Event, ProcessChange, TargetFailure};
 use splitbrain_workloads::operation::NodeId;
 
@@ -29,6 +31,7 @@ use crate::testbed::host::{
     ExitStatus, Host, Instrument, ProcessInfo, Program, Replacement, Signal,
 };
 use crate::testbed::tracer::{TraceCall, Tracer};
+use crate::testbed::watchdog::{self, Watchdog};
 
 /// A callback that runs before a node executes its program. It gets the node, its process ID, and the roots
 /// of all processes that share its links.
@@ -58,6 +61,7 @@ pub(crate) struct LocalHostState {
     observer: OnceLock<Observer>,
     breakpoints: Arc<Breakpoints>,
     tracers: Tracers,
+    watchdog: Watchdog,
 }
 
 #[async_trait]
@@ -176,7 +180,7 @@ impl Host for LocalHost {
 
         // Services have the highest IDs and die last, so that no node complains about their absence.
         let processes: Vec<Process> = self.state.latest.lock().values().cloned().collect();
-        let mut result = Ok(());
+        let mut result = self.check_instruments();
         for process in processes {
             // A process that survives its kill is reported when the reaper shuts down.
             if let Err(lost @ ProcessError::ReaperLost) = process.kill().await {
@@ -185,15 +189,42 @@ impl Host for LocalHost {
         }
 
         self.reaper.on_exit(|_| {});
-        self.state.tracers.shutdown().and(result)
+        self.state.tracers.shutdown();
+        result
     }
 
     async fn fails(&self) -> anyhow::Error {
-        self.state.tracers.fails().await
+        watchdog::poll(|| self.check_instruments()).await
     }
 }
 
 impl LocalHost {
+    /// Fails if a tracer or a file layer has died.
+    fn check_instruments(&self) -> anyhow::Result<()> {
+        self.state.watchdog.check(&self.events, || {
+            if self.instruments.contains(&Instrument::Disk) {
+                self.topology.nodes.keys().try_for_each(|node| self.check_file_layer(*node))?;
+            }
+            self.state.tracers.check()
+        })
+    }
+
+    /// An unsupported call does not end the run, because many stores then try another way.
+    fn check_file_layer(&self, node: NodeId) -> anyhow::Result<()> {
+        let orders = self.files.0.disk(node);
+        for call in health::unsupported(&orders) {
+            let message = format!("the file layer of {node} does not support {call}");
+            let help = "configure the store to avoid that, or test it with faults that need no file layer, such as `kill`";
+            self.state.watchdog.report(&self.events, &Diagnostic::new(message, help).to_string());
+        }
+
+        if let Some(why) = health::failure(&orders) {
+            let help = "the store is not at fault; if this happens again, report it as a bug in Splitbrain";
+            bail!(Diagnostic::new(format!("the file layer of {node} failed: {why}"), help));
+        }
+        Ok(())
+    }
+
     fn observer(&self) -> &Observer {
         let start = || Observer::start(self.reaper.reaper_pid(), self.events.clone());
         self.state.observer.get_or_init(start)

@@ -9,7 +9,7 @@ use std::fs::{self, File};
 use std::io::{self, Write as _};
 use std::os::fd::{AsFd as _, AsRawFd as _};
 use std::os::unix::ffi::OsStrExt as _;
-use std::os::unix::fs::FileExt as _;
+use std::os::unix::fs::{FileExt as _, MetadataExt as _};
 use std::os::unix::net::UnixStream;
 use std::os::unix::process::CommandExt as _;
 use std::path::{Path, PathBuf};
@@ -20,12 +20,12 @@ use std::time::Duration;
 use anyhow::{Context as _, bail};
 use nix::errno::Errno;
 use nix::libc::{self, c_long, seccomp_notif};
+use splitbrain_file_layer::{LayerCall, health};
 use splitbrain_workloads::operation::NodeId;
 
 use super::descriptor;
-use super::seccomp::{self, Listener};
+use super::seccomp::{self, Listener, Subcall};
 use crate::store::disk;
-use crate::store::layer_call::LayerCall;
 use crate::testbed::host::breakpoints::{Breakpoints, FileCall, HeldCall, Waiting};
 
 /// The hidden subcommand.
@@ -33,6 +33,9 @@ pub(super) const COMMAND: &str = "__intercept";
 
 /// How long the harness waits for the wrapper, which may first have to wait for a file layer.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(60);
+
+/// The libc crate has no name for this call on Arm.
+const SYS_RENAMEAT: c_long = if cfg!(target_arch = "x86_64") { 264 } else { 38 };
 
 /// The arguments of a system call that name a file, by their positions.
 #[derive(Clone, Copy)]
@@ -59,11 +62,7 @@ const CALLS: &[(c_long, FileCall, &[Operand])] = {
         (libc::SYS_sync_file_range, FileCall::Sync, &[Descriptor(0)]),
         #[cfg(target_arch = "x86_64")]
         (libc::SYS_rename, FileCall::Rename, &[Path(0), Path(1)]),
-        #[cfg(target_arch = "x86_64")]
-        (libc::SYS_renameat, FileCall::Rename, &[At(0), At(2)]),
-        // The crate libc lacks a name for renameat here.
-        #[cfg(target_arch = "aarch64")]
-        (38, FileCall::Rename, &[At(0), At(2)]),
+        (SYS_RENAMEAT, FileCall::Rename, &[At(0), At(2)]),
         (libc::SYS_renameat2, FileCall::Rename, &[At(0), At(2)]),
         #[cfg(target_arch = "x86_64")]
         (libc::SYS_unlink, FileCall::Unlink, &[Path(0)]),
@@ -83,12 +82,39 @@ const LAYER_CALLS: &[c_long] = &[
     libc::SYS_mkdir,
 ];
 
+/// The calls that fail with `EXDEV` if only one of their two paths is on a FUSE file layer.
+const TWO_PATHS: &[(c_long, &str, [Operand; 2])] = {
+    use Operand::*;
+    &[
+        #[cfg(target_arch = "x86_64")]
+        (libc::SYS_rename, "rename()", [Path(0), Path(1)]),
+        (SYS_RENAMEAT, "rename()", [At(0), At(2)]),
+        (libc::SYS_renameat2, "rename()", [At(0), At(2)]),
+        #[cfg(target_arch = "x86_64")]
+        (libc::SYS_link, "link()", [Path(0), Path(1)]),
+        (libc::SYS_linkat, "link()", [At(0), At(2)]),
+    ]
+};
+
+/// The calls that ext4 and XFS support, but that the kernel refuses on FUSE without asking the file layer.
+const UNSUPPORTED: [(Subcall, &str); 3] = [
+    (
+        Subcall(libc::SYS_fallocate, libc::FALLOC_FL_COLLAPSE_RANGE as u32),
+        "fallocate(FALLOC_FL_COLLAPSE_RANGE)",
+    ),
+    (
+        Subcall(libc::SYS_fallocate, libc::FALLOC_FL_INSERT_RANGE as u32),
+        "fallocate(FALLOC_FL_INSERT_RANGE)",
+    ),
+    (Subcall(libc::SYS_ioctl, 0xc020_660b), "ioctl(FS_IOC_FIEMAP)"),
+];
+
 /// Returns why this machine cannot intercept system calls, if it cannot.
 pub fn unavailable() -> Option<&'static str> {
     static WHY: OnceLock<Option<String>> = OnceLock::new();
     WHY.get_or_init(|| {
         // The filter matches no call, and ends with its thread.
-        let error = std::thread::spawn(|| seccomp::install(&[]).err()).join().ok()??;
+        let error = std::thread::spawn(|| seccomp::install(&[], &[]).err()).join().ok()??;
         Some(format!("it needs seccomp user notification of Linux 5.19, which fails here: {error}"))
     })
     .as_deref()
@@ -120,12 +146,14 @@ fn exec_under_filter(args: &[OsString]) -> anyhow::Result<std::convert::Infallib
 
     let families = families.to_string_lossy();
     let wanted = |call: FileCall| families.split(',').any(|name| name == call.name());
-    let numbers: Vec<c_long> =
+    let mut numbers: Vec<c_long> =
         CALLS.iter().filter(|(_, call, _)| wanted(*call)).map(|(number, ..)| *number).collect();
+    numbers.extend(TWO_PATHS.iter().map(|(number, ..)| number));
 
     let harness = UnixStream::connect(socket_in(&File::open(directory)?)).context("connect")?;
     let listener =
-        seccomp::install(&[&numbers, LAYER_CALLS].concat()).context("install the filter")?;
+        seccomp::install(&[&numbers, LAYER_CALLS].concat(), &UNSUPPORTED.map(|(call, _)| call))
+            .context("install the filter")?;
     descriptor::send(&harness, listener.0.as_fd()).context("send the listener")?;
     // If the harness is gone, the calls must fail instead of waiting for this process itself.
     drop(listener);
@@ -182,6 +210,12 @@ impl Interceptor {
     fn serve(&self, wrapper: &UnixStream) -> io::Result<()> {
         let listener = Arc::new(Listener(descriptor::receive(wrapper)?));
         while let Some(notification) = listener.receive() {
+            if let Some(orders) = &self.layer
+                && let Some(call) = unsupported(&notification, &self.data)
+            {
+                health::record_unsupported(orders, &call);
+            }
+
             // If neither branch takes the call, it is dropped, and so continues.
             let waiting = WaitingCall { listener: listener.clone(), id: notification.id };
             if let Some((call, files)) = identify(&notification, &self.data, &self.breakpoints) {
@@ -219,6 +253,23 @@ fn file_in_data(notification: &seccomp_notif, operand: Operand, data: &Path) -> 
     let path = resolve(notification.pid, &notification.data.args, operand)?;
     let file = path.strip_prefix(data).ok().filter(|file| !disk::belongs_to_layer(file))?;
     Some(if file.as_os_str().is_empty() { ".".into() } else { file.to_path_buf() })
+}
+
+/// Describes a call that will fail only because `data` is on a FUSE file layer.
+fn unsupported(notification: &seccomp_notif, data: &Path) -> Option<String> {
+    if let Some((_, name)) = UNSUPPORTED.iter().find(|(call, _)| call.matches(notification)) {
+        return file_in_data(notification, Operand::Descriptor(0), data).map(|_| name.to_string());
+    }
+
+    let (_, name, operands) =
+        TWO_PATHS.iter().find(|(number, ..)| *number == c_long::from(notification.data.nr))?;
+    let [from, to] =
+        operands.map(|operand| resolve(notification.pid, &notification.data.args, operand));
+    let (from, to) = (from?, to?);
+
+    let device = |path: &Path| Some(path.parent()?.metadata().ok()?.dev());
+    let crosses = from.starts_with(data) != to.starts_with(data) && device(&from) == device(&to);
+    crosses.then(|| format!("{name} into or out of `{{data}}`"))
 }
 
 /// Returns what the file layer over `data` must do for a call, if anything.

@@ -7,7 +7,8 @@ use std::os::fd::{AsRawFd as _, BorrowedFd};
 use netlink_packet_core::{NLM_F_ACK, NLM_F_CREATE, NLM_F_REPLACE};
 use netlink_packet_route::address::{AddressAttribute, AddressHeaderFlags, AddressMessage};
 use netlink_packet_route::link::{
-    InfoData, InfoKind, InfoVeth, LinkAttribute, LinkFlags, LinkInfo, LinkMessage,
+    AfSpecInet, AfSpecUnspec, InetDevConf, InfoData, InfoKind, InfoVeth, LinkAttribute, LinkFlags,
+    LinkInfo, LinkMessage,
 };
 use netlink_packet_route::neighbour::{
     NeighbourAddress, NeighbourAttribute, NeighbourMessage, NeighbourState,
@@ -71,6 +72,17 @@ impl Interface {
         let mut message = self.message();
         message.header.flags = LinkFlags::Up;
         message.header.change_mask = LinkFlags::Up;
+        request(RouteNetlinkMessage::SetLink(message), 0)
+    }
+
+    /// `sysctl net.ipv4.conf.NAME.route_localnet=1`. Containers mount `/proc/sys` read-only.
+    pub(super) fn route_localnet(self) -> io::Result<()> {
+        let mut settings = InetDevConf::default();
+        settings.route_localnet = 1;
+
+        let ipv4 = AfSpecUnspec::Inet(vec![AfSpecInet::DevConfRequest(settings)]);
+        let mut message = self.message();
+        message.attributes = vec![LinkAttribute::AfSpecUnspec(vec![ipv4])];
         request(RouteNetlinkMessage::SetLink(message), 0)
     }
 

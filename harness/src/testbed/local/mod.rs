@@ -6,7 +6,7 @@
 pub mod address;
 pub mod command;
 pub mod cpu_time;
-mod descriptor;
+pub(super) mod descriptor;
 pub mod files;
 mod hashes;
 mod host;

@@ -64,10 +64,20 @@ pub(crate) enum SocketKind {
     Diag,
     /// A packet socket on the loopback interface.
     Loopback,
+    UnixStream,
+    UnixDatagram,
+    UnixSeqPacket,
 }
 
 impl SocketKind {
-    const ALL: [SocketKind; 3] = [SocketKind::Tcp, SocketKind::Diag, SocketKind::Loopback];
+    const ALL: [SocketKind; 6] = [
+        SocketKind::Tcp,
+        SocketKind::Diag,
+        SocketKind::Loopback,
+        SocketKind::UnixStream,
+        SocketKind::UnixDatagram,
+        SocketKind::UnixSeqPacket,
+    ];
 
     /// Creates such a socket in the namespace of the calling process.
     pub(crate) fn open(self) -> io::Result<OwnedFd> {
@@ -81,6 +91,13 @@ impl SocketKind {
                 SockProtocol::NetlinkSockDiag,
             )?,
             SocketKind::Loopback => packet_socket::open(LOOPBACK.name)?,
+            SocketKind::UnixStream => socket(AddressFamily::Unix, SockType::Stream, flags, None)?,
+            SocketKind::UnixDatagram => {
+                socket(AddressFamily::Unix, SockType::Datagram, flags, None)?
+            }
+            SocketKind::UnixSeqPacket => {
+                socket(AddressFamily::Unix, SockType::SeqPacket, flags, None)?
+            }
         })
     }
 }
@@ -204,6 +221,12 @@ impl Namespace {
         self.socket(SocketKind::Tcp).map(TcpStream::from)
     }
 
+    /// Returns the namespace's `/proc/net/unix`.
+    pub(crate) fn unix_sockets(&self) -> io::Result<String> {
+        let table = fs::read(format!("/proc/{}/net/unix", self.helper.process.id()))?;
+        Ok(String::from_utf8_lossy(&table).into_owned())
+    }
+
     /// Creates a socket in the namespace.
     pub(crate) fn socket(&self, kind: SocketKind) -> io::Result<OwnedFd> {
         self.helper.sockets.lock().take(kind)
@@ -266,7 +289,8 @@ fn configure(address: Ipv4Addr) -> io::Result<()> {
     LOOPBACK.add_address(Ipv4Addr::LOCALHOST.into(), 16)?;
 
     // Otherwise the kernel confines 127.0.0.0/8 to the loopback interface.
-    fs::write("/proc/sys/net/ipv4/conf/all/route_localnet", "1")?;
+    LOOPBACK.route_localnet()?;
+    NODE_END.route_localnet()?;
     NODE_END.set_up()?;
     NODE_END.add_address(address.into(), 8)?;
     let multicast = Ipv4Addr::new(224, 0, 0, 0);

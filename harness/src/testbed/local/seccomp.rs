@@ -32,11 +32,21 @@ const SYNC_WAKE_UP: c_ulong = 1;
 /// The descriptor on which the kernel announces the calls of all processes under one filter.
 pub(super) struct Listener(pub(super) OwnedFd);
 
-/// Makes the calls with these numbers wait for the returned listener, in this thread and in all its future
-/// children. This cannot be undone.
-pub(super) fn install(numbers: &[c_long]) -> Result<Listener, Errno> {
+/// The number of a system call and a value of its second argument, such as the request of ioctl(2).
+#[derive(Clone, Copy)]
+pub(super) struct Subcall(pub c_long, pub u32);
+
+impl Subcall {
+    pub(super) fn matches(self, call: &seccomp_notif) -> bool {
+        (self.0, self.1) == (call.data.nr.into(), call.data.args[1] as u32)
+    }
+}
+
+/// Makes the calls with these numbers, and the `subcalls`, wait for the returned listener, in this thread and
+/// in all its future children. This cannot be undone.
+pub(super) fn install(numbers: &[c_long], subcalls: &[Subcall]) -> Result<Listener, Errno> {
     let architecture = ARCHITECTURE.ok_or(Errno::ENOSYS)?;
-    let mut steps = build_filter(architecture, numbers);
+    let mut steps = build_filter(architecture, numbers, subcalls);
 
     nix::sys::prctl::set_no_new_privs()?;
     let program = sock_fprog { len: steps.len() as u16, filter: steps.as_mut_ptr() };
@@ -54,7 +64,7 @@ pub(super) fn install(numbers: &[c_long]) -> Result<Listener, Errno> {
 }
 
 /// Returns a BPF program that notifies the listener of the calls with these numbers, and allows all others.
-fn build_filter(architecture: u32, numbers: &[c_long]) -> Vec<sock_filter> {
+fn build_filter(architecture: u32, numbers: &[c_long], subcalls: &[Subcall]) -> Vec<sock_filter> {
     let step = |code: u32, k: u32, jt, jf| sock_filter { code: code as u16, jt, jf, k };
     let load =
         |offset: usize| step(libc::BPF_LD | libc::BPF_W | libc::BPF_ABS, offset as u32, 0, 0);
@@ -70,6 +80,15 @@ fn build_filter(architecture: u32, numbers: &[c_long]) -> Vec<sock_filter> {
     ];
     for number in numbers {
         steps.extend([compare(*number as u32, 0, 1), answer(libc::SECCOMP_RET_USER_NOTIF)]);
+    }
+    for Subcall(number, argument) in subcalls {
+        steps.extend([
+            load(offset_of!(seccomp_data, nr)),
+            compare(*number as u32, 0, 3),
+            load(offset_of!(seccomp_data, args) + size_of::<u64>()),
+            compare(*argument, 0, 1),
+            answer(libc::SECCOMP_RET_USER_NOTIF),
+        ]);
     }
     steps.push(answer(libc::SECCOMP_RET_ALLOW));
     steps

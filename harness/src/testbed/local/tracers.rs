@@ -21,9 +21,6 @@ use crate::testbed::tracer::{PRIVILEGE_HELP, Tracer};
 /// The state in `/proc` of a thread that is stopped for its tracer, for whatever reason.
 const TRACING_STOP: char = 't';
 
-/// The time between two checks whether a tracer has failed.
-const FAILURE_INTERVAL: Duration = Duration::from_millis(100);
-
 #[derive(Default)]
 pub(super) struct Tracers(Mutex<BTreeMap<NodeId, Arc<Tracer>>>);
 
@@ -75,24 +72,13 @@ impl Tracers {
         Ok(())
     }
 
-    /// Waits until a tracer has failed.
-    pub(super) async fn fails(&self) -> anyhow::Error {
-        loop {
-            if let Err(error) = self.check() {
-                return error;
-            }
-            sleep(FAILURE_INTERVAL).await;
-        }
-    }
-
-    /// Ends all tracers. Returns an error if one had failed, so that the run says nothing about the store.
-    pub(super) fn shutdown(&self) -> anyhow::Result<()> {
-        let checked = self.check();
+    /// Ends all tracers.
+    pub(super) fn shutdown(&self) {
         self.0.lock().clear();
-        checked
     }
 
-    fn check(&self) -> anyhow::Result<()> {
+    /// Fails if a tracer has failed.
+    pub(super) fn check(&self) -> anyhow::Result<()> {
         let failure = self.0.lock().values().find_map(|tracer| tracer.failure());
         failure.map_or(Ok(()), |why| Err(anyhow!(why)))
     }

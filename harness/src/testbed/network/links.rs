@@ -6,6 +6,7 @@ use std::time::Duration;
 use async_trait::async_trait;
 use futures_util::future::{join_all, try_join_all};
 use serde::{Deserialize, Serialize};
+use splitbrain_reports::Diagnostic;
 use splitbrain_reports::record::{Bypass, Link, NetworkFinding};
 
 use super::{CutAction, LinkEvidence, LinkProfile, PacketProfile};
@@ -50,6 +51,21 @@ pub trait Links: Send + Sync {
 
     /// Returns the ways in which the traffic so far was not treated as on a real network.
     fn findings(&self) -> anyhow::Result<Vec<NetworkFinding>>;
+
+    /// Fails if this can no longer carry the nodes' traffic. It is cheap enough to be polled.
+    fn check(&self) -> anyhow::Result<()> {
+        Ok(())
+    }
+
+    /// Notes that the nodes have opened their sockets.
+    fn nodes_started(&self) -> anyhow::Result<()> {
+        Ok(())
+    }
+
+    /// At the end of a run, describes a node's socket that the other nodes could not reach.
+    fn unreachable_socket(&self) -> Option<Diagnostic> {
+        None
+    }
 
     /// Begins to look for traffic that no fault can affect.
     fn watch_bypasses(&self) -> anyhow::Result<()> {
@@ -97,6 +113,18 @@ impl Links for AllLinks {
         all.sort();
         all.dedup();
         Ok(all)
+    }
+
+    fn check(&self) -> anyhow::Result<()> {
+        self.0.iter().try_for_each(|part| part.check())
+    }
+
+    fn nodes_started(&self) -> anyhow::Result<()> {
+        self.0.iter().try_for_each(|part| part.nodes_started())
+    }
+
+    fn unreachable_socket(&self) -> Option<Diagnostic> {
+        self.0.iter().find_map(|part| part.unreachable_socket())
     }
 
     fn watch_bypasses(&self) -> anyhow::Result<()> {

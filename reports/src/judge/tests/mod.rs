@@ -499,3 +499,22 @@ fn traffic_that_evades_a_fault_prevents_a_pass() {
         assert_eq!(result == RunResult::Pass, passes, "{links:?} {event}");
     }
 }
+
+#[test]
+fn only_what_precedes_the_failure_of_an_instrument_counts_against_the_store() {
+    let early = r#"{"instrument-failed":{"why":"the layer died","within":6500000}}"#;
+    let late = r#"{"instrument-failed":{"why":"the layer died","within":0}}"#;
+
+    for case in ["crash", "stale-read-then-abort", "lost-write", "gate-broken", "canary"] {
+        let run = judge_case(case, &[], &[early]);
+        assert_eq!(
+            (run.result, run.why.lines().next()),
+            (Cause::Setup.result(), Some("the layer died")),
+            "{case}"
+        );
+    }
+    for case in ["crash", "stale-read-then-abort"] {
+        assert_eq!(judge_case(case, &[], &[late]).result, RunResult::Fail, "{case}");
+    }
+    assert_eq!(judge_case("pass", &[], &[early]).result, RunResult::Pass);
+}

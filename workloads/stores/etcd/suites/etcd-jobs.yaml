@@ -18,7 +18,6 @@ runs:
   - name: canary-power-lost
     target: { set: { options: --pre-vote --unsafe-no-fsync } }
     workload: *jobs
-    sync_before_load: true
     faults: [{ disk-loss: { node: all, at: 3s, for: 500ms } }]
     expect: { fail: lost-write }
     control: { set: { options: --pre-vote } }

@@ -4,6 +4,7 @@
 //! react to a fault as they would on a real network. A port leads to the namespace of one node
 //! ([`NamespaceSwitch`]), or to a bridge that containers share.
 
+mod abstract_sockets;
 mod connection;
 mod forwarder;
 mod held;
@@ -45,6 +46,7 @@ pub(crate) struct Switch {
     shared: Arc<Shared>,
     /// A byte makes the thread look at its timers again.
     waker: UnixStream,
+    thread: std::thread::JoinHandle<()>,
 }
 
 struct Shared {
@@ -62,13 +64,13 @@ impl Switch {
             Arc::new(Shared { forwarder: Mutex::new(forwarder), failure: OnceLock::new() });
 
         let (waker, woken) = UnixStream::pair()?;
-        let switch = Switch { shared: shared.clone(), waker };
-        std::thread::Builder::new().name("switch".into()).spawn(move || {
-            if let Err(error) = forward(&shared.forwarder, &ports, &woken) {
-                shared.failure.get_or_init(|| error);
+        let theirs = shared.clone();
+        let thread = std::thread::Builder::new().name("switch".into()).spawn(move || {
+            if let Err(error) = forward(&theirs.forwarder, &ports, &woken) {
+                theirs.failure.get_or_init(|| error);
             }
         })?;
-        Ok(switch)
+        Ok(Switch { shared, waker, thread })
     }
 }
 
@@ -88,11 +90,16 @@ impl Links for Switch {
         Ok(Duration::ZERO)
     }
 
-    fn findings(&self) -> anyhow::Result<Vec<NetworkFinding>> {
-        if let Some(error) = self.shared.failure.get() {
-            bail!("the packet switch has failed: {error}");
+    fn check(&self) -> anyhow::Result<()> {
+        match self.shared.failure.get() {
+            Some(error) => bail!("the packet switch has failed: {error}"),
+            None if self.thread.is_finished() => bail!("the packet switch has panicked"),
+            None => Ok(()),
         }
+    }
 
+    fn findings(&self) -> anyhow::Result<Vec<NetworkFinding>> {
+        self.check()?;
         let frames = self.shared.forwarder.lock().lost()?;
         if frames == 0 {
             return Ok(Vec::new());

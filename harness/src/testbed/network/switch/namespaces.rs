@@ -7,9 +7,11 @@ use std::time::Duration;
 
 use async_trait::async_trait;
 use parking_lot::Mutex;
+use splitbrain_reports::Diagnostic;
 use splitbrain_reports::record::{Link, NetworkFinding};
 use splitbrain_workloads::operation::NodeId;
 
+use super::abstract_sockets::Decoys;
 use super::refusals::Refusals;
 use super::{Station, Switch};
 use crate::testbed::local::namespace::Namespace;
@@ -24,6 +26,8 @@ pub struct NamespaceSwitch {
     switch: Switch,
     socket_tables: Mutex<Vec<SockDiag>>,
     refusals: Arc<Mutex<Refusals>>,
+    namespaces: BTreeMap<NodeId, Namespace>,
+    decoys: Mutex<Decoys>,
 }
 
 impl NamespaceSwitch {
@@ -47,7 +51,13 @@ impl NamespaceSwitch {
         tokio::spawn(watch(Arc::downgrade(&refusals)));
 
         let switch = Switch::start(ports, stations)?;
-        Ok(NamespaceSwitch { switch, socket_tables: Mutex::new(socket_tables), refusals })
+        Ok(NamespaceSwitch {
+            switch,
+            socket_tables: Mutex::new(socket_tables),
+            refusals,
+            namespaces: namespaces.clone(),
+            decoys: Mutex::default(),
+        })
     }
 }
 
@@ -74,6 +84,20 @@ impl Links for NamespaceSwitch {
             longest = longest.max(table.backoff(|_| true)?);
         }
         Ok(longest)
+    }
+
+    fn check(&self) -> anyhow::Result<()> {
+        self.switch.check()?;
+        self.decoys.lock().check()
+    }
+
+    fn nodes_started(&self) -> anyhow::Result<()> {
+        *self.decoys.lock() = Decoys::place(&self.namespaces)?;
+        Ok(())
+    }
+
+    fn unreachable_socket(&self) -> Option<Diagnostic> {
+        self.decoys.lock().suspect().or_else(|| Decoys::place(&self.namespaces).ok()?.suspect())
     }
 
     fn findings(&self) -> anyhow::Result<Vec<NetworkFinding>> {

@@ -9,8 +9,12 @@ use std::sync::atomic::{AtomicBool, Ordering};
 
 use nix::errno::Errno;
 use procfs::process::Process;
+use splitbrain_disk::{JOURNAL_FILE, KEPT_DIRECTORY};
 
-use crate::store::disk::belongs_to_layer;
+/// Returns whether a path, relative to the data directory, belongs to the undo journal and not to the store.
+pub fn belongs_to_layer(file: &Path) -> bool {
+    file.starts_with(JOURNAL_FILE) || file.starts_with(KEPT_DIRECTORY)
+}
 
 /// The real directory under the mount.
 pub(super) struct Root {

@@ -1,37 +1,18 @@
-//! The FUSE file layer under unmodified programs: ordinary use, power failures, and cleanup.
-//!
-//! The tests are skipped with a notice if `/dev/fuse` cannot be opened.
+//! Power failures, and the uses of files that the differential tests leave out.
 
 use std::fs;
 use std::io::Write as _;
 use std::os::unix::fs::FileExt as _;
 use std::os::unix::net::{UnixListener, UnixStream};
 use std::path::Path;
-use std::process::{Command, Output};
+use std::process::Command;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::thread;
 
-use splitbrain::store::disk;
 use splitbrain::testbed::local::intercept;
 
+use super::{is_possible, script};
 use crate::broken_stores::{FAIL, Toy, UNDECIDED};
-
-fn is_possible() -> bool {
-    let Some(why) = disk::cannot_mount() else { return true };
-    // The test runner would capture `eprintln!`.
-    let mut stderr = std::io::stderr();
-    writeln!(stderr, "SKIPPED fuse: {why}").unwrap();
-    false
-}
-
-/// Runs a shell script in a data directory under the file layer.
-fn script(directory: &Path, text: &str) -> Output {
-    let mut command = Command::new(env!("CARGO_BIN_EXE_splitbrain"));
-    command.args(["disk", "--data", "data", "--orders", "orders", "--", "sh", "-ec"]);
-    let output = command.arg(format!("cd data\n{text}")).current_dir(directory).output().unwrap();
-    assert!(output.status.success(), "{text}\n{output:?}");
-    output
-}
 
 #[test]
 fn a_power_failure_loses_unsynced_changes() {
@@ -71,6 +52,7 @@ fn a_node_creates_its_data_directory_and_keeps_what_syncfs_has_synced() {
         .command("sh {folder}/start.sh python3 toy_store.py {node} {client} {peer}")
         .target(&format!("files: {{ start.sh: '{script}' }}"))
         .run("duration: 4s")
+        .run("sync_before_load: false")
         .run("faults: [{ disk-loss: { node: n1, at: 1s, for: 100ms } }]")
         .ends(UNDECIDED, &["no-crash held", "all data had been synced"]);
 }
@@ -86,8 +68,8 @@ fn a_sync_before_the_load_keeps_the_files_of_the_first_start_but_not_those_of_th
         toy.run("duration: 4s").run("faults: [{ disk-loss: { node: n1, at: 1s, for: 100ms } }]")
     };
 
-    toy().run("sync_before_load: true").ends(FAIL, &["lost-write", "no-crash held"]);
-    toy().ends(FAIL, &["identity"]);
+    toy().ends(FAIL, &["lost-write", "no-crash held"]);
+    toy().run("sync_before_load: false").ends(FAIL, &["identity"]);
 }
 
 #[test]
@@ -101,7 +83,6 @@ fn a_power_cut_that_begins_during_a_restart_does_not_cancel_the_previous_one() {
 
     Toy::new()
         .flaw("data-directory")
-        .run("sync_before_load: true")
         .run("duration: 7s")
         .run(&format!("faults: [{first}, {second}]"))
         .ends(FAIL, &["2 of 2 faults took effect"]);

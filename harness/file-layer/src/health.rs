@@ -1,0 +1,75 @@
+//! How the harness learns that a file layer has failed, or has refused a call that a real disk accepts.
+//!
+//! Each server locks a log in the control directory, and deletes it when it exits normally. A log without a
+//! lock therefore proves a failure, even one by SIGKILL.
+
+use std::collections::BTreeSet;
+use std::fs::{self, File};
+use std::io::{self, Write as _};
+use std::os::unix::fs::MetadataExt as _;
+use std::path::{Path, PathBuf};
+
+/// The file that lists the unsupported calls, one per line.
+const UNSUPPORTED: &str = "unsupported";
+
+/// The error log of one process of the layer. Dropping it reports a failure.
+pub struct Log {
+    /// The locked file.
+    pub file: File,
+    path: PathBuf,
+}
+
+impl Log {
+    /// Creates this process's log in the control directory `orders`.
+    pub fn create(orders: &Path) -> io::Result<Log> {
+        let path = orders.join(format!("layer-{}.log", std::process::id()));
+
+        // It must never be seen without its lock.
+        let unfinished = path.with_extension("tmp");
+        let file = File::create(&unfinished)?;
+        file.lock()?;
+        fs::rename(unfinished, &path)?;
+        Ok(Log { file, path })
+    }
+
+    /// Reports a normal exit.
+    pub fn remove(self) -> io::Result<()> {
+        fs::remove_file(&self.path)
+    }
+}
+
+/// Returns the error message of a layer that has failed, if one has.
+pub fn failure(orders: &Path) -> Option<String> {
+    let paths = fs::read_dir(orders).ok()?.flatten().map(|entry| entry.path());
+    let messages =
+        paths.filter(|path| path.extension() == Some("log".as_ref())).filter_map(|path| {
+            let log = File::open(path).ok()?;
+            log.try_lock_shared().ok()?;
+            if log.metadata().ok()?.nlink() == 0 {
+                return None;
+            }
+
+            let text = io::read_to_string(log).unwrap_or_default();
+            Some(if text.is_empty() {
+                "it was killed".to_string()
+            } else {
+                text.trim().replace('\n', " ")
+            })
+        });
+    messages.reduce(|first, second| format!("{first}; {second}"))
+}
+
+/// Records a call that the layer cannot support. This must happen before the program gets its error.
+pub fn record_unsupported(orders: &Path, call: &str) {
+    if !unsupported(orders).contains(call) {
+        let file = File::options().append(true).create(true).open(orders.join(UNSUPPORTED));
+        // The harness notices a full disk by itself.
+        file.and_then(|mut file| file.write_all(format!("{call}\n").as_bytes())).ok();
+    }
+}
+
+/// Returns the unsupported calls of all starts of the program.
+pub fn unsupported(orders: &Path) -> BTreeSet<String> {
+    let text = fs::read_to_string(orders.join(UNSUPPORTED)).unwrap_or_default();
+    text.lines().map(String::from).collect()
+}

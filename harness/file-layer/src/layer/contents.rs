@@ -1,0 +1,84 @@
+//! The operations on open files.
+
+use std::fs::File;
+use std::io;
+use std::os::unix::fs::FileExt as _;
+
+use fuser::{FileHandle, FopenFlags, INodeNo, WriteFlags};
+use nix::libc::{O_ACCMODE, O_RDONLY, SEEK_DATA};
+use rustix::fs::{SeekFrom, seek};
+use rustix::io::Errno;
+
+use super::Layer;
+use super::attributes::clear_set_id;
+use crate::inodes::path_to;
+use crate::ioctl;
+
+impl Layer {
+    /// Opens a file or a directory. The kernel implements all `flags` but the access mode.
+    pub(crate) fn open(&self, inode: INodeNo, flags: i32) -> io::Result<(FileHandle, FopenFlags)> {
+        // The journal reads the old bytes before a write.
+        let known = self.inode(inode)?;
+        let file = File::options()
+            .read(true)
+            .write(flags & O_ACCMODE != O_RDONLY)
+            .open(path_to(&known))?;
+
+        // The first open drops the page cache, because a process outside the mount may have changed the file.
+        // A later one must not: a reader could then cache the old contents of a write that is in flight.
+        let (handle, was_open) = self.inodes.lock().open(inode, file)?;
+        Ok((handle, if was_open { FopenFlags::FOPEN_KEEP_CACHE } else { FopenFlags::empty() }))
+    }
+
+    /// Reads `size` bytes. The kernel takes a shorter result for the end of the file.
+    pub(crate) fn read(&self, handle: FileHandle, offset: u64, size: u32) -> io::Result<Vec<u8>> {
+        let file = self.opened(handle)?;
+        let mut bytes = vec![0; size as usize];
+
+        let mut filled = 0;
+        while filled < bytes.len() {
+            match file.read_at(&mut bytes[filled..], offset + filled as u64)? {
+                0 => bytes.truncate(filled),
+                more => filled += more,
+            }
+        }
+        Ok(bytes)
+    }
+
+    pub(crate) fn write(
+        &self,
+        handle: FileHandle,
+        offset: u64,
+        bytes: &[u8],
+        flags: WriteFlags,
+    ) -> io::Result<()> {
+        let file = self.opened(handle)?;
+        if flags.contains(WriteFlags::FUSE_WRITE_KILL_SUIDGID) {
+            clear_set_id(&file)?;
+        }
+        self.disk.write(&file, bytes, offset)
+    }
+
+    /// Finds the next data or the next hole. The kernel handles the other values of `whence`.
+    pub(crate) fn seek(&self, handle: FileHandle, offset: u64, whence: i32) -> io::Result<u64> {
+        let target =
+            if whence == SEEK_DATA { SeekFrom::Data(offset) } else { SeekFrom::Hole(offset) };
+        Ok(seek(self.opened(handle)?, target)?)
+    }
+
+    pub(crate) fn ioctl(
+        &self,
+        handle: FileHandle,
+        request: u32,
+        input: &[u8],
+        size: u32,
+    ) -> io::Result<Vec<u8>> {
+        match ioctl::execute(&*self.opened(handle)?, request, input, size)? {
+            Some(result) => Ok(result),
+            None if ioctl::is_for_file_system(request) => {
+                Err(self.unsupported(&ioctl::describe(request), Errno::NOTTY))
+            }
+            None => Err(Errno::NOTTY.into()),
+        }
+    }
+}

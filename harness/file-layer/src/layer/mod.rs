@@ -1,0 +1,87 @@
+//! The operations of the file system, on inodes. The kernel has checked permissions and file types before.
+
+mod attributes;
+mod contents;
+mod names;
+
+use std::fs::File;
+use std::io;
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+
+use fuser::{FileHandle, INodeNo};
+use nix::libc::SIGKILL;
+use parking_lot::Mutex;
+use rustix::fs::{Mode, OFlags};
+use rustix::io::Errno;
+use splitbrain_disk::FaultyDisk;
+
+pub(crate) use self::attributes::AttributeChanges;
+pub(crate) use self::names::{Entry, NewFile};
+use crate::health::record_unsupported;
+use crate::inodes::Inodes;
+use crate::root::Root;
+use crate::sockets::Sockets;
+
+pub(crate) struct Layer {
+    pub disk: FaultyDisk,
+    pub root: Root,
+    pub inodes: Mutex<Inodes>,
+    /// Held during a directory change, so that no rename outdates the paths that go into the journal.
+    changing_names: Mutex<()>,
+    sockets: Sockets,
+    orders: PathBuf,
+}
+
+impl Layer {
+    pub(crate) fn new(disk: FaultyDisk, root: Root, orders: &Path) -> io::Result<Layer> {
+        Ok(Layer {
+            disk,
+            inodes: Mutex::new(Inodes::new(File::open(&root.path)?)),
+            root,
+            changing_names: Mutex::default(),
+            sockets: Sockets::new(orders),
+            orders: orders.into(),
+        })
+    }
+
+    pub(crate) fn inode(&self, inode: INodeNo) -> io::Result<Arc<File>> {
+        self.inodes.lock().get(inode)
+    }
+
+    pub(crate) fn opened(&self, handle: FileHandle) -> io::Result<Arc<File>> {
+        self.inodes.lock().opened(handle)
+    }
+
+    /// Records a call that a real file system might support, and returns the error for it.
+    fn unsupported(&self, call: &str, error: Errno) -> io::Error {
+        record_unsupported(&self.orders, call);
+        error.into()
+    }
+
+    /// Converts an error for the kernel.
+    ///
+    /// # Panics
+    ///
+    /// If the error is the layer's own, because the store would be blamed for its consequences.
+    pub(crate) fn errno(&self, error: io::Error) -> fuser::Errno {
+        match Errno::from_io_error(&error) {
+            Some(Errno::MFILE) => {
+                panic!("too many open files; raise the hard limit (`ulimit -Hn`)")
+            }
+            Some(errno) => fuser::Errno::from_i32(errno.raw_os_error()),
+            None => panic!("cannot serve {}: {error}", self.root.path.display()),
+        }
+    }
+}
+
+/// Opens a file of any type with `O_PATH`, without following a symbolic link.
+pub(crate) fn open_path(path: &Path) -> io::Result<File> {
+    Ok(rustix::fs::open(path, OFlags::PATH | OFlags::NOFOLLOW, Mode::empty())?.into())
+}
+
+/// Returns whether a process has SIGKILL pending. It cannot exit until the file system has replied.
+pub(crate) fn is_killed(pid: u32) -> bool {
+    let status = procfs::process::Process::new(pid as i32).and_then(|process| process.status());
+    status.map_or(true, |status| (status.sigpnd | status.shdpnd) >> (SIGKILL - 1) & 1 == 1)
+}

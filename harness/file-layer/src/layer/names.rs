@@ -1,0 +1,212 @@
+//! Lookups, listings and directory changes.
+
+use std::ffi::OsStr;
+use std::fs::{self, File};
+use std::io;
+use std::mem::MaybeUninit;
+use std::os::unix::ffi::OsStrExt as _;
+use std::os::unix::fs::{MetadataExt as _, chown, symlink};
+use std::path::{Path, PathBuf};
+
+use fuser::{FileAttr, FileHandle, FileType, INodeNo, Owner, RenameFlags, ReplyDirectory};
+use nix::libc::{PATH_MAX, S_ISGID, S_ISUID};
+use rustix::fs::{
+    AtFlags, CWD, Mode, OFlags, RawDir, SeekFrom, chmod, linkat, mkdir, mknodat, openat, seek,
+};
+use rustix::io::Errno;
+
+use super::{Layer, open_path};
+use crate::belongs_to_layer;
+use crate::inodes::path_to;
+
+/// A name in a directory.
+#[derive(Clone, Copy)]
+pub(crate) struct Entry<'a>(pub INodeNo, pub &'a OsStr);
+
+impl Entry<'_> {
+    fn is_hidden(self) -> bool {
+        self.0 == INodeNo::ROOT && belongs_to_layer(self.1.as_ref())
+    }
+}
+
+/// A file to create.
+pub(crate) enum NewFile<'a> {
+    Directory {
+        mode: u32,
+    },
+    Symlink {
+        target: &'a Path,
+    },
+    /// Any other type, as for mknod(2).
+    Node {
+        mode: u32,
+        device: u32,
+    },
+}
+
+impl Layer {
+    pub(crate) fn lookup(&self, entry: Entry<'_>) -> io::Result<FileAttr> {
+        if entry.is_hidden() {
+            return Err(Errno::NOENT.into());
+        }
+        let flags = OFlags::PATH | OFlags::NOFOLLOW;
+        self.remember(openat(self.inode(entry.0)?, entry.1, flags, Mode::empty())?.into())
+    }
+
+    /// Registers the `O_PATH` descriptor of a file that the reply will name.
+    fn remember(&self, file: File) -> io::Result<FileAttr> {
+        let attributes = self.stat(&file)?;
+        self.inodes.lock().remember(attributes.ino, file, attributes.kind == FileType::Directory);
+        Ok(attributes)
+    }
+
+    /// Returns the real path of an entry. It stays valid while `changing_names` is held.
+    fn path(&self, entry: Entry<'_>) -> io::Result<PathBuf> {
+        if entry.is_hidden() {
+            return Err(
+                self.unsupported(&format!("a file named {}", entry.1.display()), Errno::PERM)
+            );
+        }
+
+        let directory = self.inode(entry.0)?;
+        let path = fs::read_link(path_to(&directory))?.join(entry.1);
+        if path.as_os_str().len() >= PATH_MAX as usize {
+            return Err(self.unsupported("a path longer than PATH_MAX", Errno::NAMETOOLONG));
+        }
+        Ok(path)
+    }
+
+    pub(crate) fn create(
+        &self,
+        entry: Entry<'_>,
+        new: NewFile<'_>,
+        owner: Owner,
+    ) -> io::Result<FileAttr> {
+        let _guard = self.changing_names.lock();
+        let directory = self.inode(entry.0)?;
+        let path = self.path(entry)?;
+
+        self.disk.add(&path, |path| match new {
+            NewFile::Directory { mode } => Ok(mkdir(path, Mode::from_raw_mode(mode))?),
+            NewFile::Symlink { target } => symlink(target, path),
+            // This path is short enough for a socket address.
+            NewFile::Node { mode, device } => {
+                self.make_node(&path_to(&directory).join(entry.1), mode, device)
+            }
+        })?;
+
+        let file = open_path(&path)?;
+        give_to(owner, &file, &directory)?;
+        self.remember(file)
+    }
+
+    fn make_node(&self, path: &Path, mode: u32, device: u32) -> io::Result<()> {
+        let kind = rustix::fs::FileType::from_raw_mode(mode);
+        let permissions = Mode::from_raw_mode(mode);
+        if kind.is_socket() && self.sockets.create(path).is_ok() {
+            return Ok(chmod(path, permissions)?);
+        }
+        Ok(mknodat(CWD, path, kind, permissions, device.into())?)
+    }
+
+    /// Creates a file without a name (`O_TMPFILE`).
+    pub(crate) fn create_unnamed(
+        &self,
+        parent: INodeNo,
+        mode: u32,
+        owner: Owner,
+    ) -> io::Result<FileAttr> {
+        let directory = self.inode(parent)?;
+        let flags = OFlags::TMPFILE | OFlags::RDWR;
+        let file = self.disk.add_unnamed(|| {
+            Ok(openat(&directory, ".", flags, Mode::from_raw_mode(mode))?.into())
+        })?;
+
+        give_to(owner, &file, &directory)?;
+        self.remember(file)
+    }
+
+    pub(crate) fn link(&self, inode: INodeNo, entry: Entry<'_>) -> io::Result<FileAttr> {
+        let _guard = self.changing_names.lock();
+        let file = self.inode(inode)?;
+        let link =
+            |path: &Path| Ok(linkat(CWD, path_to(&file), CWD, path, AtFlags::SYMLINK_FOLLOW)?);
+
+        self.disk.link(&self.path(entry)?, link)?;
+        self.lookup(entry)
+    }
+
+    pub(crate) fn remove(&self, entry: Entry<'_>) -> io::Result<()> {
+        let _guard = self.changing_names.lock();
+        self.disk.remove(&self.path(entry)?)
+    }
+
+    /// Renames an entry. The kernel has just looked up `to`, and enforces `RENAME_NOREPLACE` itself.
+    pub(crate) fn rename(
+        &self,
+        from: Entry<'_>,
+        to: Entry<'_>,
+        flags: RenameFlags,
+    ) -> io::Result<()> {
+        let _guard = self.changing_names.lock();
+        let (from, to) = (self.path(from)?, self.path(to)?);
+
+        if flags.contains(RenameFlags::RENAME_WHITEOUT) {
+            Err(self.unsupported("renameat2(RENAME_WHITEOUT)", Errno::INVAL))
+        } else if flags.contains(RenameFlags::RENAME_EXCHANGE) {
+            self.disk.exchange(&from, &to)
+        } else {
+            self.disk.rename(&from, &to)
+        }
+    }
+
+    /// Fills `reply` with the entries after `offset`. The offsets are the real directory's, so a listing
+    /// misses no entry when others are removed meanwhile.
+    pub(crate) fn list(
+        &self,
+        inode: INodeNo,
+        handle: FileHandle,
+        offset: u64,
+        reply: &mut ReplyDirectory,
+    ) -> io::Result<()> {
+        let directory = self.opened(handle)?;
+        seek(&directory, SeekFrom::Start(offset))?;
+
+        let mut buffer = [MaybeUninit::uninit(); 4096];
+        let mut entries = RawDir::new(&directory, &mut buffer);
+        while let Some(entry) = entries.next().transpose()? {
+            let name = OsStr::from_bytes(entry.file_name().to_bytes());
+            if Entry(inode, name).is_hidden() {
+                continue;
+            }
+
+            let kind = match entry.file_type() {
+                rustix::fs::FileType::RegularFile => FileType::RegularFile,
+                rustix::fs::FileType::Directory => FileType::Directory,
+                _ => self.stat(&open_path(&path_to(&directory).join(name))?)?.kind,
+            };
+            let is_full = reply.add(INodeNo(entry.ino()), entry.next_entry_cookie(), kind, name);
+            if is_full {
+                break;
+            }
+        }
+        Ok(())
+    }
+}
+
+/// Gives a new file to its creator. The server may run as root, and the program as another user.
+fn give_to(owner: Owner, file: &File, directory: &File) -> io::Result<()> {
+    let created = file.metadata()?;
+    let inherits_group = directory.metadata()?.mode() & S_ISGID != 0;
+    let group = if inherits_group { created.gid() } else { owner.gid };
+    if (created.uid(), created.gid()) == (owner.uid, group) {
+        return Ok(());
+    }
+
+    // chown(2) clears these two bits.
+    chown(path_to(file), Some(owner.uid), Some(group))?;
+    if created.mode() & (S_ISUID | S_ISGID) != 0 {
+        fs::set_permissions(path_to(file), created.permissions())?;
+    }
+    Ok(())
+}

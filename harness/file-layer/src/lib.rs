@@ -1,0 +1,112 @@
+//! The file layer: a FUSE file system that passes every call through to a real directory, and can simulate a
+//! power failure, a full disk or I/O errors under any program.
+//!
+//! ```text
+//! kernel --> fuse.rs --> layer/ --> FaultyDisk --> real files
+//!                          |        (faults and the undo journal)
+//!                       inodes.rs
+//! ```
+//!
+//! It follows ext4 and XFS where they guarantee more than POSIX: syncing any file or directory also makes all
+//! earlier directory changes durable, because their journals are written in order. File contents need a sync
+//! of their own file. Start with [`serve`]; the harness mounts the file system.
+
+mod forwarded;
+mod fuse;
+pub mod health;
+mod inodes;
+mod ioctl;
+mod layer;
+mod root;
+mod sockets;
+
+use std::collections::VecDeque;
+use std::io::ErrorKind;
+use std::os::fd::OwnedFd;
+use std::path::Path;
+use std::sync::Arc;
+use std::thread;
+use std::time::{Duration, Instant};
+
+use anyhow::{Context as _, Result};
+use fuser::{Config, Session, SessionACL};
+use rustix::process::{Resource, Rlimit, getrlimit, setrlimit, umask};
+use splitbrain_disk::FaultyDisk;
+
+pub use forwarded::LayerCall;
+use fuse::Adapter;
+use layer::Layer;
+use root::Root;
+pub use root::belongs_to_layer;
+pub use splitbrain_disk::{JOURNAL_FILE, KEPT_DIRECTORY};
+
+/// The number of threads that answer the kernel. A sync that has to wait gets a further one.
+const THREADS: usize = 4;
+
+/// How long the server of the previous start may take to exit after its program has.
+const PREVIOUS_SERVER_TIMEOUT: Duration = Duration::from_secs(10);
+
+/// The interval between journal commits (`commit` in ext4(5)).
+const COMMIT_INTERVAL: Duration = Duration::from_secs(5);
+
+/// The age at which the kernel writes back unsynced data (`vm.dirty_expire_centisecs`).
+const DIRTY_EXPIRY: Duration = Duration::from_secs(30);
+
+/// Serves the directory `data` on the open `/dev/fuse` of a mount, until that is unmounted. It changes the umask
+/// and the limits of this process, which must not see the mount.
+///
+/// `orders` is the control directory of a [`FaultyDisk`]. If the root `is_absent`, it seems not to exist until
+/// [`LayerCall::CreateRoot`] arrives.
+pub fn serve(device: OwnedFd, data: &Path, orders: &Path, is_absent: bool) -> Result<()> {
+    // The kernel has already applied the program's umask.
+    umask(rustix::fs::Mode::empty());
+    let descriptors = getrlimit(Resource::Nofile).maximum;
+    setrlimit(Resource::Nofile, Rlimit { current: descriptors, maximum: descriptors })?;
+
+    let disk = open_disk(orders, data)?;
+    let layer = Arc::new(Layer::new(disk, Root::new(data.into(), !is_absent), orders)?);
+    forwarded::serve(orders, layer.clone()).context("cannot listen for forwarded calls")?;
+    let adapter = Adapter(layer.clone());
+    thread::spawn(move || write_back(&layer.disk));
+
+    let mut config = Config::default();
+    config.n_threads = Some(THREADS);
+    match Session::from_fd(adapter, device, SessionACL::All, config) {
+        // The program was killed just after the mount.
+        Err(error) if error.kind() == ErrorKind::NotConnected => Ok(()),
+        session => session.and_then(Session::run).context("cannot serve the file system"),
+    }
+}
+
+/// Opens the disk as soon as the previous server has exited. That server first writes what the
+/// program left in mapped memory.
+fn open_disk(orders: &Path, data: &Path) -> Result<FaultyDisk> {
+    let is_locked = |error: &anyhow::Error| {
+        error
+            .downcast_ref::<std::io::Error>()
+            .is_some_and(|error| error.kind() == ErrorKind::WouldBlock)
+    };
+
+    let deadline = Instant::now() + PREVIOUS_SERVER_TIMEOUT;
+    loop {
+        match FaultyDisk::open(orders, data) {
+            Err(error) if is_locked(&error) && Instant::now() < deadline => {
+                thread::sleep(Duration::from_millis(1));
+            }
+            opened => return opened,
+        }
+    }
+}
+
+/// Periodically makes old changes durable, as the kernel's writeback does.
+fn write_back(disk: &FaultyDisk) {
+    // The number of the first change after each commit, oldest first.
+    let mut commits =
+        VecDeque::from([0; (DIRTY_EXPIRY.as_secs() / COMMIT_INTERVAL.as_secs()) as usize]);
+    loop {
+        thread::sleep(COMMIT_INTERVAL);
+        let old = commits.pop_front().unwrap_or(0);
+        // A disk that cannot be written fails the program's own calls, too.
+        commits.push_back(disk.write_back(old).unwrap_or(old));
+    }
+}

@@ -1,0 +1,161 @@
+//! `splitbrain disk`: starts a program with a fault-injecting FUSE file system over its data
+//! directory.
+//!
+//! The file system is mounted in the program's own mount namespace (mount_namespaces(7)). Tools and
+//! the harness therefore see the real files, and the mount disappears with the program's last
+//! process. A separate server process serves the file system and exits with it.
+//!
+//! The order of the steps matters: `/dev/fuse` must be opened in the user namespace that mounts it,
+//! the server must see the directory without the mount, and the program must keep this command's
+//! process ID.
+
+use std::fs;
+use std::io::{self, IsTerminal as _, Write as _};
+use std::os::fd::{AsFd as _, AsRawFd as _, OwnedFd};
+use std::os::unix::net::UnixStream;
+use std::os::unix::process::CommandExt as _;
+use std::path::{Path, PathBuf};
+use std::process::{Command, ExitCode, Stdio};
+
+use anyhow::{Context as _, Result, ensure};
+use clap::Args;
+use nix::mount::{MsFlags, mount};
+use nix::sched::{CloneFlags, unshare};
+use nix::unistd::{dup2_stderr, getegid, geteuid};
+use splitbrain_file_layer::health::Log;
+
+use super::local::descriptor;
+use super::local::namespace::gain_namespace_privileges;
+
+/// The arguments of `splitbrain disk`.
+#[derive(Args, Clone, Debug)]
+pub struct DiskArgs {
+    /// The directory that the program sees through the file layer; created if it does not exist
+    #[arg(long, value_name = "DIR")]
+    data: PathBuf,
+    /// The directory with the orders and the report
+    #[arg(long, value_name = "DIR")]
+    orders: PathBuf,
+    /// Let the directory seem absent until the harness forwards its creation
+    #[arg(long, hide = true)]
+    absent: bool,
+    /// Receive a mounted file system from standard input, and serve it instead
+    #[arg(long, hide = true)]
+    serve: bool,
+    /// The program and its arguments
+    #[arg(last = true, value_name = "PROGRAM")]
+    program: Vec<String>,
+}
+
+/// Runs the command. Unless it is the server, it returns only on failure.
+pub fn run(arguments: DiskArgs) -> ExitCode {
+    let done = if arguments.serve { serve(&arguments) } else { start(&arguments) };
+    let Err(error) = done else { return ExitCode::SUCCESS };
+
+    // Under the harness, standard error is the node's log, and this error is not the node's.
+    let logged = Log::create(&arguments.orders).and_then(|mut log| writeln!(log.file, "{error:#}"));
+    if logged.is_err() || io::stderr().is_terminal() {
+        writeln!(io::stderr(), "splitbrain disk: {error:#}").ok();
+    }
+    ExitCode::FAILURE
+}
+
+/// Starts the server, mounts its file system, and executes the program.
+fn start(arguments: &DiskArgs) -> Result<()> {
+    let (program, rest) = arguments.program.split_first().context("expected a program after --")?;
+    for directory in [&arguments.data, &arguments.orders] {
+        fs::create_dir_all(directory)
+            .with_context(|| format!("cannot create {}", directory.display()))?;
+    }
+    let data = fs::canonicalize(&arguments.data)?;
+    let server = start_server(arguments, &data).context("cannot start the server")?;
+
+    // Only the server may keep the device open, so that calls fail instead of hanging if it dies.
+    gain_namespace_privileges()?;
+    let fuse = fs::File::options()
+        .read(true)
+        .write(true)
+        .open("/dev/fuse")
+        .context("cannot open /dev/fuse")?;
+    mount_privately(&data, &fuse)?;
+    descriptor::send(&server, fuse.as_fd()).context("the server has exited")?;
+    drop(fuse);
+
+    // A response shows that the server is up, and so takes forwarded calls too.
+    rustix::fs::statvfs(&data).context("the server has exited")?;
+    Err(Command::new(program).args(rest).exec()).with_context(|| format!("cannot run {program}"))
+}
+
+/// Starts the server, waits until it has detached, and returns the socket that is its standard input.
+fn start_server(arguments: &DiskArgs, data: &Path) -> Result<UnixStream> {
+    let (ours, theirs) = UnixStream::pair()?;
+    let mut server = Command::new(std::env::current_exe()?);
+    server.args(["disk", "--serve", "--orders"]).arg(std::path::absolute(&arguments.orders)?);
+    server.arg("--data").arg(data).args(arguments.absent.then_some("--absent"));
+    server.stdin(OwnedFd::from(theirs)).stdout(Stdio::null()).stderr(Stdio::null());
+
+    // The server gets its own process group and environment, so that signals to the node miss it.
+    let status = server.env_clear().current_dir("/").process_group(0).status()?;
+    ensure!(status.success(), "{status}");
+    Ok(ours)
+}
+
+/// Moves this process into a new mount namespace, and mounts the file system over `data` there.
+fn mount_privately(data: &Path, fuse: &fs::File) -> Result<()> {
+    unshare(CloneFlags::CLONE_NEWNS).context("cannot make a mount namespace")?;
+    // Otherwise the mount could propagate to the namespace of the harness.
+    let none: Option<&str> = None;
+    mount(none, "/", none, MsFlags::MS_REC | MsFlags::MS_PRIVATE, none)?;
+
+    let options = format!(
+        "fd={},rootmode=40000,user_id={},group_id={},allow_other,default_permissions",
+        fuse.as_fd().as_raw_fd(),
+        geteuid(),
+        getegid()
+    );
+    let flags = MsFlags::MS_NODEV | MsFlags::MS_NOSUID;
+    mount(Some("splitbrain"), data, Some("fuse"), flags, Some(options.as_str()))
+        .with_context(|| format!("cannot mount a file system over {}", data.display()))
+}
+
+/// The environment variable that marks the server as already detached from its parent.
+const DETACHED: &str = "SPLITBRAIN_DISK_DETACHED";
+
+/// Serves the FUSE file system whose `/dev/fuse` arrives on standard input, until it is unmounted.
+///
+/// The server must not be a child of the node. So the first process only runs this command again and
+/// returns, and the kernel reparents the second one, which serves.
+fn serve(arguments: &DiskArgs) -> Result<()> {
+    let is_detached = std::env::var_os(DETACHED).is_some();
+    if !is_detached {
+        let mut detached = Command::new(std::env::current_exe()?);
+        detached.args(std::env::args_os().skip(1)).env(DETACHED, "1").spawn()?;
+        return Ok(());
+    }
+
+    // Nothing arrives if the node is killed before it has mounted the file system.
+    let node = UnixStream::from(io::stdin().as_fd().try_clone_to_owned()?);
+    let Ok(fuse) = descriptor::receive(&node) else { return Ok(()) };
+
+    // A panic in one thread would leave its caller waiting, so it ends the whole process.
+    let mut log = Log::create(&arguments.orders)?;
+    dup2_stderr(&log.file)?;
+    std::panic::set_hook(Box::new(|panic| {
+        writeln!(io::stderr(), "{panic}").ok();
+        std::process::exit(1);
+    }));
+
+    // The privileges let the journal read write-only files, and restore read-only ones.
+    gain_namespace_privileges()?;
+
+    // The device stays open until any error is in the log, because the node fails as soon as it is closed.
+    match splitbrain_file_layer::serve(
+        fuse.try_clone()?,
+        &arguments.data,
+        &arguments.orders,
+        arguments.absent,
+    ) {
+        Ok(()) => Ok(log.remove()?),
+        Err(error) => Ok(writeln!(log.file, "{error:#}")?),
+    }
+}

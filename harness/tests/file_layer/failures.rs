@@ -1,0 +1,91 @@
+//! The store is not blamed when the file layer dies, lacks a call, or misses the data.
+
+use std::fs;
+use std::process::Command;
+
+use splitbrain::testbed::local::intercept;
+
+use super::is_possible;
+use crate::broken_stores::{ENVIRONMENT, FAIL, Toy, UNDECIDED};
+
+/// Returns a store that never syncs, and so fails a power cut. Each start first runs a line of shell.
+fn unsynced_store(line: &str) -> Toy {
+    let script = serde_json::to_string(&format!("mkdir -p data; {line}\nexec \"$@\"")).unwrap();
+    Toy::new()
+        .flaw("data-directory")
+        .command("sh {folder}/start.sh python3 toy_store.py {node} {client} {peer}")
+        .target(&format!("files: {{ start.sh: {script} }}"))
+        .run("faults: [{ disk-loss: { node: n1, at: 1s, for: 100ms } }]")
+}
+
+#[test]
+fn a_killed_layer_is_not_a_crash_of_the_store() {
+    if !is_possible() {
+        return;
+    }
+    let on_restart = "[ ! -e started ] || kill -9 $(ls -t disk/layer-*.log | head -n 1 | tr -dc 0-9); touch started";
+
+    unsynced_store(on_restart).ends(ENVIRONMENT, &["the file layer of n1 failed: it was killed"]);
+}
+
+#[test]
+fn an_error_of_the_layer_goes_to_its_own_log() {
+    if !is_possible() {
+        return;
+    }
+    let directory = tempfile::tempdir().unwrap();
+    fs::write(directory.path().join("orders"), "not JSON").unwrap();
+
+    let mut command = Command::new(env!("CARGO_BIN_EXE_splitbrain"));
+    command.args(["disk", "--data", "data", "--orders", ".", "--", "true"]);
+    let output = command.current_dir(&directory).output().unwrap();
+
+    assert!(!output.status.success() && output.stderr.is_empty(), "{output:?}");
+    let mut files = fs::read_dir(&directory).unwrap().map(|entry| entry.unwrap().path());
+    assert!(files.any(|file| {
+        fs::read_to_string(file).is_ok_and(|log| log.contains("cannot read the orders"))
+    }));
+}
+
+#[test]
+fn a_failure_after_an_unsupported_call_names_the_call() {
+    if is_possible() && intercept::unavailable().is_none() {
+        unsynced_store("fallocate -l 8192 data/x").ends(FAIL, &["lost-write"]);
+        unsynced_store("fallocate -l 8192 data/x; fallocate --collapse-range -l 4096 data/x")
+            .ends(ENVIRONMENT, &["does not support fallocate(FALLOC_FL_COLLAPSE_RANGE)"]);
+        unsynced_store("touch x; mv x data/x").ends(ENVIRONMENT, &["rename() into or out of"]);
+    }
+}
+
+#[test]
+fn a_power_cut_does_not_count_if_the_data_is_behind_a_link() {
+    if is_possible() {
+        // The store works in `volume`, while something else keeps changing the real data directory.
+        let line = "mkdir -p volume; ln -sfn ../volume data/volume; while date >>data/log; do sleep 0.1; done & cd volume";
+        unsynced_store(line).ends(UNDECIDED, &["the load wrote to nodes/n1/volume/"]);
+    }
+}
+
+#[test]
+fn a_store_may_have_more_files_than_the_layer_has_descriptors() {
+    if !is_possible() {
+        return;
+    }
+    let directory = tempfile::tempdir().unwrap();
+    let script = "cd data; exec 3>held; seq 500 | xargs touch; echo kept >&3; cat * && rm *";
+
+    let mut command = Command::new("prlimit");
+    command.args([
+        "--nofile=100",
+        env!("CARGO_BIN_EXE_splitbrain"),
+        "disk",
+        "--data",
+        "data",
+        "--orders",
+        "orders",
+    ]);
+    let output =
+        command.args(["--", "sh", "-ec", script]).current_dir(&directory).output().unwrap();
+
+    assert!(output.status.success() && output.stdout == b"kept\n", "{output:?}");
+}

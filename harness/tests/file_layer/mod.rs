@@ -1,0 +1,31 @@
+//! The FUSE file layer under unmodified programs.
+//!
+//! The tests are skipped with a notice if `/dev/fuse` cannot be opened.
+
+mod differential;
+mod failures;
+mod operations;
+mod power_cut;
+
+use std::io::Write as _;
+use std::path::Path;
+use std::process::{Command, Output};
+
+use splitbrain::store::disk;
+
+fn is_possible() -> bool {
+    let Some(why) = disk::cannot_mount() else { return true };
+    // The test runner would capture `eprintln!`.
+    let mut stderr = std::io::stderr();
+    writeln!(stderr, "SKIPPED fuse: {why}").unwrap();
+    false
+}
+
+/// Runs a shell script in a data directory under the file layer.
+fn script(directory: &Path, text: &str) -> Output {
+    let mut command = Command::new(env!("CARGO_BIN_EXE_splitbrain"));
+    command.args(["disk", "--data", "data", "--orders", "orders", "--", "sh", "-ec"]);
+    let output = command.arg(format!("cd data\n{text}")).current_dir(directory).output().unwrap();
+    assert!(output.status.success(), "{text}\n{output:?}");
+    output
+}
