@@ -8,13 +8,15 @@ use super::facts::Facts;
 use super::violation;
 use crate::record::{Cause, Check, CheckName, Opinion, Outcome, Proof, Recheck};
 
-/// Returns each checker's judgement. The last reads of an interrupted audit do not show the final state,
-/// because replicas may still have been catching up.
+/// Returns each checker's judgement. The last reads show the final state only if the replicas had the time and
+/// the network to reach it.
 pub(super) fn judgements(run: &Facts<'_>) -> Vec<Judgement> {
     let mut judgements = judge(run.history, Options::default()).judgements;
-    for judgement in &mut judgements {
-        if run.is_interrupted && needs_final_reads(&judgement.checker) {
-            *judgement = Judgement::unknown(&judgement.checker, "the run was interrupted");
+    for judgement in judgements.iter_mut().filter(|judgement| needs_final_reads(&judgement.checker))
+    {
+        let is_divergence = judgement.found.keys().eq([&AnomalyKind::Divergence]);
+        if run.is_interrupted || (is_divergence && run.setup_problem().is_some()) {
+            *judgement = Judgement::unknown(&judgement.checker, "the final state was not reached");
         }
     }
     judgements

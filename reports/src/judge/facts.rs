@@ -225,7 +225,7 @@ impl<'a> Facts<'a> {
     }
 
     /// Describes a problem of our own that may have kept the store from working.
-    fn setup_problem(&self) -> Option<String> {
+    pub(super) fn setup_problem(&self) -> Option<String> {
         self.error.clone().or_else(|| self.network.lost_traffic())
     }
 

@@ -154,7 +154,7 @@ fn a_fault_on_data_counts_only_if_it_met_the_data_of_the_load() {
     let outside = r#"{"keys-outside-data":{"file":"nodes/n1/wal"}}"#;
     assert_eq!(judge_case("pass", &[power_cut], &[changed]).result, RunResult::Pass);
     assert!(decision("pass", &[power_cut], &[]).contains("changed no file"));
-    assert!(decision("pass", &[power_cut], &[changed, outside]).contains("are in nodes/n1/wal"));
+    assert!(decision("pass", &[power_cut], &[changed, outside]).contains("to nodes/n1/wal"));
 
     let task = (r#""kind":"kill""#, r#""kind":"task","on_data":"moved""#);
     assert!(decision("pass", &[task], &[]).contains("no key that the load had written"));
