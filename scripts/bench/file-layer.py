@@ -14,9 +14,9 @@ import tempfile
 import time
 from concurrent.futures import ThreadPoolExecutor
 
-ROUNDS = 7
+ROUNDS = 25
 CLIENTS = 4
-SECONDS = 3
+SECONDS = 1
 
 
 def free_port():

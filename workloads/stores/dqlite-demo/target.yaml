@@ -6,6 +6,8 @@ run: dqlite-demo --api {client} --db {peer} --dir {data} [--join {seed.peer}]
 links: namespaces
 one-by-one: true
 before: ["mkdir -p {data}"]
+# It tries to rename temporary files into its directory, which the file layer does not support.
+env: { TMPDIR: "{data}" }
 package: dqlite-demo
 ready: { GET: /none, ok: { text: no rows in result set } }
 http:
