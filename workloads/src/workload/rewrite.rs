@@ -53,7 +53,25 @@ pub fn choose(history: &History, faults: &[Range<Micros>], count: usize) -> Vec<
             break;
         }
     }
+
+    use_compare_and_set(history, &mut chosen);
     chosen
+}
+
+/// Lets every second rewrite of a register be a compare-and-set, if the load had any. Few retired keys end with
+/// one, and a blind write can repair a key that refuses it.
+fn use_compare_and_set(history: &History, chosen: &mut [LastWrite]) {
+    let is_swap = |operation: &&Operation| {
+        matches!(operation.reply(), Some(Reply::Compared { swapped: true, .. }))
+    };
+    let Some(swap) = history.operations.iter().find(is_swap) else { return };
+
+    for last in chosen.iter_mut().skip(1).step_by(2) {
+        if let (&Op::Write { value, .. }, Outcome::Ok(_)) = (&last.op, &last.outcome) {
+            last.op = Op::CompareAndSet { key: last.key.clone(), expect: None, value };
+            last.outcome = swap.outcome.clone();
+        }
+    }
 }
 
 /// Returns the keys with their last writes. It takes turns among several lists: the keys whose last write

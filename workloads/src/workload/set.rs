@@ -199,7 +199,10 @@ impl Generator for SetGenerator {
     fn next(&mut self, _client: ClientId) -> Option<Op> {
         let added = self.next_element - 1;
         let full = Some(added - self.failed) == self.spec.elements;
-        if self.lists_left > 0 && (full || f64::from(added) >= self.list_at) {
+
+        // Failed adds are replaced only after the last list, so that a suite can plan when the writes pause.
+        let has_tried_all = self.spec.elements.is_some_and(|elements| added >= elements);
+        if self.lists_left > 0 && (has_tried_all || f64::from(added) >= self.list_at) {
             self.lists_left -= 1;
             self.list_at = (self.list_at * self.ratio).max(f64::from(added) + BETWEEN_LISTS);
             let prefix = self.spec.prefix(added);
