@@ -38,7 +38,8 @@ impl Sockets {
         self.listeners.lock().push((listener, open_path(path)?));
 
         self.watcher.call_once(|| {
-            let (listeners, orders) = (self.listeners.clone(), self.orders.clone());
+            let listeners = self.listeners.clone();
+            let orders = self.orders.clone();
             thread::spawn(move || watch(&listeners, &orders));
         });
         Ok(())

@@ -88,7 +88,8 @@ fn a_power_failure_restores_the_state_of_the_last_sync() {
         .unwrap();
     script(directory, "true");
 
-    let (found, expected) = (observe("data/cases"), observe("synced"));
+    let found = observe("data/cases");
+    let expected = observe("synced");
     found.iter().zip(&expected).for_each(|(found, expected)| assert_eq!(found, expected));
     assert_eq!(found.len(), expected.len());
 }

@@ -154,7 +154,8 @@ impl Program {
             Operation::Close(slot) => drop(self.files.remove(&slot)),
             Operation::OnFile(slot, operation) => return self.on_file(self.file(slot)?, operation),
             Operation::Copy { from, to, length } => {
-                let (from, to) = (self.file(from)?, self.file(to)?);
+                let from = self.file(from)?;
+                let to = self.file(to)?;
                 return Ok(
                     sys::copy_file_range(from, Some(&mut 0), to, Some(&mut 5000), length)? as i64
                 );

@@ -149,7 +149,8 @@ impl Layer {
         flags: RenameFlags,
     ) -> io::Result<()> {
         let _guard = self.changing_names.lock();
-        let (from, to) = (self.path(from)?, self.path(to)?);
+        let from = self.path(from)?;
+        let to = self.path(to)?;
 
         if flags.contains(RenameFlags::RENAME_WHITEOUT) {
             Err(self.unsupported("renameat2(RENAME_WHITEOUT)", Errno::INVAL))

@@ -184,7 +184,7 @@ impl Action for PowerCutAction {
     }
 }
 
-/// Names the files in which the victims have lost bytes.
+/// Names the files of the victims that lost bytes or their name.
 async fn files_with_losses(ctx: &FaultContext<'_>) -> Option<String> {
     let mut files = BTreeSet::new();
     for node in ctx.victims {

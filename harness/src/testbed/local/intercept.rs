@@ -265,7 +265,8 @@ fn unsupported(notification: &seccomp_notif, data: &Path) -> Option<String> {
         TWO_PATHS.iter().find(|(number, ..)| *number == c_long::from(notification.data.nr))?;
     let [from, to] =
         operands.map(|operand| resolve(notification.pid, &notification.data.args, operand));
-    let (from, to) = (from?, to?);
+    let from = from?;
+    let to = to?;
 
     let device = |path: &Path| Some(path.parent()?.metadata().ok()?.dev());
     let crosses = from.starts_with(data) != to.starts_with(data) && device(&from) == device(&to);
