@@ -22,7 +22,7 @@ const SET: &str = "workload: { set: { lists: 0 } }";
 const CUT_OFF: &str = "faults: [{ partition: { isolate: n1, at: 1s, for: 5s } }]";
 const MANY: &str = "leaders: many";
 /// For a store that never gets its data right, so that the test need not wait long.
-const IMPATIENT: &str = "leaders: many\n  convergence-timeout: 4s";
+const IMPATIENT: &str = "leaders: many\n  timeouts: { settle: 4s }";
 
 fn directory() -> TempDir {
     let directory = tempfile::tempdir().unwrap();
@@ -79,7 +79,7 @@ fn nodes_that_never_agree_have_diverged_and_lost_nothing() {
 #[test]
 #[cfg_attr(not(long_tests), ignore = "long")]
 fn a_write_that_no_node_has_is_lost() {
-    let target = "leaders: many\n  convergence-timeout: 8s";
+    let target = "leaders: many\n  timeouts: { settle: 8s }";
     let report = gossip("0.2 drops", target, &[SET, CUT_OFF], FAIL, &["acknowledged writes lost"]);
     assert!(!report.contains("leading"), "{report}");
 }

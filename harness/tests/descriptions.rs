@@ -245,14 +245,14 @@ fn paths_and_settings_are_never_shell_code() {
   files:
     note.sh: |
       cd {folder}
-      printf '%s\n' {label} "{label}" '{label}' {user} >from-file
+      printf '%s\n' "$LABEL" {user} >from-file
   include: [real-file.sh]
   vars: { DIR: "{folder}", LABEL: "{label}" }
   before:
     - sh {folder}/real-file.sh
-    - sh {folder}/note.sh
-    - sh -c "printf %s {label} >{folder}/from-command"
-    - sh -c "sh ./linked.sh {folder}"
+    - env LABEL={label} sh {folder}/note.sh
+    - env LABEL={label} sh -c 'printf %s "$LABEL" >{folder}/from-command'
+    - env FILE=./linked.sh sh -c 'sh "$FILE" {folder}'
 "#,
     );
     project.write("real-file.sh", r#". "${0%/*}/vars.sh"; printf %s "$LABEL" >"$DIR/from-vars""#);
@@ -264,8 +264,8 @@ fn paths_and_settings_are_never_shell_code() {
     let of_node = |name: &str| project.read(&format!("{out}/latest/calm/nodes/n1/{name}"));
     let from_file = of_node("from-file");
     let lines: Vec<&str> = from_file.lines().collect();
-    assert_eq!(lines[..3], [label; 3]);
-    assert!(!lines[3].is_empty(), "the user has a name without USER");
+    assert_eq!(lines[0], label);
+    assert!(!lines[1].is_empty(), "the user has a name without USER");
     assert_eq!(of_node("from-command"), label);
     assert_eq!(of_node("from-vars"), label);
     let plan = project.read(&format!("{out}/latest/calm/plan.yaml"));
@@ -287,8 +287,8 @@ fn a_secret_reaches_the_store_and_is_saved_nowhere() {
   env: { TOKEN: "{env.KV_TOKEN}" }
   files: { kv.conf: "token = {env.KV_TOKEN}", login.conf: "{cluster.password}" }
   sidecars: { talker: "sh -c 'echo $TOKEN; exec sleep 1000' {env.KV_TOKEN}" }
-  before: ["sh -c 'cat {folder}/kv.conf; printf %s {env.KV_TOKEN} | wc -c >{folder}/length'"]
-  after: ["sh -c 'echo {env.KV_TOKEN:base64} {env.KV_TOKEN}; test -z \"$FAILS\" || exit 127'"]
+  before: ["sh -c 'cat {folder}/kv.conf; printf %s \"$KV_TOKEN\" | wc -c >{folder}/length'"]
+  after: ["sh -c 'echo {env.KV_TOKEN:base64} \"$KV_TOKEN\"; test -z \"$FAILS\" || exit 127'"]
 "#,
     );
     let secret = "walrus $(x) 4711";
@@ -389,7 +389,7 @@ async fn the_error_of_a_driver_is_passed_on_and_its_pipes_are_closed() {
 #[cfg_attr(not(long_tests), ignore = "long")]
 fn a_password_that_a_secret_script_prints_is_not_saved() {
     let project = Project::with_target("store");
-    let fault = r#"{ command: { node: n1, at: 500ms, for: 100ms, inject: 'sh -c ''s={env.SCRIPT}; eval "$s"''' } }"#;
+    let fault = r#"{ command: { node: n1, at: 500ms, for: 100ms, inject: 'env s={env.SCRIPT} sh -c ''eval "$s"''' } }"#;
     project.write("suite.yaml", &format!("suite: s\ntarget: store\nruns: [{{ name: a, workload: set, duration: 2s, faults: [{fault}] }}]"));
 
     let text =

@@ -10,7 +10,7 @@
 #
 #   read-committed, awdit-read-committed   1.3 s
 #   read-atomic, awdit-read-atomic         1.9 s
-#   causal, causal-convergence             5 s         all within 500 MB
+#   causal                                 5 s         all within 500 MB
 set -eu
 program=${1:?usage: scripts/bench/levels.sh PROGRAM}
 out=$(mktemp -d)
@@ -62,7 +62,6 @@ LEVELS = [
     ("read-atomic", 1.9, 1),
     ("awdit-read-atomic", 1.9, 1),
     ("causal", 5, 1),
-    ("causal-convergence", 5, 1),
 ]
 
 

@@ -4,9 +4,8 @@
 Usage: scripts/dev/update-store-pages.py DIRECTORY
 
 DIRECTORY has the runs, as try-stores.sh leaves them. Only the rows for which it has runs are replaced, so one
-store can be measured alone. SPLITBRAIN=FILE names the program.
+store can be measured alone.
 """
-import os
 import re
 import subprocess
 import sys
@@ -14,7 +13,6 @@ from pathlib import Path
 
 ROOT = Path(__file__).resolve().parents[2]
 STORES = ROOT / "workloads/stores"
-PROGRAM = os.environ.get("SPLITBRAIN", ROOT / "target/debug/splitbrain")
 HEADING = """
 ## All runs
 
@@ -29,7 +27,8 @@ def cells(row):
 
 def generated():
     """Returns the two lines of a table's header, and its rows."""
-    command = [PROGRAM, "runs", "--out", sys.argv[1], "--verdicts"]
+    summaries = sorted(Path(sys.argv[1]).glob("[0-9]*/summary.json"))
+    command = ["cargo", "run", "--quiet", "--package", "splitbrain-reports", "--example", "verdicts", *summaries]
     lines = subprocess.run(command, check=True, stdout=subprocess.PIPE, text=True).stdout.splitlines()
     return lines[:2], lines[2:]
 

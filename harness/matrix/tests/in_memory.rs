@@ -5,11 +5,11 @@ use clap::ValueEnum as _;
 use splitbrain_matrix::cells::flaws;
 use splitbrain_matrix::store::replica::{Replica, Settings};
 use splitbrain_matrix::store::{Flaw, Model, NODES};
+use splitbrain_workloads::checker::check::check_run;
 use splitbrain_workloads::history::level::Level;
 use splitbrain_workloads::history::{
     Header, History, Kind, Micros, Operation, OperationId, Operations, Timestamp,
 };
-use splitbrain_workloads::judge::{Options, judge};
 use splitbrain_workloads::operation::{ClientId, Consistency, NodeId, Op, Outcome, queue};
 use splitbrain_workloads::seed::Seed;
 use splitbrain_workloads::verdict::Verdict;
@@ -169,7 +169,7 @@ fn mistakes(workload: &WorkloadSpec, settings: Settings) -> Vec<String> {
     let mut mistakes = Vec::new();
     for level in levels(workload, settings) {
         history.header.consistency = level;
-        let assessment = judge(&history, Options::default());
+        let assessment = check_run(&history);
         let mut writes = assessment.judgements.iter().filter_map(|one| one.verified_writes());
         let is_verified = writes.any(|writes| writes.verified > 0);
 

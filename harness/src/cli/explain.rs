@@ -8,6 +8,7 @@ use splitbrain_reports::Diagnostic;
 use splitbrain_reports::judge::{ExitCode, wording};
 use splitbrain_reports::record::{Cause, Metric};
 use splitbrain_reports::text;
+use splitbrain_workloads::checker::check::table;
 use splitbrain_workloads::history::level::Level;
 use splitbrain_workloads::verdict::AnomalyKind;
 use splitbrain_workloads::workload::{WORKLOADS, WorkloadSpec};
@@ -220,7 +221,7 @@ fn describe_default_workload(spec: &WorkloadSpec) -> String {
     let needs: Vec<String> = spec.needs().iter().map(ToString::to_string).collect();
     let operations: Vec<String> = spec.kinds().iter().map(ToString::to_string).collect();
     let checkers: Vec<String> =
-        spec.checkers(None).iter().map(|checker| checker.name.to_string()).collect();
+        table::for_kind(&spec.kind()).iter().map(|checker| checker.name.to_string()).collect();
 
     let mut text = paragraph("Default     ", &spec.describe());
     text += &paragraph("Operations  ", &operations.join(", "));

@@ -24,7 +24,6 @@ mod prune;
 mod replay;
 mod report;
 mod run;
-mod runs;
 mod shrink;
 mod sources;
 mod style;
@@ -98,7 +97,7 @@ const GROUPS: [(&str, &[&str]); 6] = [
     ("Test a store", &["install", "run", "explore", "cluster", "check"]),
     ("Write a suite", &["init", "validate", "plan", "schema", "driver"]),
     ("Investigate a failure", &["report", "replay", "shrink"]),
-    ("Manage results", &["gate", "merge", "runs", "prune"]),
+    ("Manage results", &["gate", "merge", "prune"]),
     ("Look up a name", &["list", "explain"]),
     ("Built-in store", &["node"]),
 ];
@@ -141,8 +140,6 @@ enum Command {
     Gate(gate::Args),
     /// Merge the results of `run --part` into one report
     Merge(merge::Args),
-    /// List earlier runs with their results and sizes
-    Runs(runs::Args),
     /// Remove old runs; failed ones are kept longest
     Prune(prune::Args),
     /// List suites, faults, workloads, targets, anomalies, gates and more
@@ -366,7 +363,6 @@ fn dispatch(Cli { verbose, command }: Cli) -> CommandResult {
         Command::Cluster(cluster::Command::Show(args)) => cluster::show(&args),
         Command::Gate(args) => gate::main(&args),
         Command::Merge(args) => merge::main(&args),
-        Command::Runs(args) => runs::main(&args),
         Command::Prune(args) => prune::main(&args),
         Command::List(args) => list::main(&args),
         Command::Explain(args) => explain::main(&args),

@@ -7,13 +7,26 @@ use anyhow::Context as _;
 use chrono::{Local, NaiveDateTime, TimeDelta};
 use splitbrain_reports::Diagnostic;
 use splitbrain_reports::record::RunResult;
-use splitbrain_reports::text::StoredRun;
+use splitbrain_reports::record::SuiteRecord;
 
 use super::abandoned;
 use super::directory::{SuiteDirectory, created_at};
 use super::nofollow::Dir;
 use super::sparse::on_disk;
 use crate::config::usage::usage;
+
+/// The results of one earlier command.
+#[derive(Clone, Debug)]
+pub struct StoredRun {
+    /// The name of the directory, which begins with a timestamp.
+    pub name: String,
+    /// The summary. `shrink` and `cluster up` write none.
+    pub summary: Option<SuiteRecord>,
+    /// Whether the command is still running.
+    pub running: bool,
+    /// The size on disk.
+    pub bytes: u64,
+}
 
 /// Lists the results in `out`, oldest first. Ignores directories that hold no results.
 pub fn list(out: &Path) -> anyhow::Result<Vec<StoredRun>> {

@@ -20,7 +20,7 @@ use serde_json::Value as Json;
 use splitbrain_workloads::operation::NodeId;
 
 use super::loading::spec::TargetSpec;
-use super::template::shell::{self, Part};
+use super::template::shell;
 use super::template::{self, Placeholder};
 use super::{PASSWORD_VARIABLE, Port, Topology, ipv6_of};
 use crate::results::secret;
@@ -208,12 +208,17 @@ impl Names<'_> {
 
     /// Returns a script that assigns the expanded templates to shell variables.
     pub(super) fn assignments(&self, vars: &BTreeMap<String, String>) -> Result<String, String> {
+        // `sudo` removes variables. The script must then fail instead of using an empty string.
+        let inherited = |_: &str, variable: &str| Ok(format!("'\"${{{variable}?}}\"'"));
+
         let mut script = String::new();
         for (name, template) in vars {
-            let escaped = self.with_lists_in_words(template, true).replace('\'', r"'\''");
-            script += &format!("{name}='{escaped}'\n");
+            let template = shell::escaped(&self.with_lists_in_words(template, true));
+            let value =
+                self.for_shell(&template, |_, value| Ok(shell::escaped(&value)), inherited)?;
+            script += &format!("{name}='{value}'\n");
         }
-        self.script(&script)
+        Ok(script)
     }
 
     /// Repeats each word that has a list: with spaces if it ends in `...`, and with commas if it
@@ -254,27 +259,38 @@ impl Names<'_> {
         format!("{prefix}{}", self.copies(unit).join(","))
     }
 
-    /// Expands a shell script. `{options}...` becomes the separate arguments of a setting.
-    fn script(&self, mut text: &str) -> Result<String, String> {
-        let mut parts = Vec::new();
+    /// Expands a shell script. Fails for a value that would need quoting, and for a secret.
+    fn script(&self, text: &str) -> Result<String, String> {
+        self.for_shell(text, shell::plain, |name, variable| Err(format!("`{{{name}}}` is secret, so it cannot be inserted into a script. Write \"${variable}\" instead")))
+    }
+
+    /// Expands a text for a shell. `value` formats a placeholder's value, and `inherited` the environment variable
+    /// that holds a secret. `{options}...` becomes the separate arguments of a setting.
+    fn for_shell(
+        &self,
+        mut text: &str,
+        value: fn(&str, String) -> Result<String, String>,
+        inherited: fn(&str, &str) -> Result<String, String>,
+    ) -> Result<String, String> {
+        let mut script = String::new();
         while let Some(placeholder) = template::next_placeholder(text) {
-            parts.push(Part::Code(placeholder.before.to_string()));
-            text = placeholder.rest;
+            let Placeholder { before, name, filter, rest } = placeholder;
+            script += before;
+            text = rest;
 
-            let Placeholder { name, filter, .. } = placeholder;
-            match (filter, inherited_variable(name), text.strip_prefix(SEVERAL)) {
-                (Some("literal"), ..) => parts.push(Part::Code(self.text_of(&placeholder))),
-                (None, Some(variable), _) => parts.push(Part::Variable(variable.to_string())),
+            script += &match (filter, inherited_variable(name), text.strip_prefix(SEVERAL)) {
+                (Some("literal"), ..) => self.text_of(&placeholder),
+                (None, Some(variable), _) => inherited(name, variable)?,
                 (None, None, Some(rest)) if self.is_setting(name) => {
-                    push_arguments(&mut parts, self.words_of_setting(name)?);
                     text = rest;
+                    let words =
+                        self.words_of_setting(name)?.into_iter().map(|word| value(name, word));
+                    words.collect::<Result<Vec<_>, _>>()?.join(" ")
                 }
-                _ => parts.push(Part::Value(self.text_of(&placeholder))),
-            }
+                _ => value(name, self.text_of(&placeholder))?,
+            };
         }
-
-        parts.push(Part::Code(text.to_string()));
-        shell::script(&parts)
+        Ok(script + text)
     }
 
     /// Returns whether a name is a setting. Settings without a value are absent, so an unknown name
@@ -401,16 +417,6 @@ fn format_address(address: SocketAddr, part: &str) -> String {
         ("ipv6", IpAddr::V4(ip)) => ipv6_of(ip).to_string(),
         ("ipv6" | "host", ip) => ip.to_string(),
         _ => address.to_string(),
-    }
-}
-
-/// Appends values to a script, separated by spaces.
-fn push_arguments(script: &mut Vec<Part>, arguments: Vec<String>) {
-    for (index, argument) in arguments.into_iter().enumerate() {
-        if index > 0 {
-            script.push(Part::Code(" ".into()));
-        }
-        script.push(Part::Value(argument));
     }
 }
 
@@ -573,12 +579,10 @@ mod tests {
     }
 
     #[test]
-    fn a_script_gets_split_options_and_only_a_reference_to_the_password() {
-        let text = "kv {options}... {bug}... -p {cluster.password}";
-        assert_eq!(
-            with_names(|names| names.file(text, true)).unwrap(),
-            "splitbrain_1='a b'; kv --sync=no --name \"${splitbrain_1}\"  -p \"${SPLITBRAIN_PASSWORD?}\"\n"
-        );
+    fn a_script_refuses_special_characters_and_secrets_and_names_the_variable() {
+        let error = |text| with_names(|names| names.file(text, true)).unwrap_err();
+        assert!(error("kv {options}...").contains("`env OPTIONS={options}`"));
+        assert!(error("kv -p {cluster.password}").contains("\"$SPLITBRAIN_PASSWORD\""));
     }
 
     #[test]

@@ -115,7 +115,7 @@ fn isolation_run() -> Json {
 /// Single appends and reads of lists, in which every lost write shows. The load ends when the database has
 /// served again for a while.
 fn failover_run(failover: &Failover) -> Json {
-    let script = |script: &String| format!(r#"sh -c 'script={script}; eval "$script"'"#);
+    let script = |script: &String| format!(r#"env script={script} sh -c 'eval "$script"'"#);
     let mut fault = json!({
         "node": "n1",
         "inject": script(&failover.inject),

@@ -90,12 +90,6 @@ fn parse_bound(metric: Metric, text: &str) -> Result<Bound, String> {
         Metric::LostWrites | Metric::DiscardedWrites | Metric::LeaderChanges => {
             text.parse().map(Bound::Count).map_err(|_| format!("a whole number, got `{text}`"))
         }
-        Metric::Restored => {
-            let Some((percent, time)) = text.split_once(" within ") else {
-                return Err("a share and a time, such as `80% within 10s`".to_string());
-            };
-            Ok(Bound::Within(share(percent.trim())?, micros(time.trim().parse()?)))
-        }
     }
 }
 
@@ -106,9 +100,6 @@ pub fn format_rule(gate: &Gate) -> String {
         Bound::Time(bound) => time(bound).to_string(),
         Bound::Share(share) => Percent::from_hundredths(share).to_string(),
         Bound::Count(count) => count.to_string(),
-        Bound::Within(share, within) => {
-            format!("{} within {}", Percent::from_hundredths(share), time(within))
-        }
     };
     format!("{} {bound}", gate.comparison)
 }

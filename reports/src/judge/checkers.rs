@@ -1,7 +1,7 @@
 //! Runs the checkers on a run's history, and returns a check for each.
 
-use splitbrain_workloads::checker::needs_final_reads;
-use splitbrain_workloads::judge::{Options, judge};
+use splitbrain_workloads::checker::check::check_run;
+use splitbrain_workloads::checker::check::table::needs_final_reads;
 use splitbrain_workloads::verdict::{AnomalyKind, Judgement, Verdict};
 
 use super::facts::Facts;
@@ -11,7 +11,7 @@ use crate::record::{Cause, Check, CheckName, Opinion, Outcome, Proof, Recheck};
 /// Returns each checker's judgement. The last reads show the final state only if the replicas had the time and
 /// the network to reach it.
 pub(super) fn judgements(run: &Facts<'_>) -> Vec<Judgement> {
-    let mut judgements = judge(run.history, Options::default()).judgements;
+    let mut judgements = check_run(run.history).judgements;
     for judgement in judgements.iter_mut().filter(|judgement| needs_final_reads(&judgement.checker))
     {
         let is_divergence = judgement.found.keys().eq([&AnomalyKind::Divergence]);

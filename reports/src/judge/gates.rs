@@ -7,10 +7,9 @@ use super::facts::Facts;
 use super::reading::{Limit, Reading, percent};
 use super::wording;
 use crate::measure::cluster::ClusterHistory;
-use crate::measure::{self, Window, availability, lag, latency, leaders, loss, recovery, restored};
+use crate::measure::{self, Window, availability, lag, latency, leaders, loss, recovery};
 use crate::record::{
-    Bound, Cause, Check, CheckName, Convergence, Event, FaultRecord, Gate, Interval, Metric,
-    Outcome,
+    Bound, Cause, Check, CheckName, Convergence, Event, Gate, Interval, Metric, Outcome,
 };
 use crate::units;
 
@@ -27,9 +26,6 @@ pub(super) fn check(gate: &Gate, run: &Facts<'_>, judgements: &[Judgement]) -> C
         Bound::Time(time) => units::duration(time),
         Bound::Share(share) => format!("{} %", percent(share)),
         Bound::Count(count) => units::count(count),
-        Bound::Within(share, time) => {
-            format!("{} % within {}", percent(share), units::duration(time))
-        }
     };
     let rule = format!("{} {bound}", gate.comparison);
 
@@ -54,7 +50,6 @@ fn read(gate: &Gate, run: &Facts<'_>, judgements: &[Judgement]) -> Measured {
         Metric::Lag => untimed(run, lag::longest(run.history.header.nodes, run.events, run.load()))
             .ok_or_else(|| run.unknown(Cause::NoResponse, "not every node reported its position")),
         Metric::LeaderChanges => leader_changes(run),
-        Metric::Restored => restored(gate, run),
         Metric::Convergence => convergence(run),
         Metric::LostWrites | Metric::RecoveryPoint => lost_writes(gate.metric, run, judgements),
         Metric::DiscardedWrites => discarded_writes(gate.bound, run, judgements),
@@ -98,23 +93,6 @@ fn leader_changes(run: &Facts<'_>) -> Measured {
     let changes =
         changes.ok_or_else(|| run.unknown(Cause::NoResponse, "no node said that it leads"))?;
     Ok(from_zero_if_starved(run, Reading::count(changes)))
-}
-
-/// Reads the time until the service was back at the required share of its level before the faults.
-fn restored(gate: &Gate, run: &Facts<'_>) -> Measured {
-    let required = if let Bound::Within(share, _) = gate.bound { percent(share) } else { 100.0 };
-    let levels = restored::restored(run.history, run.load(), &run.faults);
-    let levels = levels.map_err(|why| run.unknown(Cause::TooLittleLoad, why))?;
-    let first = levels.iter().find(|level| gate.comparison.holds(100.0 * level.share, required));
-
-    // The samples begin only after TCP's backoff, and after any harmless faults.
-    let healed = measure::main_faults(&run.faults).filter_map(|fault| fault.healed).max();
-    let sampled = run.faults.iter().filter_map(FaultRecord::ended).max();
-    let unsampled = sampled.unwrap_or_default().saturating_sub(healed.unwrap_or_default());
-
-    let at_least = first.or(levels.last()).map_or(Micros(0), |level| level.after);
-    let at_most = first.map(|level| level.after + unsampled);
-    Ok(from_zero_if_starved(run, Reading::time(Interval { at_least, at_most })))
 }
 
 /// Widens a reading from which starved time cannot be subtracted.

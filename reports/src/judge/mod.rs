@@ -49,7 +49,7 @@ pub use evidence::successes_required;
 pub use exit_code::{ExitCode, exit_reason, worst};
 pub use expectation::of_random_faults;
 pub use recheck::recheck;
-use splitbrain_workloads::checker::consistency;
+use splitbrain_workloads::checker::check::summary;
 use splitbrain_workloads::history::History;
 use splitbrain_workloads::verdict::{Judgement, Verdict};
 use thiserror::Error;
@@ -191,7 +191,7 @@ fn describe_levels(history: &History, judgements: &[Judgement]) -> Option<String
     if history.operations.iter().any(|op| op.outcome.as_invalid().is_some()) {
         return None;
     }
-    consistency::summarize_levels(history, judgements).map(|levels| levels.to_string())
+    summary::of_judgements(history, judgements).map(|levels| levels.to_string())
 }
 
 /// Returns a record with the facts and the measures of a run, but without checks.

@@ -95,8 +95,6 @@ impl Limit {
             Bound::Time(time) => (Unit::Microseconds, time.0 as f64),
             Bound::Share(share) => (Unit::Percent, percent(share)),
             Bound::Count(count) => (Unit::Count, count as f64),
-            // The comparison is for the share, and the reading is the time that it took to reach it.
-            Bound::Within(_, time) => return Limit::new(Comparison::AtMost, Bound::Time(time)),
         };
         Limit { comparison, unit, value }
     }

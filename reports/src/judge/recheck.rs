@@ -1,9 +1,9 @@
 //! Confirms a violation with the brute-force checker, which shares no code with the other checkers.
 
 use splitbrain_workloads::checker::recheck::brute_force::{self, BruteForceResult};
+use splitbrain_workloads::checker::recheck::counterexample;
 use splitbrain_workloads::history::level::Level;
 use splitbrain_workloads::history::{History, jsonl};
-use splitbrain_workloads::judge;
 
 use crate::measure::main_anomaly::MainAnomaly;
 use crate::record::{Opinion, Recheck};
@@ -16,7 +16,7 @@ pub fn recheck(history: &History, shown: MainAnomaly<'_>) -> (Recheck, Option<St
         Err(how) => return (Recheck { file: None, opinion: Opinion::NotGiven, how }, None),
     };
 
-    let level = judge::level_judged(history, shown.judgement);
+    let level = counterexample::level_judged(history, shown.judgement);
     let search = match level {
         Some(level) => brute_force::levels::judge_file(&minimal, &level.to_string()),
         None => brute_force::judge_file(&minimal),
@@ -53,7 +53,7 @@ fn describe_search(search: &BruteForceResult, level: Option<Level>, named: usize
 }
 
 fn minimal_history(history: &History, shown: MainAnomaly<'_>) -> Result<String, String> {
-    let minimal = judge::minimal(history, shown.judgement, shown.anomaly)?;
+    let minimal = counterexample::minimal(history, shown.judgement, shown.anomaly)?;
     let bytes = jsonl::write(&minimal, Vec::new())
         .map_err(|error| format!("cannot write the minimal history: {error}"))?;
     Ok(String::from_utf8(bytes).expect("JSON is UTF-8"))

@@ -198,7 +198,7 @@ fn answer_nodes(
             let waited = units::duration(*at_least);
             let difference = wording::difference(*differing, *of);
             format!(
-                "did not converge: {waited} after the heal, {difference}\nif the store is only slow, raise `convergence-timeout` in its description"
+                "did not converge: {waited} after the heal, {difference}\nif the store is only slow, raise `timeouts.settle` in its description"
             )
         }
         // Names the nodes that did not answer. The second argument matters only for `None`.

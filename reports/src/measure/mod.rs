@@ -25,7 +25,6 @@ pub mod rate;
 pub mod recovery;
 pub mod regions;
 pub mod regression;
-pub mod restored;
 pub mod schedule;
 pub mod serving;
 pub mod starvation;

@@ -168,7 +168,7 @@ impl fmt::Display for Cause {
 pub struct Measurement {
     /// The unit of all three numbers.
     pub unit: Unit,
-    /// The limit. For `restored` it is the time within which the share must be reached.
+    /// The limit.
     pub limit: f64,
     /// The lower bound.
     pub at_least: f64,

@@ -37,14 +37,13 @@ pub enum Metric {
     RecoveryPoint,
     LeaderChanges,
     Lag,
-    Restored,
     Convergence,
     DiscardedWrites,
 }
 
 impl Metric {
     /// Every metric, in the order in which `list` and reports print them.
-    pub const ALL: [Metric; 12] = [
+    pub const ALL: [Metric; 11] = [
         Metric::Recovery,
         Metric::Unavailability,
         Metric::Availability,
@@ -54,7 +53,6 @@ impl Metric {
         Metric::RecoveryPoint,
         Metric::LeaderChanges,
         Metric::Lag,
-        Metric::Restored,
         Metric::Convergence,
         Metric::DiscardedWrites,
     ];
@@ -71,7 +69,6 @@ impl Metric {
             Metric::RecoveryPoint => "recovery-point",
             Metric::LeaderChanges => "leader-changes",
             Metric::Lag => "lag",
-            Metric::Restored => "restored",
             Metric::Convergence => "convergence",
             Metric::DiscardedWrites => "discarded-writes",
         }
@@ -97,9 +94,6 @@ impl Metric {
             }
             Metric::LeaderChanges => "how often another node became the leader",
             Metric::Lag => "longest time that a node was behind the leader, by its own status",
-            Metric::Restored => {
-                "throughput and median latency after the last heal, as a share of those before the first fault"
-            }
             Metric::Convergence => {
                 "time from the end of the load and the last heal until all nodes hold the same data"
             }
@@ -111,7 +105,7 @@ impl Metric {
 
     /// Returns whether a run without faults has no value for this metric.
     pub fn needs_faults(self) -> bool {
-        matches!(self, Metric::Recovery | Metric::Unavailability | Metric::Restored)
+        matches!(self, Metric::Recovery | Metric::Unavailability)
     }
 
     /// Returns whether the workload must be able to detect lost writes.
@@ -121,7 +115,7 @@ impl Metric {
 
     /// Returns whether a gate on this metric is a minimum rather than a maximum.
     pub fn greater_is_better(self) -> bool {
-        matches!(self, Metric::Availability | Metric::Restored)
+        matches!(self, Metric::Availability)
     }
 
     /// Returns an example of a rule in the syntax of suites.
@@ -135,7 +129,6 @@ impl Metric {
             Metric::DiscardedWrites => "<= 5%",
             Metric::LostWrites => "= 0",
             Metric::LeaderChanges => "<= 1",
-            Metric::Restored => ">= 80% within 10s",
         }
     }
 }
@@ -214,8 +207,6 @@ pub enum Bound {
     Share(u16),
     /// A count.
     Count(u64),
-    /// A share, in hundredths of a percent, and the time within which it must be reached.
-    Within(u16, Micros),
 }
 
 /// A bug that the target is known to have. Its anomaly does not fail the run, but the run fails if

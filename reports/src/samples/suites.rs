@@ -4,10 +4,10 @@
 
 use std::collections::BTreeMap;
 
+use splitbrain_workloads::checker::check::{Options, check, check_run};
 use splitbrain_workloads::checker::recheck::brute_force;
-use splitbrain_workloads::checker::{consistency, list, transactions};
+use splitbrain_workloads::checker::{list, transactions};
 use splitbrain_workloads::history::{History, Micros, jsonl};
-use splitbrain_workloads::judge::{Options, judge};
 use splitbrain_workloads::operation::{
     Consistency, Key, NodeId, Op, Outcome, Reply, Step, StepReply, Transaction, Value,
 };
@@ -218,7 +218,7 @@ fn run(
 ) -> (RunRecord, RunDetail) {
     let history = builder.history();
     let load = Window { from: Micros(BEGAN), to: Micros(ENDED) };
-    let judgements = judge(&history, Options::default()).judgements;
+    let judgements = check_run(&history).judgements;
     let shed = if faults.is_empty() { 0 } else { 2 };
     let events = with_catch_ups(events.records(), &faults);
 
@@ -248,7 +248,11 @@ fn run(
     };
     let recheck = second_opinion(&history, &judgements);
     let levels = (spec.result == RunResult::Fail)
-        .then(|| consistency::summarize_levels(&history, &judgements))
+        .then(|| {
+            check(&history, None, Options { summarize_levels: true, ..Options::default() })
+                .unwrap()
+                .levels
+        })
         .flatten();
 
     let record = RunRecord {
@@ -389,7 +393,10 @@ fn evidence(faults: &[FaultRecord], history: &History) -> Vec<Check> {
 /// Confirms the main anomaly with the second checker.
 fn second_opinion(history: &History, judgements: &[Judgement]) -> Option<Recheck> {
     let MainAnomaly { judgement, anomaly } = main_anomaly(judgements, None)?;
-    let minimal = splitbrain_workloads::judge::minimal(history, judgement, anomaly).unwrap();
+    let minimal = splitbrain_workloads::checker::recheck::counterexample::minimal(
+        history, judgement, anomaly,
+    )
+    .unwrap();
     let text = String::from_utf8(jsonl::write(&minimal, Vec::new()).unwrap()).unwrap();
     let judged = brute_force::judge_file(&text).unwrap();
     assert!(!judged.possible, "the second judge agrees");
@@ -548,8 +555,10 @@ pub(crate) fn stale_read_checked(style: &Style) -> String {
     builder.read(0, 1, "r4", None, 18_400_000, 18_401_000);
     builder.write_unknown(5, 3, "r4", 9, 18_500_000, 19_500_000, "timeout");
     let history = builder.history();
-    let judgements = judge(&history, Options::default()).judgements;
-    let levels = consistency::summarize_levels(&history, &judgements);
+    let judgements = check_run(&history).judgements;
+    let levels = check(&history, None, Options { summarize_levels: true, ..Options::default() })
+        .unwrap()
+        .levels;
     let recheck = second_opinion(&history, &judgements);
     let history_report = HistoryReport {
         file: "stale.jsonl",
@@ -559,7 +568,7 @@ pub(crate) fn stale_read_checked(style: &Style) -> String {
         judgements: &judgements,
         levels: levels.as_ref(),
         recheck: recheck.as_ref(),
-        written: &[],
+        remarks: &[],
         exit_code: 1,
         exit_reason: "a violation was proven",
     };
@@ -586,7 +595,9 @@ pub(crate) fn read_skew_checked(style: &Style) -> String {
     transaction(0, 3, vec![read("l0", &[16, 17]), read("l1", &[18])], 1_402_000, 1_406_000);
     let history = builder.history();
     let judgements = [list::check(&history), transactions::check(&history, Default::default())];
-    let levels = consistency::summarize_levels(&history, &judgements);
+    let levels = check(&history, None, Options { summarize_levels: true, ..Options::default() })
+        .unwrap()
+        .levels;
     let recheck = second_opinion(&history, &judgements);
     let history_report = HistoryReport {
         file: "skew.jsonl",
@@ -596,7 +607,7 @@ pub(crate) fn read_skew_checked(style: &Style) -> String {
         judgements: &judgements,
         levels: levels.as_ref(),
         recheck: recheck.as_ref(),
-        written: &[],
+        remarks: &[],
         exit_code: 1,
         exit_reason: "a violation was proven",
     };

@@ -2,8 +2,8 @@
 
 use std::collections::BTreeSet;
 
+use splitbrain_workloads::checker::check::table::needs_final_reads;
 use splitbrain_workloads::checker::final_state::agreement;
-use splitbrain_workloads::checker::needs_final_reads;
 use splitbrain_workloads::verdict::{Judgement, Verdict};
 
 use crate::record::{CheckName, Outcome, RunRecord};

@@ -1,8 +1,8 @@
 //! The answer of `run STORE --url URL`: what the run means for the operator of the database.
 
-use splitbrain_workloads::checker::consistency;
+use splitbrain_workloads::checker::check::{Options, check};
 use splitbrain_workloads::history::History;
-use splitbrain_workloads::judge::{Options, judge};
+use splitbrain_workloads::history::level::Level;
 use splitbrain_workloads::verdict::{AnomalyKind, Verdict};
 
 use super::table::wrapped;
@@ -30,13 +30,11 @@ type Rows = Vec<(&'static str, String)>;
 /// Returns the rows that say which consistency levels held and which broke. For that, the history is
 /// judged again at the strongest level, which the run itself did not demand.
 fn level_rows(history: &History) -> Rows {
-    let mut history = history.clone();
-    // Without a declared level, `judge` checks the strongest one.
-    history.header.consistency = None;
-    let assessment = judge(&history, Options::default());
-
-    let summary = consistency::summarize_run(&history, &assessment.judgements, Default::default());
-    let Some(summary) = summary else {
+    let options = Options { summarize_levels: true, ..Options::default() };
+    let Ok(assessment) = check(history, Some(Level::STRICT_SERIALIZABLE), options) else {
+        return Vec::new();
+    };
+    let Some(summary) = &assessment.levels else {
         return vec![("strongest level that held", format!("unknown: {}", assessment.reason()))];
     };
 

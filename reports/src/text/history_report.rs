@@ -3,7 +3,7 @@
 
 use std::collections::BTreeSet;
 
-use splitbrain_workloads::checker::consistency::{self, LevelSummary};
+use splitbrain_workloads::checker::check::summary::{self, LevelSummary};
 use splitbrain_workloads::history::History;
 use splitbrain_workloads::history::level::Level;
 use splitbrain_workloads::operation::{ClientId, NodeId, Op};
@@ -32,8 +32,8 @@ pub struct HistoryReport<'a> {
     pub levels: Option<&'a LevelSummary>,
     /// The second checker's opinion on the main anomaly.
     pub recheck: Option<&'a Recheck>,
-    /// The files that the command wrote: a label of at most ten letters, and a description.
-    pub written: &'a [(&'static str, String)],
+    /// Notes on how the file was read: the label and the text of each row.
+    pub remarks: &'a [(&'static str, String)],
     /// The exit code of the command.
     pub exit_code: u8,
     /// The reason for the exit code.
@@ -85,7 +85,7 @@ fn head(report: &HistoryReport<'_>) -> Vec<String> {
         lines.extend(table::wrapped("  complete    ", completeness));
     }
 
-    lines.extend(written_files(report.written));
+    lines.extend(remark_rows(report.remarks));
     lines
 }
 
@@ -117,9 +117,9 @@ fn headline(report: &HistoryReport<'_>) -> (&'static str, String) {
     }
 }
 
-/// Names the level that has this verdict, with its bound: `k-atomicity=2`.
+/// Names the level that has this verdict, with its bound: `bounded-staleness=1s`.
 fn judged_level(report: &HistoryReport<'_>, verdict: Verdict) -> Option<String> {
-    let name = consistency::judged(report.history, report.judgements, verdict)?;
+    let name = summary::judged(report.history, report.judgements, verdict)?;
 
     // The level's judgement comes first. A later one with its name is about the bounds of single reads.
     let own = report.judgements.iter().find(|judgement| judgement.checker == name);
@@ -172,7 +172,7 @@ fn operation_counts(history: &History) -> String {
 }
 
 /// Renders the files that the command wrote, each as a label and a description.
-pub(super) fn written_files(files: &[(&str, String)]) -> Vec<String> {
+pub(super) fn remark_rows(files: &[(&str, String)]) -> Vec<String> {
     files.iter().flat_map(|(name, what)| table::wrapped(&format!("  {name:10}  "), what)).collect()
 }
 

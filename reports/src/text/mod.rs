@@ -34,7 +34,6 @@ mod run;
 mod scenarios;
 mod shrink;
 mod stall_points;
-mod stored_runs;
 mod summary;
 mod table;
 mod theme;
@@ -64,7 +63,6 @@ pub use shrink::{ShrinkReport, ShrinkStep, shrink, shrink_step};
 pub use stall_points::{
     STALL_POINTS_FILE, StallOutcome, StallRow, StallSweepReport, stall_points, stall_sweep,
 };
-pub use stored_runs::{StoredRun, stored_runs};
 pub use table::wrapped;
 pub use theme::{Charset, Style};
 pub(crate) use timeline::{anomaly_columns, window as load_and_heal};

@@ -1,11 +1,10 @@
 //! The report of `splitbrain check FILE` for a history that only a sequential model can judge. The
 //! operations of a counterexample are listed with their line numbers in the file.
 
-use splitbrain_workloads::checker::consistency::LevelSummary;
-use splitbrain_workloads::judge::{ExplainedCall, Explanation};
+use splitbrain_workloads::checker::check::{ExplainedCall, Explanation, LevelSummary};
 use splitbrain_workloads::verdict::Verdict;
 
-use super::history_report::{level_lines, written_files};
+use super::history_report::{level_lines, remark_rows};
 use super::{Style, next, table, theme};
 use crate::units;
 
@@ -28,8 +27,8 @@ pub struct ModelReport<'a> {
     pub levels: Option<&'a LevelSummary>,
     /// Why no order exists, if none does.
     pub explanation: Option<&'a Explanation>,
-    /// The files that the command wrote: a label of at most ten letters, and a description.
-    pub written: &'a [(&'static str, String)],
+    /// Notes on how the file was read: the label and the text of each row.
+    pub remarks: &'a [(&'static str, String)],
     /// The exit code of the command.
     pub exit_code: u8,
     /// The reason for the exit code.
@@ -54,7 +53,7 @@ pub fn model_report(report: &ModelReport<'_>, style: &Style) -> String {
     lines.push(format!("  model       {}", report.model));
     lines.push(format!("  format      {}", report.format));
     lines.push(format!("  operations  {operations}"));
-    lines.extend(written_files(report.written));
+    lines.extend(remark_rows(report.remarks));
 
     if let Some(explanation) = report.explanation {
         lines.extend(counterexample(explanation, &operations));

@@ -352,7 +352,7 @@ fn anomalies(run: &RunRecord, detail: &RunDetail, timeline: &Timeline) -> Vec<St
 
 #[cfg(test)]
 mod tests {
-    use splitbrain_workloads::judge::{Options, judge};
+    use splitbrain_workloads::checker::check::check_run;
     use splitbrain_workloads::operation::{Consistency, Key, Op, Outcome, Reply};
     use splitbrain_workloads::verdict::Judgement;
 
@@ -376,7 +376,7 @@ mod tests {
         let mut run = suite.runs[0].clone();
         run.faults.clear();
         (run.load_began, run.load) = (Micros(1_000_000), Micros(400 * step));
-        run.judgements = judge(&history, Options::default()).judgements;
+        run.judgements = check_run(&history).judgements;
         let listed = run.judgements.iter().map(|judgement| judgement.anomalies.len()).max();
         assert_eq!(listed, Some(Judgement::ANOMALIES_MAX));
         let lines = section(&run, &RunDetail { history, events: Vec::new() });

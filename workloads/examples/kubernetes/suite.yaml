@@ -14,7 +14,7 @@ target:
   # The StatefulSet replaces the pod by itself.
   start: "true"
   process: sh cluster.sh process {id}
-  start-timeout: 60s
+  timeouts: { start: 60s }
 defaults: { clients: 9, rate: 100, duration: 60s, timeout: 2s }
 runs:
   - name: leader-killed

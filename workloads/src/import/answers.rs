@@ -8,7 +8,6 @@ use std::mem::discriminant;
 
 use bumpalo::Bump;
 
-use super::Remark;
 use super::edn::Edn;
 use super::events::{Completion, RawOperation, shortened};
 use super::forms::names_success_flag;
@@ -20,10 +19,8 @@ const ACKNOWLEDGEMENTS: [&str; 8] =
     ["ok", "+ok", "done", "stored", "success", "ack", "acknowledged", "written"];
 
 /// The updates whose invocation has a value to write, and whose completion may only report a status.
-const VALUE_UPDATES: [&str; 12] = [
-    "write", "put", "append", "cas", "add", "remove", "enqueue", "transfer", "insert", "init",
-    "add-job", "submit",
-];
+const VALUE_UPDATES: [&str; 9] =
+    ["write", "put", "append", "cas", "add", "remove", "enqueue", "transfer", "insert"];
 
 /// The steps of a transaction that write a value.
 const WRITE_STEPS: [&str; 4] = ["w", "write", "append", "insert"];
@@ -54,18 +51,20 @@ pub(crate) struct ResponseSummary {
 }
 
 impl ResponseSummary {
-    /// Adds a remark for each verdict that the responses cannot support.
-    pub(crate) fn report_caveats(&self, remarks: &mut Vec<Remark>) {
-        if self.has_reads && !self.reveals_state {
-            let why =
-                "clients asked what is there and no answer showed it, so nothing can be checked";
-            remarks.push(Remark::NoPass(why.to_string()));
-        }
-        if let Some(line) = self.unknown_effect() {
-            remarks.push(Remark::NoProof(format!(
-                "the operation of line {line} has an unknown outcome and does not say what it wrote"
-            )));
-        }
+    /// Returns why the responses cannot support a pass, if they cannot.
+    pub(crate) fn no_pass_reason(&self) -> Option<&'static str> {
+        (self.has_reads && !self.reveals_state)
+            .then_some("no read returned a result, so nothing can be checked")
+    }
+
+    /// Fails if an operation may have written anything, which would explain any read.
+    pub(crate) fn expect_known_effects(&self) -> Result<(), HistoryError> {
+        let Some(line) = self.unknown_effect() else { return Ok(()) };
+        let what = format!(
+            "the operation of line {line} has an unknown outcome and does not say what it wrote"
+        );
+        Err(HistoryError::incompatible(what)
+            .with_help("record its key and value in the :invoke or the :info event"))
     }
 
     /// Returns the line of an indeterminate operation that may have written any value.
@@ -92,6 +91,8 @@ impl ResponseSummary {
         interpret_success_flag(raw, choices);
         // An update of unknown outcome that names no value may have written any.
         self.record_unknown_effect(raw, choices.get());
+
+        self.has_deletes |= raw.function == "cas" && new_value(&raw.argument) == Some(Edn::Nil);
 
         match (raw.function, raw.end) {
             ("txn", _) => self.reconcile_transaction(raw, choices, arena)?,
@@ -161,7 +162,7 @@ impl ResponseSummary {
         self.has_reads |= is_read;
         if raw.is_ok() {
             self.has_values |= raw.function == "cas";
-            self.reveals_state |= is_read || matches!(raw.function, "cas" | "txn" | "inc");
+            self.reveals_state |= is_read || matches!(raw.function, "cas" | "txn");
         }
     }
 
@@ -322,19 +323,19 @@ impl ResponseSummary {
 
 /// Returns whether an operation is read-only, so that an unknown outcome does not matter.
 pub(crate) fn is_read_only(raw: &RawOperation<'_>) -> bool {
-    let reads = |step: &Edn<'_>| is_step(step, &["r", "read", "rp"]);
+    let reads = |step: &Edn<'_>| is_step(step, &["r", "read"]);
     match raw.function {
         "txn" => !raw.argument.items().is_empty() && raw.argument.items().iter().all(reads),
         function => matches!(function, "read" | "get"),
     }
 }
 
-/// Returns whether the operation belongs to a consumer or watcher, whose position is unknown after
+/// Returns whether the operation belongs to a consumer, whose position is unknown after
 /// a lost response.
 pub(crate) fn has_position(raw: &RawOperation<'_>) -> bool {
     match raw.function {
         "txn" => raw.argument.items().iter().any(is_send_or_poll),
-        "send" | "poll" | "assign" | "subscribe" | "crash" | "watch" | "final-watch" => true,
+        "send" | "poll" | "assign" | "subscribe" | "crash" => true,
         _ => false,
     }
 }
@@ -478,7 +479,7 @@ fn interpret_success_flag(raw: &mut RawOperation<'_>, choices: &Choices<'_>) {
 }
 
 /// Returns whether a response only confirms success.
-fn is_acknowledgement(answer: &Edn<'_>) -> bool {
+pub(crate) fn is_acknowledgement(answer: &Edn<'_>) -> bool {
     match answer {
         Edn::Nil | Edn::Bool(true) => true,
         Edn::Text(word) | Edn::Keyword(word) | Edn::Symbol(word) => {

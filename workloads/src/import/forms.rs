@@ -10,6 +10,7 @@ use bumpalo::Bump;
 
 use super::edn::{self, Edn, Notation, ParseResult, Parser};
 use super::events::shortened;
+use super::fields::is_one_of;
 use super::json;
 use crate::history::HistoryError;
 
@@ -19,6 +20,9 @@ const FORM_MAX: usize = 4 << 20;
 
 /// The minimum read size, chosen to fit into a core's cache.
 const BLOCK: usize = 1 << 17;
+
+/// Limits the copying for a map with very many keys. So many fields include an unknown one.
+const OTHER_FIELDS_MAX: usize = 256;
 
 /// A position in a file.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -75,8 +79,8 @@ pub(crate) struct Event<'a> {
     pub(crate) has_false_success_flag: bool,
     /// The process, from a field such as `:client` or `:thread`.
     pub(crate) client: Option<Edn<'a>>,
-    /// The names of the first two unknown fields that hold numbers or times.
-    pub(crate) possible_time_fields: [Option<&'a [u8]>; 2],
+    /// The names of all other fields that are not nil.
+    pub(crate) other_fields: &'a [&'a [u8]],
     pub(crate) consumer: ConsumerFields<'a>,
     /// The source text of the value and the key.
     pub(crate) value_text: &'a [u8],
@@ -101,7 +105,7 @@ impl<'a> Form<'a> {
             parser.entries(Parser::name, |parser, name| {
                 let before = parser.at();
                 let form = parser.form()?;
-                event.put(name, form, parser.text_since(before), before)
+                event.put(name, form, parser.text_since(before), before, parser.arena())
             })?;
             if event.is_event() {
                 return Ok(Form::Event(event));
@@ -127,8 +131,7 @@ const CLIENTS: [&str; 8] =
 pub(crate) fn names_success_flag(name: &[u8]) -> bool {
     const NAMES: [&str; 8] =
         ["ok", "success", "succeeded", "applied", "swapped", "acquired", "result", "output"];
-    let letters = name.iter().filter(|byte| byte.is_ascii_alphanumeric());
-    NAMES.iter().any(|known| known.bytes().eq(letters.clone().map(u8::to_ascii_lowercase)))
+    is_one_of(name, &NAMES)
 }
 
 impl<'a> Event<'a> {
@@ -141,6 +144,7 @@ impl<'a> Event<'a> {
         form: Edn<'a>,
         text: &'a [u8],
         at: usize,
+        arena: &'a Bump,
     ) -> ParseResult<()> {
         let field = match name {
             b"process" => &mut self.process,
@@ -169,7 +173,7 @@ impl<'a> Event<'a> {
                 return Ok(());
             }
             _ => {
-                self.put_other(name, form);
+                self.put_other(name, form, arena);
                 return Ok(());
             }
         };
@@ -183,32 +187,29 @@ impl<'a> Event<'a> {
     /// Interprets a field that Jepsen does not define, if its name suggests a time, a client or a success
     /// flag, as `:start_time`, `:threadId` and `:success` do. Case, `-` and `_` in the name are ignored. Of
     /// two fields with the same meaning, the first counts.
-    fn put_other(&mut self, name: &'a [u8], form: Edn<'a>) {
-        if form == Edn::Nil || form.has_parts() {
+    fn put_other(&mut self, name: &'a [u8], form: Edn<'a>, arena: &'a Bump) {
+        if form == Edn::Nil {
             return;
         }
 
-        let letters = name.iter().filter(|byte| !b"-_".contains(byte)).map(u8::to_ascii_lowercase);
-        let is_one_of =
-            |names: &[&str]| names.iter().any(|known| known.bytes().eq(letters.clone()));
-
-        if is_one_of(&STARTS) {
+        let is_named = |names| !form.has_parts() && is_one_of(name, names);
+        if is_named(&STARTS) {
             self.start.get_or_insert(form);
-        } else if is_one_of(&ENDS) {
+        } else if is_named(&ENDS) {
             self.end.get_or_insert(form);
-        } else if is_one_of(&CLIENTS) {
+        } else if is_named(&CLIENTS) {
             self.client.get_or_insert(form);
-        } else if form == Edn::Bool(false) {
-            self.has_false_success_flag |= names_success_flag(name);
-        } else if super::timeline::time(form).is_some() {
-            if is_one_of(&TIMES) {
-                self.timestamp.get_or_insert(form);
-            }
-            // Remember the first two fields that could hold times. A completion without an invocation is
-            // rejected if it has two, since they may say when it began and ended. The error names them.
-            if let Some(free) = self.possible_time_fields.iter_mut().find(|name| name.is_none()) {
-                *free = Some(name);
-            }
+        } else if is_named(&TIMES) {
+            self.timestamp.get_or_insert(form);
+        } else if let Edn::Bool(flag) = form
+            && names_success_flag(name)
+        {
+            self.has_false_success_flag |= !flag;
+        } else if self.other_fields.len() < OTHER_FIELDS_MAX {
+            let earlier = self.other_fields;
+            self.other_fields = arena.alloc_slice_fill_with(earlier.len() + 1, |at| {
+                earlier.get(at).copied().unwrap_or(name)
+            });
         }
     }
 
@@ -250,7 +251,8 @@ impl<'a> Event<'a> {
             timestamp: copy(self.timestamp),
             has_false_success_flag: self.has_false_success_flag,
             client: copy(self.client),
-            possible_time_fields: self.possible_time_fields.map(|name| name.map(bytes)),
+            other_fields: arena
+                .alloc_slice_fill_iter(self.other_fields.iter().map(|name| bytes(name))),
             consumer: ConsumerFields {
                 rebalances: copy(self.consumer.rebalances),
                 ..self.consumer

@@ -77,7 +77,13 @@ impl<'a> Parser<'a> {
             for (name, value) in self.next::<Members<'a>>()?.0 {
                 let name = self.string(name)?;
                 let form = self.form(value, 1)?;
-                event.put(name.as_bytes(), form, value.get().as_bytes(), self.offset(value))?;
+                event.put(
+                    name.as_bytes(),
+                    form,
+                    value.get().as_bytes(),
+                    self.offset(value),
+                    self.arena,
+                )?;
             }
             if event.is_event() {
                 return Ok(Form::Event(event));

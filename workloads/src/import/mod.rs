@@ -1,4 +1,4 @@
-//! Reads history files in any supported format, and exports histories for other tools.
+//! Reads history files in any supported format.
 //!
 //! Files in Jepsen's formats pass through three stages. `forms` splits the input into EDN, JSON or log events.
 //! `events` pairs invocations with completions. `models` detects the data type and converts the pairs to
@@ -8,10 +8,10 @@ mod answers;
 mod clients;
 mod edn;
 pub(crate) mod events;
+mod fields;
 mod format;
 mod forms;
 mod indices;
-pub mod jepsen_edn;
 mod jepsen_log;
 mod json;
 mod models;
@@ -21,13 +21,14 @@ mod parsed;
 mod plume;
 #[cfg(test)]
 pub(crate) mod tests;
+mod time_unit;
 mod timeline;
 
 use std::io::BufRead;
 
 pub use format::Format;
-pub use options::{Ambiguity, EventOrder, NilRead, OkFalse, Pairs, ReadOptions, Sessions, Written};
-pub use parsed::{Calls, ModelName, ParsedFile, ParsedHistory, Remark};
+pub use options::{EventOrder, NilRead, OkFalse, Pairs, ReadOptions, Sessions, Written};
+pub use parsed::{ModelName, ParsedFile, ParsedHistory, Remark};
 
 use crate::history::{History, HistoryError, jsonl};
 use edn::Notation;
@@ -39,7 +40,7 @@ const BYTE_ORDER_MARK: &[u8] = b"\xef\xbb\xbf";
 ///
 /// # Errors
 ///
-/// The format is unknown, the file is malformed, or the file contradicts `options`.
+/// The format is unknown, the file is malformed or ambiguous, or the file contradicts `options`.
 pub fn read(input: &mut dyn BufRead, options: &ReadOptions) -> Result<ParsedFile, HistoryError> {
     if input.fill_buf()?.starts_with(BYTE_ORDER_MARK) {
         input.consume(BYTE_ORDER_MARK.len());
@@ -51,7 +52,7 @@ pub fn read(input: &mut dyn BufRead, options: &ReadOptions) -> Result<ParsedFile
 
     let choices = Choices::new(options);
     let mut remarks = Vec::new();
-    let (history, format) = match format {
+    let (mut history, format) = match format {
         Format::Jsonl if options.initial.is_some() => {
             let what = "in a jsonl history every key begins without a value";
             return Err(HistoryError::incompatible(what).with_help("leave out --initial"));
@@ -69,7 +70,15 @@ pub fn read(input: &mut dyn BufRead, options: &ReadOptions) -> Result<ParsedFile
         }
     };
 
-    Ok(ParsedFile { history, format, remarks, ambiguities: choices.into_ambiguities() })
+    choices.finish()?;
+
+    if let ParsedHistory::Operations(history) = &mut history {
+        history.header.consistency = history.header.level_for(options.level);
+        if format != Format::Jsonl {
+            time_unit::expect_known(history, &remarks)?;
+        }
+    }
+    Ok(ParsedFile { history, format, remarks })
 }
 
 /// Rejects a `--model` that contradicts a format which determines the model itself.

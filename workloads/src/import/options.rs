@@ -1,12 +1,13 @@
 //! Options for the cases in which a file's format leaves the meaning open.
 //!
-//! Each case has a flag. If the flag is not given, the reader uses its first value and reports an
-//! [`Ambiguity`]. [`crate::judge::file()`] then also judges the file with the second value.
+//! Each case has a flag. A file whose meaning depends on a flag is refused until the flag is given.
 
-use std::cell::RefCell;
+use std::cell::OnceCell;
 use std::fmt;
 use std::str::FromStr;
 
+use crate::history::HistoryError;
+use crate::history::level::Level;
 use crate::import::{Format, ModelName};
 
 /// The caller's knowledge about a file. By default, everything is detected.
@@ -30,46 +31,26 @@ pub struct ReadOptions {
     pub written: Option<Written>,
     /// `--pairs`.
     pub pairs: Option<Pairs>,
-}
-
-/// A part of a file that has two interpretations, for which the caller gave no flag.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Ambiguity {
-    /// The first line that is ambiguous.
-    pub line: u64,
-    /// The flag that resolves the ambiguity.
-    pub flag: &'static str,
-    /// A description of that line.
-    pub what: &'static str,
-    /// The flag and value that the reader used, such as `--nil-read absent`.
-    pub taken: String,
-    /// The flag and value of the alternative.
-    pub other: String,
-    /// The options that select the alternative.
-    pub options: ReadOptions,
-    /// Whether the alternative only removes constraints, so that a pass also holds under it.
-    pub only_weakens: bool,
-    /// Whether the alternative only adds real-time constraints, so that it matters only for a pass
-    /// at a real-time level.
-    pub adds_real_time: bool,
+    /// `--ignore-field`: the unknown fields of events that do not change what an operation means.
+    pub ignored_fields: Vec<String>,
+    /// `--consistency`. A file need not settle what this level does not depend on, such as real time.
+    pub level: Option<Level>,
 }
 
 /// The values of one flag.
 pub(crate) trait Choice: Copy + fmt::Display + 'static {
     const FLAG: &str;
-    /// See [`Ambiguity::what`].
+    /// Describes a line that needs the flag.
     const WHAT: &str;
-    const ONLY_WEAKENS: bool;
-    /// The first value is the default, and the second is the alternative that the judge also tries.
+    /// The first value is the default. An error offers the first two.
     const ALL: &[Self];
 
     fn given(options: &ReadOptions) -> Option<Self>;
-    fn set(self, options: &mut ReadOptions);
 }
 
 macro_rules! choices {
     ($(
-        $(#[$doc:meta])* $name:ident, $field:ident, $flag:literal, only_weakens: $weakens:literal, $what:literal
+        $(#[$doc:meta])* $name:ident, $field:ident, $flag:literal, $what:literal
         { $($(#[$meaning:meta])* $variant:ident $word:literal,)* }
     )*) => {$(
         $(#[$doc])*
@@ -79,16 +60,12 @@ macro_rules! choices {
         impl Choice for $name {
             const FLAG: &str = $flag;
             const WHAT: &str = $what;
-            const ONLY_WEAKENS: bool = $weakens;
             const ALL: &[Self] = &[$($name::$variant,)*];
 
             fn given(options: &ReadOptions) -> Option<Self> {
                 options.$field
             }
 
-            fn set(self, options: &mut ReadOptions) {
-                options.$field = Some(self);
-            }
         }
 
         impl fmt::Display for $name {
@@ -112,42 +89,42 @@ macro_rules! choices {
 
 choices! {
     /// The meaning of a successful read of `nil`.
-    NilRead, nil_read, "--nil-read", only_weakens: true, "a read is answered with nil" {
+    NilRead, nil_read, "--nil-read", "a read is answered with nil" {
         /// The key was absent, the set empty, or the counter 0.
         Absent "absent",
         /// The result is unknown, as in Knossos.
         Unknown "unknown",
     }
     /// The source of the event order.
-    EventOrder, order, "--order", only_weakens: false, ":time contradicts the order of the lines" {
+    EventOrder, order, "--order", ":time contradicts the order of the lines" {
         /// The order of the lines.
         Lines "lines",
         /// `:time`. An operation that ends when another process begins one overlaps with that.
         Time "time",
     }
     /// The grouping of operations into sessions.
-    Sessions, sessions, "--sessions", only_weakens: true,
-    "a process completes a second operation, but the file has no invocations" {
+    Sessions, sessions, "--sessions",
+    "an operation has no invocation, so it may or may not overlap the one before it" {
         /// One session per process. Without invocations, an operation begins when its process's
         /// previous one ends.
         Process "process",
+        /// One session per process. Without invocations, an operation begins when that of the
+        /// previous line ends.
+        Serial "serial",
         /// No sessions: each operation has its own client.
         None "none",
         /// A process starts a new session after each indeterminate operation, as if it reconnected.
         UntilInfo "until-info",
-        /// One session per process. Without invocations, an operation begins when that of the
-        /// previous line ends.
-        Serial "serial",
     }
     /// The meaning of `:ok` with the value `false` for a compare-and-set or an acquire.
-    OkFalse, ok_false, "--ok-false", only_weakens: true, "an acquire is answered with false" {
+    OkFalse, ok_false, "--ok-false", "an acquire is answered with false" {
         /// The store rejected the request because the value differed or the lock was held.
         Refused "refused",
         /// The request had no effect, for any reason, as with `:fail`.
         Failed "failed",
     }
     /// The event that has the written value, if invocation and completion differ.
-    Written, written, "--written", only_weakens: false,
+    Written, written, "--written",
     "a write is answered with another value than it was invoked with" {
         /// The invocation. The completion has something else, such as a revision.
         Invocation "invocation",
@@ -155,7 +132,7 @@ choices! {
         Completion "completion",
     }
     /// The meaning of `[a b]` as the value of a register operation.
-    Pairs, pairs, "--pairs", only_weakens: false,
+    Pairs, pairs, "--pairs",
     "a read names no key and is answered with a pair" {
         /// A key and a value, as with Jepsen's `independent`.
         Keys "keys",
@@ -164,86 +141,53 @@ choices! {
     }
 }
 
-/// The caller's options, and the ambiguities found so far.
+/// The caller's options, and the first ambiguity that they do not settle.
 pub(crate) struct Choices<'r> {
     pub(crate) options: &'r ReadOptions,
-    ambiguities: RefCell<Vec<Ambiguity>>,
+    ambiguity: OnceCell<HistoryError>,
 }
 
 impl<'r> Choices<'r> {
     pub(crate) fn new(options: &'r ReadOptions) -> Self {
-        Choices { options, ambiguities: RefCell::default() }
+        Choices { options, ambiguity: OnceCell::new() }
     }
 
-    /// Returns the given or default value, without reporting an ambiguity.
+    /// Returns the given or default value.
     pub(crate) fn get<C: Choice>(&self) -> C {
         C::given(self.options).unwrap_or(C::ALL[0])
     }
 
-    /// Returns the given value, or else the default and reports `line` as ambiguous.
+    /// Like [`Choices::get`], for a line whose meaning depends on the value. Without the flag, the file is refused.
     pub(crate) fn ask<C: Choice>(&self, line: u64) -> C {
-        self.ask_with(line, C::ONLY_WEAKENS)
+        if C::given(self.options).is_none() {
+            self.refuse(line, C::WHAT, C::FLAG, [C::ALL[0], C::ALL[1]]);
+        }
+        self.get()
     }
 
-    /// Like [`Choices::ask`], but overrides [`Ambiguity::only_weakens`].
-    pub(crate) fn ask_with<C: Choice>(&self, line: u64, only_weakens: bool) -> C {
-        if let Some(given) = C::given(self.options) {
-            return given;
-        }
-
-        let default = C::ALL[0];
-        let alternative = C::ALL[1];
-        let mut ambiguities = self.ambiguities.borrow_mut();
-        let is_reported = ambiguities.iter().any(|known| known.flag == C::FLAG);
-        if !is_reported {
-            let mut options = self.options.clone();
-            alternative.set(&mut options);
-            ambiguities.push(Ambiguity {
-                line,
-                flag: C::FLAG,
-                what: C::WHAT,
-                taken: format!("{} {default}", C::FLAG),
-                other: format!("{} {alternative}", C::FLAG),
-                options,
-                only_weakens,
-                adds_real_time: false,
-            });
-        }
-        default
-    }
-
-    /// Reports that the registers, which were read as initially absent, may have started at 0.
-    pub(crate) fn ask_initial_zero(&self, line: u64) {
-        self.ambiguities.borrow_mut().push(Ambiguity {
+    /// Refuses the file, because a line has a different meaning under each of two values of a flag.
+    pub(crate) fn refuse(
+        &self,
+        line: u64,
+        what: &'static str,
+        flag: &'static str,
+        values: [impl ToString; 2],
+    ) {
+        self.ambiguity.get_or_init(|| HistoryError::Ambiguous {
             line,
-            flag: "--initial",
-            what: "a register holds 0 before a write of 0 was acknowledged",
-            taken: "--initial nil".to_string(),
-            other: "--initial 0".to_string(),
-            options: ReadOptions { initial: Some("0".to_string()), ..self.options.clone() },
-            only_weakens: true,
-            adds_real_time: false,
+            what,
+            flag,
+            values: values.map(|value| value.to_string()),
         });
     }
 
-    /// Reports that operations without invocations, which were read as concurrent, may have been
-    /// sequential.
-    pub(crate) fn ask_serial(&self, line: u64) {
-        if self.options.sessions.is_none() {
-            self.ambiguities.borrow_mut().push(Ambiguity {
-                line,
-                flag: Sessions::FLAG,
-                what: "an operation has no invocation, so it may or may not overlap the one before it",
-                taken: format!("{} {}", Sessions::FLAG, Sessions::Process),
-                other: format!("{} {}", Sessions::FLAG, Sessions::Serial),
-                options: ReadOptions { sessions: Some(Sessions::Serial), ..self.options.clone() },
-                only_weakens: false,
-                adds_real_time: true,
-            });
-        }
+    /// Returns whether the level depends on the order between different clients' events.
+    pub(crate) fn needs_real_time(&self) -> bool {
+        self.options.level.is_none_or(Level::needs_real_time)
     }
 
-    pub(crate) fn into_ambiguities(self) -> Vec<Ambiguity> {
-        self.ambiguities.into_inner()
+    /// Fails if the file was ambiguous. This waits for the end, because a syntax error is the more useful message.
+    pub(crate) fn finish(self) -> Result<(), HistoryError> {
+        self.ambiguity.into_inner().map_or(Ok(()), Err)
     }
 }

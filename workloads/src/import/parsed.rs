@@ -2,15 +2,10 @@
 
 use std::str::FromStr;
 
-use super::{Ambiguity, Format};
-use crate::checker::streams::{jobs, log, watches};
+use super::Format;
+use crate::checker::check::{AnyHistory, ModelHistory};
 use crate::history::{History, Kind};
-use crate::model::counter::Counter;
-use crate::model::key_value::KeyValue;
-use crate::model::mutex::Mutex;
-use crate::model::queue::Queue;
-use crate::model::set::Set;
-use crate::model::{CallOf, Model};
+use crate::model::Calls;
 
 /// A parsed history file.
 #[derive(Clone, Debug)]
@@ -19,10 +14,8 @@ pub struct ParsedFile {
     pub history: ParsedHistory,
     /// The format, as given or detected.
     pub format: Format,
-    /// Notes for the report, and caveats about the verdict.
+    /// Notes for the report.
     pub remarks: Vec<Remark>,
-    /// The parts of the file that allow another interpretation.
-    pub ambiguities: Vec<Ambiguity>,
 }
 
 /// A note on how a file was interpreted.
@@ -36,12 +29,6 @@ pub enum Remark {
     CutOff(String),
     /// The initial value that was assumed, and why.
     Initial(String),
-    /// Why the file has too little information for a pass.
-    NoPass(String),
-    /// Why the file has too little information to prove a violation.
-    NoProof(String),
-    /// The verdict under one interpretation of an ambiguous file.
-    Interpretation(String),
     /// The checks that were skipped, and why.
     Unchecked(String),
     /// Some events have no time, so line numbers stand in: line 12 is at 12 ms.
@@ -57,11 +44,9 @@ consistency_checker::named_enum! {
         KeyValue "key-value",
         /// Transactions over registers.
         MultiRegister "multi-register",
-        /// Transactions over registers, with predicate reads.
-        Predicate "predicate",
-        /// One lock.
+        /// Locks without leases.
         Mutex "mutex",
-        /// Sets.
+        /// Grow-only sets.
         Set "set",
         /// Transactions over append-only lists.
         ListAppend "list-append",
@@ -71,36 +56,26 @@ consistency_checker::named_enum! {
         BankWithDebts "bank-with-debts",
         /// Counters.
         Counter "counter",
-        /// Increment-only counters, several of which are read at once.
-        Monotonic "monotonic",
         /// A first-in, first-out queue.
         FifoQueue "fifo-queue",
         /// A queue without ordering guarantees.
         UnorderedQueue "unordered-queue",
         /// A generator of unique IDs.
         UniqueIds "unique-ids",
-        /// Sets whose reads must show a prefix of the insertions.
-        InsertionOrder "insertion-order",
         /// Logs with offsets, as in Kafka.
         Log "log",
-        /// A job scheduler.
-        Jobs "jobs",
-        /// Watches of one key.
-        Watch "watch",
     }
 }
 
 impl ModelName {
     /// The names that other tools use for some of the models.
-    pub const ALIASES: [(&'static str, ModelName); 9] = [
+    pub const ALIASES: [(&'static str, ModelName); 7] = [
         ("cas-register", ModelName::Register),
         ("kv", ModelName::KeyValue),
         ("rw-register", ModelName::MultiRegister),
-        ("closed-predicate", ModelName::Predicate),
         ("set-full", ModelName::Set),
         ("append", ModelName::ListAppend),
         ("queue", ModelName::UnorderedQueue),
-        ("causal-reverse", ModelName::InsertionOrder),
         ("kafka", ModelName::Log),
     ];
 }
@@ -123,47 +98,16 @@ impl FromStr for ModelName {
 pub enum ParsedHistory {
     /// A history that Splitbrain's own operations can express.
     Operations(History),
-    /// A map of strings.
-    KeyValue(Calls<KeyValue>),
-    /// A lock.
-    Mutex(Calls<Mutex>),
-    /// Sets with removals.
-    Set(Calls<Set>),
-    /// Counters.
-    Counter(Calls<Counter>),
-    /// A queue without ordering guarantees.
-    UnorderedQueue(Calls<Queue>),
-    /// Logs with offsets.
-    Log(log::History),
-    /// A job scheduler.
-    Jobs(Vec<jobs::Operation>),
-    /// Watches of one key.
-    Watch(Vec<watches::Operation>),
+    /// A history of any other data type.
+    Model(ModelHistory),
 }
 
-/// A history of calls to a sequential model.
-#[derive(Clone, Debug)]
-pub struct Calls<M: Model> {
-    /// The model, with its initial state.
-    pub model: M,
-    /// The calls, except those that failed or carry no information.
-    pub calls: Vec<CallOf<M>>,
-    /// The indices of the calls that the file marks as final.
-    pub finals: Vec<usize>,
-    /// Why those calls do not show the final state of every node, if one of them got no answer.
-    pub final_doubt: Option<String>,
-    /// The updates that failed. At read uncommitted, a final read may show those that were open during it.
-    pub failed_updates: Vec<CallOf<M>>,
-    /// The number of operations in the file, including those omitted from `calls`.
-    pub operations: usize,
-    /// Why a linearization of `calls` would not prove the whole history correct.
-    pub no_pass_reason: Option<String>,
-}
-
-impl<M: Model> Calls<M> {
-    fn into_truncated(self) -> Self {
-        let reason = "no violation was found before the file ends too early".to_string();
-        Calls { no_pass_reason: Some(reason), ..self }
+impl<'h> From<&'h ParsedHistory> for AnyHistory<'h> {
+    fn from(history: &'h ParsedHistory) -> Self {
+        match history {
+            ParsedHistory::Operations(history) => AnyHistory::Operations(history),
+            ParsedHistory::Model(history) => AnyHistory::Model(history),
+        }
     }
 }
 
@@ -178,22 +122,12 @@ impl ParsedHistory {
                 Kind::Bank => ModelName::BankWithDebts,
                 Kind::SolventBank => ModelName::Bank,
                 Kind::UniqueIds => ModelName::UniqueIds,
-                Kind::InsertionOrder => ModelName::InsertionOrder,
                 Kind::Queue => ModelName::FifoQueue,
-                Kind::Watch => ModelName::Watch,
                 Kind::Log | Kind::LogWithDuplicates => ModelName::Log,
-                Kind::Jobs => ModelName::Jobs,
                 Kind::RwRegister => ModelName::MultiRegister,
                 _ => ModelName::Register,
             },
-            Self::KeyValue(_) => ModelName::KeyValue,
-            Self::Mutex(_) => ModelName::Mutex,
-            Self::Set(_) => ModelName::Set,
-            Self::Counter(_) => ModelName::Counter,
-            Self::UnorderedQueue(_) => ModelName::UnorderedQueue,
-            Self::Log(_) => ModelName::Log,
-            Self::Jobs(_) => ModelName::Jobs,
-            Self::Watch(_) => ModelName::Watch,
+            Self::Model(history) => history.name().parse().expect("it is the name of a model"),
         }
     }
 
@@ -201,28 +135,31 @@ impl ParsedHistory {
     pub fn operations(&self) -> usize {
         match self {
             Self::Operations(history) => history.client_operations(),
-            Self::KeyValue(Calls { operations, .. })
-            | Self::Mutex(Calls { operations, .. })
-            | Self::Set(Calls { operations, .. })
-            | Self::Counter(Calls { operations, .. })
-            | Self::UnorderedQueue(Calls { operations, .. }) => *operations,
-            Self::Log(history) => history.operations.len(),
-            Self::Jobs(operations) => operations.len(),
-            Self::Watch(operations) => operations.len(),
+            Self::Model(history) => history.operations(),
         }
     }
 
-    /// Marks the history as truncated, so that it can fail but not pass. Returns `None` if the model's checker
-    /// needs the whole history.
+    /// Records why the history can fail, but not pass. Returns `None` for a log, whose checker needs it whole.
+    pub(super) fn without_pass(mut self, why: &str) -> Option<Self> {
+        let reason = match &mut self {
+            Self::Operations(history) => &mut history.header.no_pass_reason,
+            Self::Model(
+                ModelHistory::KeyValue(Calls { no_pass_reason, .. })
+                | ModelHistory::Mutex(Calls { no_pass_reason, .. })
+                | ModelHistory::Counter(Calls { no_pass_reason, .. })
+                | ModelHistory::UnorderedQueue(Calls { no_pass_reason, .. }),
+            ) => no_pass_reason,
+            Self::Model(ModelHistory::Log(_)) => return None,
+        };
+        *reason = Some(why.to_string());
+        Some(self)
+    }
+
+    /// Like [`ParsedHistory::without_pass`], for a truncated file.
     pub(super) fn into_truncated(self) -> Option<Self> {
-        Some(match self {
-            Self::Operations(history) => Self::Operations(history.into_truncated()),
-            Self::KeyValue(calls) => Self::KeyValue(calls.into_truncated()),
-            Self::Mutex(calls) => Self::Mutex(calls.into_truncated()),
-            Self::Set(calls) => Self::Set(calls.into_truncated()),
-            Self::Counter(calls) => Self::Counter(calls.into_truncated()),
-            Self::UnorderedQueue(calls) => Self::UnorderedQueue(calls.into_truncated()),
-            Self::Log(_) | Self::Jobs(_) | Self::Watch(_) => return None,
-        })
+        match self {
+            Self::Operations(history) => Some(Self::Operations(history.into_truncated())),
+            other => other.without_pass("no violation was found before the file ends too early"),
+        }
     }
 }

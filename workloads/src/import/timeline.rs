@@ -250,14 +250,11 @@ pub(crate) struct TimeOrderCheck {
     last_completion: Option<Time>,
     /// The line of that event.
     pub(crate) contradiction: Option<u64>,
-    /// The first line without a time.
-    pub(crate) untimed: Option<u64>,
 }
 
 impl TimeOrderCheck {
     pub(crate) fn take(&mut self, position: Position, is_invocation: bool, at: Option<Time>) {
         let Some(at) = at else {
-            self.untimed.get_or_insert(position.line);
             return;
         };
 

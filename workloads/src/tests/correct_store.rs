@@ -2,8 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use crate::checker::run_all;
-use crate::checker::search::Budget;
+use crate::checker::check::check_run;
 use crate::history::{History, Micros, Operation, Operations, Timestamp};
 use crate::operation::{ClientId, Op, Outcome, Reply, Value};
 use crate::seed::Seed;
@@ -65,7 +64,7 @@ fn correct_history(count: usize) -> History {
 #[test]
 fn any_single_altered_read_is_the_culprit() {
     let history = correct_history(600);
-    let correct = run_all(&history, Budget::default());
+    let correct = check_run(&history).judgements;
     assert_eq!(correct[0].verdict, Verdict::Pass, "{:?}", correct[0]);
     assert_eq!(correct[1].verdict, Verdict::Pass, "{:?}", correct[1]);
     let mut stale = 0;
@@ -93,7 +92,7 @@ fn any_single_altered_read_is_the_culprit() {
             operations[read].outcome = Outcome::Ok(Reply::Read(Some(value)));
             let altered =
                 History { operations: Operations::new(operations).unwrap(), ..history.clone() };
-            run_all(&altered, Budget::default()).remove(0)
+            check_run(&altered).judgements.remove(0)
         };
         let phantom = altered(Value(1 << 40));
         assert_eq!(phantom.verdict, Verdict::Fail);

@@ -4,8 +4,8 @@ use rand::RngExt;
 
 use super::jepsen;
 use crate::checker::streams::jobs::*;
-use crate::import::{ModelName, ParsedHistory};
-use crate::operation::Value;
+use crate::operation::{ClientId, Value};
+use crate::seed::Stream;
 use crate::verdict::Verdict;
 
 /// Returns whether one job violates exactly-once execution, by the definition.
@@ -44,24 +44,39 @@ fn is_broken(all: &[Operation], job: Value) -> bool {
 #[test]
 fn random_histories_agree_with_the_definition() {
     jepsen::try_all("jobs", |stream| {
-        let mut operations: Vec<(usize, String)> = Vec::new();
-        for job in 1..=2 {
-            let end = ["ok", "ok", "ok", "ok", "info", "fail"][stream.random_range(0..6)];
-            operations.push((0, format!("add-job {job} => {end}")));
-            for _ in 0..stream.random_range(0..3) {
-                let end = ["ok", "info", "fail"][stream.random_range(0..3)];
-                operations.push((stream.random_range(0..3), format!("run-job {job} => {end}")));
-            }
+        let mut actions = Vec::new();
+        for job in [1, 2].map(Value::number) {
+            actions.push(Action::Add(job));
+            actions.extend(vec![Action::Run(job); stream.random_range(0..3)]);
         }
         for _ in 0..stream.random_range(0..3) {
-            let seen = ["1", "2", "1 2", "2 1", "1 2", "1 1 2", ""][stream.random_range(0..7)];
-            operations.push((stream.random_range(0..4), format!("read => ok [{seen}]")));
+            let results: [&[i64]; 7] = [&[1], &[2], &[1, 2], &[2, 1], &[1, 2], &[1, 1, 2], &[]];
+            let seen = results[stream.random_range(0..results.len())];
+            actions.push(Action::Read(seen.iter().copied().map(Value::number).collect()));
         }
-        let events = jepsen::overlapping(&operations, stream);
-        let (recording, judgement) = jepsen::judge(&events, ModelName::Jobs);
-        let ParsedHistory::Jobs(all) = &recording else { unreachable!() };
-        let is_broken = [1, 2].into_iter().any(|job| is_broken(all, Value::number(job)));
-        assert_eq!(judgement.verdict == Verdict::Fail, is_broken, "{judgement:#?}\n{events}");
+
+        let all = overlapping(actions, stream);
+        let judgement = check(&all);
+        let is_broken = [1, 2].into_iter().any(|job| is_broken(&all, Value::number(job)));
+        assert_eq!(judgement.verdict == Verdict::Fail, is_broken, "{judgement:#?}\n{all:#?}");
         is_broken
     });
+}
+
+/// Gives each action a random outcome, and a time close to its position.
+fn overlapping(actions: Vec<Action>, stream: &mut Stream) -> Vec<Operation> {
+    let mut all = Vec::new();
+    for (index, what) in (0_u64..).zip(actions) {
+        // The last two digits make all times distinct.
+        let began = 100 * (index + stream.random_range(0..5_u64)) + index;
+        let end = began + 100 * stream.random_range(0..3_u64) + 50;
+        let (ended, is_failed) = match stream.random_range(0..6) {
+            0 => (None, false),
+            1 => (Some(end), true),
+            _ => (Some(end), false),
+        };
+        all.push(Operation { client: ClientId(index as u32), began, ended, is_failed, what });
+    }
+    all.sort_by_key(|operation| operation.began);
+    all
 }

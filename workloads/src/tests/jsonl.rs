@@ -26,7 +26,7 @@ pub(crate) const FILE: &str = r#"{"history":1,"workload":"register","nodes":3}
 "#;
 
 fn judge(history: &History) -> Vec<Judgement> {
-    crate::checker::run_all(history, Default::default())
+    crate::checker::check::check_run(history).judgements
 }
 
 fn read_text(text: &str) -> Result<History, HistoryError> {

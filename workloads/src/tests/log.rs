@@ -4,6 +4,7 @@
 use rand::RngExt;
 
 use super::jepsen;
+use crate::checker::check::ModelHistory;
 use crate::checker::streams::log::*;
 use crate::import::{ModelName, ParsedHistory};
 use crate::operation::Value;
@@ -331,7 +332,7 @@ fn log_case(stream: &mut Stream, case: usize) -> Result<bool, String> {
         return Ok(false);
     }
     let (recording, judgement) = jepsen::judge(&broker.events, ModelName::Log);
-    let ParsedHistory::Log(history) = &recording else { unreachable!() };
+    let ParsedHistory::Model(ModelHistory::Log(history)) = &recording else { unreachable!() };
     let is_failed = judgement.verdict == Verdict::Fail;
     let events = &broker.events;
     if is_failed && bug == 0 {

@@ -5,11 +5,10 @@ use std::collections::BTreeSet;
 
 use rand::RngExt;
 
+use crate::checker::check::check_run;
 use crate::checker::recheck::brute_force;
-use crate::checker::run_all;
-use crate::checker::search::Budget;
+use crate::checker::recheck::counterexample::minimal;
 use crate::history::{History, Operation};
-use crate::judge::minimal;
 use crate::long_tests;
 use crate::operation::{ClientId, NodeId, Op, Outcome, Reason, Reply, Siblings, Value};
 use crate::seed::{Seed, Stream};
@@ -133,7 +132,7 @@ fn alter(history: History, random: &mut Stream) -> History {
 
 /// Returns the kinds of anomaly in a history. The brute-force checker must confirm each anomaly.
 fn confirmed_anomalies(history: &History) -> BTreeSet<AnomalyKind> {
-    let judgements = run_all(history, Budget::default());
+    let judgements = check_run(history).judgements;
     for judgement in &judgements {
         assert!(!judgement.summary.contains("crashed"), "{}", file(history));
         for anomaly in &judgement.anomalies {
@@ -159,13 +158,13 @@ fn a_correct_store_passes_and_no_prefix_of_its_history_fails() {
             history.header.consistency = level.map(|level| level.parse().unwrap());
             let text = file(&history);
             assert!(
-                run_all(&history, Budget::default()).iter().all(|one| one.verdict == Verdict::Pass),
+                check_run(&history).judgements.iter().all(|one| one.verdict == Verdict::Pass),
                 "{text}"
             );
             let lines: Vec<&str> = text.lines().collect();
             for length in (2..lines.len()).rev().step_by(3) {
                 let prefix = crate::history::jsonl::read(lines[..length].join("\n").as_bytes());
-                let judgements = run_all(&prefix.unwrap(), Budget::default());
+                let judgements = check_run(&prefix.unwrap()).judgements;
                 assert!(judgements.iter().all(|one| one.verdict == Verdict::Unknown), "{text}");
             }
         }

@@ -1,6 +1,7 @@
 //! The `deletes` workload: keys are written, deleted and written again. It finds deleted values
 //! that come back because a snapshot or a replica missed the delete.
 
+use consistency_checker::counted;
 use rand::RngExt;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
@@ -11,7 +12,6 @@ use super::{Generator, Preserve, Workload};
 use crate::history::level::Level;
 use crate::operation::{Capability, ClientId, Consistency, Op, OpKind, Outcome, Value};
 use crate::seed::{Seed, Stream};
-use consistency_checker::counted;
 
 /// Parameters of the `deletes` workload.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
@@ -112,7 +112,7 @@ impl Generator for DeletesGenerator {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::checker::search::Budget;
+
     use crate::testing;
     use crate::verdict::Verdict;
 
@@ -121,7 +121,7 @@ mod tests {
         let deleted = "c1 n1 10-20 write r0=1\nc1 n1 30-40 delete r0";
         let judged = |read: &str| {
             let history = testing::history("deletes", &format!("{deleted}\n{read}"));
-            crate::checker::run_all(&history, Budget::default())[0].verdict
+            crate::checker::check::check_run(&history).judgements[0].verdict
         };
         assert_eq!(judged("c2 n2 50-60 read r0=absent"), Verdict::Pass);
         assert_eq!(judged("c2 n2 50-60 read r0=1"), Verdict::Fail);

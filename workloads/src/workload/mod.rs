@@ -1,7 +1,7 @@
 //! Workloads: generators of client operations, and their parameters.
 //!
 //! To add a workload, implement [`Workload`] in a new file, and add a row to `workloads!` below, a [`Kind`] of
-//! the same name, and its checkers in [`registry::for_kind`].
+//! the same name, and its checkers in the checker crate's `check/table.rs`.
 
 mod append;
 mod bank;
@@ -30,12 +30,10 @@ use std::time::Duration;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use crate::checker::{Checker, registry};
 use crate::history::level::Level;
 use crate::history::{Kind, Operation};
 use crate::operation::{Capability, ClientId, Consistency, Key, Op, OpKind, Outcome};
 use crate::seed::Seed;
-use crate::verdict::AnomalyKind;
 
 /// Defines [`WorkloadSpec`] and [`WORKLOADS`] from rows of the form `Kind(module::Parameters) "summary",`.
 macro_rules! workloads {
@@ -203,18 +201,6 @@ impl WorkloadSpec {
         let mut generator = self.generator(Seed(0));
         (0..OPERATIONS).map_while(|_| generator.next(ClientId(0))).collect()
     }
-
-    /// Returns the workload's checkers under a promise, in the order of their judgements.
-    pub fn checkers(&self, level: Option<Level>) -> &'static [Checker] {
-        registry::for_promise(&self.kind(), level)
-    }
-
-    /// Returns whether the workload's checkers, or those of the target's `level`, can find an anomaly.
-    pub fn can_find(&self, anomaly: AnomalyKind, level: Option<Level>) -> bool {
-        self.checkers(level).iter().any(|checker| checker.finds.contains(&anomaly))
-            || level.is_some_and(|level| !level.is_convergent())
-                && registry::FOUND_BY_LEVELS.contains(&anomaly)
-    }
 }
 
 /// Returns the keys that these operations tried to change.
@@ -247,7 +233,6 @@ mod tests {
                 serde_json::from_value(serde_json::json!({ name: {} })).unwrap();
             assert_eq!(spec.validate(), Ok(()));
             assert_eq!(spec.name(), name);
-            assert!(!spec.checkers(None).is_empty());
             assert!(!spec.first_reads(Consistency::Linearizable).is_empty(), "{name}");
         }
     }

@@ -129,7 +129,7 @@ when:
     many: &many
       leaders: many
       snapshots: { few-keys: false }
-      convergence-timeout: 10s
+      timeouts: { settle: 10s }
       role: null
       leader: null
       epoch: null
@@ -168,7 +168,7 @@ when:
     none: &none
       leaders: none
       snapshots: { few-keys: false }
-      convergence-timeout: 10s
+      timeouts: { settle: 10s }
       role: null
       leader: null
       epoch: null

@@ -39,9 +39,8 @@ set:
 survives: kill
 run: sh {folder}/start.sh [{options}...]
 links: namespaces
-start-timeout: 180s
 # Hints are replayed within about 20 s.
-convergence-timeout: 45s
+timeouts: { start: 180s, settle: 45s }
 exits: [143]
 on-disk: { log: "commitlog/*.log", data: "data/splitbrain/*/*-Data.db" }
 version: java -cp {installed}/lib/* org.apache.cassandra.tools.GetVersion

@@ -24,7 +24,7 @@ run: "{program} agent -config-file {folder}/consul.hcl [-retry-join {others.goss
 ports: [gossip]
 links: namespaces
 include: [consul.hcl, probes.sh]
-start-timeout: 60s
+timeouts: { start: 60s }
 crash: ["panic:", "fatal error:"]
 on-disk: { log: raft/raft.db, snapshot: "raft/snapshots/*/state.bin" }
 version: "{program} version"

@@ -19,9 +19,8 @@ env:
   COUCHDB_INI_FILES: "{folder}/server.ini {config} {folder}/local.ini"
 after-each: [{ command: "sh {folder}/join.sh" }]
 # Start-up is CPU-bound: about 3 s for each node.
-start-timeout: 150s
 # A replication waits 30 s on a dead connection, and as long again after its job has crashed.
-convergence-timeout: 90s
+timeouts: { start: 150s, settle: 90s }
 exits: [0]
 on-disk: { data: "shards/*/splitbrain.*.couch" }
 version: sh {folder}/version.sh

@@ -29,7 +29,7 @@ ports: [sst, ist]
 exits-by-design: { disk-error: [SIGABRT] }
 before: ["sh {folder}/prepare.sh"]
 links: namespaces
-start-timeout: 50s
+timeouts: { start: 50s }
 on-disk: { log: "ib_logfile*", data: "splitbrain/*.ibd", metadata: grastate.dat }
 version: mariadbd --version
 console: env MYSQL_PWD={cluster.password} mariadb -h {client.host} -P {client.port} -u splitbrain splitbrain

@@ -27,10 +27,10 @@ set:
 survives: kill
 run: sh {folder}/start.sh {folder}/{kind}.properties
 before: ["sh {folder}/format.sh"]
-start-timeout: 120s
+timeouts: { start: 120s }
 exits: [143]
 on-disk: { log: "splitbrain-*/*.log", metadata: "__cluster_metadata-0/*.log" }
-version: sh -c "basename {installed}/lib/kafka_2.13-*.jar .jar | cut -d- -f2"
+version: env KAFKA={installed} sh -c 'basename "$KAFKA"/lib/kafka_2.13-*.jar .jar | cut -d- -f2'
 package: kafka
 
 include: [start.sh, format.sh, jvm.options, broker.properties, controller.properties]

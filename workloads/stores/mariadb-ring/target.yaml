@@ -23,9 +23,8 @@ run: sh {folder}/server.sh start [{options}...]
 exits-by-design: { disk-error: [SIGABRT] }
 before: ["sh {folder}/server.sh prepare"]
 after-each: [{ command: "sh {folder}/server.sh follow" }]
-start-timeout: 90s
 # Servers that differ after this time will not agree without an operator.
-convergence-timeout: 10s
+timeouts: { start: 90s, settle: 10s }
 on-disk: { log: "ib_logfile*", data: "splitbrain/*.ibd", metadata: ibdata1 }
 version: mariadbd --version
 console: env MYSQL_PWD={cluster.password} mariadb -h {client.host} -P {client.port} -u splitbrain splitbrain

@@ -36,7 +36,7 @@ vars: { PROGRAM: "{program}", DATA: "{data}", HOST: "{client.host}", PORT: "{cli
 after:
   - driver: initiate
     body: { members: "{all.advertised}", election_timeout_ms: "{election-timeout:number}" }
-start-timeout: 150s
+timeouts: { start: 150s }
 exits: [0]
 on-disk: { log: "journal/WiredTigerLog.*", data: "collection-*.wt", metadata: WiredTiger.wt }
 version: "{program} --version"

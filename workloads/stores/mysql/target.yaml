@@ -26,7 +26,7 @@ set:
   replica-delay: { about: "for how many seconds replicas wait before they apply a commit (SOURCE_DELAY)" }
   options: { about: "more options for the servers, such as `--innodb-flush-log-at-trx-commit=2`" }
   backup-of: null
-start-timeout: 90s
+timeouts: { start: 90s }
 on-disk: { log: "#innodb_redo/#ib_redo*" }
 version: "{program} --version"
 console: env MYSQL_PWD={cluster.password} mysql -h {client.host} -P {client.port} -u splitbrain splitbrain

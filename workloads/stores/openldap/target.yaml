@@ -9,7 +9,7 @@ set:
   sets: { default: entries, values: [entries, values], about: "whether each element of a set is an entry, or a value of one entry" }
   directive: { about: "one more line for the database in slapd.conf, such as `dbnosync`" }
 leaders: many
-convergence-timeout: 10s
+timeouts: { settle: 10s }
 run: sh {folder}/start.sh
 before: ["sh {folder}/prepare.sh"]
 version: sh -c "PATH=$PATH:/usr/sbin; slapd -VV 2>&1 | grep -o 'slapd [0-9.]*'"

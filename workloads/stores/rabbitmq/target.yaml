@@ -28,7 +28,7 @@ after:
   - command: sh {folder}/joined.sh {all.folder}/stdout.log...
   - driver: prepare
 # Start-up is CPU-bound, and takes 10 s on two idle cores.
-start-timeout: 150s
+timeouts: { start: 150s }
 exits: [0]
 on-disk: { log: "*/quorum/*.wal", data: "*/quorum/*.segment", metadata: "*/quorum/*.dets" }
 version: sh {folder}/version.sh

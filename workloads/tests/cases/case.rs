@@ -3,15 +3,23 @@
 use std::fs;
 use std::path::{Path, PathBuf};
 
-use splitbrain_workloads::history::HistoryError;
-use splitbrain_workloads::import::{self, Format, ReadOptions};
-use splitbrain_workloads::judge::{self, JudgedFile};
+use splitbrain_workloads::checker::check::table::needs_final_reads;
+use splitbrain_workloads::checker::check::{Assessment, Options, check};
+use splitbrain_workloads::history::level::Level;
+use splitbrain_workloads::import::{self, Format, ParsedFile, ParsedHistory, ReadOptions};
+use splitbrain_workloads::verdict::Verdict;
 
 use crate::notation;
 
 const DIRECTORY: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/cases");
 const KEYS: [&str; 10] =
     ["expect", "checker", "keeps", "breaks", "at", "says", "never", "flags", "workload", "show"];
+
+/// A history file and its verdict.
+pub(crate) struct JudgedFile {
+    pub(crate) file: ParsedFile,
+    pub(crate) assessment: Assessment,
+}
 
 /// A file of cases on one subject.
 pub(crate) struct CaseFile {
@@ -114,7 +122,7 @@ impl Case {
         &self,
         file: &(impl AsRef<[u8]> + ?Sized),
         level: Option<&str>,
-    ) -> Result<JudgedFile, HistoryError> {
+    ) -> Result<JudgedFile, String> {
         let (mut options, mut level) = (ReadOptions::default(), level);
         let flags: Vec<&str> = self.values("flags").flat_map(str::split_whitespace).collect();
         for flag in flags.chunks(2) {
@@ -127,6 +135,7 @@ impl Case {
                 ["--sessions", value] => options.sessions = Some(value.parse().unwrap()),
                 ["--ok-false", value] => options.ok_false = Some(value.parse().unwrap()),
                 ["--written", value] => options.written = Some(value.parse().unwrap()),
+                ["--ignore-field", name] => options.ignored_fields.push(name.to_string()),
                 ["--pairs", value] => options.pairs = Some(value.parse().unwrap()),
                 ["--format", name] => {
                     let mut formats = Format::ALL.into_iter();
@@ -135,9 +144,26 @@ impl Case {
                 _ => panic!("{}: unknown flag {flag:?}", self.name),
             }
         }
-        let mut read = |options: &ReadOptions| import::read(&mut file.as_ref(), options);
-        let level = level.map(|level| level.parse().unwrap());
-        judge::file(read(&options)?, &options, level, Default::default(), &mut read)
+        options.level = level.map(|level| level.parse().unwrap());
+        let file = import::read(&mut file.as_ref(), &options).map_err(|error| error.to_string())?;
+
+        let effort = Options { summarize_levels: options.level.is_none(), ..Options::default() };
+        let mut assessment =
+            check(&file.history, options.level, effort).map_err(|error| error.to_string())?;
+        // A run without final reads never passes, but most cases about levels have none.
+        if let ParsedHistory::Operations(history) = &file.history
+            && self.value("workload").is_some()
+            && !history.has_final_reads()
+            && options.level.is_some_and(|level| level.name() != Level::EVENTUAL.name())
+        {
+            assessment.judgements.retain(|judgement| !needs_final_reads(&judgement.checker));
+            assessment.verdict = assessment
+                .judgements
+                .iter()
+                .map(|judgement| judgement.verdict)
+                .fold(Verdict::Pass, Verdict::and);
+        }
+        Ok(JudgedFile { file, assessment })
     }
 }
 

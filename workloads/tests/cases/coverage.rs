@@ -3,10 +3,9 @@
 use std::collections::BTreeSet;
 
 use splitbrain_workloads::history::level::Level;
-use splitbrain_workloads::judge::JudgedFile;
 use splitbrain_workloads::verdict::AnomalyKind;
 
-use crate::case::CaseFile;
+use crate::case::{CaseFile, JudgedFile};
 
 /// The anomalies that need a case, by workload or model and by checker.
 const REQUIRED: &[(&str, &str, &str)] = &[
@@ -73,7 +72,7 @@ const REQUIRED: &[(&str, &str, &str)] = &[
         "sessions",
         "future-read phantom read-your-writes monotonic-reads monotonic-writes",
     ),
-    ("jobs", "jobs", "lost-write future-read phantom aborted-read duplicate"),
+    ("jobs", "jobs", "lost-write future-read phantom duplicate"),
     (
         "log",
         "log",
@@ -83,13 +82,11 @@ const REQUIRED: &[(&str, &str, &str)] = &[
     (
         "watch",
         "watch",
-        "future-read phantom aborted-read duplicate out-of-order poll-skip incompatible-order \
+        "future-read phantom aborted-read duplicate out-of-order poll-skip \
          nonmonotonic-poll inconsistent-offsets",
     ),
-    ("register", "k-atomicity", "stale-read future-read phantom aborted-read"),
     ("key-value", "linearizable", "non-linearizable"),
     ("mutex", "linearizable", "non-linearizable"),
-    ("set", "linearizable", "non-linearizable"),
     ("counter", "linearizable", "non-linearizable"),
     ("unordered-queue", "linearizable", "non-linearizable"),
 ];
@@ -103,7 +100,7 @@ fn covered() -> BTreeSet<(String, String, &'static str)> {
         let subject = case.value("workload").unwrap_or(file.history.model().name());
         for judgement in assessment.judgements {
             let checker = judgement.checker;
-            let is_level = checker.parse::<Level>().is_ok();
+            let is_level = checker == "transactions" || checker.parse::<Level>().is_ok();
             // The transaction checker decides the levels of both workloads.
             let (subject, checker) = if is_level && ["append", "rw-register"].contains(&subject) {
                 ("append", "transactions")

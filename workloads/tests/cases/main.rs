@@ -111,6 +111,20 @@ fn every_case_gets_its_verdict_and_output() {
 }
 
 #[test]
+fn no_level_means_the_strongest() {
+    let cases = CaseFile::all().into_iter().flat_map(|file| file.cases);
+    for case in
+        cases.filter(|case| case.value("workload").is_none() && case.value("flags").is_none())
+    {
+        let results =
+            [None, Some("strict-serializable")].map(|level| case.check(&case.file(), level));
+        if let [Ok(unnamed), Ok(named)] = results {
+            assert_eq!(unnamed.assessment.judgements, named.assessment.judgements, "{}", case.name);
+        }
+    }
+}
+
+#[test]
 fn no_importer_panics_on_a_truncated_case() {
     let cases = CaseFile::all().into_iter().flat_map(|file| file.cases);
     for case in cases.filter(|case| !case.name.starts_with("checkers/")) {

@@ -2,17 +2,17 @@
 
 use std::fmt::Write as _;
 
-use splitbrain_workloads::checker::recheck::brute_force;
-use splitbrain_workloads::history::{History, HistoryError, OperationId};
+use splitbrain_workloads::checker::check::{Assessment, Explanation};
+use splitbrain_workloads::checker::recheck::{brute_force, counterexample};
+use splitbrain_workloads::history::{History, OperationId};
 use splitbrain_workloads::import::{ParsedHistory, Remark};
-use splitbrain_workloads::judge::{self, Assessment, Explanation, JudgedFile};
 use splitbrain_workloads::verdict::{Anomaly, Judgement, Verdict};
 
-use crate::case::Case;
+use crate::case::{Case, JudgedFile};
 use crate::notation;
 
 /// Returns the verdict as `expect` spells it, and the output.
-pub(crate) fn of(case: &Case, result: &Result<JudgedFile, HistoryError>) -> (&'static str, String) {
+pub(crate) fn of(case: &Case, result: &Result<JudgedFile, String>) -> (&'static str, String) {
     let JudgedFile { file, assessment } = match result {
         Ok(judged) => judged,
         Err(error) => return ("refused", format!("{error}\n")),
@@ -39,8 +39,10 @@ pub(crate) fn of(case: &Case, result: &Result<JudgedFile, HistoryError>) -> (&'s
         }
     } else if let Some(Judgement { summary, anomalies, .. }) = assessment.decisive() {
         writeln!(out, "{verdict}: {summary}").unwrap();
-        for explanation in anomalies.iter().filter_map(|anomaly| judge::explain(parsed, anomaly)) {
-            write_explanation(&mut out, &explanation);
+        if let ParsedHistory::Model(history) = parsed {
+            for anomaly in anomalies {
+                write_explanation(&mut out, &history.explain(anomaly));
+            }
         }
     }
     out.extend(levels.iter().map(|levels| format!("levels: {levels}\n")));
@@ -81,8 +83,8 @@ fn is_possible(
     judgement: &Judgement,
     anomaly: &Anomaly,
 ) -> Result<bool, String> {
-    let file = notation::file(&judge::minimal(history, judgement, anomaly)?);
-    let result = match judge::level_judged(history, judgement) {
+    let file = notation::file(&counterexample::minimal(history, judgement, anomaly)?);
+    let result = match counterexample::level_judged(history, judgement) {
         Some(level) => brute_force::levels::judge_file(&file, &level.to_string()),
         None => brute_force::judge_file(&file),
     };

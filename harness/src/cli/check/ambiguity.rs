@@ -3,7 +3,7 @@
 use clap::Args;
 use splitbrain_workloads::import::{EventOrder, NilRead, OkFalse, Pairs, Sessions, Written};
 
-/// A verdict that depends on one of these options is undecided until the option is given.
+/// A file whose meaning depends on one of these options is refused until the option is given.
 const HEADING: &str = "Ambiguous files";
 
 #[derive(Debug, Args)]
@@ -32,4 +32,7 @@ pub(super) struct AmbiguityArgs {
     /// `values`
     #[arg(long, value_name = "MEANING", help_heading = HEADING)]
     pub(super) pairs: Option<Pairs>,
+    /// Unknown field of the events that does not change what an operation means; may be repeated
+    #[arg(long, value_name = "NAME", value_delimiter = ',', help_heading = HEADING)]
+    pub(super) ignore_field: Vec<String>,
 }

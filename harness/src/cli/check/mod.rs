@@ -5,7 +5,6 @@
 
 mod ambiguity;
 mod budget;
-mod output_files;
 mod runs;
 mod source;
 
@@ -19,24 +18,22 @@ use splitbrain_reports::judge::{ExitCode, recheck, wording};
 use splitbrain_reports::measure::main_anomaly::{MainAnomaly, main_anomaly};
 use splitbrain_reports::record::Opinion;
 use splitbrain_reports::text::{self, HistoryReport, ModelReport};
-use splitbrain_workloads::checker::consistency::LevelSummary;
+use splitbrain_workloads::checker::check::{Assessment, LevelSummary, Options, check};
 use splitbrain_workloads::checker::recheck::brute_force;
 use splitbrain_workloads::checker::search::Budget;
 use splitbrain_workloads::history::History;
 use splitbrain_workloads::history::level::{Conflicts, Level};
-use splitbrain_workloads::import::{Format, ParsedFile, ReadOptions, Remark};
-use splitbrain_workloads::import::{ModelName, ParsedHistory};
-use splitbrain_workloads::judge::{self, Assessment, JudgedFile};
+use splitbrain_workloads::import::{
+    Format, ModelName, ParsedFile, ParsedHistory, ReadOptions, Remark,
+};
 use splitbrain_workloads::verdict::{AnomalyKind, Judgement, Verdict};
 
-use ambiguity::AmbiguityArgs;
-use output_files::OutputFiles;
-use source::Source;
-
-use super::style::StyleArgs;
-use super::{CommandResult, Failure, eprint, print, style};
+use super::style::{self, StyleArgs};
+use super::{CommandResult, Failure, eprint, print};
 use crate::config::units::Time;
 use crate::results::directory::SuiteDirectory;
+use ambiguity::AmbiguityArgs;
+use source::Source;
 
 #[derive(clap::Args)]
 pub(super) struct Args {
@@ -66,13 +63,6 @@ pub(super) struct Args {
     budget: Time,
     #[command(flatten)]
     ambiguity: AmbiguityArgs,
-    /// If the history passes, write the proof to FILE: an order of the operations that explains
-    /// every response
-    #[arg(long, value_name = "FILE", help_heading = "Output")]
-    witness: Option<PathBuf>,
-    /// Write the history to FILE for another tool; FORMAT must be jepsen-edn
-    #[arg(long, value_names = ["FORMAT", "FILE"], num_args = 2, help_heading = "Output")]
-    export: Option<Vec<String>>,
     /// Print on stderr how long reading and checking took
     #[arg(long, help_heading = "Output")]
     timing: bool,
@@ -96,12 +86,10 @@ fn models() -> PossibleValuesParser {
 
 pub(super) fn main(args: &Args) -> CommandResult {
     let [path] = args.paths.as_slice() else {
-        refuse_output_files(args)?;
         return check_several(args);
     };
 
     if let Some(suite) = SuiteDirectory::open(path) {
-        refuse_output_files(args)?;
         if args.consistency.is_some() {
             return Err(Failure::usage(Diagnostic::new(
                 "--consistency does not apply to the directory of a suite, whose runs are judged as they \
@@ -118,71 +106,56 @@ pub(super) fn main(args: &Args) -> CommandResult {
     check_one(&Source::open(path)?, args)
 }
 
-/// Refuses the options that need exactly one history.
-fn refuse_output_files(args: &Args) -> Result<(), Failure> {
-    let option = if args.witness.is_some() {
-        "--witness"
-    } else if args.export.is_some() {
-        "--export"
-    } else {
-        return Ok(());
-    };
-    Err(Failure::usage(format!("{option} needs exactly one history or run, got several")))
+/// A history file and its verdict.
+struct JudgedFile {
+    file: ParsedFile,
+    assessment: Assessment,
 }
 
-/// Judges one history, writes the files that the options ask for, and prints the full report.
+/// Judges one history, and prints the full report.
 fn check_one(source: &Source, args: &Args) -> CommandResult {
     let mut timer = Timer::new(args);
     // Freeing millions of operations takes time, and the process exits anyway.
     let judged = ManuallyDrop::new(judge_file(source, args, &mut timer)?);
     let JudgedFile { file, assessment } = &*judged;
 
-    let mut written = timer.judging(|budget| output_files::write(&judged, args, budget))?;
     timer.report(args, file.history.operations());
 
-    // In the report, the remarks on the history come before the rows about written files.
-    written.lines.splice(0..0, file.remarks.iter().filter_map(remark_row));
     Ok(match &file.history {
         ParsedHistory::Operations(history) if !assessment.is_withheld() => {
-            report_operations(source.path(), args, history, &judged, &written)
+            report_operations(source.path(), args, history, &judged)
         }
-        _ => report_model(source.path(), args, &judged, &written),
+        _ => report_model(source.path(), args, &judged),
     })
 }
 
 /// Returns the label and the text of the report's row for a remark.
-fn remark_row(remark: &Remark) -> Option<(&'static str, String)> {
-    Some(match remark.clone() {
-        // The verdict includes these where they matter.
-        Remark::NoPass(_) | Remark::NoProof(_) => return None,
-        Remark::Interpretation(reading) => ("reading", reading),
+fn remark_row(remark: &Remark) -> (&'static str, String) {
+    match remark.clone() {
         Remark::Order(order) => ("order", order),
         Remark::Clients(clients) => ("clients", clients),
         Remark::Initial(initial) => ("initial", initial),
         Remark::CutOff(place) => ("cut off", place),
         Remark::Unchecked(what) => ("unchecked", what),
         Remark::NoTimes => ("times", "none in the file; each line counts as 0.001 s".to_string()),
-    })
+    }
 }
 
 fn judge_file(source: &Source, args: &Args, timer: &mut Timer) -> Result<JudgedFile, Failure> {
-    let reading = read_options(args);
-    let opened = timer.reading(|| source.read(&reading))?;
-    let level = level(args, &opened)?;
+    let level = level(args)?;
+    let file = timer.reading(|| source.read(&read_options(args, level)))?;
 
-    let mut again = |reading: &ReadOptions| source.read_again(reading);
-    let judged = timer.judging(|budget| judge::file(opened, &reading, level, budget, &mut again));
-    judged.map_err(|error| source.refused(&error))
+    let summarize_levels = level.is_none_or(Level::is_strongest);
+    let assessment =
+        timer.judging(|budget| check(&file.history, level, Options { summarize_levels, budget }));
+    Ok(JudgedFile { assessment: assessment.map_err(|error| source.refused(&error))?, file })
 }
 
 /// Returns the level that the options ask for; `None` is the strongest, or that of the run.
-fn level(args: &Args, file: &ParsedFile) -> Result<Option<Level>, Failure> {
+fn level(args: &Args) -> Result<Option<Level>, Failure> {
     let Some(level) = args.consistency else {
         // Jepsen's checker of this name allows stale reads.
-        if args.model == "set-full" && has_final_reads(&file.history) {
-            return Ok(Some("eventual".parse().expect("a level")));
-        }
-        return Ok(None);
+        return Ok((args.model == "set-full").then_some(Level::EVENTUAL));
     };
     let Some(rule) = args.conflicts else { return Ok(Some(level)) };
 
@@ -195,14 +168,7 @@ fn level(args: &Args, file: &ParsedFile) -> Result<Option<Level>, Failure> {
     }
 }
 
-fn has_final_reads(parsed: &ParsedHistory) -> bool {
-    match parsed {
-        ParsedHistory::Operations(history) => history.operations.iter().any(|read| read.is_final),
-        _ => false,
-    }
-}
-
-fn read_options(args: &Args) -> ReadOptions {
+fn read_options(args: &Args, level: Option<Level>) -> ReadOptions {
     ReadOptions {
         format: Format::ALL.into_iter().find(|format| format.name() == args.format),
         model: args.model.parse().ok(),
@@ -213,18 +179,23 @@ fn read_options(args: &Args) -> ReadOptions {
         ok_false: args.ambiguity.ok_false,
         written: args.ambiguity.written,
         pairs: args.ambiguity.pairs,
+        ignored_fields: args.ambiguity.ignore_field.clone(),
+        level,
     }
 }
 
 /// Prints the report for a history of another model, or for one whose verdict is withheld.
-fn report_model(path: &Path, args: &Args, judged: &JudgedFile, written: &OutputFiles) -> ExitCode {
+fn report_model(path: &Path, args: &Args, judged: &JudgedFile) -> ExitCode {
     let JudgedFile { file, assessment } = judged;
     let decisive = assessment.decisive().expect("every model has a checker");
     let anomaly = decisive.anomalies.first();
-    let explanation = anomaly.and_then(|anomaly| judge::explain(&file.history, anomaly));
+    let explanation = match &file.history {
+        ParsedHistory::Model(history) => anomaly.map(|anomaly| history.explain(anomaly)),
+        ParsedHistory::Operations(_) => None,
+    };
 
     let verdict = assessment.verdict;
-    let code = if written.witness_rejected { ExitCode::HarnessBug } else { exit_code(verdict) };
+    let code = exit_code(verdict);
 
     let report = ModelReport {
         file: &path.display().to_string(),
@@ -235,7 +206,7 @@ fn report_model(path: &Path, args: &Args, judged: &JudgedFile, written: &OutputF
         sentence: &decisive.summary,
         levels: assessment.levels.as_ref(),
         explanation: explanation.as_ref(),
-        written: &written.lines,
+        remarks: &Vec::from_iter(file.remarks.iter().map(remark_row)),
         exit_code: code as u8,
         exit_reason: reason(code),
     };
@@ -244,28 +215,20 @@ fn report_model(path: &Path, args: &Args, judged: &JudgedFile, written: &OutputF
 }
 
 /// Prints the report of `splitbrain check` for a history of our workloads' operations, and returns the exit
-/// code. `history` is the one in `judged`. `written` describes the output files, such as the witness: an
-/// order of the operations that shows the history to be valid.
-fn report_operations(
-    path: &Path,
-    args: &Args,
-    history: &History,
-    judged: &JudgedFile,
-    written: &OutputFiles,
-) -> ExitCode {
+/// code. `history` is the one in `judged`.
+fn report_operations(path: &Path, args: &Args, history: &History, judged: &JudgedFile) -> ExitCode {
     let Assessment { judgements, levels, .. } = &judged.assessment;
     let format = judged.file.format;
     let is_foreign = format != Format::Jsonl;
 
-    // The checkers are themselves checked: a small counterexample by brute force, and a witness when it was
-    // written. If either check contradicts them, the bug is ours.
+    // If the brute force contradicts a counterexample, the bug is ours.
     let shown = main_anomaly(judgements, None);
     let second_opinion = shown.filter(is_small).map(|shown| recheck(history, shown).0);
     let is_contradicted =
         second_opinion.as_ref().is_some_and(|second| second.opinion == Opinion::Contradicted);
-    let is_our_bug = written.witness_rejected || is_contradicted;
 
-    let code = if is_our_bug { ExitCode::HarnessBug } else { exit_code(overall(judgements)) };
+    let code =
+        if is_contradicted { ExitCode::HarnessBug } else { exit_code(judged.assessment.verdict) };
     let exit_reason = match shown {
         Some(shown) if code == ExitCode::Fail => {
             format!("{}; see `splitbrain explain {}`", reason(code), shown.anomaly.kind)
@@ -273,9 +236,9 @@ fn report_operations(
         _ => reason(code).to_string(),
     };
 
-    let mut rows = written.lines.clone();
+    let mut rows = Vec::from_iter(judged.file.remarks.iter().map(remark_row));
     // A read of a value that no operation wrote may only mean that the data did not begin empty.
-    if is_foreign && may_lack_initial_value(args, judgements, written) {
+    if is_foreign && may_lack_initial_value(args, judgements, &judged.file.remarks) {
         let help =
             "none was given; help: if something was there at first, say so with --initial VALUE";
         rows.push(("initial", help.to_string()));
@@ -289,7 +252,7 @@ fn report_operations(
         judgements,
         levels: levels.as_ref(),
         recheck: second_opinion.as_ref(),
-        written: &rows,
+        remarks: &rows,
         exit_code: code as u8,
         exit_reason: &exit_reason,
     };
@@ -299,11 +262,11 @@ fn report_operations(
 
 /// Returns whether a value that nobody wrote was read, and no initial value is known that could
 /// explain it.
-fn may_lack_initial_value(args: &Args, judgements: &[Judgement], written: &OutputFiles) -> bool {
+fn may_lack_initial_value(args: &Args, judgements: &[Judgement], remarks: &[Remark]) -> bool {
     let has_phantom =
         judgements.iter().any(|judgement| judgement.found.contains_key(&AnomalyKind::Phantom));
     let has_initial =
-        args.initial.is_some() || written.lines.iter().any(|(label, _)| *label == "initial");
+        args.initial.is_some() || remarks.iter().any(|remark| matches!(remark, Remark::Initial(_)));
     has_phantom && !has_initial
 }
 
@@ -367,9 +330,7 @@ fn check_briefly(path: &Path, args: &Args, timer: &mut Timer) -> Result<BriefRes
 /// Returns the text after the verdict in the line of a history.
 fn note(JudgedFile { file, assessment }: &JudgedFile) -> String {
     let why = match &file.history {
-        ParsedHistory::Operations(_) if !assessment.is_withheld() => {
-            decisive(&assessment.judgements)
-        }
+        ParsedHistory::Operations(_) if !assessment.is_withheld() => decisive(assessment),
         _ => assessment.decisive().map(|judgement| judgement.summary.clone()),
     };
     let why = why.unwrap_or_default();
@@ -384,8 +345,10 @@ fn note(JudgedFile { file, assessment }: &JudgedFile) -> String {
     };
 
     for remark in &file.remarks {
-        if let Remark::Order(order) = remark {
-            note.push_str(&format!("; order of events: {order}"));
+        match remark {
+            Remark::Order(order) => note += &format!("; order of events: {order}"),
+            Remark::Unchecked(what) => note += &format!("; unchecked: {what}"),
+            _ => {}
         }
     }
     note
@@ -398,8 +361,8 @@ fn levels_satisfied(levels: Option<&LevelSummary>) -> String {
 }
 
 /// Names the deciding checker and its finding: `linearizable: 1 lost write`.
-fn decisive(judgements: &[Judgement]) -> Option<String> {
-    let first = judgements.iter().find(|judgement| judgement.verdict == overall(judgements))?;
+fn decisive(assessment: &Assessment) -> Option<String> {
+    let first = assessment.decisive()?;
     let counts = first.found.iter().map(|(kind, number)| wording::anomalies(*number, *kind));
     let found = counts.collect::<Vec<_>>().join(", ");
     let what = if found.is_empty() { &first.summary } else { &found };
@@ -454,11 +417,6 @@ impl Timer {
         let Timer { read, judged, .. } = self;
         eprint(&format!("read {operations} operations in {read:.2?}, checked in {judged:.2?}"));
     }
-}
-
-fn overall(judgements: &[Judgement]) -> Verdict {
-    let verdicts = judgements.iter().map(|judgement| judgement.verdict);
-    verdicts.reduce(Verdict::and).unwrap_or(Verdict::Unknown)
 }
 
 fn exit_code(verdict: Verdict) -> ExitCode {

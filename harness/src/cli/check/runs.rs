@@ -73,9 +73,9 @@ pub(super) fn rejudge_run(
     args: &Args,
 ) -> Result<Option<(RunRecord, RunDetail)>, Failure> {
     let directory = RunDirectory::open(path).filter(|run| run.plan().is_file());
-    if args.consistency.is_some() || args.witness.is_some() || args.export.is_some() {
+    if args.consistency.is_some() {
         if directory.is_some() {
-            eprint("note: with these options only the history is judged, not gates and evidence");
+            eprint("note: with --consistency only the history is judged, not gates and evidence");
         }
         return Ok(None);
     }

@@ -1,12 +1,10 @@
 //! Finds and reads the history file that an argument of `splitbrain check` refers to.
 
 use std::io::{self, BufRead};
-use std::os::unix::fs::FileTypeExt;
 use std::path::{Path, PathBuf};
 
 use splitbrain_reports::Diagnostic;
 use splitbrain_reports::judge::ExitCode;
-use splitbrain_workloads::history::HistoryError;
 use splitbrain_workloads::import::{self, ParsedFile, ReadOptions};
 
 use crate::cli::Failure;
@@ -22,7 +20,7 @@ const JEPSEN_FILES: [&str; 3] = ["history.edn", "history.json", "history.txt"];
 /// A history file.
 pub(super) struct Source {
     path: PathBuf,
-    /// The content of an embedded example, or of a pipe, which can be read only once.
+    /// The content of an embedded example.
     in_memory: Option<Vec<u8>>,
 }
 
@@ -39,14 +37,7 @@ impl Source {
             return Ok(Source { path: path.to_path_buf(), in_memory: Some(example.into()) });
         }
 
-        let mut source = Source { path: path.to_path_buf(), in_memory: None };
-        if path.metadata().is_ok_and(|metadata| metadata.file_type().is_fifo()) {
-            let mut content = Vec::new();
-            let read = compressed::open(path).and_then(|mut pipe| pipe.read_to_end(&mut content));
-            read.map_err(|error| source.unreadable(&error))?;
-            source.in_memory = Some(content);
-        }
-        Ok(source)
+        Ok(Source { path: path.to_path_buf(), in_memory: None })
     }
 
     pub(super) fn path(&self) -> &Path {
@@ -58,10 +49,6 @@ impl Source {
         import::read(&mut *input, options).map_err(|error| self.refused(&error))
     }
 
-    pub(super) fn read_again(&self, options: &ReadOptions) -> Result<ParsedFile, HistoryError> {
-        import::read(&mut *self.input()?, options)
-    }
-
     fn input(&self) -> io::Result<Box<dyn BufRead + '_>> {
         match &self.in_memory {
             Some(content) => Ok(Box::new(content.as_slice())),
@@ -70,7 +57,7 @@ impl Source {
     }
 
     /// Returns the error for a file that is not a history or contradicts the arguments.
-    pub(super) fn refused(&self, error: &HistoryError) -> Failure {
+    pub(super) fn refused(&self, error: &impl std::fmt::Display) -> Failure {
         Failure::usage(format!("{}: {error}", self.path.display()))
     }
 

@@ -24,8 +24,8 @@ use std::time::Duration;
 use futures_util::future::try_join_all;
 use splitbrain_reports::measure::serving::{self, Service};
 use splitbrain_reports::record::{Event, Phase, Restart, Settling};
+use splitbrain_workloads::checker::check::{check_run, final_state_fails};
 use splitbrain_workloads::history::{History, Micros};
-use splitbrain_workloads::judge::{Options, final_state_fails, judge};
 use splitbrain_workloads::operation::{Consistency, Key, NodeId};
 use splitbrain_workloads::verdict::{AnomalyKind, Judgement};
 use splitbrain_workloads::workload::WorkloadSpec;
@@ -252,5 +252,5 @@ impl ActiveRun<'_> {
 
 /// Judges the history of a run in progress as if it ended here.
 fn judge_so_far(history: History) -> Vec<Judgement> {
-    judge(&History { complete: true, ..history }, Options::default()).judgements
+    check_run(&History { complete: true, ..history }).judgements
 }

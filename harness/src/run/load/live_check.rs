@@ -18,8 +18,8 @@ use anyhow::{anyhow, ensure};
 use parking_lot::{Mutex, MutexGuard};
 use rustix::process::setpriority_process;
 use splitbrain_reports::record::{EarlyViolation, Event, FaultStep};
+use splitbrain_workloads::checker::check::check_run;
 use splitbrain_workloads::history::{History, Micros, OperationId, Timestamp};
-use splitbrain_workloads::judge::{Options, judge};
 use splitbrain_workloads::verdict::{Anomaly, AnomalyKind, Judgement};
 use tokio::sync::watch;
 
@@ -156,7 +156,7 @@ impl Checker {
         );
 
         let history = read_history(&self.history)?;
-        let judgements = judge(&history, Options::default()).judgements;
+        let judgements = check_run(&history).judgements;
         let Some(violation) = first_violation(&judgements, &history) else { return Ok(false) };
         if !self.has_reported {
             self.has_reported = true;
@@ -307,7 +307,7 @@ mod tests {
 {"seq":3,"us":40000,"client":2,"ok":{"listed":[]}}"#;
         let run = Run::with_history(history);
         let history = read_history(&run.directory.path().join("history")).unwrap();
-        let judgements = judge(&history, Options::default()).judgements;
+        let judgements = check_run(&history).judgements;
         assert_eq!(first_violation(&judgements, &history).unwrap().kind, AnomalyKind::StaleRead);
 
         let loss = StopTrigger { kind: Some(AnomalyKind::LostWrite), after_effect: false };
@@ -318,7 +318,7 @@ mod tests {
     fn a_canary_stops_only_for_its_anomaly_and_only_after_a_fault() {
         let run = Run::with_history(STALE);
         let history = read_history(&run.directory.path().join("history")).unwrap();
-        let judgements = judge(&history, Options::default()).judgements;
+        let judgements = check_run(&history).judgements;
         let found = |kind, after_effect, in_force: Option<u64>| {
             let wanted = StopTrigger { kind, after_effect };
             find_wanted(&judgements, &history, wanted, in_force.map(Micros))

@@ -37,9 +37,9 @@ pub struct General {
     pub when: BTreeMap<String, BTreeMap<String, Json>>,
     /// The limits of all waits on the store.
     pub timeouts: TimeoutsSpec,
-    /// Another spelling of `start` in `timeouts`, which can only extend the default.
+    /// Deprecated: write `start` in `timeouts`. Still read, so that saved plans replay.
     pub start_timeout: Option<Time>,
-    /// Another spelling of `settle` in `timeouts`.
+    /// Deprecated: write `settle` in `timeouts`. Still read, so that saved plans replay.
     pub convergence_timeout: Option<Time>,
     /// The command that prints the version, for the report.
     pub version: Option<String>,

@@ -64,21 +64,20 @@ impl Timeouts {
 }
 
 impl Description {
-    /// Returns the time limits. `timeouts` takes precedence over `start-timeout`, which can only
-    /// extend the default, and over `convergence-timeout`.
+    /// Returns the time limits. A deprecated key overrides the `timeouts` that a description inherits.
     pub fn timeouts(&self) -> Timeouts {
         let TimeoutsSpec { start, stop, status, command, settle } = self.general.timeouts;
         let default = Timeouts::default();
-        let extended_start =
-            default.start.max(self.general.start_timeout.unwrap_or_default().duration());
 
         Timeouts {
-            start: start.map_or(extended_start, Time::duration),
+            start: self.general.start_timeout.or(start).map_or(default.start, Time::duration),
             stop: stop.map_or(default.stop, Time::duration),
             status: status.map_or(default.status, Time::duration),
             command: command.map_or(default.command, Time::duration),
-            settle: settle
-                .or(self.general.convergence_timeout)
+            settle: self
+                .general
+                .convergence_timeout
+                .or(settle)
                 .map_or(default.settle, Time::duration),
         }
     }
@@ -94,16 +93,11 @@ mod tests {
     }
 
     #[test]
-    fn the_block_takes_precedence_over_the_single_keys() {
+    fn the_deprecated_keys_take_precedence() {
         let single = "start-timeout: 50s\nconvergence-timeout: 4s\n";
         let both = format!("{single}timeouts: {{ start: 3s, settle: 9s }}");
 
         assert_eq!(start_and_settle(single), (50, 4));
-        assert_eq!(start_and_settle(&both), (3, 9));
-    }
-
-    #[test]
-    fn start_timeout_can_only_extend_the_default() {
-        assert_eq!(start_and_settle("start-timeout: 1s"), (30, 20));
+        assert_eq!(start_and_settle(&both), (50, 4));
     }
 }

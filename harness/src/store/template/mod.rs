@@ -5,7 +5,7 @@
 //! number, or `literal` for the placeholder's own text. The caller supplies the values, except for
 //! `{env.NAME}` and for paths such as `{file:///My%20Projects/kv}`.
 //!
-//! This file expands text, URLs and JSON. [`shell`] inserts values into scripts safely, and
+//! This file expands text, URLs and JSON. [`shell`] keeps values from becoming code, and
 //! [`operators`] finds command lines that would need a shell.
 
 pub(crate) mod operators;

@@ -13,6 +13,7 @@ mod workload;
 use std::collections::BTreeSet;
 
 use splitbrain_reports::record::{Bound, Expect, Gate, Metric, Symptom};
+use splitbrain_workloads::checker::check::table;
 use splitbrain_workloads::history::level::Level;
 use splitbrain_workloads::operation::Capability;
 use splitbrain_workloads::verdict::AnomalyKind;
@@ -310,8 +311,10 @@ fn obstacle_in_run(metric: Metric, run: &Run, level: Option<Level>) -> Option<Ga
     }
 
     if metric.needs_lost_writes() {
-        let finds_lost_writes =
-            run.workload.checkers(level).iter().any(|checker| checker.name == "lost-write");
+        let finds_lost_writes = table::checkers(&run.workload.kind(), level)
+            .unwrap_or_default()
+            .iter()
+            .any(|checker| checker.name == "lost-write");
         if !finds_lost_writes {
             return Some(GateObstacle {
                 label: format!("the workload `{}` has no checker lost-write", run.workload.name()),
@@ -428,7 +431,7 @@ fn check_canary(
 fn check_expected_anomaly(problems: &mut Problems, path: &Path, run: &Run, level: Option<Level>) {
     let Some(kind) = run.expect.anomaly() else { return };
 
-    if !run.workload.can_find(kind, level) {
+    if !table::can_find(&run.workload.kind(), level, kind) {
         let workload = run.workload.name();
         let message = format!("no checker of the workload `{workload}` can find {kind}");
         problems.add(path.key("expect"), message).help(format!(

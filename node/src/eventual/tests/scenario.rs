@@ -3,8 +3,8 @@
 use std::fmt;
 
 use serde_json::json;
+use splitbrain_workloads::checker::check::check_run;
 use splitbrain_workloads::history::History;
-use splitbrain_workloads::judge::{Options, judge};
 use splitbrain_workloads::verdict::{AnomalyKind, Verdict};
 use splitbrain_workloads::workload::WorkloadSpec;
 
@@ -177,7 +177,7 @@ impl Scenario {
         findings: &mut Findings,
     ) {
         history.header.consistency = level.map(|level| level.parse().expect("a level"));
-        let assessment = judge(&*history, Options::default());
+        let assessment = check_run(&*history);
         if assessment.verdict == Verdict::Unknown {
             findings.undecided = Some(assessment.reason());
         }

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use rand::RngExt;
 use rand_xoshiro::Xoshiro256PlusPlus;
 use serde_json::{Value, json};
-use splitbrain_workloads::judge::{Options, judge};
+use splitbrain_workloads::checker::check::check_run;
 use splitbrain_workloads::operation::Outcome;
 use splitbrain_workloads::verdict::{AnomalyKind, Verdict};
 
@@ -129,7 +129,7 @@ impl Scenario {
             !one["moving"].is_null() || one["prepared"] != 0 || one["decisions"] != 0
         });
         let ownerless = self.bounds().into_iter().find(|bound| self.owners(bound).is_empty());
-        let assessment = judge(&history, Options::default());
+        let assessment = check_run(&history);
         let anomalies = assessment.judgements.iter().flat_map(|judgement| &judgement.anomalies);
         let successes =
             history.operations.iter().filter(|one| matches!(one.outcome, Outcome::Ok(_)));

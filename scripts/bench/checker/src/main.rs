@@ -22,7 +22,7 @@ use splitbrain_workloads::checker::linearizable::{self, FastPath};
 use splitbrain_workloads::checker::search::{self, Budget};
 use splitbrain_workloads::history::{Micros, jsonl};
 use splitbrain_workloads::import::{self, ParsedHistory, ReadOptions};
-use splitbrain_workloads::judge::{Options, Subject, judge};
+use splitbrain_workloads::checker::check::{ModelHistory, Options, check, check_run};
 use splitbrain_workloads::operation::{ClientId, NodeId, Op, Reason, Reply};
 use splitbrain_workloads::verdict::Verdict;
 
@@ -135,7 +135,7 @@ fn of_workload(spec: &str, consistency: Option<String>, ops: usize) -> anyhow::R
     let level = consistency.map(|level| level.parse()).transpose();
     history.header.consistency = level.map_err(anyhow::Error::msg)?;
     let began = on_core()?;
-    let verdict = judge(black_box(&history), Options::default()).verdict;
+    let verdict = check_run(black_box(&history)).verdict;
     println!("{:.2} {verdict}", (on_core()? - began).as_secs_f64());
     Ok(())
 }
@@ -259,10 +259,10 @@ fn file_by_porcupine(path: &Path, limit: u64) -> anyhow::Result<()> {
 fn decide(history: &ParsedHistory) {
     let budget = Budget::default();
     match history {
-        ParsedHistory::KeyValue(history) => {
+        ParsedHistory::Model(ModelHistory::KeyValue(history)) => {
             black_box(search::decide(&history.model, &history.calls, budget));
         }
-        other => drop(black_box(judge(Subject::Imported(other, None), Options::default()))),
+        other => drop(black_box(check(other, None, Options::default()))),
     }
 }
 

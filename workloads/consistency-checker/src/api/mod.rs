@@ -13,7 +13,15 @@ pub use recorder::{Invocation, Recorder};
 pub use report::Report;
 pub use request::{Request, Response};
 
+use std::time::{Duration, Instant};
+
 use crate::checker::search::Budget;
+use crate::verdict::Verdict;
+
+const TIME_LIMIT: Duration = Duration::from_secs(5);
+
+const TOO_SLOW: &str = "write each value only once, spread the calls over more keys, or use fewer clients; \
+                        `check_while` can search for longer";
 
 /// What calls with the inputs `I` and the outputs `O` can be checked against: a [`Level`](crate::Level), a
 /// [`Model`] or a [`NondeterministicModel`].
@@ -24,10 +32,15 @@ pub trait Specification<I, O> {
 
 /// Checks the calls recorded so far. Those that are still open count as unknown.
 ///
-/// A search gives up after a fixed amount of work, which takes some seconds. So the verdict does not depend
-/// on the speed of the machine. A history without an answered call is undecided.
+/// A search that takes more than five seconds ends undecided, with advice; [`check_while`] sets another limit.
+/// A history without an answered call is undecided too.
 pub fn check<I, O>(specification: &impl Specification<I, O>, recorder: &Recorder<I, O>) -> Report {
-    specification.judge(recorder, Budget::default())
+    let deadline = Instant::now() + TIME_LIMIT;
+    let report = check_while(specification, recorder, || Instant::now() < deadline);
+    if report.verdict() == Verdict::Unknown && Instant::now() >= deadline {
+        return report.with_help(TOO_SLOW);
+    }
+    report
 }
 
 /// Like [`check`], but searches for as long as `may_continue` returns `true`. It is asked many times a second.

@@ -59,6 +59,10 @@ impl Report {
         Report { verdict: Verdict::Fail, summary, counterexample: Some(counterexample) }
     }
 
+    pub(super) fn with_help(self, help: &str) -> Report {
+        Report { summary: format!("{}\nhelp: {help}", self.summary), ..self }
+    }
+
     /// Returns whether the calls are consistent.
     pub fn verdict(&self) -> Verdict {
         self.verdict

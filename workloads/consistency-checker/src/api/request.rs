@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use super::recorder::{Completion, RecordedCall};
 use super::report::{Counterexample, ShownCall};
 use super::{Recorder, Report, Specification};
-use crate::checker::imported;
+use crate::checker::check::{Options, check};
 use crate::checker::search::Budget;
 use crate::history::level::Level;
 use crate::history::{
@@ -92,11 +92,13 @@ impl Specification<Request, Response> for Level {
             Err(why) => return Report::undecided(why),
         };
 
-        let judgements = imported::judge_level(&history, *self, budget);
-        let verdict = judgements.iter().map(|judgement| judgement.verdict).reduce(Verdict::and);
-        let decisive = judgements.iter().find(|judgement| Some(judgement.verdict) == verdict);
+        let assessment =
+            match check(&history, Some(*self), Options { budget, ..Options::default() }) {
+                Ok(assessment) => assessment,
+                Err(unsupported) => return Report::undecided(unsupported.to_string()),
+            };
         let Judgement { verdict, summary, anomalies, .. } =
-            decisive.expect("every level has a checker");
+            assessment.decisive().expect("every level has a checker");
 
         match verdict {
             Verdict::Pass => Report::pass(format!("{self}: {summary}")),
@@ -144,7 +146,7 @@ fn history(calls: &[Recorded], level: Level) -> Result<History, String> {
     }
 
     let mut header = Header::new(kind, 0);
-    header.consistency = level.is_convergent().then_some(level);
+    header.consistency = Some(level);
     let operations = Operations::new(operations).map_err(|error| error.to_string())?;
     Ok(History { header, operations, complete: true })
 }

@@ -10,10 +10,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::iter::Peekable;
 use std::slice;
 
-use super::support::explanation;
 use super::support::findings::{Candidate, Findings, Rank};
-use super::unjudged;
-use crate::history::{History, Kind, Operation, OperationId, SEQ_MAX};
+use super::support::{explanation, unjudged};
+use crate::history::{History, Operation, OperationId, SEQ_MAX};
 use crate::names::counted;
 use crate::operation::{ClientId, Key, Op, Outcome, Reply, Step, StepReply, Transaction};
 use crate::verdict::{Anomaly, AnomalyKind, Judgement, Verdict};
@@ -30,15 +29,6 @@ pub fn check(history: &History) -> Judgement {
 /// `jepsen.tests.bank`.
 pub fn check_solvent(history: &History) -> Judgement {
     judge(history, true)
-}
-
-/// Judges a bank of either kind. Returns `None` if the history is not that of a bank.
-pub(super) fn check_either(history: &History) -> Option<Judgement> {
-    match history.header.kind {
-        Kind::Bank => Some(check(history)),
-        Kind::SolventBank => Some(check_solvent(history)),
-        _ => None,
-    }
 }
 
 /// Checks that every read of all accounts has the opening total, and only balances that the transfers

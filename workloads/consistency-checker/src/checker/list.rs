@@ -14,10 +14,9 @@
 
 use rustc_hash::{FxHashMap, FxHashSet};
 
-use super::support::explanation;
 use super::support::findings::{Candidate, Findings, Rank};
 use super::support::time::{ForcedOrder, Interval, NEVER};
-use super::unjudged;
+use super::support::{explanation, unjudged};
 use crate::history::{History, Operation, OperationId};
 use crate::names::counted;
 use crate::operation::{Key, Op, Outcome, Reply, Step, StepReply, Value};

@@ -15,10 +15,9 @@ use std::borrow::Cow;
 use rustc_hash::{FxHashMap, FxHashSet};
 
 use super::search::Budget;
-use super::support::explanation;
 use super::support::findings::{Candidate, Findings, Rank};
+use super::support::{explanation, unjudged};
 use super::transactions::{Analysis, MissedWrite};
-use super::unjudged;
 use crate::history::level::Guarantee;
 use crate::history::{History, Operation, OperationId, SEQ_MAX};
 use crate::names::counted;

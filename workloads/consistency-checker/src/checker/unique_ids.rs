@@ -2,9 +2,8 @@
 
 use rustc_hash::FxHashMap;
 
-use super::support::explanation;
 use super::support::findings::{Candidate, Findings, Rank};
-use super::unjudged;
+use super::support::{explanation, unjudged};
 use crate::history::{History, OperationId};
 use crate::operation::{Key, Reply, Value};
 use crate::verdict::{Anomaly, AnomalyKind, Judgement, Verdict};

@@ -50,6 +50,18 @@ pub enum HistoryError {
         /// Advice on how to fix the error.
         help: Option<&'static str>,
     },
+    /// The file can be read in two ways.
+    #[error("line {line} can be read in two ways: {what}\n  = help: add {flag} {} or {flag} {}", values[0], values[1])]
+    Ambiguous {
+        /// Starts at 1.
+        line: u64,
+        /// What the line has.
+        what: &'static str,
+        /// The flag that settles it.
+        flag: &'static str,
+        /// The flag's value for each reading.
+        values: [String; 2],
+    },
     /// The file contains only whitespace and comments.
     #[error("the history is empty: expected at least one event")]
     NoEvent,

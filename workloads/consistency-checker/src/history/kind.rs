@@ -60,7 +60,6 @@ kinds! {
     Jobs "jobs",
     // Only importers produce the following kinds.
     SolventBank "solvent-bank",
-    InsertionOrder "insertion-order",
     RwRegister "rw-register",
 }
 

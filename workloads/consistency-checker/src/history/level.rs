@@ -6,12 +6,12 @@
 //!    strong-session-serializable  strong-snapshot-isolation  linearizable
 //!        |            '--------.         |                      |
 //!   serializable      strong-session-snapshot-isolation     sequential
-//!    |        '---------.        |              '-------.-------+
-//! repeatable-read   snapshot-isolation      causal-convergence  causal-memory
-//!    |        .---------'                      |        '-------+-------.
-//!    |   parallel-snapshot-isolation           |             causal    pram
-//!    |   consistent-view                       |                '---+---'
-//!    '---+----------.                          |          the session guarantees
+//!    |        '---------.        |             +----------------'
+//! repeatable-read   snapshot-isolation      causal
+//!    |        .---------'                      +----------------.
+//!    |   parallel-snapshot-isolation           |      the session guarantees
+//!    |   consistent-view                       |
+//!    '---+----------.                          |
 //! cursor-stability  read-atomic <---------- strong-session-read-atomic
 //!        |          monotonic-atomic-view <- strong-session-atomic-view
 //!        '----------+
@@ -31,7 +31,7 @@
 //! A single-object operation counts as a one-step transaction, so transactional levels also apply
 //! to registers. Strict serializability then equals linearizability.
 //!
-//! [`crate::checker::consistency`] interprets the table. To add a level, add a row.
+//! [`crate::checker::check::level`] interprets the table. To add a level, add a row.
 
 use std::fmt;
 use std::str::FromStr;
@@ -132,25 +132,14 @@ pub(crate) enum Rule {
     /// Some commit order makes each read return the newest write that is visible to it, or a later
     /// one. With `sessions`, the commit order must respect session order.
     CommitOrder { visible: VisibleWriters, sessions: bool },
-    /// Each client has its own order of all writes that explains its reads and respects causality.
-    CausalMemory,
-    /// Like `CausalMemory`, but the orders only respect each client's write order.
-    Pram,
-    /// Causal convergence or causal memory holds.
-    Causal,
     /// No two transactions read the same version of an object and then both wrote it.
     LostUpdates,
     /// Each object is linearizable.
     Linearizable,
     /// Like `Linearizable`, but reads may be stale, up to the level's bound if it has one.
     Stale,
-    /// Each read returned one of the last k versions.
-    Atomicity,
     /// No session violates this guarantee.
     Session(Guarantee),
-    /// Writes-follow-reads has no exact check. It is proven by a stronger level, and refuted by a
-    /// read that misses what the writer of another observed value had read.
-    Implied,
     /// The replicas converge to a state that the level's conflict rule justifies. The value is the default rule.
     Convergence(Conflicts),
 }
@@ -223,7 +212,7 @@ levels! {
          transaction began";
     STRONG_SESSION_SNAPSHOT_ISOLATION ["strong-session-snapshot-isolation"], Transactions,
         cycles(RwEdges::Apart, Order::Sessions),
-        implies [SNAPSHOT_ISOLATION, CAUSAL_CONVERGENCE, CAUSAL_MEMORY],
+        implies [SNAPSHOT_ISOLATION, CAUSAL],
         "like snapshot-isolation, and a snapshot has everything that its session did before";
     SNAPSHOT_ISOLATION ["snapshot-isolation", "si", "pl-si"], Transactions,
         cycles(RwEdges::Apart, Order::Dependencies), implies [PARALLEL_SNAPSHOT_ISOLATION],
@@ -238,23 +227,16 @@ levels! {
         cycles(RwEdges::Any, Order::Dependencies), implies [CURSOR_STABILITY, READ_ATOMIC],
         "like serializable, except for reads by a condition instead of a key";
     LINEARIZABLE ["linearizable", "atomic"], Operations,
-        Rule::Linearizable, implies [SEQUENTIAL, BOUNDED_STALENESS, K_ATOMICITY, REGULAR, EVENTUAL],
+        Rule::Linearizable, implies [SEQUENTIAL, BOUNDED_STALENESS, REGULAR, EVENTUAL],
         "operations take effect one after the other, each between its start and its end";
     SEQUENTIAL ["sequential", "sequentially-consistent"], Operations,
-        cycles(RwEdges::Any, Order::Sessions), implies [CAUSAL_CONVERGENCE, CAUSAL_MEMORY],
+        cycles(RwEdges::Any, Order::Sessions), implies [CAUSAL],
         "one order of all operations explains every answer and keeps the order of each client";
-    CAUSAL_CONVERGENCE ["causal-convergence", "causal+", "ccv", "awdit-causal"], Both,
+    CAUSAL ["causal", "causal-convergence", "causal+", "ccv", "awdit-causal"], Both,
         Rule::CommitOrder { visible: VisibleWriters::CausalPast, sessions: true },
-        implies [CAUSAL, STRONG_SESSION_READ_ATOMIC],
-        "causal, and all clients agree which of two concurrent writes wins";
-    CAUSAL_MEMORY ["causal-memory"], Both,
-        Rule::CausalMemory, implies [CAUSAL, PRAM],
-        "causal, and each client applies concurrent writes in an order of its own";
-    CAUSAL ["causal"], Both,
-        Rule::Causal,
-        implies [WRITES_FOLLOW_READS, MONOTONIC_READS, MONOTONIC_WRITES, READ_YOUR_WRITES],
-        "a client that sees a write sees everything that its writer had seen and done before: \
-         causal-convergence or causal-memory";
+        implies [STRONG_SESSION_READ_ATOMIC, MONOTONIC_READS, MONOTONIC_WRITES, READ_YOUR_WRITES],
+        "a client that sees a write sees all that its writer had seen, and all clients agree which \
+         of two concurrent writes wins";
     STRONG_SESSION_READ_ATOMIC ["strong-session-read-atomic", "awdit-read-atomic"], OnRequest,
         Rule::CommitOrder { visible: VisibleWriters::ReadFrom, sessions: true },
         implies [READ_ATOMIC, STRONG_SESSION_ATOMIC_VIEW],
@@ -290,12 +272,6 @@ levels! {
     READ_UNCOMMITTED ["read-uncommitted", "pl-1"], Transactions,
         Rule::WriteOrder, implies [],
         "transactions overwrite each other in one order";
-    WRITES_FOLLOW_READS ["writes-follow-reads", "session-causality"], Operations,
-        Rule::Implied, implies [],
-        "a client that sees a write sees what its writer had read before";
-    PRAM ["pram", "fifo"], Operations,
-        Rule::Pram, implies [MONOTONIC_READS, MONOTONIC_WRITES, READ_YOUR_WRITES],
-        "every client sees the writes of each client in their order";
     MONOTONIC_READS ["monotonic-reads"], Operations,
         Rule::Session(Guarantee::MonotonicReads), implies [],
         "a session never reads a value older than one it has read before";
@@ -311,9 +287,6 @@ levels! {
     CONSISTENT_PREFIX ["consistent-prefix"], Operations,
         Rule::Stale, implies [],
         "reads can be old, but all see the writes in the same order";
-    K_ATOMICITY ["k-atomicity"], Operations,
-        Rule::Atomicity, implies [],
-        "reads return one of the last K writes (may stay undecided if writes overlap)";
     REGULAR ["regular"], OnRequest,
         Rule::Convergence(Conflicts::LastWriterWins), implies [],
         "a read returns the last acknowledged write or a concurrent one, as with quorums of \
@@ -338,9 +311,6 @@ pub struct Level {
 pub(crate) enum Bound {
     /// The maximum staleness of a read. Never zero, which would be linearizability.
     Age(Micros),
-    /// The number of latest writes that a read may return. At least 2, since 1 would be
-    /// linearizability.
-    Versions(u32),
     /// The conflict rule, if one was named.
     Conflicts(Conflicts),
 }
@@ -394,7 +364,6 @@ impl Level {
             &READ_YOUR_WRITES,
             &MONOTONIC_READS,
             &MONOTONIC_WRITES,
-            &WRITES_FOLLOW_READS,
             &STRONG_SESSION_READ_COMMITTED,
         ];
         weakest.iter().any(|other| self.spec.implies(other)) && !self.spec.needs_real_time()
@@ -445,11 +414,7 @@ impl Level {
     /// Returns every level's syntax and meaning. Each comes before the levels that it implies.
     pub fn all() -> impl Iterator<Item = (String, &'static str)> {
         LEVELS.iter().map(|spec| {
-            let bound = match spec.rule {
-                Rule::Atomicity => "=K",
-                _ if **spec == BOUNDED_STALENESS => "=TIME",
-                _ => "",
-            };
+            let bound = if **spec == BOUNDED_STALENESS { "=TIME" } else { "" };
             (format!("{}{bound}", spec.name), spec.meaning)
         })
     }
@@ -470,16 +435,13 @@ impl Level {
     /// Returns whether the set checker decides this level directly.
     #[doc(hidden)]
     pub fn applies_to_sets(self) -> bool {
-        matches!(
-            self.spec.rule,
-            Rule::Linearizable | Rule::Stale | Rule::Atomicity | Rule::Convergence(_)
-        )
+        matches!(self.spec.rule, Rule::Linearizable | Rule::Stale | Rule::Convergence(_))
     }
 
     /// Returns whether a checker can show that lists keep this level. Staleness is not measured for them.
     #[doc(hidden)]
     pub fn applies_to_lists(self) -> bool {
-        !matches!(self.spec.rule, Rule::Stale | Rule::Atomicity)
+        !matches!(self.spec.rule, Rule::Stale)
     }
 
     /// Returns whether this is linearizability or strict serializability.
@@ -510,10 +472,7 @@ impl LevelSpec {
     pub(crate) fn needs_real_time(&self) -> bool {
         match self.rule {
             Rule::Cycles(cycles) => cycles.order == Order::RealTime,
-            rule => matches!(
-                rule,
-                Rule::Linearizable | Rule::Stale | Rule::Atomicity | Rule::Convergence(_)
-            ),
+            rule => matches!(rule, Rule::Linearizable | Rule::Stale | Rule::Convergence(_)),
         }
     }
 
@@ -536,7 +495,6 @@ impl fmt::Display for Level {
         f.write_str(self.spec.name)?;
         match self.bound {
             Some(Bound::Age(age)) => write!(f, "={:?}", Duration::from_micros(age.0)),
-            Some(Bound::Versions(versions)) => write!(f, "={versions}"),
             Some(Bound::Conflicts(rule)) => write!(f, "={rule}"),
             None => Ok(()),
         }
@@ -560,9 +518,8 @@ impl TryFrom<String> for Level {
 impl FromStr for Level {
     type Err = String;
 
-    /// Parses `NAME` or `NAME=BOUND`. Two levels need a bound: an age in `bounded-staleness=500ms`, and a
-    /// number of writes in `k-atomicity=2`. Convergent levels may have a conflict rule as their bound, as
-    /// in `eventual=last-writer-wins`.
+    /// Parses `NAME` or `NAME=BOUND`. `bounded-staleness=500ms` needs its bound. Convergent levels may
+    /// name a conflict rule, as in `eventual=last-writer-wins`.
     fn from_str(text: &str) -> Result<Self, String> {
         let (name, bound) = match text.split_once('=') {
             Some((name, bound)) => (name, Some(bound)),
@@ -579,15 +536,6 @@ impl FromStr for Level {
             _ if *spec == BOUNDED_STALENESS => {
                 Some(Bound::Age(parse_age(bound.unwrap_or_default())?))
             }
-            (Rule::Atomicity, bound) => match bound.unwrap_or_default().parse() {
-                Ok(versions) if versions >= 2 => Some(Bound::Versions(versions)),
-                _ => {
-                    return Err(format!(
-                        "{name}: expected a number of writes, at least 2 (1 would be \
-                         linearizability), such as {name}=2, got \"{text}\""
-                    ));
-                }
-            },
             (_, None) => None,
             (Rule::Convergence(_), Some(rule)) => Some(Bound::Conflicts(rule.parse()?)),
             (_, Some(_)) => {
@@ -637,13 +585,11 @@ mod tests {
     #[test]
     fn a_level_is_read_as_it_is_written() {
         let written = |text: &str| text.parse::<Level>().map(|level| level.to_string());
-        for text in
-            ["serializable", "bounded-staleness=500ms", "k-atomicity=3", "eventual=siblings"]
-        {
+        for text in ["serializable", "bounded-staleness=500ms", "eventual=siblings"] {
             assert_eq!(written(text), Ok(text.to_string()));
         }
         assert_eq!(written("si"), Ok("snapshot-isolation".to_string()));
-        let refused = ["strict", "causal=1", "bounded-staleness=0s", "k-atomicity=1"];
+        let refused = ["strict", "causal=1", "bounded-staleness=0s"];
         insta::assert_snapshot!(refused.map(|text| written(text).unwrap_err()).join("\n"));
     }
 

@@ -25,6 +25,7 @@ mod error;
 pub mod jsonl;
 mod kind;
 pub mod level;
+mod lines;
 mod operations;
 
 use derive_more::{Add, Sub};
@@ -33,6 +34,7 @@ use std::collections::BTreeMap;
 
 pub use error::HistoryError;
 pub use kind::Kind;
+pub use lines::{OPERATIONS_MAX, completion_seq, line};
 pub use operations::{InvalidOperations, Operations, SEQ_MAX};
 
 use crate::operation::{ClientId, NodeId, Op, Outcome, Reply};
@@ -58,9 +60,6 @@ pub struct Header {
     /// The target's consistency level, if it is not the strongest.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub consistency: Option<Level>,
-    /// Whether the history contains predicate reads.
-    #[serde(skip)]
-    pub reads_by_condition: bool,
     /// Why the history must not pass: the importer had to drop information that could reveal a
     /// violation.
     #[serde(skip)]
@@ -84,11 +83,15 @@ impl Header {
             nodes,
             without_clients: Vec::new(),
             consistency: None,
-            reads_by_condition: false,
             no_pass_reason: None,
             lacks_real_time: false,
             probe_events: 0,
         }
+    }
+
+    /// Returns the level to check: the `requested` one with the declared conflict rule, or else the declared one.
+    pub fn level_for(&self, requested: Option<Level>) -> Option<Level> {
+        requested.map(|level| level.or_conflicts_of(self.consistency)).or(self.consistency)
     }
 
     /// Returns the nodes that serve clients.
@@ -233,6 +236,11 @@ impl History {
     /// Returns the operation with an ID from this history.
     pub fn operation(&self, id: OperationId) -> &Operation {
         &self.operations[id.0 as usize]
+    }
+
+    /// Returns whether any operation is marked as a final read.
+    pub fn has_final_reads(&self) -> bool {
+        self.operations.iter().rev().any(|read| read.is_final)
     }
 
     /// Returns whether the last read of some data shows its final state, so that a write which it lacks

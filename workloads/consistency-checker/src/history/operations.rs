@@ -155,8 +155,8 @@ fn describe(operation: &Operation) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::checker::run_all as judge;
-    use crate::checker::search::Budget;
+    use crate::checker::check::check_run;
+
     use crate::checker::testing;
     use crate::history::{Micros, Timestamp};
     use crate::operation::{Reason, Reply, Value};
@@ -189,7 +189,7 @@ mod tests {
             history.operations.iter().map(|op| (op.id.0, op.invoked.seq)).collect();
         assert_eq!(ids, [(0, 0), (1, 2), (2, 4), (3, 6)]);
         assert_eq!(
-            judge(&history, Budget::default())[0].verdict,
+            check_run(&history).judgements[0].verdict,
             Verdict::Fail,
             "the stale read is found"
         );

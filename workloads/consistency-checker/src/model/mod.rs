@@ -12,7 +12,6 @@ pub mod multi_register;
 pub mod mutex;
 pub mod queue;
 pub mod register;
-pub mod set;
 
 use std::fmt;
 use std::hash::Hash;
@@ -164,3 +163,20 @@ pub struct Call<I, O> {
 
 /// A [`Call`] with the input and output types of the model `M`.
 pub type CallOf<M> = Call<<M as Model>::Input, <M as Model>::Output>;
+
+/// A history of calls to a sequential model.
+#[derive(Clone, Debug)]
+pub struct Calls<M: Model> {
+    /// The model, with its initial state.
+    pub model: M,
+    /// The calls, except those that failed or carry no information.
+    pub calls: Vec<CallOf<M>>,
+    /// The indices of the calls that the file marks as final.
+    pub finals: Vec<usize>,
+    /// Why those calls do not show the final state of every node, if one of them got no answer.
+    pub final_doubt: Option<String>,
+    /// The number of operations in the file, including those omitted from `calls`.
+    pub operations: usize,
+    /// Why a linearization of `calls` would not prove the whole history correct.
+    pub no_pass_reason: Option<String>,
+}

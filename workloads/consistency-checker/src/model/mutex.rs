@@ -1,7 +1,8 @@
-//! A single lock, which cannot be acquired while held or released while free. As in Knossos, the
+//! Independent locks, which cannot be acquired while held or released while free. As in Knossos, the
 //! model does not track the holder.
 
-use crate::model::Model;
+use crate::model::{Model, ONLY_KEY};
+use crate::operation::Key;
 
 /// A lock.
 #[derive(Clone, Copy, Debug, Default)]
@@ -11,8 +12,17 @@ pub struct Mutex {
 }
 
 /// An operation on a lock. Its only response is that it completed.
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+pub struct Input {
+    /// The lock's name.
+    pub key: Key,
+    /// The request.
+    pub action: Action,
+}
+
+/// A request to a lock.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
-pub enum Input {
+pub enum Action {
     /// Acquires the lock.
     Acquire,
     /// Tries to acquire the lock and finds it held.
@@ -31,15 +41,19 @@ impl Model for Mutex {
     }
 
     fn step(&self, held: &bool, input: &Input, _: Option<&()>) -> Option<bool> {
-        match input {
-            Input::Acquire => (!*held).then_some(true),
-            Input::RefusedAcquire => held.then_some(true),
-            Input::Release => held.then_some(false),
+        match input.action {
+            Action::Acquire => (!*held).then_some(true),
+            Action::RefusedAcquire => held.then_some(true),
+            Action::Release => held.then_some(false),
         }
     }
 
+    fn partition<'a>(&self, input: &'a Input) -> Option<&'a Key> {
+        Some(&input.key)
+    }
+
     fn state_after(&self, input: &Input, output: Option<&()>) -> Option<bool> {
-        output.map(|()| *input != Input::Release)
+        output.map(|()| input.action != Action::Release)
     }
 
     fn show_state(&self, held: &bool) -> String {
@@ -47,14 +61,16 @@ impl Model for Mutex {
     }
 
     fn show_call(&self, input: &Input, output: Option<&()>) -> String {
-        let asked = match input {
-            Input::Acquire => "acquire",
-            Input::RefusedAcquire => return "acquire: refused".to_string(),
-            Input::Release => "release",
+        let name =
+            if input.key.as_str() == ONLY_KEY { String::new() } else { format!(" {}", input.key) };
+        let asked = match input.action {
+            Action::Acquire => "acquire",
+            Action::RefusedAcquire => return format!("acquire{name}: refused"),
+            Action::Release => "release",
         };
         match output {
-            Some(()) => format!("{asked}: ok"),
-            None => format!("{asked}, unknown"),
+            Some(()) => format!("{asked}{name}: ok"),
+            None => format!("{asked}{name}, unknown"),
         }
     }
 }

@@ -10,7 +10,7 @@ use crate::import::edn::Edn;
 use crate::import::forms::{Event, Position};
 
 /// The client functions of all models, except the `crash` of a consumer, which more often names a fault.
-const FUNCTIONS: [&str; 32] = [
+const FUNCTIONS: [&str; 24] = [
     "read",
     "write",
     "cas",
@@ -18,7 +18,6 @@ const FUNCTIONS: [&str; 32] = [
     "put",
     "append",
     "txn",
-    "init",
     "acquire",
     "release",
     "add",
@@ -31,18 +30,11 @@ const FUNCTIONS: [&str; 32] = [
     "send",
     "poll",
     "assign",
-    "add-job",
-    "run-job",
-    "watch",
     "insert",
     "delete",
     "broadcast",
     "final-read",
-    "inc",
     "subscribe",
-    "submit",
-    "run",
-    "final-watch",
 ];
 
 /// The `:process` of an event.

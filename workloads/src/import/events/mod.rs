@@ -10,8 +10,7 @@
 //!   find.
 //! - A process is a number or a name. All events without `:process` belong to one process.
 //! - Fault events are skipped: those of the process `nemesis`, unless it was given a client's operation,
-//!   and any `:info` that completes nothing and has no client function. `:run` is a client function only in
-//!   a history of jobs.
+//!   and any `:info` that completes nothing and has no client function.
 //! - An event without `:f` whose value is a list of steps is a transaction.
 //! - `:index`, if present, must increase, which shows that the events were not reordered.
 //!
@@ -23,7 +22,6 @@ mod client_event;
 mod pairing;
 mod processes;
 mod raw_operation;
-mod run_filter;
 mod sessions;
 
 use std::io::BufRead;
@@ -41,12 +39,10 @@ use crate::history::HistoryError;
 use crate::import::Remark;
 use client_event::{event_type, is_fault_event};
 use pairing::Pairing;
-use run_filter::RunFilter;
 
 pub(crate) use client_event::{ClientEvent, Process};
 pub(crate) use processes::{Arguments, Invocation};
 pub(crate) use raw_operation::{Completion, RawOperation};
-pub(crate) use sessions::line;
 
 /// Facts about a file that are known once all its events are read.
 pub(crate) struct FileSummary {
@@ -71,11 +67,10 @@ pub(crate) fn read(
     let arena = Bump::new();
     let by_time = choices.get::<EventOrder>() == EventOrder::Time;
     let mut sorter = EventSorter { arena: &arena, by_time, is_decided: false, timeline: None };
-    let mut run_filter = RunFilter::new(choices.options.model);
     let mut pairing = Pairing::new(notation, choices);
 
     let end = each_event(input, notation, |position, event| {
-        if run_filter.skips_as_fault(position, event)? || sorter.skips_as_fault(position, event)? {
+        if sorter.skips_as_fault(position, event)? {
             return Ok(());
         }
         // A file that must be sorted by time is buffered, and paired below. Any other is paired at once.

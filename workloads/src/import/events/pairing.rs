@@ -6,14 +6,15 @@ use super::client_event::{ClientEvent, Process, client_function, event_type};
 use super::processes::{ProcessState, Processes};
 use super::sessions::SessionTracker;
 use super::{FileSummary, RawOperation};
+use crate::history::level::Level;
 use crate::history::{HistoryError, Micros, Timestamp};
-use crate::import::Remark;
 use crate::import::answers::ResponseSummary;
 use crate::import::edn::{Edn, Notation};
 use crate::import::forms::{Event, FileEnd, Position};
 use crate::import::indices::{IndexDisorder, Indices};
 use crate::import::options::{Choices, EventOrder};
 use crate::import::timeline::{self, TimeOrderCheck, Timeline};
+use crate::import::{Remark, fields};
 
 /// The state for matching completions to invocations.
 pub(super) struct Pairing<'c> {
@@ -67,9 +68,9 @@ impl<'c> Pairing<'c> {
         emit: &mut impl FnMut(&RawOperation<'_>) -> Result<(), HistoryError>,
     ) -> Result<(), HistoryError> {
         self.clock.counts_lines = false;
-        if timeline.is_one_moment() {
+        if timeline.is_one_moment() && self.choices.needs_real_time() {
             let why = "all operations have the same times, so the file does not show their order";
-            self.remarks.push(Remark::NoPass(why.to_string()));
+            return Err(HistoryError::incompatible(why));
         }
 
         for (position, event) in timeline.sorted() {
@@ -149,6 +150,7 @@ impl<'c> Pairing<'c> {
         else {
             return Ok(None);
         };
+        fields::expect_known(position, fields, &self.choices.options.ignored_fields)?;
         let stamp = self.clock.stamp(position, kind == "invoke", fields);
         let event = ClientEvent { position, process, kind, function, stamp, fields };
 
@@ -210,20 +212,10 @@ impl EventClock {
     /// Reports the ambiguity if `:time` contradicts the order of the lines.
     fn report_contradiction(&self, choices: &Choices<'_>, remarks: &mut Vec<Remark>) {
         let Some(line) = self.time_order.contradiction else { return };
-        choices.ask::<EventOrder>(line);
+        if choices.options.level.is_none_or(|level| !Level::SERIALIZABLE.implies(level)) {
+            choices.ask::<EventOrder>(line);
+        }
         let order = format!("that of the lines, although :time runs backwards in line {line}");
         remarks.push(Remark::Order(order));
-
-        // Without all times the file cannot be judged in time order, so the two orders cannot be
-        // compared.
-        if let Some(untimed) = self.time_order.untimed
-            && choices.options.order.is_none()
-        {
-            let why = format!(
-                "in line {line} :time contradicts the order of the lines, and line {untimed} has no \
-                 time; if the lines are in order, say so with --order lines"
-            );
-            remarks.extend([Remark::NoPass(why.clone()), Remark::NoProof(why)]);
-        }
     }
 }

@@ -3,32 +3,14 @@
 
 use super::processes::{Invocation, OpenOperations, Session};
 use super::{ClientEvent, Completion, Process, RawOperation};
-use crate::history::{HistoryError, Micros, Timestamp};
+use crate::history::{HistoryError, Micros, OPERATIONS_MAX, Timestamp, completion_seq};
 use crate::import::Remark;
 use crate::import::answers;
 use crate::import::clients::{ClientRenumbering, Clients};
 use crate::import::edn::Edn;
-use crate::import::forms::{ConsumerFields, Event, Position};
+use crate::import::forms::{ConsumerFields, Position};
 use crate::import::options::{Choices, Sessions};
 use crate::operation::ClientId;
-
-/// The maximum number of operations. All are held in memory, and their IDs must fit into 32 bits.
-const OPERATIONS_MAX: usize = 100_000_000;
-
-/// The first sequence number of the completions in a completions-only history. Each line has three:
-/// the invocation of a final read, the completion, and the invocation of the process's next
-/// operation.
-const COMPLETIONS_BASE: u64 = OPERATIONS_MAX as u64;
-
-/// Returns the sequence number of a line's completion in a completions-only history.
-fn completion_seq(line: u64) -> u64 {
-    COMPLETIONS_BASE + 3 * line + 1
-}
-
-/// Returns the line of the event with a sequence number.
-pub(crate) fn line(seq: u64) -> u64 {
-    if seq > COMPLETIONS_BASE { (seq - COMPLETIONS_BASE) / 3 } else { seq }
-}
 
 /// Groups the operations of all processes into sessions, and remembers what it had to assume.
 pub(super) struct SessionTracker {
@@ -40,8 +22,6 @@ pub(super) struct SessionTracker {
     /// Set if the first event is a completion. Either the history has only completions, or its
     /// start is missing; a later invocation shows the latter and raises this error.
     completions_only: Option<HistoryError>,
-    /// In a completions-only history, the first line that is not the first of its process.
-    second_completion: Option<u64>,
     /// In a completions-only history, the last completion of any process.
     last_end: Option<Timestamp>,
     /// In a completions-only history, the first line whose operation is assumed to overlap its
@@ -60,7 +40,6 @@ impl SessionTracker {
             count: 0,
             clients: Clients::default(),
             completions_only: None,
-            second_completion: None,
             last_end: None,
             assumed_overlap: None,
             continued_after_info: None,
@@ -123,7 +102,6 @@ impl SessionTracker {
         event: &ClientEvent<'_, 'a>,
     ) -> Result<RawOperation<'a>, HistoryError> {
         self.expect_completions_only(event)?;
-        expect_no_other_times(event.position, event.fields)?;
 
         let number = self.allocate_number(event.position)?;
         if event.process == Process::Unnamed || self.mode == Sessions::None {
@@ -182,11 +160,10 @@ impl SessionTracker {
         if self.completions_only.is_some() {
             let order = "that in which operations ended, as nothing says when they began";
             remarks.push(Remark::Order(order.to_string()));
-            if let Some(line) = self.second_completion {
+            if let Some(line) = self.assumed_overlap
+                && choices.needs_real_time()
+            {
                 choices.ask::<Sessions>(line);
-            }
-            if let Some(line) = self.assumed_overlap {
-                choices.ask_serial(line);
             }
         }
 
@@ -247,9 +224,6 @@ impl SessionTracker {
     ) -> Option<Timestamp> {
         let previous_of_process = session.last_end.replace(event.stamp);
         let previous_of_file = self.last_end.replace(event.stamp);
-        if previous_of_process.is_some() {
-            self.second_completion.get_or_insert(event.position.line);
-        }
 
         if self.mode == Sessions::Serial {
             return previous_of_file;
@@ -299,20 +273,4 @@ fn without_invocation<'a>(
         invoked_at,
         completed_at: event.stamp.at,
     }
-}
-
-/// Rejects a completion without an invocation whose unknown fields look like start and end times.
-/// Ignoring them would make all operations overlap, and nearly every history would pass.
-fn expect_no_other_times(position: Position, event: &Event<'_>) -> Result<(), HistoryError> {
-    let time = event.time.map(|_| &b"time"[..]);
-    let mut names = time.into_iter().chain(event.possible_time_fields.into_iter().flatten());
-    let (Some(first), Some(second)) = (names.next(), names.next()) else { return Ok(()) };
-
-    let [first, second] = [first, second].map(String::from_utf8_lossy);
-    let what = format!(
-        "this operation has no invocation, and it is not known whether :{first} and :{second} say \
-         when it ran"
-    );
-    let help = "name the times of invocation and completion :start and :end, or remove the fields";
-    Err(position.malformed(what).with_help(help))
 }

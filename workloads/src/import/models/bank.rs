@@ -7,18 +7,22 @@
 //!
 //! These files do not open the accounts. The total comes from `--initial`, or else from the
 //! majority of reads, so that one wrong read does not make all others look wrong. A transfer does
-//! not report the resulting balances, so only reads are checked.
+//! not report the resulting balances, so lost transfers show only if the file has a read before the first
+//! transfer and a final read.
 
 use std::cmp::Reverse;
 
 use rustc_hash::FxHashMap;
 
 use super::{Keys, initial, no_answer, outcome};
-use crate::history::{History, HistoryError, Kind, Operation, SEQ_MAX};
+use crate::history::{History, HistoryError, Kind, Operation, Operations, SEQ_MAX};
 use crate::import::Remark;
 use crate::import::edn::Edn;
 use crate::import::events::{Completion, RawOperation};
 use crate::operation::{Condition, Key, Op, Outcome, Reply, Step, StepReply, Transaction, Value};
+
+const ONLY_TOTALS: &str = "lost transfers: only the totals were checked. Finding a lost transfer needs a read \
+                           before the first transfer, and a read with :final? true";
 
 /// Converts a transfer or a read.
 pub(super) fn operation(
@@ -87,18 +91,32 @@ fn key(account: &Edn<'_>, keys: &mut Keys) -> Key {
 /// knows how much money there is. That is `total`, the argument of `--initial`, or else the total that most
 /// reads found. The accounts come from the first such read. Without any read, nothing is prepended.
 pub(super) fn with_opening(
-    history: History,
+    mut history: History,
     total: Option<&str>,
     remarks: &mut Vec<Remark>,
 ) -> Result<History, HistoryError> {
     let total = total.map(parse_total).transpose()?;
     let Some(majority) = most_common_total(&history.operations) else { return Ok(history) };
     if total.is_none() {
-        remarks.push(remark_on_total(&majority, &history.header.kind));
+        match remark_on_total(&majority, &history.header.kind) {
+            Ok(remark) => remarks.push(remark),
+            Err(why) => history.header.no_pass_reason = Some(why),
+        }
     }
 
     let Op::Transaction(read) = &majority.first.op else { return Ok(history) };
     let then = opening_writes(&read.then, majority.first, total);
+
+    let mut transfers = history.operations.iter().filter(|transfer| !transfer.op.is_read());
+    let knows_opening =
+        transfers.all(|transfer| majority.first.ended() < Some(transfer.invoked.seq));
+    if !knows_opening || !history.has_final_reads() {
+        remarks.push(Remark::Unchecked(ONLY_TOTALS.to_string()));
+        // Without the opening balances, a final read shows no more than any other.
+        let mut operations = history.operations.into_vec();
+        operations.iter_mut().for_each(|read| read.is_final = false);
+        history.operations = Operations::in_order(operations);
+    }
 
     // An opening is conditional on all of its accounts being absent.
     let conditions = then.iter().map(|step| Condition(step.key().clone(), None)).collect();
@@ -163,19 +181,19 @@ fn most_common_total(operations: &[Operation]) -> Option<ReadsOfTotal<'_>> {
 }
 
 /// Says which total was assumed, or why the reads do not establish one.
-fn remark_on_total(majority: &ReadsOfTotal<'_>, kind: &Kind) -> Remark {
+fn remark_on_total(majority: &ReadsOfTotal<'_>, kind: &Kind) -> Result<Remark, String> {
     let help = "give it with --initial TOTAL";
     let sum = sum(majority.first);
     if majority.count == 1 {
-        Remark::NoPass(format!(
+        Err(format!(
             "only one read shows the total of the bank, so there is nothing to compare it with; {help}"
         ))
     } else if sum == 0 && *kind == Kind::SolventBank {
-        Remark::NoPass(format!(
+        Err(format!(
             "the reads find no money, and the total with which the bank began is not known; {help}"
         ))
     } else {
-        Remark::Initial(format!("a total of {sum}, as most reads have it"))
+        Ok(Remark::Initial(format!("a total of {sum}, as most reads have it")))
     }
 }
 

@@ -125,8 +125,6 @@ impl<'f> Collector<'f> {
     fn model_implied_by(&mut self, raw: &RawOperation<'_>) -> Option<ModelName> {
         match raw.function {
             "txn" if has_step(raw, &["append"]) => Some(ModelName::ListAppend),
-            "init" => Some(ModelName::Predicate),
-            "txn" if has_step(raw, &["rp"]) => Some(ModelName::Predicate),
             "txn" if has_step(raw, &["w", "write"]) => Some(ModelName::MultiRegister),
             "insert" => Some(ModelName::MultiRegister),
             "transfer" => Some(ModelName::Bank),

@@ -7,9 +7,9 @@
 
 use super::{Keys, ModelCall, calls, initial};
 use crate::history::HistoryError;
-use crate::import::Calls;
 use crate::import::edn::Edn;
 use crate::import::events::{Completion, RawOperation};
+use crate::model::Calls;
 use crate::model::counter::{Action, Counter, Input, Output};
 
 /// Returns whether a history of adds is a counter's: some read returns one number, possibly after a

@@ -6,18 +6,15 @@
 
 use super::{history_of, no_answer, value_of};
 use crate::history::{History, HistoryError, Kind};
-use crate::import::Remark;
 use crate::import::edn::Edn;
 use crate::import::events::{Completion, RawOperation};
 use crate::operation::{Key, Op, Outcome, Reply};
 
-pub(super) fn history(
-    raw: &[RawOperation<'_>],
-    remarks: &mut Vec<Remark>,
-) -> Result<History, HistoryError> {
-    remarks.extend(no_pass_reason(raw).map(Remark::NoPass));
+pub(super) fn history(raw: &[RawOperation<'_>]) -> Result<History, HistoryError> {
     let operations = raw.iter().map(operation).collect::<Result<Vec<_>, _>>()?;
-    Ok(history_of(Kind::UniqueIds, raw, operations))
+    let mut history = history_of(Kind::UniqueIds, raw, operations);
+    history.header.no_pass_reason = no_pass_reason(raw);
+    Ok(history)
 }
 
 /// Returns why the history cannot pass, if a request succeeded without an ID.

@@ -6,11 +6,11 @@
 
 use rustc_hash::{FxHashMap, FxHashSet};
 
+use crate::history::line;
 use crate::history::{
     History, HistoryError, Micros, Operation, OperationId, Operations, Timestamp,
 };
 use crate::import::edn::Edn;
-use crate::import::events::line;
 use crate::import::options::Choices;
 use crate::operation::{ClientId, Key, Op, Outcome, Reply, Step, StepReply, Value};
 
@@ -141,7 +141,12 @@ pub(super) fn infer(
         && let Some(line) = first_read(operations, Some(ZERO), Began::Before, writes_zero)
             .or_else(|| first_unanswered_swap_from_zero(operations, writes_zero))
     {
-        choices.ask_initial_zero(line);
+        choices.refuse(
+            line,
+            "a register holds 0 before a write of 0 was acknowledged",
+            "--initial",
+            ["nil", "0"],
+        );
     }
     None
 }

@@ -9,9 +9,9 @@ use std::sync::Arc;
 
 use super::{Keys, ModelCall, calls, text};
 use crate::history::HistoryError;
-use crate::import::Calls;
 use crate::import::edn::Edn;
 use crate::import::events::RawOperation;
+use crate::model::Calls;
 use crate::model::key_value::{Action, Input, KeyValue, Output};
 
 pub(super) fn history(

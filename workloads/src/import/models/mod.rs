@@ -16,20 +16,15 @@ mod collector;
 mod counter;
 mod ids;
 mod initial;
-mod insertion_order;
-mod jobs;
 mod key_value;
 mod list_append;
 mod log;
-mod monotonic;
 mod mutex;
 mod objects;
-mod predicates;
 mod queue;
 mod register;
 mod rw_register;
 mod set;
-mod watches;
 
 use std::io::BufRead;
 use std::sync::Arc;
@@ -42,12 +37,13 @@ use super::answers::{ResponseSummary, are_steps, is_step};
 use super::edn::{Edn, Notation};
 use super::events::{self, Completion, FileSummary, RawOperation};
 use super::options::{Choices, NilRead};
+use crate::checker::check::ModelHistory;
 use crate::checker::final_state::final_reads::{FinalOutcome, UnansweredFinals};
 use crate::history::{
     Header, History, HistoryError, Kind, Micros, Operation, OperationId, Operations, Timestamp,
 };
-use crate::import::{Calls, Format, ModelName, ParsedHistory, Remark};
-use crate::model::{Call, CallOf, Model, ONLY_KEY};
+use crate::import::{Format, ModelName, ParsedHistory, Remark};
+use crate::model::{Call, CallOf, Calls, Model, ONLY_KEY};
 use crate::operation::{Key, Op, Outcome, Reason, Reply, Value};
 
 /// Reads a file of Jepsen-style events, and converts it to a history of its model, such as registers or a
@@ -71,22 +67,21 @@ pub(crate) fn read(
     if choices.options.initial.is_some() {
         expect_initial_applies(model)?;
     }
-    // Of the models whose operations are still raw, only this one supports several objects named by `:key`.
-    if model != ModelName::KeyValue {
+    // Of the models whose operations are still raw, only these support several objects named by `:key`.
+    if !matches!(model, ModelName::KeyValue | ModelName::Mutex) {
         objects::expect_one(model, &collected.raw)?;
     }
 
     let initial = initial_value(&collected, &answers, choices);
     if let Some(line) = ambiguous_nil_read(&collected, initial, &answers, choices) {
-        // This read of nil may mean "absent" or "unknown". Unless `--nil-read` says which, report that the
-        // first was assumed. The second only removes constraints, so a pass also holds under it, except if
-        // no answer has a value: then nothing would be left to check.
-        let only_weakens = answers.has_values;
-        choices.ask_with::<NilRead>(line, only_weakens);
+        choices.ask::<NilRead>(line);
     }
-    answers.report_caveats(remarks);
+    answers.expect_known_effects()?;
 
-    let mut parsed = convert(collected, initial, &arena, remarks)?;
+    let mut parsed = convert(collected, initial, remarks)?;
+    if let Some(why) = answers.no_pass_reason() {
+        parsed = parsed.without_pass(why).ok_or(HistoryError::incompatible(why))?;
+    }
     if let Some(error) = cut_off {
         remarks.push(Remark::CutOff(error.to_string()));
         // For a model whose checker needs the whole history, a truncated file is an error.
@@ -146,16 +141,13 @@ fn ambiguous_nil_read(
     answers: &ResponseSummary,
     choices: &Choices<'_>,
 ) -> Option<u64> {
-    // If keys are deleted, a nil read shows the deletion.
-    if answers.has_deletes {
+    // Only Knossos's registers use nil for an unknown result. If keys are deleted, it shows the deletion.
+    let has_registers = matches!(collected.model, ModelName::Register | ModelName::MultiRegister);
+    if !has_registers || answers.has_deletes {
         return None;
     }
 
-    if collected.model == ModelName::Register
-        && answers.has_values
-        && !is_knossos(collected, choices)
-        && initial::value(initial).is_none()
-    {
+    if answers.has_values && !is_knossos(collected, choices) && initial::value(initial).is_none() {
         // The registers begin absent, which explains the nil reads before the first value.
         return answers.nil_read.and_then(|_| initial::late_nil_read(&collected.operations));
     }
@@ -163,10 +155,10 @@ fn ambiguous_nil_read(
 }
 
 /// Builds the history in the representation that its model's checker needs.
-fn convert<'f>(
-    collected: CollectedOperations<'f>,
+fn convert(
+    collected: CollectedOperations<'_>,
     initial: Option<&str>,
-    arena: &'f Bump,
+
     remarks: &mut Vec<Remark>,
 ) -> Result<ParsedHistory, HistoryError> {
     let CollectedOperations { model, mut raw, operations, mut keys, .. } = collected;
@@ -174,10 +166,7 @@ fn convert<'f>(
         // The collector has already converted the operations of these models.
         ModelName::Register => {
             let history = history(Kind::Register, operations);
-            ParsedHistory::Operations(initial::prepend_to_all_keys(
-                history,
-                initial::value(initial),
-            ))
+            ParsedHistory::Operations(register::with_initial(history, initial::value(initial)))
         }
         ModelName::MultiRegister => {
             let history = history(Kind::RwRegister, operations);
@@ -191,52 +180,32 @@ fn convert<'f>(
         }
 
         // These models convert all raw operations at once.
-        ModelName::KeyValue => {
-            ParsedHistory::KeyValue(key_value::history(&raw, initial, &mut keys)?)
+        ModelName::KeyValue => ParsedHistory::Model(ModelHistory::KeyValue(key_value::history(
+            &raw, initial, &mut keys,
+        )?)),
+        ModelName::Mutex => {
+            ParsedHistory::Model(ModelHistory::Mutex(mutex::history(&raw, initial, &mut keys)?))
         }
-        ModelName::Predicate => ParsedHistory::Operations(predicates::history(&raw)?),
-        ModelName::Mutex => ParsedHistory::Mutex(mutex::history(&raw, initial)?),
-        ModelName::Set => {
-            set::resolve_aliases(&mut raw);
-            set::history(&raw, &mut keys)?
+        ModelName::Set => ParsedHistory::Operations(set::history(raw, &mut keys)?),
+        ModelName::UniqueIds => ParsedHistory::Operations(ids::history(&raw)?),
+        ModelName::Counter => {
+            ParsedHistory::Model(ModelHistory::Counter(counter::history(&raw, initial, &mut keys)?))
         }
-        ModelName::UniqueIds => ParsedHistory::Operations(ids::history(&raw, remarks)?),
-        ModelName::Monotonic => ParsedHistory::Operations(monotonic::history(&raw, remarks)?),
-        ModelName::Counter => ParsedHistory::Counter(counter::history(&raw, initial, &mut keys)?),
         ModelName::FifoQueue => {
             queue::empty_as_nil(&mut raw);
             ParsedHistory::Operations(queue::in_order(&raw)?)
         }
         ModelName::UnorderedQueue => {
             queue::empty_as_nil(&mut raw);
-            ParsedHistory::UnorderedQueue(queue::in_any_order(&raw)?)
+            ParsedHistory::Model(ModelHistory::UnorderedQueue(queue::in_any_order(&raw)?))
         }
-        ModelName::InsertionOrder => {
-            ParsedHistory::Operations(insertion_order::history(&raw, arena)?)
-        }
-        ModelName::Log => ParsedHistory::Log(log::history(&raw)?),
-        ModelName::Jobs => {
-            let operations = raw.iter().filter_map(|raw| jobs::operation(raw).transpose());
-            ParsedHistory::Jobs(operations.collect::<Result<_, _>>()?)
-        }
-        ModelName::Watch => {
-            let operations = raw.iter().map(watches::operation).collect::<Result<_, _>>()?;
-            ParsedHistory::Watch(operations)
-        }
+        ModelName::Log => ParsedHistory::Model(ModelHistory::Log(log::history(&raw)?)),
     })
 }
 
 /// Infers the model from the function names, and from the values where names such as `read` and
 /// `add` are ambiguous.
 fn infer_model(raw: &[RawOperation<'_>]) -> Result<ModelName, HistoryError> {
-    if raw.iter().any(|op| matches!(op.function, "watch" | "final-watch")) {
-        return Ok(ModelName::Watch);
-    }
-    // `:rp` is Elle's predicate read, and `:init` creates the rows that it reads.
-    if raw.iter().any(|op| op.function == "init" || has_step(op, &["rp"])) {
-        return Ok(ModelName::Predicate);
-    }
-
     // Many models have reads and deletes, so the first other function decides.
     let Some(first) = raw.iter().find(|op| !matches!(op.function, "read" | "delete")) else {
         return Ok(infer_model_from_reads(raw));
@@ -248,8 +217,6 @@ fn infer_model(raw: &[RawOperation<'_>]) -> Result<ModelName, HistoryError> {
         }
         "txn" | "insert" => ModelName::MultiRegister,
         "write" if raw.iter().any(is_transaction) => ModelName::MultiRegister,
-        // Single values are written, but reads return lists.
-        "write" if insertion_order::matches_model(raw) => ModelName::InsertionOrder,
         "write" | "cas" => ModelName::Register,
         "get" | "put" | "append" => ModelName::KeyValue,
         "acquire" | "release" => ModelName::Mutex,
@@ -257,19 +224,17 @@ fn infer_model(raw: &[RawOperation<'_>]) -> Result<ModelName, HistoryError> {
         "enqueue" | "dequeue" | "drain" => ModelName::UnorderedQueue,
         "remove" => ModelName::Set,
         "generate" => ModelName::UniqueIds,
-        "inc" => ModelName::Monotonic,
         "send" | "poll" | "assign" | "subscribe" | "crash" | "debug-topic-partitions" => {
             ModelName::Log
         }
-        "add-job" | "submit" | "run-job" | "run" => ModelName::Jobs,
         // A read returns a number, and not a collection.
         "add" if counter::matches_model(raw) => ModelName::Counter,
         "add" => ModelName::Set,
         other => {
             return Err(first.position.malformed(format!(
-                "expected a function of a known model (read, write, cas, delete; get, put, append; txn; init; insert; \
-                 acquire, release; add, broadcast, remove; transfer; inc; enqueue, dequeue, drain; generate; send, \
-                 poll; add-job, run-job; watch), got :{other}"
+                "expected a function of a known model (read, write, cas, delete; get, put, append; txn; insert; \
+                 acquire, release; add, broadcast; transfer; enqueue, dequeue, drain; generate; send, \
+                 poll), got :{other}"
             )));
         }
     })
@@ -279,8 +244,6 @@ fn infer_model(raw: &[RawOperation<'_>]) -> Result<ModelName, HistoryError> {
 fn infer_model_from_reads(raw: &[RawOperation<'_>]) -> ModelName {
     if raw.iter().any(is_transaction) {
         ModelName::MultiRegister
-    } else if raw.iter().any(reads_zeros) {
-        ModelName::Monotonic
     } else if raw.iter().any(|op| matches!(op.end, Completion::Ok(Edn::Map(_)))) {
         ModelName::Bank
     } else if raw.iter().any(reads_all) {
@@ -298,12 +261,6 @@ fn reads_all(raw: &RawOperation<'_>) -> bool {
         Edn::Sequence([_, _]) => matches!(seen, [_, Edn::Sequence(_)]),
         _ => false,
     }
-}
-
-/// Returns whether an operation read a map of zeros. Those are counters, since a bank has money.
-fn reads_zeros(raw: &RawOperation<'_>) -> bool {
-    let Completion::Ok(Edn::Map(seen)) = &raw.end else { return false };
-    !seen.is_empty() && seen.iter().all(|(_, value)| *value == Edn::Int(0))
 }
 
 /// Returns whether a step of the transaction returned a list.
@@ -487,7 +444,6 @@ fn calls<M: Model>(
     let mut calls: Vec<CallOf<M>> = Vec::with_capacity(raw.len());
     let mut finals = Vec::new();
     let mut unanswered = UnansweredFinals::default();
-    let mut failed_updates = Vec::new();
     for raw in raw {
         // Failed operations are dropped, but must still be well-formed.
         let encoded = encode(raw)?;
@@ -502,9 +458,6 @@ fn calls<M: Model>(
         let Some((input, output)) = encoded else { continue };
         let call = Call { client: raw.client, input, output, began: raw.began, ended: raw.ended };
         if raw.end == Completion::Fail {
-            if !model.is_read_only(&call.input, None) {
-                failed_updates.push(call);
-            }
             continue;
         }
         if raw.is_final {
@@ -514,15 +467,7 @@ fn calls<M: Model>(
     }
 
     let final_doubt = unanswered.doubt();
-    Ok(Calls {
-        model,
-        calls,
-        finals,
-        final_doubt,
-        failed_updates,
-        operations: raw.len(),
-        no_pass_reason: None,
-    })
+    Ok(Calls { model, calls, finals, final_doubt, operations: raw.len(), no_pass_reason: None })
 }
 
 /// Returns how a final read ended.

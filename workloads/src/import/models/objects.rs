@@ -12,12 +12,11 @@ use crate::import::events::RawOperation;
 pub(super) fn expect_one(model: ModelName, raw: &[RawOperation<'_>]) -> Result<(), HistoryError> {
     // Sets and counters with values `[key value]` are checked per key. A queue element may be a
     // pair too, but a request `[1 nil]` always means a key.
-    let may_be_keyed =
-        matches!(model, ModelName::Mutex | ModelName::FifoQueue | ModelName::UnorderedQueue);
+    let may_be_keyed = matches!(model, ModelName::FifoQueue | ModelName::UnorderedQueue);
     let asks_by_key = |op: &RawOperation<'_>| matches!(op.argument, Edn::Sequence([_, Edn::Nil]));
     let are_keyed = may_be_keyed && raw.iter().any(asks_by_key);
 
-    let mut named = raw.iter().filter_map(|op| Some((op, object_of(op, model, are_keyed)?)));
+    let mut named = raw.iter().filter_map(|op| Some((op, object_of(op, are_keyed)?)));
     let Some((_, first)) = named.next() else { return Ok(()) };
     match named.find(|(_, object)| *object != first) {
         None => Ok(()),
@@ -26,10 +25,8 @@ pub(super) fn expect_one(model: ModelName, raw: &[RawOperation<'_>]) -> Result<(
 }
 
 /// Returns the object that an operation names. `are_keyed` says whether pairs are `[key value]`.
-fn object_of<'t>(raw: &RawOperation<'t>, model: ModelName, are_keyed: bool) -> Option<Edn<'t>> {
+fn object_of<'t>(raw: &RawOperation<'t>, are_keyed: bool) -> Option<Edn<'t>> {
     match raw.argument {
-        // The argument of an acquire names a lock.
-        Edn::Text(_) | Edn::Keyword(_) if model == ModelName::Mutex => Some(raw.argument),
         Edn::Sequence([key, _]) if are_keyed => Some(*key),
         _ => raw.key,
     }

@@ -14,10 +14,10 @@ use rustc_hash::FxHashMap;
 
 use super::{ModelCall, calls, outcome, value_or_nil};
 use crate::history::{History, HistoryError, Kind};
-use crate::import::Calls;
 use crate::import::edn::Edn;
 use crate::import::events::{Completion, RawOperation};
 use crate::model::Call;
+use crate::model::Calls;
 use crate::model::queue::{Input, Order, Output, Queue};
 use crate::operation::{Key, Op, Outcome, Reply};
 
@@ -39,14 +39,16 @@ pub(super) fn in_order(raw: &[RawOperation<'_>]) -> Result<History, HistoryError
     Ok(super::history_of(Kind::Queue, &expanded, operations))
 }
 
-/// Treats `:empty` as the result of a dequeue like `nil`, unless it was enqueued as an element.
+/// Reads `:empty` as the result or the error of a dequeue like `nil`, unless it was enqueued as an element.
 pub(super) fn empty_as_nil(raw: &mut [RawOperation<'_>]) {
     for word in [Edn::Keyword("empty"), Edn::Text("empty"), Edn::Keyword("exhausted")] {
         if raw.iter().any(|call| call.function == "enqueue" && call.argument == word) {
             continue;
         }
         for call in raw.iter_mut().filter(|call| call.function == "dequeue") {
-            if call.end == Completion::Ok(word) {
+            let is_error =
+                call.error_value == word || call.error.is_some_and(|error| word.is_named(error));
+            if call.end == Completion::Ok(word) || call.end == Completion::Fail && is_error {
                 call.end = Completion::Ok(Edn::Nil);
             }
         }

@@ -10,13 +10,14 @@
 //! With several registers, `:key` names one, or the value is `[key value]` as with Jepsen's
 //! `independent`.
 
-use super::{Keys, outcome, value_of};
-use crate::history::HistoryError;
+use super::{Keys, initial, outcome, value_of, value_or_nil};
+use crate::history::{History, HistoryError};
 use crate::import::edn::Edn;
 use crate::import::events::{Completion, RawOperation};
+use crate::import::fields::is_one_of;
 use crate::import::forms::Position;
 use crate::import::options::{Choices, Pairs};
-use crate::operation::{Consistency, Key, Op, Outcome, Reason, Reply};
+use crate::operation::{Consistency, Key, Op, Outcome, Reason, Reply, Value};
 
 /// Converts register operations, and tracks how the file writes keys and values.
 #[derive(Default)]
@@ -44,6 +45,9 @@ impl RegisterConverter {
         pairs: Pairs,
     ) -> Result<(Op, Outcome), HistoryError> {
         let (key, value) = self.split(raw, pairs)?;
+        if key.is_none() && pairs == Pairs::Keys {
+            expect_no_hidden_key(raw, value)?;
+        }
         self.record_use_of_key(raw, key.is_some(), value);
 
         // In a file without keys, all operations are on one register.
@@ -103,7 +107,7 @@ impl RegisterConverter {
         self.writes_collections |= to.has_parts();
 
         let expect = value_of(from);
-        let value = value_of(to).ok_or_else(|| raw.malformed("a value to set", &pair))?;
+        let value = value_or_nil(to);
         let reply = Reply::Compared { swapped: true, observed: expect };
         Ok((Op::CompareAndSet { key, expect, value }, reply))
     }
@@ -176,4 +180,55 @@ impl RegisterConverter {
             _ => Ok(()),
         }
     }
+}
+
+/// Fails if an operation without a key seems to name its register in another way: in a field of its value, or as
+/// the argument of a read. Checking several registers as one would fail a correct store.
+fn expect_no_hidden_key(raw: &RawOperation<'_>, value: Edn<'_>) -> Result<(), HistoryError> {
+    let names_key = |(field, _): &(Edn<'_>, Edn<'_>)| matches!(field, Edn::Keyword(name) | Edn::Text(name) if is_one_of(name.as_bytes(), &KEY_FIELDS));
+    let has_key_field = matches!(value, Edn::Map(fields) if fields.iter().any(names_key));
+    let has_argument = raw.function == "read" && raw.is_ok() && raw.argument != Edn::Nil;
+    if !has_key_field && !has_argument {
+        return Ok(());
+    }
+
+    let suspect = if has_key_field { value } else { raw.argument };
+    let error = raw.malformed("a register's key as :key or in a pair [key value]", &suspect);
+    Err(error.with_help("if the file has only one register, add --pairs values"))
+}
+
+/// The fields of a value that may name a register.
+const KEY_FIELDS: [&str; 5] = ["key", "k", "id", "register", "path"];
+
+/// Prepends the initial value. A compare-and-set cannot delete, so if one sets nil, then nil becomes an ordinary
+/// value throughout the history.
+pub(super) fn with_initial(history: History, initial: Option<Value>) -> History {
+    let nil = value_or_nil(&Edn::Nil);
+    if !history
+        .operations
+        .iter()
+        .any(|swap| matches!(swap.op, Op::CompareAndSet { value, .. } if value == nil))
+    {
+        return initial::prepend_to_all_keys(history, initial);
+    }
+
+    let mut operations = history.operations.into_vec();
+    for operation in &mut operations {
+        match &mut operation.op {
+            Op::CompareAndSet { expect, .. } => *expect = expect.or(Some(nil)),
+            Op::Delete { key } => operation.op = Op::Write { key: key.clone(), value: nil },
+            _ => {}
+        }
+        match &mut operation.outcome {
+            Outcome::Ok(Reply::Read(seen) | Reply::Compared { observed: seen, .. }) => {
+                *seen = seen.or(Some(nil))
+            }
+            Outcome::Ok(reply @ Reply::Deleted) => *reply = Reply::Written,
+            _ => {}
+        }
+    }
+    initial::prepend_to_all_keys(
+        super::history(history.header.kind, operations),
+        initial.or(Some(nil)),
+    )
 }

@@ -5,56 +5,46 @@
 //! {:process 1, :type :ok, :f :read, :value #{1 3}}
 //! ```
 //!
-//! With several sets, values are `[key value]`. If each element is added once and never removed,
-//! the near-linear set checker applies. Other histories go to the generic search.
+//! With several sets, values are `[key value]`. Each element is added once, and never removed.
 
 use rustc_hash::FxHashSet;
 
-use super::{Keys, ModelCall, calls, outcome, prefix, value_of};
-use crate::history::{HistoryError, Kind};
-use crate::import::ParsedHistory;
+use super::{Keys, outcome, prefix, value_of};
+use crate::history::{History, HistoryError, Kind};
 use crate::import::edn::Edn;
 use crate::import::events::{Completion, RawOperation};
-use crate::model::set::{Action, Input, Output, Set};
 use crate::operation::{Consistency, Key, Op, Outcome, Reply, Value};
 
 /// The name of the set in a history without keys. Its elements become keys such as `s/3`.
 const SET: &str = "s";
 
-/// Renames writes to adds, and deletes to removes.
-pub(super) fn resolve_aliases(raw: &mut [RawOperation<'_>]) {
-    for operation in raw {
-        operation.function = match operation.function {
-            "write" => "add",
-            "delete" => "remove",
-            other => other,
-        };
-    }
-}
-
 pub(super) fn history(
-    raw: &[RawOperation<'_>],
+    mut raw: Vec<RawOperation<'_>>,
     keys: &mut Keys,
-) -> Result<ParsedHistory, HistoryError> {
-    let are_keyed = are_keyed(raw);
-    if !suits_set_checker(raw, are_keyed) {
-        return Ok(ParsedHistory::Set(calls(Set, raw, |raw| call(raw, are_keyed, keys))?));
-    }
+) -> Result<History, HistoryError> {
+    let are_keyed = are_keyed(&raw);
+    // An unanswered read that names no set constrains none.
+    raw.retain(|read| !are_keyed || read.is_ok() || key(read, true).is_some());
 
-    let operations =
-        raw.iter().map(|raw| operation(raw, are_keyed, keys)).collect::<Result<Vec<_>, _>>()?;
-    Ok(ParsedHistory::Operations(super::history_of(Kind::Set, raw, operations)))
-}
-
-/// Returns whether the history has only reads and adds, and adds each element once.
-fn suits_set_checker(raw: &[RawOperation<'_>], are_keyed: bool) -> bool {
     let mut added = FxHashSet::default();
-    raw.iter().all(|operation| match operation.function {
-        // With several sets, a read must name its set.
-        "read" => !are_keyed || key(operation, true).is_some(),
-        "add" => added.insert(operation.argument.to_string()),
-        _ => false,
-    })
+    let mut operations = Vec::with_capacity(raw.len());
+    for raw in &raw {
+        let expected = match raw.function {
+            "read" if are_keyed && key(raw, true).is_none() => {
+                Some("a set after its key, such as [7 #{1 2}]")
+            }
+            "add" | "write" if !added.insert(raw.argument.to_string()) => {
+                Some("each element to be added only once")
+            }
+            "read" | "add" | "write" => None,
+            _ => Some("a function of a grow-only set: add or read"),
+        };
+        if let Some(expected) = expected {
+            return Err(raw.malformed(expected, &raw.argument));
+        }
+        operations.push(operation(raw, are_keyed, keys)?);
+    }
+    Ok(super::history_of(Kind::Set, &raw, operations))
 }
 
 /// Returns the operation's set, if there are several. A read may name it only in its response.
@@ -104,7 +94,7 @@ fn operation(
     let set = key(raw, are_keyed).map(|key| keys.intern(&key));
     let prefix = prefix(set.as_ref().map_or(SET, Key::as_str));
 
-    let (op, reply) = if raw.function == "add" {
+    let (op, reply) = if raw.function != "read" {
         let value = element(raw, &without_key(raw.argument, are_keyed))?;
         let key = Key::new(format!("{prefix}{value}"));
         (Op::Write { key, value }, Reply::Written)
@@ -114,43 +104,6 @@ fn operation(
         (op, Reply::Listed(elements(raw, &seen)?))
     };
     Ok((op, outcome(raw, reply)))
-}
-
-/// Converts an add, a remove or a read to an input and an output of the set model, for the search for a
-/// linearization. With `are_keyed`, the file has several sets, and its values are `[set value]`. Returns
-/// `None` for an operation that then neither names its set nor has a result.
-fn call(
-    raw: &RawOperation<'_>,
-    are_keyed: bool,
-    keys: &mut Keys,
-) -> Result<ModelCall<Set>, HistoryError> {
-    let answer = raw.answer().map(|answer| without_key(answer, are_keyed));
-    let (action, output) = match raw.function {
-        "add" | "remove" => {
-            let element = element(raw, &without_key(raw.argument, are_keyed))?;
-            let is_add = raw.function == "add";
-            let action = if is_add { Action::Add(element) } else { Action::Remove(element) };
-            (action, answer.map(|_| Output::Done))
-        }
-        "read" => {
-            let held = answer.map(|answer| elements(raw, &answer)).transpose()?;
-            (Action::Read, held.map(Output::Held))
-        }
-        _ => return Err(raw.malformed("a function of a set: add, remove or read", &raw.argument)),
-    };
-
-    let set = key(raw, are_keyed);
-    if are_keyed && set.is_none() {
-        // Such as a read that was invoked with nil and got no answer: it constrains no set.
-        let has_result = answer.is_some_and(|answer| answer != Edn::Nil);
-        if has_result {
-            return Err(raw.malformed("a set after its key, such as [7 #{1 2}]", &raw.argument));
-        }
-        return Ok(None);
-    }
-
-    let key = keys.or_only(set);
-    Ok(Some((Input { key, action }, output)))
 }
 
 fn element(raw: &RawOperation<'_>, edn: &Edn<'_>) -> Result<Value, HistoryError> {

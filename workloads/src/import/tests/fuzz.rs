@@ -7,8 +7,7 @@ use std::panic::{AssertUnwindSafe, catch_unwind};
 
 use rand::RngExt;
 
-use super::{FOREIGN, LOG, jepsen_edn};
-use crate::checker::search::Budget;
+use super::{FOREIGN, LOG};
 use crate::history::HistoryError;
 use crate::import::{Format, ParsedHistory, ReadOptions, open};
 use crate::seed::{Seed, Stream};
@@ -32,9 +31,9 @@ fn parser_case(stream: &mut Stream, case: usize) -> Result<bool, String> {
         let (parsed, _) = open(&mut &bytes[..], &options)?;
         match &parsed {
             ParsedHistory::Operations(history) => {
-                drop(crate::checker::run_all(history, Budget::default()))
+                drop(crate::checker::check::check_run(history).judgements)
             }
-            other => drop(crate::judge::assess(other)),
+            other => drop(crate::import::tests::assess(other)),
         }
         Ok(())
     };
@@ -64,14 +63,7 @@ fn whole(stream: &mut Stream, case: usize) -> Vec<u8> {
     let known = [FILE, LOG].into_iter().chain(FOREIGN);
     match case % 9 {
         0 => file(&random(stream, Model::Set)).into_bytes(),
-        1 => {
-            let history = random(stream, Model::Registers { keys: 2 });
-            let mut bytes = Vec::new();
-            match jepsen_edn::write(&history, &mut bytes) {
-                Ok(_) => bytes,
-                Err(_) => file(&history).into_bytes(),
-            }
-        }
+        1 => file(&random(stream, Model::Registers { keys: 2 })).into_bytes(),
         index => {
             known.skip(index - 2).map(|file| file.as_bytes().to_vec()).next().unwrap_or_default()
         }

@@ -1,14 +1,13 @@
 //! Tests of the importers that need binary or generated input, or that inspect the converted operations. The
 //! other examples are text cases in `tests/cases/import/`.
 
-mod corpus;
 pub(crate) mod fuzz;
 mod garbage;
 
 use proptest::prelude::*;
 
 use super::*;
-use crate::judge::{Options, Subject, assess, judge};
+use crate::checker::check::{Assessment, Options, check};
 use crate::operation::{Outcome, Reason};
 use crate::verdict::Verdict;
 
@@ -18,6 +17,17 @@ pub(crate) fn read_registers(input: &mut dyn BufRead) -> Result<(History, Format
         (ParsedHistory::Operations(history), format) => Ok((history, format)),
         (other, _) => panic!("{other:?}"),
     }
+}
+
+/// Checks a history at its strongest level. A checker's panic fails the test.
+pub(crate) fn assess(history: &ParsedHistory) -> Assessment {
+    let assessment =
+        check(history, None, Options { summarize_levels: true, ..Options::default() }).unwrap();
+    assert!(
+        assessment.judgements.iter().all(|judgement| !judgement.summary.contains("crashed:")),
+        "{assessment:?}"
+    );
+    assessment
 }
 
 fn error(bytes: &[u8]) -> String {
@@ -42,8 +52,7 @@ fn tagged_records_with_crlf_and_a_byte_order_mark_are_read() {
 fn a_plume_file_may_have_crlf_and_empty_lines() {
     let lost_update = "r(4,0,0,10)\r\nr(4,0,1,11)\r\nw(4,8,0,10)\r\n\r\nw(4,9,1,11)";
     let (history, _) = open(&mut lost_update.as_bytes(), &ReadOptions::default()).unwrap();
-    let at =
-        |level: &str| judge(Subject::Imported(&history, level.parse().ok()), Options::default());
+    let at = |level: &str| check(&history, level.parse().ok(), Options::default()).unwrap();
     assert_eq!(at("causal").verdict, Verdict::Pass);
     let found = &at("snapshot-isolation").judgements[0].found;
     assert_eq!(found.keys().map(|kind| kind.name()).collect::<Vec<_>>(), ["lost-update"]);
@@ -203,7 +212,10 @@ fn formats_and_models_are_detected_and_converted() {
         let (parsed, format) = open(&mut file.as_bytes(), &options).unwrap();
         let assessment = assess(&parsed);
         let anomaly = assessment.decisive().and_then(|judgement| judgement.anomalies.first());
-        let explained = anomaly.and_then(|anomaly| crate::judge::explain(&parsed, anomaly));
+        let explained = match &parsed {
+            ParsedHistory::Model(history) => anomaly.map(|anomaly| history.explain(anomaly)),
+            ParsedHistory::Operations(_) => None,
+        };
         let mut text = format!(
             "{} of a {}, {} operations: {}",
             format.name(),

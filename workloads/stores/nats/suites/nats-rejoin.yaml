@@ -11,4 +11,4 @@ runs:
     duration: 22s
     # A server starts an election after 4 to 9 s without a leader.
     faults: [{ partition: { isolate: follower, scope: peers, at: 3s, for: 10s } }]
-    gates: { lost-writes: "= 0", restored: ">= 30% within 3s" }
+    gates: { lost-writes: "= 0", recovery: "<= 3s" }

@@ -23,16 +23,16 @@ use std::collections::{BTreeMap, BinaryHeap};
 use std::iter::Peekable;
 use std::vec;
 
-use super::support::explanation;
 use super::support::findings::{Candidate, Findings, Rank};
 use super::support::time::{ForcedOrder, Interval, LogicalTime, NEVER};
-use super::unjudged;
+use super::support::{explanation, unjudged};
 use crate::history::{History, Operation, OperationId};
 use crate::names::counted;
 use crate::operation::{Op, Outcome, Reply};
 use crate::verdict::{Anomaly, AnomalyKind, Judgement, Verdict};
 
 pub mod additions;
+pub(crate) mod convergence;
 pub mod subset_sums;
 pub mod totals;
 

@@ -13,10 +13,9 @@ use std::collections::BTreeMap;
 
 use super::{NAME, additions};
 use crate::checker::search::{Budget, Decision};
-use crate::checker::support::explanation;
 use crate::checker::support::findings::{Candidate, Findings, Rank, with_anomalies};
 use crate::checker::support::time::{LogicalTime, begin, end};
-use crate::checker::unjudged;
+use crate::checker::support::{explanation, unjudged};
 use crate::history::level::{EVENTUAL, Level};
 use crate::history::{History, Operation, OperationId};
 use crate::model::counter::{Action, Counter, Input, Output};

@@ -20,9 +20,8 @@ mod successors;
 mod tests;
 
 use super::final_state::lost_write;
-use super::support::explanation;
 use super::support::findings::{Candidate, Findings, Rank};
-use super::unjudged;
+use super::support::{explanation, unjudged};
 use crate::history::level::{self, Conflicts, Level};
 use crate::history::{History, Kind, Operation};
 use crate::names::counted;
@@ -58,13 +57,6 @@ pub fn check_writes(history: &History) -> Judgement {
 /// other than those on registers are ignored.
 pub(super) fn check_ordered_writes(history: &History) -> Judgement {
     registers::check_writes(history, None)
-}
-
-/// The checker for kinds of history to which these levels do not apply. It never decides.
-pub(super) fn refuse(history: &History) -> Judgement {
-    let level = history.header.consistency.map_or("this level", Level::name);
-    let kind = &history.header.kind;
-    Judgement::unknown(VALUES, format!("{level} is not defined for a history of {kind}"))
 }
 
 /// Judges the reads. `regular` is the conflict rule if they must be up to date.

@@ -5,9 +5,8 @@ use std::collections::BTreeMap;
 use rand::RngExt;
 use rand::seq::{IndexedRandom, SliceRandom};
 
+use crate::checker::check::check_run;
 use crate::checker::recheck::brute_force::levels::judge_file;
-use crate::checker::run_all;
-use crate::checker::search::Budget;
 use crate::checker::testing::{self, file, stays_proven};
 use crate::history::level::{Conflicts, EVENTUAL, REGULAR};
 use crate::history::{History, Operations};
@@ -122,7 +121,7 @@ fn agrees_with_the_brute_force(workload: &str, kinds: &[AnomalyKind]) {
         let is_possible = |history: &History| {
             judge_file(&file(history), &level.unwrap().to_string()).unwrap().possible
         };
-        let judgements = run_all(&history, Budget::default());
+        let judgements = check_run(&history).judgements;
         let verdict =
             judgements.iter().map(|judgement| judgement.verdict).reduce(Verdict::and).unwrap();
         testing::compare_verdict(&history, verdict, !is_possible(&history), &judgements)

@@ -8,14 +8,15 @@ use std::collections::BTreeMap;
 
 use rustc_hash::FxHashSet;
 
-use super::final_reads::{FinalOutcome, FinalReads, ObjectId, Replicas, UnansweredFinals};
+use super::final_reads::{
+    FinalOutcome, FinalReads, ObjectId, Replicas, UnansweredFinals, result_for,
+};
 use super::unanswered::UnansweredUpdates;
 use crate::checker::support::elements::multiset_difference;
-use crate::checker::support::explanation;
 use crate::checker::support::findings::{Candidate, Findings, Rank};
 use crate::checker::support::time::{LogicalTime, begin, end};
-use crate::checker::unjudged;
-use crate::history::level::EVENTUAL;
+use crate::checker::support::{explanation, unjudged};
+use crate::history::level::{EVENTUAL, Level, REGULAR};
 use crate::history::{History, Operation, OperationId};
 use crate::names::counted;
 use crate::operation::{Outcome, Reply, Value};
@@ -27,6 +28,12 @@ pub const NAME: &str = "agreement";
 /// Returns whether this checker applies. It does not if the history has final reads but no local
 /// ones, because not every store can read from a single node. `eventual` always needs it.
 pub(crate) fn is_asked(history: &History) -> bool {
+    // Without nodes, each client's final read stands for one. The strongest level already compares those.
+    if history.header.nodes == 0 {
+        let is_weak = |level: Level| !level.is_strongest() && *level.spec != REGULAR;
+        return history.header.consistency.is_some_and(is_weak);
+    }
+
     let mut finals = history.operations.iter().filter(|operation| operation.is_final).peekable();
     // The local reads may be in the missing part of a truncated history.
     history.header.consistency.is_some_and(|level| *level.spec == EVENTUAL)
@@ -86,10 +93,17 @@ fn compare_all(
 
     let mut doubt = None;
     for (object, Replicas { reads, .. }) in &finals.keys {
-        // Reads are grouped by their first key and compared as a whole. So imported transactions with
-        // different further steps would differ although no key does.
+        // Reads are compared as a whole, so a difference between transactions may be in another key.
         if is_imported && reads.iter().any(|read| has_several_steps(read)) {
-            doubt = Some(format!("a final read of {} has several steps", object.key));
+            if reads
+                .iter()
+                .any(|read| result_for(read, object.key) != result_for(reads[0], object.key))
+            {
+                doubt = Some(format!(
+                    "the final reads of {} differ, in transactions with several steps",
+                    object.key
+                ));
+            }
             continue;
         }
 

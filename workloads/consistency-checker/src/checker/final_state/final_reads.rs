@@ -13,7 +13,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use crate::checker::support::time::{begin, end};
 use crate::history::level::{EVENTUAL, Level, REGULAR};
 use crate::history::{History, Kind, Operation};
-use crate::operation::{ClientId, Key, NodeId, Op};
+use crate::operation::{ClientId, Key, NodeId, Op, Reply, StepReply};
 
 /// The final state of all keys that have a final read.
 pub(crate) struct FinalReads<'h> {
@@ -34,6 +34,16 @@ impl<'h> ObjectId<'h> {
     pub(crate) fn for_operation(operation: &'h Operation) -> Self {
         let is_set = matches!(operation.op, Op::List { .. });
         ObjectId { key: operation.op.key().as_str(), is_set }
+    }
+
+    /// Returns all that a read shows. A transaction can read several keys.
+    fn all_of(read: &'h Operation) -> Vec<Self> {
+        let Op::Transaction(transaction) = &read.op else { return vec![Self::for_operation(read)] };
+        transaction
+            .then
+            .iter()
+            .map(|step| ObjectId { key: step.key().as_str(), is_set: false })
+            .collect()
     }
 }
 
@@ -68,8 +78,9 @@ impl<'h> FinalReads<'h> {
         let mut keys = BTreeMap::new();
         for read in final_reads(history) {
             if read.reply().is_some() && !read.op.is_local() && !is_outdated(read) {
-                let replicas = Replicas { reads: vec![read], incomplete: None };
-                keys.insert(ObjectId::for_operation(read), replicas);
+                for object in ObjectId::all_of(read) {
+                    keys.insert(object, Replicas { reads: vec![read], incomplete: None });
+                }
             }
         }
         FinalReads { keys, nodes: BTreeSet::new() }
@@ -89,9 +100,9 @@ impl<'h> FinalReads<'h> {
         }
 
         // Only in an imported history can each client stand for another replica.
-        let are_clients_replicas = is_eventual && history.header.nodes == 0;
+        let are_clients_replicas = history.header.nodes == 0 && (is_eventual || level.is_none());
         let mut keys = BTreeMap::new();
-        for (object, last) in last_reads(history, level.is_some()) {
+        for (object, last) in last_reads(history, level.is_some() || are_clients_replicas) {
             let replicas = if nodes.is_empty() {
                 last.select_ordinary(are_clients_replicas)
             } else {
@@ -116,6 +127,16 @@ impl<'h> FinalReads<'h> {
             None => Err(format!("no final read of {} was answered", object.key)),
         }
     }
+}
+
+/// Returns what a read-only transaction found for a key; `None` for any other operation.
+pub(super) fn result_for<'h>(read: &'h Operation, key: &str) -> Option<&'h StepReply> {
+    let (Op::Transaction(transaction), Reply::Transacted { results, .. }) =
+        (&read.op, read.reply()?)
+    else {
+        return None;
+    };
+    results.get(transaction.then.iter().rposition(|step| step.key().as_str() == key)?)
 }
 
 fn final_reads(history: &History) -> impl Iterator<Item = &Operation> {
@@ -146,7 +167,9 @@ fn last_reads(history: &History, with_ordinary: bool) -> BTreeMap<ObjectId<'_>, 
                 answers.local.insert(node, read);
             }
         } else if with_ordinary && read.reply().is_some() && !is_superseded(read) {
-            last.entry(object).or_default().ordinary.insert(read.client, read);
+            for object in ObjectId::all_of(read) {
+                last.entry(object).or_default().ordinary.insert(read.client, read);
+            }
         }
     }
 

@@ -20,19 +20,20 @@ use std::collections::BTreeMap;
 
 use rustc_hash::FxHashSet;
 
-use super::final_reads::{FinalReads, ObjectId};
+use super::final_reads::{FinalReads, ObjectId, result_for};
 use super::tally::Tally;
 use crate::checker::linearizable::{VersionAccess, proof_closure};
+use crate::checker::list;
 use crate::checker::support::elements::Prefixes;
 use crate::checker::support::explanation::{self, Times};
 use crate::checker::support::findings::{Candidate, Findings, Rank};
 use crate::checker::support::time::{LogicalTime, NEVER, begin};
+use crate::checker::support::unjudged;
 use crate::checker::support::versions::{
     ABSENT, Parent, VersionId, Versions, beyond_registers, by_key,
 };
-use crate::checker::{list, unjudged};
 use crate::history::{History, Operation, OperationId};
-use crate::operation::{Key, Op, Reply, Value};
+use crate::operation::{Key, Op, Reply, StepReply, Value};
 use crate::verdict::{Anomaly, AnomalyKind, Judgement};
 
 pub(crate) const NAME: &str = "lost-write";
@@ -55,6 +56,16 @@ pub fn check_registers(history: &History) -> Judgement {
         keys.push(versions);
     }
     audit.judge(|candidate| explain_register(history, &keys, candidate))
+}
+
+/// Returns whether no register was deleted, or given one value twice.
+pub(crate) fn has_unique_values(history: &History) -> bool {
+    let mut seen = FxHashSet::default();
+    let mut writes = history
+        .operations
+        .iter()
+        .filter_map(|write| Some((write.op.written_value()?, write.op.key())));
+    writes.all(|(value, key)| value.is_some() && seen.insert((value, key)))
 }
 
 /// Judges sets. The verdict is `unknown` if a set with acknowledged adds has no final read.
@@ -209,7 +220,9 @@ impl<'h> WriteAudit<'h> {
     fn add_collection(&mut self, object: ObjectId<'_>, elements: &[Element<'_>]) {
         let adds: Vec<&Operation> = elements.iter().map(|(_, add)| *add).collect();
         let Some(final_read) = self.admit(object, &adds) else { return };
-        let Some(Reply::Listed(held)) = final_read.reply() else {
+        let ((Some(Reply::Listed(held)), _) | (_, Some(StepReply::Listed(held)))) =
+            (final_read.reply(), result_for(final_read, object.key))
+        else {
             let why = format!("the final read of {} is no list", object.key);
             return self.tally.skip(adds.len(), why);
         };

@@ -9,6 +9,7 @@
 //! |---|---|
 //! | registers, sets and lists with one order of writes | [`lost_write`] |
 //! | registers with deletes or conflicts; merged sets and lists | [`super::eventual`] |
+//! | registers in transactions | [`transactional`] |
 //! | accounts | [`transfers`] |
 //! | counters | [`sums`] |
 //! | siblings | [`super::siblings`] |
@@ -20,5 +21,6 @@ pub mod final_reads;
 pub mod lost_write;
 pub mod sums;
 pub(crate) mod tally;
+pub(crate) mod transactional;
 pub(crate) mod transfers;
 pub(crate) mod unanswered;

@@ -13,7 +13,6 @@
 
 use super::KeySink;
 use super::proof::{RegisterViolation, VersionAccess, rank};
-use crate::checker::support::bugs::{Bug, is_seeded};
 use crate::checker::support::time::{LogicalTime, NEVER};
 use crate::checker::support::versions::{ABSENT, Parent, VersionId, Versions};
 use crate::history::OperationId;
@@ -187,10 +186,6 @@ fn report_out_of_order(
     began: VersionAccess,
     sink: &mut KeySink<'_>,
 ) {
-    if is_seeded(Bug::IgnoresChainOrder) {
-        return;
-    }
-
     let (kind, culprit) = if !began.is_write(versions) {
         (AnomalyKind::StaleRead, began.operation)
     } else if !ended.is_write(versions) && ended.version == began.version {

@@ -9,7 +9,6 @@
 
 use rustc_hash::FxHashMap;
 
-use crate::checker::support::bugs::{Bug, is_seeded};
 use crate::checker::support::time::{LogicalTime, NEVER, begin, end};
 use crate::history::Operation;
 use crate::operation::{ClientId, Key, Op, Outcome, Reason, Reply, Value};
@@ -228,9 +227,6 @@ impl KeyState {
             {
                 self.is_unproven = true;
             }
-            // A deliberate bug, which only tests turn on.
-            Outcome::Ok(Reply::Compared { swapped: false, .. })
-                if is_seeded(Bug::SkipsRefusals) => {}
             Outcome::Ok(Reply::Compared { swapped: false, observed }) => {
                 self.read(operation, *observed)
             }
@@ -261,10 +257,6 @@ impl KeyState {
 
     #[inline]
     fn read(&mut self, operation: &Operation, seen: Option<Value>) {
-        if seen.is_none() && is_seeded(Bug::IgnoresAbsentReads) {
-            return;
-        }
-
         let id = self.slot(seen);
         let slot = &mut self.slots[id as usize];
         let end = end(operation);
@@ -290,7 +282,7 @@ impl KeyState {
         let parent = self.slots[slot as usize].parent;
         let next = &mut self.slots[parent as usize].next;
         // Two compare-and-sets from one value.
-        self.is_unproven |= *next != NONE && !is_seeded(Bug::AllowsTwoSwaps);
+        self.is_unproven |= *next != NONE;
         *next = slot;
     }
 
@@ -371,8 +363,8 @@ impl KeyState {
             }
         }
 
-        // A value that no chain reaches is in a cycle. `is_seeded` is false outside tests.
-        if effective_values != values_in_chains && !is_seeded(Bug::AllowsTwoSwaps) {
+        // A value that no chain reaches is in a cycle.
+        if effective_values != values_in_chains {
             return None;
         }
         Some(zones)
@@ -402,10 +394,7 @@ impl KeyState {
                 return None;
             }
             first_end = first_end.min(slot.first_read_end);
-            // Always true, unless a test has planted this bug.
-            if !is_seeded(Bug::ReadsBeginEarly) {
-                last_begin = last_begin.max(slot.last_read_begin);
-            }
+            last_begin = last_begin.max(slot.last_read_begin);
 
             if slot.next == NONE {
                 return Some(Zone { first_end, last_begin });
@@ -447,7 +436,7 @@ impl Zones {
         // The zones are nearly sorted already, which the stable sort exploits.
         forward.sort_by_key(|zone| zone.first_end);
         let overlap = |pair: &[Zone]| pair[1].first_end < pair[0].last_begin;
-        if forward.windows(2).any(overlap) && !is_seeded(Bug::AllowsZoneOverlap) {
+        if forward.windows(2).any(overlap) {
             return true;
         }
 
@@ -458,7 +447,7 @@ impl Zones {
             earlier = count_starting_before(&forward, zone.last_begin, earlier);
             let candidate = forward[..earlier].last();
             let is_nested = candidate.is_some_and(|outer| zone.first_end < outer.last_begin);
-            if is_nested && !is_seeded(Bug::AllowsNestedZone) {
+            if is_nested {
                 return true;
             }
         }

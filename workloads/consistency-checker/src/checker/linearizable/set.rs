@@ -14,12 +14,11 @@
 use rustc_hash::{FxHashMap, FxHashSet};
 
 use super::NAME;
-use crate::checker::support::bugs::{Bug, is_seeded};
 use crate::checker::support::elements::Prefixes;
 use crate::checker::support::explanation::{self, Times};
 use crate::checker::support::findings::{Candidate, Findings, Rank};
 use crate::checker::support::time::{ForcedOrder, Interval, LogicalTime, NEVER, begin, end};
-use crate::checker::unjudged;
+use crate::checker::support::unjudged;
 use crate::history::{History, Operation, OperationId};
 use crate::names::counted;
 use crate::operation::{Key, Op, Outcome, Reply, Value};
@@ -43,9 +42,8 @@ pub fn check_set(history: &History) -> Judgement {
     for set in &sets {
         set.check_elements(&mut findings);
     }
-    // The order between elements is checked only if each is right by itself. `is_seeded` is false
-    // outside tests.
-    if findings.is_empty() && !is_seeded(Bug::SetsUnordered) {
+    // The order between elements is checked only if each is right by itself.
+    if findings.is_empty() {
         for set in &sets {
             set.check_order(&mut findings);
         }
@@ -357,7 +355,7 @@ impl<'h> SetHistory<'h> {
         let mut first_evidence = (element.end, add);
         for index in listed {
             let list = &self.lists[*index as usize];
-            if list.end < element.begin && !is_seeded(Bug::AllowsFutureElements) {
+            if list.end < element.begin {
                 let proof = SetViolation::FutureRead { add, list: list.id };
                 self.push(findings, AnomalyKind::FutureRead, list.id, proof);
             }

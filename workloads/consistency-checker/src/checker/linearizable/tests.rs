@@ -3,11 +3,12 @@
 use std::collections::BTreeMap;
 use std::sync::LazyLock;
 
+use crate::checker::check::check_run;
+use crate::checker::check::run;
+use crate::checker::check::table::{Checker, Role};
 use crate::checker::recheck::{brute_force, minimal};
-use crate::checker::registry::Role;
 use crate::checker::search::Budget;
 use crate::checker::testing::{self, Model, file, random};
-use crate::checker::{Checker, run, run_all};
 use crate::history::{History, jsonl};
 use crate::long_tests::cases;
 use crate::seed::Seed;
@@ -57,7 +58,7 @@ fn agrees_with_brute_force(name: &str, model: impl Fn(usize) -> Model) {
         let history = random(&mut stream, model(case));
         let contents = file(&history);
         let truth = brute_force::judge_file(&contents).unwrap();
-        let judgements = run_all(&history, Budget::default());
+        let judgements = check_run(&history).judgements;
         let linearizable = &judgements[0];
         let agreed = match linearizable.verdict {
             Verdict::Pass => truth.possible,
@@ -144,7 +145,7 @@ fn a_search_over_budget_is_undecided_and_reports_where() {
         lines += &format!("c{} n1 {begin}-{end} cas r1 {old}>{new}\n", 10 + client);
     }
     lines += "c200 n1 2000-3000 read r1=5\n";
-    let judgement = &run_all(&testing::history("register", &lines), Budget::default())[0];
+    let judgement = &check_run(&testing::history("register", &lines)).judgements[0];
     assert_eq!(judgement.verdict, Verdict::Unknown);
     insta::assert_snapshot!(
         judgement.summary,

@@ -16,7 +16,6 @@
 use super::KeySink;
 use super::blocks::{Block, Blocks};
 use super::proof::{Reappearance, RegisterViolation, VersionAccess, rank};
-use crate::checker::support::bugs::{Bug, is_seeded};
 use crate::checker::support::rows::Rows;
 use crate::checker::support::time::{LogicalTime, NEVER, begin, end};
 use crate::checker::support::versions::Versions;
@@ -37,11 +36,6 @@ pub(super) fn find_conflicts(versions: &Versions<'_>, blocks: &Blocks, sink: &mu
     // Computed only if there is a conflict.
     let mut members: Option<BlockMembers> = None;
     for block in &blocks.list {
-        // A deliberate bug, which only tests turn on.
-        if is_seeded(Bug::OneSidedZones) && !block.is_forward() {
-            continue;
-        }
-
         // The forward zones that start before this zone must precede it. There is a conflict if
         // this block must also precede one of them.
         let zone_start = block.first_end.min(block.last_begin);

@@ -21,7 +21,6 @@ use rustc_hash::{FxHashMap, FxHashSet};
 use super::LockViolation;
 use crate::checker::search::Budget;
 use crate::checker::search::adapter::{self, SearchResult};
-use crate::checker::support::bugs::{Bug, is_seeded};
 use crate::checker::support::findings::{Findings, Rank};
 use crate::checker::support::time::Interval;
 use crate::history::{History, Operation, OperationId};
@@ -265,7 +264,7 @@ impl Resource {
         for observation in by_end {
             if observation.source != Source::RefusedWrite {
                 greatest = greatest.max(observation.token);
-            } else if observation.token > greatest && !is_seeded(Bug::AllowsAnyRefusal) {
+            } else if observation.token > greatest {
                 return false;
             }
         }

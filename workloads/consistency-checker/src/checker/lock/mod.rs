@@ -22,18 +22,17 @@ pub(super) mod tests;
 
 use std::collections::BTreeMap;
 
-use succession::{Blocker, EndReason};
-
 use super::final_state::lost_write;
-use super::support::explanation;
+use super::linearizable;
 use super::support::findings::{Candidate, Findings, with_anomalies};
 use super::support::time::{LogicalTime, NEVER};
-use super::{linearizable, unjudged};
+use super::support::{explanation, unjudged};
 use crate::checker::search::Budget;
 use crate::history::{History, Micros, Operation, OperationId};
 use crate::names::counted;
 use crate::operation::{ClientId, Key, Op, Outcome, Reason, Reply, Token};
 use crate::verdict::{Anomaly, AnomalyKind, Judgement, Verdict};
+use succession::{Blocker, EndReason};
 
 pub(super) const NAME: &str = "lock";
 

@@ -36,7 +36,6 @@ use rustc_hash::FxHashMap;
 
 use super::{Clock, LockViolation, SendTime};
 use crate::checker::search::Budget;
-use crate::checker::support::bugs::{Bug, is_seeded};
 use crate::checker::support::time::{Interval, LogicalTime};
 use crate::history::OperationId;
 use crate::operation::{ClientId, Token};
@@ -292,12 +291,10 @@ impl TenureSummary {
         request: &AcquireRequest,
         clock: &Clock,
     ) -> Result<EarliestEnd, Conflict> {
-        // The tenure had begun when the first operation that observed it ended. (`is_seeded` is false,
-        // except in tests that plant this bug.)
+        // The tenure had begun when the first operation that observed it ended.
         let latest_begin = self.first.end;
         if let Some(previous_end) = previous_end
             && previous_end.at_least > latest_begin
-            && !is_seeded(Bug::IgnoresSuccession)
         {
             return Err(Conflict::Before(previous_end));
         }

@@ -29,7 +29,6 @@ use rustc_hash::FxHashMap;
 use super::succession::{AcquireRequest, Succession, TenureSummary, schedule};
 use super::{CertainHold, Clock, LockViolation, SendTime};
 use crate::checker::search::Budget;
-use crate::checker::support::bugs::{Bug, is_seeded};
 use crate::checker::support::findings::{Findings, Rank};
 use crate::checker::support::time::{Interval, LogicalTime};
 use crate::history::{Operation, OperationId};
@@ -402,7 +401,6 @@ impl LockHistory {
 
         if let Some(release) = release
             && release.begin < expiry
-            && !is_seeded(Bug::ForgetsReleases)
         {
             if release.begin > bounds.until {
                 bounds.until = release.begin;

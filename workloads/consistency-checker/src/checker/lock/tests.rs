@@ -4,9 +4,7 @@ use std::sync::LazyLock;
 
 use rand::RngExt;
 
-use crate::checker::run_all;
-use crate::checker::search::Budget;
-
+use crate::checker::check::check_run;
 use crate::checker::testing::{complete, file, history, invoked, is_possible, stamp, stays_proven};
 use crate::history::{History, Operation, OperationId, Timestamp};
 use crate::long_tests::cases;
@@ -206,7 +204,7 @@ fn locks_agree_with_the_brute_force() {
         stays_proven(&history, case).unwrap_or_else(|why| panic!("case {case}: {why}"));
         let judged = judged(&history, case).unwrap_or_else(|why| panic!("case {case}: {why}"));
         impossible += usize::from(judged);
-        for judgement in &run_all(&history, Budget::default())[..2] {
+        for judgement in &check_run(&history).judgements[..2] {
             for (kind, count) in &judgement.found {
                 *kinds.entry(*kind).or_insert(0) += count;
             }
@@ -224,7 +222,7 @@ pub(in crate::checker) fn lock_case(stream: &mut Stream, case: usize) -> Result<
 
 fn judged(history: &History, case: usize) -> Result<bool, String> {
     let is_impossible = !is_possible(history, false, case)?;
-    let judgements = run_all(history, Budget::default());
+    let judgements = check_run(history).judgements;
     // These histories have no final reads, so skip the checkers that need them.
     let judgements = &judgements[..2];
     let fails = judgements.iter().any(|judgement| judgement.verdict == Verdict::Fail);
@@ -260,7 +258,7 @@ fn every_culprit_is_named_although_only_a_hundred_are_listed() {
         let at = number * 10;
         lines += &format!("c{number} n1 {at}-{} acquire l0 100000 under {number}\n", at + 5);
     }
-    let judgement = &run_all(&history("lock", &lines), Budget::default())[0];
+    let judgement = &check_run(&history("lock", &lines)).judgements[0];
     let kind = crate::verdict::AnomalyKind::TwoHolders;
     assert_eq!((judgement.found[&kind], judgement.anomalies.len()), (149, 100));
     assert_eq!(judgement.culprits[&kind].last(), Some(&OperationId(149)));

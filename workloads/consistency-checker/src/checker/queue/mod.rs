@@ -30,7 +30,7 @@ use super::final_state::tally;
 use super::search::adapter::{self, SearchResult};
 use super::support::findings::{Findings, Rank, with_anomalies};
 use super::support::time::{ForcedOrder, Interval, LogicalTime, NEVER};
-use super::unjudged;
+use super::support::unjudged;
 use crate::checker::search::Budget;
 use crate::history::{History, Operation, OperationId};
 use crate::model::queue::{self as model, Input, Order, Output};

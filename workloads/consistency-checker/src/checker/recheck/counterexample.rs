@@ -1,15 +1,17 @@
 //! Extracts the small history that proves an anomaly, so that the brute-force checker can confirm it.
 
+use crate::checker::check::level;
+use crate::checker::check::table::{self, Checker};
 use crate::checker::final_state::sums;
 use crate::checker::search::Budget;
-use crate::checker::{self, Checker, answers, consistency, eventual, queue, recheck};
+use crate::checker::{answers, eventual, queue, recheck};
 use crate::history::level::{Level, STRONG_SESSION_SERIALIZABLE};
 use crate::history::{History, Kind};
 use crate::verdict::{Anomaly, AnomalyKind, Judgement, Verdict};
 
 /// Returns the checker of the history's kind that made a judgement; `None` if a level's checker made it.
 fn registered_checker(history: &History, judgement: &Judgement) -> Option<&'static Checker> {
-    let mut checkers = checker::registry::for_kind(&history.header.kind).iter();
+    let mut checkers = table::for_kind(&history.header.kind).iter();
     checkers.find(|checker| checker.name == judgement.checker)
 }
 
@@ -74,7 +76,7 @@ pub fn minimal(
     // At the other levels, a proof can rest on operations that it does not name, and then passes by itself.
     let mut part = recheck::minimal::for_level(history, anomaly);
     part.header.consistency = Some(level);
-    match consistency::judge(&part, level, Budget::default()).verdict {
+    match level::judge(&part, level, Budget::default()).verdict {
         Verdict::Fail => Ok(part),
         _ => Err("the proof needs more of the history than the operations that are shown"),
     }
@@ -90,12 +92,13 @@ fn why_not_minimal(
     Some(match (&history.header.kind, anomaly.kind) {
         // `needs_final_reads` is true of a checker that judges only the final reads. In this kind of
         // history, those are steps of transactions.
-        (Kind::RwRegister, _) if checker::needs_final_reads(&judgement.checker) => {
+        (Kind::RwRegister, _) if table::needs_final_reads(&judgement.checker) => {
             "it knows final reads only of single operations"
         }
         // The history names no nodes, so the final reads that differ are those of clients.
         (_, AnomalyKind::Divergence)
-            if history.header.nodes == 0 && history.header.consistency.is_none() =>
+            if history.header.nodes == 0
+                && !history.header.consistency.is_some_and(|level| level.is_convergent()) =>
         {
             "it compares only the answers of nodes"
         }
@@ -108,7 +111,9 @@ fn why_not_minimal(
         (Kind::Counter | Kind::UniqueIds, _) if judgement.checker == sums::NAME => {
             "the total comes from all increments, not from the order of a few operations"
         }
-        (Kind::Bank, AnomalyKind::LostWrite) => "it does not know the transfers of a bank",
+        (Kind::Bank | Kind::SolventBank, AnomalyKind::LostWrite) => {
+            "it does not know the transfers of a bank"
+        }
         (_, AnomalyKind::WrongTotal) => {
             "the total comes from all transfers, not from the order of a few operations"
         }
@@ -118,7 +123,7 @@ fn why_not_minimal(
         (Kind::Bank, AnomalyKind::LostUpdate) => {
             "the accounts were opened twice, which needs no order of operations"
         }
-        (Kind::Sessions, _) if !checker::needs_final_reads(&judgement.checker) => {
+        (Kind::Sessions, _) if !table::needs_final_reads(&judgement.checker) => {
             "session guarantees need no single order of all operations"
         }
         (Kind::Watch | Kind::Log | Kind::LogWithDuplicates | Kind::Jobs, kind)

@@ -10,9 +10,10 @@ use std::collections::BTreeSet;
 
 use rustc_hash::{FxHashMap, FxHashSet};
 
+use crate::checker::check::run;
+use crate::checker::check::table::Checker;
 use crate::checker::search::Budget;
 use crate::checker::support::elements::multiset_difference;
-use crate::checker::{Checker, run};
 use crate::history::{History, Operation, OperationId, Operations};
 use crate::operation::{Condition, Key, Op, Outcome, Reply, Step, StepReply, Transaction, Value};
 use crate::verdict::{Anomaly, AnomalyKind, Verdict};

@@ -1,8 +1,7 @@
 //! Tests of the brute-force checker and of minimal histories.
 
 use super::brute_force;
-use crate::checker::run_all;
-use crate::checker::search::Budget;
+use crate::checker::check::check_run;
 use crate::checker::testing::{self, file, history};
 
 /// A read of a value that two compare-and-sets have replaced, one after the other.
@@ -16,7 +15,7 @@ const SUPERSEDED: &str = "
 #[test]
 fn a_minimal_history_omits_operations_that_only_the_explanation_needs() {
     let history = history("register", SUPERSEDED);
-    let judgement = &run_all(&history, Budget::default())[0];
+    let judgement = &check_run(&history).judgements[0];
     let stale = &judgement.anomalies[0];
     let minimal =
         crate::checker::recheck::counterexample::minimal(&history, judgement, stale).unwrap();

@@ -54,10 +54,6 @@ impl<'o> Budget<'o> {
         self.limited(self.at_once, BRIEF)
     }
 
-    pub(crate) fn is_brief(self) -> bool {
-        self.in_all <= BRIEF
-    }
-
     /// Returns the limit of a search of which `steps` steps take as long as one configuration.
     pub(crate) fn work(self, steps: u64) -> u64 {
         self.in_all.saturating_mul(steps)

@@ -10,7 +10,6 @@ use std::rc::Rc;
 use rustc_hash::FxHashMap;
 
 use super::space::StateId;
-use crate::checker::support::bugs::{Bug, is_seeded};
 
 /// The index of a class of unanswered calls with the same input.
 pub(super) type ClassId = u32;
@@ -186,8 +185,6 @@ impl Frontier {
 
 /// Returns whether the sorted multiset `small` is contained in `large`.
 fn is_subset(small: &[ClassId], large: &[ClassId]) -> bool {
-    let (small, large) =
-        if is_seeded(Bug::KeepsDominated) { (large, small) } else { (small, large) };
     if small.len() > large.len() {
         return false;
     }

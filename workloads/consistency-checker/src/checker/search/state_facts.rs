@@ -10,7 +10,6 @@ use rustc_hash::{FxHashMap, FxHashSet};
 
 use super::Completion;
 use super::space::view;
-use crate::checker::support::bugs::{Bug, is_seeded};
 use crate::model::{CallOf, Model};
 
 /// The number of nearby calls that are examined for one that provides a different state.
@@ -192,7 +191,7 @@ impl<M: Model + ?Sized> StateFacts<M> {
         is_done: impl Fn(usize) -> bool,
     ) -> Option<Completion> {
         let info = self.states.get(state)?;
-        if info.times != 1 && !is_seeded(Bug::PinsRecurringState) {
+        if info.times != 1 {
             return None;
         }
 
@@ -207,11 +206,9 @@ impl<M: Model + ?Sized> StateFacts<M> {
         let next_hazard = self.hazard_times.get(ended);
         let has_hazard = next_hazard.is_some_and(|hazard| hazard.excluded_from <= end);
 
-        self.states.get(state).is_some_and(|info| {
-            info.last_begin <= now
-                && !info.is_updated_from
-                && (!has_hazard || is_seeded(Bug::IgnoresHazards))
-        })
+        self.states
+            .get(state)
+            .is_some_and(|info| info.last_begin <= now && !info.is_updated_from && !has_hazard)
     }
 
     /// Returns whether no call requires a state, so that it can only help a call that excludes

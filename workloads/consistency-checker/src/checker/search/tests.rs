@@ -18,7 +18,6 @@ use crate::model::multi_register::{MultiRegister, Step};
 use crate::model::mutex::{self, Mutex};
 use crate::model::queue::{self, Order, Queue};
 use crate::model::register::{self, Register};
-use crate::model::set::{self, Set};
 use crate::model::{Call, CallOf, Model};
 use crate::operation::{ClientId, Key, Value};
 use crate::seed::Stream;
@@ -253,11 +252,11 @@ fn mutexes_agree_with_a_search_of_all_orders() {
 
 pub(in crate::checker) fn mutex_case(stream: &mut Stream, _: usize) -> Result<bool, String> {
     let input = |stream: &mut Stream| match stream.random_range(0..2) {
-        0 => mutex::Input::Acquire,
-        _ => mutex::Input::Release,
+        0 => mutex::Input { key: testing::key("l"), action: mutex::Action::Acquire },
+        _ => mutex::Input { key: testing::key("l"), action: mutex::Action::Release },
     };
     let reference = |held: &bool, input: &mutex::Input, _: Option<&()>| {
-        let takes = *input == mutex::Input::Acquire;
+        let takes = input.action == mutex::Action::Acquire;
         (takes != *held).then_some(takes)
     };
     case(stream, &Mutex::default(), (false, reference), input, |_, _| vec![()])
@@ -500,54 +499,6 @@ fn queue_case(stream: &mut Stream, order: Order) -> Result<bool, String> {
         }
     };
     case(stream, &Queue { order }, (String::new(), reference), input, outputs)
-}
-
-#[test]
-fn sets_with_removals_agree_with_a_search_of_all_orders() {
-    agree("set-with-remove", *CASES / 4, removes_case);
-}
-
-pub(in crate::checker) fn removes_case(stream: &mut Stream, _: usize) -> Result<bool, String> {
-    let input = |stream: &mut Stream| {
-        let value = Value(stream.random_range(0..3));
-        let action = match stream.random_range(0..5) {
-            0 => set::Action::Add(value),
-            1 => set::Action::Remove(value),
-            2 => set::Action::Contains(value),
-            _ => set::Action::Read,
-        };
-        set::Input { key: testing::key("s"), action }
-    };
-    // A bit for each element.
-    let bits = |values: &[Value]| values.iter().fold(0, |bits, value| bits | 1 << value.0);
-    let reference = |held: &u8, input: &set::Input, output: Option<&set::Output>| match input.action
-    {
-        set::Action::Add(value) => Some(held | 1 << value.0),
-        set::Action::Remove(value) => Some(held & !(1 << value.0)),
-        set::Action::Contains(value) => {
-            let is = held & 1 << value.0 != 0;
-            let is_correct = output.is_none_or(|output| *output == set::Output::Contained(is));
-            is_correct.then_some(*held)
-        }
-        set::Action::Read => match output {
-            Some(set::Output::Held(seen)) => {
-                let is_correct = bits(seen) == *held && seen.len() == held.count_ones() as usize;
-                is_correct.then_some(*held)
-            }
-            _ => Some(*held),
-        },
-    };
-    case(stream, &Set, (0, reference), input, |_, input| match input.action {
-        set::Action::Add(_) | set::Action::Remove(_) => vec![set::Output::Done],
-        set::Action::Contains(_) => [false, true].map(set::Output::Contained).into(),
-        set::Action::Read => {
-            let held = |bits: u8| (0..3).filter(|bit| bits & 1 << bit != 0).map(Value).collect();
-            let mut all: Vec<set::Output> =
-                (0..8).map(|bits| set::Output::Held(held(bits))).collect();
-            all.insert(0, set::Output::Held(vec![Value(1), Value(1)]));
-            all
-        }
-    })
 }
 
 fn write(client: u32, value: i64, began: u64, ended: Option<u64>) -> CallOf<Register> {

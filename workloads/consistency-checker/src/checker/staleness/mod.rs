@@ -1,4 +1,4 @@
-//! Checkers of reads that may be stale: by a bounded time, or by a bounded number of versions.
+//! Stale reads: how old they are, and whether they keep a bound.
 
+pub mod ages;
 pub mod bounded;
-pub mod k_atomicity;

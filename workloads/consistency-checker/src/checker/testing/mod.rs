@@ -8,9 +8,8 @@ use std::cell::RefCell;
 pub(crate) use notation::{complete, file, history};
 pub(crate) use random::{Model, move_end, random, three_clients};
 
+use crate::checker::check::check_run;
 use crate::checker::recheck::brute_force::{self, ParsedOperation};
-use crate::checker::run_all;
-use crate::checker::search::Budget;
 use crate::history::{Header, History, Micros, Operation, OperationId, Operations, Timestamp};
 use crate::operation::{ClientId, Key, NodeId, Op, Outcome, Reason};
 use crate::verdict::Verdict;
@@ -111,9 +110,7 @@ pub(crate) fn compare_verdict(
 /// Checks that a history fails if one of its prefixes does. `case` chooses the prefix.
 pub(crate) fn stays_proven(history: &History, case: usize) -> Result<(), String> {
     let fails = |history: &History| {
-        run_all(history, Budget::default())
-            .iter()
-            .any(|judgement| judgement.verdict == Verdict::Fail)
+        check_run(history).judgements.iter().any(|judgement| judgement.verdict == Verdict::Fail)
     };
     let prefix = prefix(history, case % (2 * history.operations.len()));
     if fails(&prefix) && !fails(history) {

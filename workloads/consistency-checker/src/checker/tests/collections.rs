@@ -6,10 +6,8 @@ use std::sync::LazyLock;
 use rand::RngExt;
 
 use super::fuzz::agree;
-use crate::checker;
-use crate::checker::run_all;
+use crate::checker::check::check_run;
 use crate::checker::search::Budget;
-
 use crate::checker::testing::{
     self, complete, file, invoked, is_possible, move_end, stamp, stays_proven,
 };
@@ -225,9 +223,13 @@ fn judged(stream: &mut Stream, model: Model, case: usize) -> Result<(bool, bool)
     let history = random(stream, model);
     stays_proven(&history, case)?;
     let is_impossible = !is_possible(&history, false, case)?;
-    let checkers = checker::registry::for_kind(&history.header.kind);
+    let checkers = crate::checker::check::table::for_kind(&history.header.kind);
     let judges = if matches!(model, Model::Counter | Model::Queue) { 1 } else { 2 };
-    let judgements = checker::run_each(&checkers[..judges], &history, Budget::default());
+    let judgements = Vec::from_iter(
+        checkers[..judges]
+            .iter()
+            .map(|checker| crate::checker::check::run(checker, &history, Budget::default())),
+    );
     let text = || file(&history);
     for judgement in &judgements {
         if judgement.verdict == Verdict::Fail && !is_impossible {
@@ -302,8 +304,7 @@ fn the_search_decides_queues_with_unanswered_dequeues() {
     let mut stream = Seed(20_261_121).stream("undecided");
     let mut searched = 0;
     for _ in 0..*CASES {
-        let judgement =
-            run_all(&random(&mut stream, Model::Queue), Budget::default()).swap_remove(0);
+        let judgement = check_run(&random(&mut stream, Model::Queue)).judgements.swap_remove(0);
         assert!(!judgement.summary.contains("undecided"), "{judgement:#?}");
         searched += usize::from(judgement.counts.contains_key("searched"));
     }

@@ -1,12 +1,10 @@
-//! Fuzzes the checkers against reference checkers that try every order, and shows that this finds
-//! the seeded bugs.
+//! Fuzzes the checkers against reference checkers that try every order.
 //!
 //! The fuzzing script runs [`a_batch_of_random_histories_is_judged_as_every_order_judges_it`]
 //! repeatedly with different seeds.
 
 use std::fs::OpenOptions;
 use std::io::Write;
-use std::panic::catch_unwind;
 
 use super::bank::bank_case;
 use super::collections::{counter_case, list_case, queue_case, retry_case, transactions_case};
@@ -17,11 +15,10 @@ use crate::checker::lock::tests::lock_case;
 use crate::checker::recheck::replay;
 use crate::checker::search::Budget;
 use crate::checker::search::tests::{
-    fifo_case, key_value_case, multi_register_case, mutex_case, removes_case, repeats_case,
-    residue_case, sums_case, unordered_case,
+    fifo_case, key_value_case, multi_register_case, mutex_case, repeats_case, residue_case,
+    sums_case, unordered_case,
 };
 use crate::checker::staleness::bounded::tests::old_reads_case;
-use crate::checker::support::bugs::{Bug, seed_bug};
 use crate::checker::testing::{Model, file, is_possible, random, stays_proven};
 use crate::seed::{Seed, Stream};
 use crate::verdict::Verdict;
@@ -30,7 +27,7 @@ use crate::verdict::Verdict;
 type Case = fn(&mut Stream, usize) -> Result<bool, String>;
 
 /// The case generator of each model.
-const MODELS: [(&str, Case); 21] = [
+const MODELS: [(&str, Case); 20] = [
     ("register", register_case),
     ("set", set_case),
     ("repeats", repeats_case),
@@ -50,7 +47,6 @@ const MODELS: [(&str, Case); 21] = [
     ("sums", sums_case),
     ("fifo-queue", fifo_case),
     ("unordered-queue", unordered_case),
-    ("set-with-remove", removes_case),
     ("lock", lock_case),
 ];
 
@@ -119,37 +115,6 @@ fn a_pass_of_registers_comes_with_an_order_that_the_replayer_accepts() {
 #[test]
 fn a_pass_of_a_set_comes_with_an_order_that_the_replayer_accepts() {
     agree("set", 20_000, set_case);
-}
-
-/// Enough rounds of `CASES` cases per model to reveal every bug. Short rounds reach the right model
-/// sooner.
-const ROUNDS: u64 = 200;
-const CASES: usize = 100;
-
-#[test]
-fn every_bug_seeded_in_a_checker_is_found() {
-    let mut missed = Vec::new();
-    for bug in Bug::ALL {
-        // Two bugs appear so rarely that only the model that reveals them is run.
-        let only = match bug {
-            Bug::IgnoresHazards => Some("residue"),
-            Bug::ForgetsReleases => Some("lock"),
-            _ => None,
-        };
-        let models = MODELS.iter().filter(|model| only.is_none_or(|only| only == model.0));
-        // A panic also counts as finding the bug.
-        let found = catch_unwind(|| {
-            seed_bug(Some(bug));
-            let mut rounds =
-                (0..ROUNDS).flat_map(|seed| models.clone().map(move |model| (seed, model)));
-            rounds.find_map(|(seed, (name, case))| run(name, seed, CASES, *case).err())
-        });
-        seed_bug(None);
-        if let Ok(None) = found {
-            missed.push(bug);
-        }
-    }
-    assert!(missed.is_empty(), "no test found {missed:?}");
 }
 
 /// Reads `SPLITBRAIN_FUZZ="MODEL SEED CASES"`, and appends a line to the file

@@ -1,13 +1,12 @@
 //! Checks that no public entry point of a checker passes invalid or unsupported input.
 
+use crate::checker::check::level as consistency;
+use crate::checker::check::table::Role;
 use crate::checker::final_state::{agreement, lost_write};
 use crate::checker::linearizable::{self, FastPath, witness_registers, witness_set};
-use crate::checker::registry::Role;
 use crate::checker::search::{self, Budget, Decision};
 use crate::checker::testing::history;
-use crate::checker::{
-    bank, consistency, counter, list, lock, queue, sessions, transactions, unique_ids,
-};
+use crate::checker::{bank, counter, list, lock, queue, sessions, transactions, unique_ids};
 use crate::history::level::Level;
 use crate::history::{History, Timestamp};
 use crate::model::register::{Action, Input, Output, Register};
@@ -149,8 +148,13 @@ fn a_checker_that_panics_is_unknown() {
         panic!("out of range")
     }
     let history = history("register", "c1 n1 10-20 write r1=1");
-    let judgement = crate::checker::run(
-        &crate::checker::Checker { name: "panics", role: Role::Order, check: panics, finds: &[] },
+    let judgement = crate::checker::check::run(
+        &crate::checker::check::table::Checker {
+            name: "panics",
+            role: Role::Order,
+            check: panics,
+            finds: &[],
+        },
         &history,
         Budget::default(),
     );

@@ -10,7 +10,7 @@ use std::collections::BTreeMap;
 
 use rand::RngExt;
 
-use crate::checker::consistency::judge;
+use crate::checker::check::level::judge;
 use crate::checker::search::Budget;
 use crate::checker::testing::{self, complete, file, invoked, stamp};
 use crate::history::level::Level;
@@ -267,8 +267,6 @@ fn is_isolated(
 enum DefinedLevel {
     ReadCommitted,
     ConsistentView,
-    Causal,
-    Pram,
     MonotonicReads,
     ReadYourWrites,
 }
@@ -379,13 +377,6 @@ fn is_defined(all: &[TestTransaction], level: DefinedLevel, is_list: bool) -> bo
         let by = txn.steps.iter().flat_map(|step| &step.saw).map(|value| writer(*value));
         wr.extend(by.filter(|by| *by != reader).map(|by| (by, reader)));
     }
-    let mut happens_before = wr.clone();
-    for one in &seen {
-        let later =
-            seen.iter().filter(|two| is_before(&all[*one], &all[**two], RequiredOrder::Sessions));
-        happens_before.extend(later.map(|two| (*one, *two)));
-    }
-    let happens_before = reach(&happens_before);
     let writes = |index: usize, key: usize| last(&all[index], key).is_some();
     // A version of a list has the elements of all versions before it, in their order.
     let fits = |order: &[usize], step: &TestStep| {
@@ -398,24 +389,6 @@ fn is_defined(all: &[TestTransaction], level: DefinedLevel, is_list: bool) -> bo
     let steps = || all.iter().filter(|txn| txn.end.is_some()).flat_map(|txn| &txn.steps);
     let is_later =
         |one: usize, two: usize| is_before(&all[one], &all[two], RequiredOrder::Sessions);
-    // Each client needs its own order of all writes that explains its own reads.
-    let is_explained = |client: u32, order: &[usize]| {
-        let is_kept = |one: usize, two: usize| match level {
-            DefinedLevel::Causal => !happens_before[two][one],
-            _ => !is_later(two, one),
-        };
-        let mut held = State::new();
-        (0..order.len()).all(|at| order[at..].iter().all(|two| is_kept(order[at], *two)))
-            && order.iter().all(|index| match &all[*index] {
-                own if own.client == client => runs(own, &mut held, is_list),
-                other => {
-                    let writes =
-                        other.steps.iter().filter_map(|step| Some((step.key, step.wrote?)));
-                    writes.for_each(|(key, value)| write(&mut held, key, value, is_list));
-                    true
-                }
-            })
-    };
     // Each client needs a version order in which its reads never go back, or never precede its own
     // writes.
     let never_goes_back = |client: u32, key: usize| {
@@ -457,10 +430,6 @@ fn is_defined(all: &[TestTransaction], level: DefinedLevel, is_list: bool) -> bo
     };
     let clients = || all.iter().map(|txn| txn.client);
     match level {
-        DefinedLevel::Causal | DefinedLevel::Pram => {
-            let orders = orders(&seen);
-            return clients().all(|client| orders.iter().any(|order| is_explained(client, order)));
-        }
         DefinedLevel::MonotonicReads | DefinedLevel::ReadYourWrites => {
             return clients().all(|client| (0..2).all(|key| never_goes_back(client, key)));
         }
@@ -544,12 +513,10 @@ pub(crate) fn level_case(
         ("snapshot-isolation", isolated(RequiredOrder::Free)),
         ("consistent-view", defined(DefinedLevel::ConsistentView)),
         ("read-committed", defined(DefinedLevel::ReadCommitted)),
-        ("causal-memory", defined(DefinedLevel::Causal)),
-        ("pram", defined(DefinedLevel::Pram)),
         ("monotonic-reads", defined(DefinedLevel::MonotonicReads)),
         ("read-your-writes", defined(DefinedLevel::ReadYourWrites)),
     ];
-    let levels = &levels[..if is_defined_at_all { 12 } else { 6 }];
+    let levels = &levels[..if is_defined_at_all { levels.len() } else { 6 }];
     for (level, is_kept) in levels.iter().copied() {
         let judgement = judge(&history, Level::named(level), Budget::default());
         // Each reported anomaly must be one that some violated level forbids.

@@ -1,17 +1,14 @@
 //! Compares the consistency levels with the brute force on random histories. The brute force must
-//! give the same verdicts, confirm each counterexample, and reveal the bugs seeded in the
-//! transaction checker.
+//! give the same verdicts and confirm each counterexample.
 
 use std::fmt::Write as _;
-use std::panic::catch_unwind;
 
 use rand::RngExt;
 
 use super::level_definitions::random_history;
-use crate::checker::consistency::judge;
+use crate::checker::check::level::judge;
 use crate::checker::recheck::brute_force::levels::judge_file;
 use crate::checker::search::Budget;
-use crate::checker::support::bugs::{Bug, seed_bug};
 use crate::checker::testing::{self, file};
 use crate::history::History;
 use crate::history::level::{LEVELS, Level, LevelSpec, Rule};
@@ -135,7 +132,7 @@ fn compare(stream: &mut Stream, case: usize, counts: &mut Counts) -> Result<(), 
         .iter()
         .copied()
         .rev()
-        .filter(|row| !matches!(row.rule, Rule::Stale | Rule::Atomicity | Rule::Convergence(_)))
+        .filter(|row| !matches!(row.rule, Rule::Stale | Rule::Convergence(_)))
     {
         let judgement = judge(&history, Level::named(row.name), Budget::default());
         let wrong = |what: &str| Err(format!("{}: {what}: {judgement:#?}\n{text}", row.name));
@@ -154,8 +151,7 @@ fn compare(stream: &mut Stream, case: usize, counts: &mut Counts) -> Result<(), 
             (Verdict::Pass, true) => counts.passed += 1,
             (Verdict::Fail, false) => counts.failed += 1,
             (Verdict::Unknown, _) => {
-                let is_exact =
-                    matches!(row.rule, Rule::CommitOrder { .. } | Rule::CausalMemory | Rule::Pram);
+                let is_exact = matches!(row.rule, Rule::CommitOrder { .. });
                 let excuses =
                     ["nothing can be checked", "several operations wrote", "no order in common"];
                 if is_exact && !excuses.iter().any(|excuse| judgement.summary.contains(excuse)) {
@@ -174,10 +170,7 @@ fn compare(stream: &mut Stream, case: usize, counts: &mut Counts) -> Result<(), 
             }
             Ok(_) => {}
             // Shrinking lists whose reads disagree changes which read is the longest.
-            Err(_)
-                if !is_incompatible
-                    && matches!(row.rule, Rule::CommitOrder { .. } | Rule::CausalMemory) =>
-            {
+            Err(_) if !is_incompatible && matches!(row.rule, Rule::CommitOrder { .. }) => {
                 return wrong("the counterexample lacks an operation");
             }
             Err(_) => counts.unconfirmed += 1,
@@ -186,8 +179,6 @@ fn compare(stream: &mut Stream, case: usize, counts: &mut Counts) -> Result<(), 
     Ok(())
 }
 
-/// Runs the same cases with and without a seeded bug, so that only the bug can cause a
-/// disagreement.
 fn compare_all(count: usize) -> Result<Counts, String> {
     let (mut stream, mut counts) = (Seed(20_261_226).stream("second checker"), Counts::default());
     for case in 0..count {
@@ -201,18 +192,4 @@ fn the_second_checker_agrees_at_every_level_and_confirms_the_counterexamples() {
     let counts = compare_all(cases(CASES)).unwrap_or_else(|why| panic!("{why}"));
     assert!(counts.failed * 6 > counts.passed && counts.passed > counts.failed, "{counts:?}");
     assert!(counts.unconfirmed * 50 < counts.failed, "{counts:?}");
-}
-
-#[test]
-fn every_bug_seeded_in_the_checker_of_transactions_is_found() {
-    let is_missed = |bug: &Bug| {
-        let found = catch_unwind(|| {
-            seed_bug(Some(*bug));
-            compare_all(CASES).is_err()
-        });
-        seed_bug(None);
-        matches!(found, Ok(false))
-    };
-    let missed: Vec<Bug> = Bug::OF_LEVELS.into_iter().filter(is_missed).collect();
-    assert_eq!(missed, []);
 }

@@ -4,8 +4,7 @@ use std::fmt::Write as _;
 
 use rand::RngExt;
 
-use crate::checker::consistency::judge;
-
+use crate::checker::check::level::judge;
 use crate::checker::search::Budget;
 use crate::checker::testing;
 use crate::history::History;
@@ -57,9 +56,7 @@ fn every_level_is_decided_without_the_help_of_times() {
         "read-committed",
         "awdit-read-committed",
         "read-atomic",
-        "causal-convergence",
-        "causal-memory",
-        "pram",
+        "causal",
         "snapshot-isolation",
         "strong-session-serializable",
     ];
@@ -79,15 +76,15 @@ fn every_level_is_decided_without_the_help_of_times() {
 #[test]
 fn causal_and_pram_are_decided_with_hundreds_of_sessions() {
     let lines = listed_by_client(1500, 300, 20);
-    assert_levels(&registers(&lines), &["causal", "causal-memory", "pram"], &[]);
+    assert_levels(&registers(&lines), &["causal"], &[]);
     let stale = "c400 n1 90000-90001 txn w:z=1 \n c400 n1 90002-90003 txn r:z=";
-    assert_levels(&registers(&(lines + stale)), &[], &["causal", "causal-memory", "pram"]);
+    assert_levels(&registers(&(lines + stale)), &[], &["causal"]);
 }
 
 #[test]
 fn no_level_passes_after_the_time_limit() {
     let history = registers(&listed_by_client(600, 12, 40));
-    for level in ["serializable", "snapshot-isolation", "read-atomic", "causal", "pram"] {
+    for level in ["serializable", "snapshot-isolation", "read-atomic", "causal"] {
         let judgement = judge(&history, level.parse().unwrap(), Budget::observed(&|_| false));
         assert_eq!(judgement.verdict, Verdict::Unknown, "{level}");
         assert!(judgement.summary.contains("the time was over"), "{level}: {}", judgement.summary);

@@ -3,9 +3,10 @@
 use rand::RngExt;
 
 use super::fuzz::agree;
+use crate::checker::check::level as consistency;
 use crate::checker::search::Budget;
+use crate::checker::sessions;
 use crate::checker::testing::{compare_verdict, complete, key, stays_proven, three_clients};
-use crate::checker::{consistency, sessions};
 use crate::history::level::Level;
 use crate::history::{History, Operation};
 use crate::long_tests::cases;

@@ -21,7 +21,6 @@ use super::graph::{Dependency, Step};
 use super::objects::{NO_TRANSACTION, Node, Overwrite, Transactions, Version};
 use super::paths::{Paths, SessionPosition, Sessions};
 use super::{Cycle, Holds};
-use crate::checker::support::bugs::{Bug, is_seeded};
 use crate::checker::support::rows::Rows;
 use crate::history::level::VisibleWriters;
 
@@ -31,9 +30,7 @@ const CLOCKS_MAX: usize = 1 << 24;
 /// Checks that transactions overwrite each other in one order (no G0).
 pub(super) fn check_writes(transactions: &Transactions<'_>) -> Holds {
     let mut order = CommitOrder::new(transactions);
-    if !is_seeded(Bug::AllowsDirtyWrites) {
-        order.add_overwrites();
-    }
+    order.add_overwrites();
     if let Some(steps) = find_cycle(transactions, &order.steps, None) {
         return order.refuted(steps, Vec::new());
     }
@@ -319,14 +316,11 @@ impl<'t, 'h> CommitOrder<'t, 'h> {
     /// Stops with an error if time runs out, or if a visible write is known to be newer than the version
     /// that was read, which is a violation by itself.
     fn infer_from_reads(&self, visible: VisibleWriters, sessions: bool) -> Result<Vec<Step>, Stop> {
-        // Only read atomic with `sessions` makes the session's earlier writes visible. Both `is_seeded`
-        // calls are bugs planted for tests, and false otherwise.
-        let sees_session =
-            sessions && visible == VisibleWriters::ReadFrom && !is_seeded(Bug::ForgetsOwnSession);
+        // Only read atomic with `sessions` makes the session's earlier writes visible.
+        let sees_session = sessions && visible == VisibleWriters::ReadFrom;
         let mut inference = ReadInference {
             order: self,
-            is_visible_to_all_reads: visible == VisibleWriters::ReadFrom
-                || is_seeded(Bug::SeesLaterReads),
+            is_visible_to_all_reads: visible == VisibleWriters::ReadFrom,
             last_compared: vec![NO_TRANSACTION; self.transactions.is_included.len()],
             last_of_session: FxHashMap::default(),
             reads: Vec::new(),
@@ -622,10 +616,6 @@ impl VectorClocks {
         let mut passed_on = vec![0; width];
         for node in order.iter().filter(|node| !past.get(**node).is_empty()) {
             passed_on.copy_from_slice(&self.entries[*node as usize * width..][..width]);
-            // A bug planted for tests; false otherwise.
-            if is_seeded(Bug::ForgetsIndirectPast) {
-                passed_on.fill(0);
-            }
 
             // The past of the successors also has the transaction itself. It has an entry only if these
             // clocks cover its session.
@@ -657,10 +647,6 @@ impl VectorClocks {
 
 /// Returns the ww dependencies that the order of list elements gives.
 fn list_order_steps(transactions: &Transactions<'_>) -> Vec<Step> {
-    if is_seeded(Bug::IgnoresListOrder) {
-        return Vec::new();
-    }
-
     let mut steps = Vec::new();
     for list in
         transactions.objects.iter().filter(|object| object.is_list && !object.is_incompatible)

@@ -26,8 +26,6 @@ pub(in crate::checker) struct Cycle {
     pub(super) reasons: Vec<Vec<Step>>,
     /// The transaction whose read reveals the anomaly, if one stands out.
     pub(super) reader: Option<Node>,
-    /// A second proof that is needed as well.
-    pub(super) also: Option<Box<Cycle>>,
     /// A final sentence that names the violated level.
     pub(super) conclusion: Option<String>,
 }
@@ -43,7 +41,6 @@ impl Cycle {
             is_by_cases: false,
             reasons: Vec::new(),
             reader: None,
-            also: None,
             conclusion: None,
         }
     }
@@ -70,19 +67,7 @@ impl Cycle {
     /// Returns all operations of the proof, possibly with duplicates.
     pub(super) fn operations(&self) -> Vec<OperationId> {
         let nodes = self.all_steps().flat_map(|step| [step.from, step.to]).map(OperationId);
-        let also = self.also.iter().flat_map(|also| also.operations());
-        nodes.chain(self.witnesses.iter().copied()).chain(also).collect()
-    }
-
-    /// Whether a transaction saw a write and missed what the client of that write had read before.
-    pub(super) fn breaks_writes_follow_reads(&self) -> bool {
-        let path = match (&self.steps[..], &self.reasons[..]) {
-            ([Step { how: Dependency::Rw(_), .. }, path @ ..], []) => path,
-            (_, [path]) => path,
-            _ => return false,
-        };
-        let hows: Vec<Dependency> = path.iter().map(|step| step.how).collect();
-        matches!(*hows, [Dependency::Wr(_), Dependency::Session, Dependency::Wr(_)])
+        nodes.chain(self.witnesses.iter().copied()).collect()
     }
 
     /// Returns the version whose key the anomaly is filed under: one that was read although it was
@@ -286,9 +271,6 @@ impl Transactions<'_> {
         };
 
         sentences.extend(cycle.conclusion.clone());
-        if let Some(also) = &cycle.also {
-            sentences.extend(self.explain_cycle(also));
-        }
         sentences
     }
 
@@ -300,13 +282,8 @@ impl Transactions<'_> {
         let lines =
             operations.iter().map(|operation| format!("{}.", explanation::operation(operation)));
 
-        let end = if cycle.is_by_cases {
-            "No answer shows in which order these values were written, but in each order the \
-             transactions depend on each other in a cycle."
-        } else {
-            "No order of these operations that keeps the order of each client explains the reads, \
-             whichever write of a repeated value they saw."
-        };
+        let end = "No answer shows in which order these values were written, but in each order the \
+                   transactions depend on each other in a cycle.";
         lines.chain([end.to_string()]).collect()
     }
 

@@ -19,7 +19,6 @@ use rustc_hash::FxHashMap;
 
 use super::components::strongly_connected;
 use super::objects::{NO_TRANSACTION, Node, Transactions, Version};
-use crate::checker::support::bugs::{Bug, is_seeded};
 use crate::checker::support::rows::Rows;
 use crate::checker::support::time::NEVER;
 use crate::history::level::{Cycles, Order, RwEdges};
@@ -479,7 +478,7 @@ impl<'g, 't, 'h> ExpandedGraph<'g, 't, 'h> {
                     (WW | WR, _) | (RW, RwEdges::Any) => {
                         self.add_from_every_state(from, self.vertex(edge.to, PLAIN));
                     }
-                    (RW, RwEdges::Apart) if !is_seeded(Bug::AllowsLongFork) => {
+                    (RW, RwEdges::Apart) => {
                         self.edges.push((self.vertex(from, PLAIN), self.vertex(edge.to, AFTER_RW)));
                     }
                     _ => {}

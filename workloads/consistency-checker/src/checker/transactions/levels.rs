@@ -1,14 +1,12 @@
 //! Decides a consistency level by its own rule or by implication: refuting a level refutes every
 //! stronger one, and proving a level proves every weaker one.
 
-use super::graph::Dependency;
 use super::objects::TxnEvidence;
 use super::orders::Forbidden;
 use super::{Analysis, Cycle, Holds, STRICT};
-use super::{client_order, commit_order, interleavings, lost_updates};
+use super::{commit_order, lost_updates};
 use crate::checker::support::findings::Candidate;
-use crate::history::History;
-use crate::history::level::{self, Cycles, LEVELS, LevelSpec, Order, Rule, RwEdges};
+use crate::history::level::{self, Cycles, LEVELS, LevelSpec, Rule};
 use crate::names::counted;
 use crate::verdict::{AnomalyKind, Judgement};
 
@@ -24,9 +22,7 @@ pub(in crate::checker) fn forbidden_by(kind: AnomalyKind) -> &'static LevelSpec 
 /// Whether a level forbids an anomaly of a single read.
 pub(in crate::checker) fn forbids(row: &LevelSpec, kind: AnomalyKind) -> bool {
     match row.rule {
-        // Clients may have seen independent writes in different orders.
-        Rule::Causal | Rule::CausalMemory | Rule::Pram => kind != AnomalyKind::IncompatibleOrder,
-        Rule::Session(_) | Rule::Implied => matches!(
+        Rule::Session(_) => matches!(
             kind,
             AnomalyKind::Phantom
                 | AnomalyKind::AbortedRead
@@ -42,12 +38,6 @@ fn forbids_read(row: &LevelSpec, single: &Candidate<TxnEvidence>) -> bool {
     let misses_own_write =
         matches!(single.proof, TxnEvidence::Internal { misses_own_write: true, .. });
     forbids(row, single.kind) || misses_own_write && row.implies(&level::READ_COMMITTED)
-}
-
-/// Whether a violation of the level may be spurious: repeatable read allows predicate reads to miss
-/// rows, and this checker cannot tell them from other reads.
-pub(in crate::checker) fn may_miss_rows(history: &History, row: &LevelSpec) -> bool {
-    history.header.reads_by_condition && *row == level::REPEATABLE_READ
 }
 
 /// Returns a note on the definition used, for level names that have several in the literature.
@@ -78,17 +68,7 @@ impl Analysis<'_> {
     pub(in crate::checker) fn judge_level(&mut self, row: &'static LevelSpec) -> Judgement {
         let cycles = self.counterexamples(row);
 
-        let definition = match row.rule {
-            Rule::Causal if self.known.get(level::CAUSAL_CONVERGENCE.name) == Some(&Holds::Yes) => {
-                " (causal convergence; causal-memory is a level of its own)"
-            }
-            Rule::Causal if self.known.get(level::CAUSAL_MEMORY.name) == Some(&Holds::Yes) => {
-                " (causal memory; causal-convergence is a level of its own)"
-            }
-            _ => definition(row),
-        };
-
-        let proven = format!("{{}} keep the level {}{definition}", row.name);
+        let proven = format!("{{}} keep the level {}{}", row.name, definition(row));
         self.judge(row.name, cycles, |single| !forbids_read(row, single), &proven)
     }
 
@@ -185,10 +165,7 @@ impl Analysis<'_> {
             self.decide_directly(row)
         };
 
-        match self.decide_by_other_levels(row, holds) {
-            Holds::No(_) if may_miss_rows(self.transactions.history, row) => Holds::Unknown,
-            holds => holds,
-        }
+        self.decide_by_other_levels(row, holds)
     }
 
     /// Tries the fast algorithms of weaker levels first, because a search without real time may use
@@ -280,20 +257,8 @@ impl Analysis<'_> {
 
     /// Decides a level by its own rule, ignoring the anomalies of single reads.
     fn decide_by_rule(&mut self, row: &'static LevelSpec) -> Holds {
-        let is_ambiguous = self.ambiguity().is_some();
-        let is_sequential = matches!(
-            row.rule,
-            Rule::Cycles(Cycles { rw_edges: RwEdges::Any, order: Order::Sessions, .. })
-        );
-        if is_ambiguous && is_sequential {
-            return interleavings::check(self.transactions.history, self.transactions.budget);
-        }
-
         let holds = self.run_algorithm(row);
-        match self.unless_incomplete(holds) {
-            Holds::Unknown if is_ambiguous => self.decide_by_one_client(row),
-            holds => holds,
-        }
+        self.unless_incomplete(holds)
     }
 
     /// Runs the algorithm of a level's rule on the reads that identify their writer.
@@ -310,14 +275,7 @@ impl Analysis<'_> {
                 commit_order::check(&self.transactions, visible, sessions)
             }
             // A shortcut: a serial order that respects real time was found, which proves every level.
-            Rule::CausalMemory | Rule::Pram | Rule::Session(_) | Rule::Implied
-                if self.is_proven_by_schedule() =>
-            {
-                Holds::Yes
-            }
-            Rule::CausalMemory => client_order::check_causal_memory(&self.transactions),
-            Rule::Pram => client_order::check_pram(&self.transactions),
-            Rule::Causal => self.decide_causal(),
+            Rule::Session(_) if self.is_proven_by_schedule() => Holds::Yes,
             Rule::LostUpdates => self.keeps_cursor_stability(),
             Rule::Session(guarantee) => match self.check_guarantee(guarantee) {
                 // `findings` has the anomalies of single reads. The check skips a read whose value matches
@@ -325,10 +283,8 @@ impl Analysis<'_> {
                 Holds::Yes if !self.findings.is_empty() => Holds::Unknown,
                 holds => holds,
             },
-            // Writes-follow-reads has no exact check, and is decided through causal consistency.
-            Rule::Implied => self.keeps_writes_follow_reads(),
             // These rules have no algorithm for transactions.
-            Rule::Stale | Rule::Atomicity | Rule::Convergence(_) => Holds::Unknown,
+            Rule::Stale | Rule::Convergence(_) => Holds::Unknown,
         }
     }
 
@@ -338,15 +294,6 @@ impl Analysis<'_> {
             && self.no_pass_reason().is_none()
             && self.findings.is_empty()
             && self.is_serial()
-    }
-
-    /// Causal consistency proves this guarantee, but only one shape of its cycles refutes it.
-    fn keeps_writes_follow_reads(&mut self) -> Holds {
-        match self.decide_directly(&level::CAUSAL) {
-            Holds::No(cycle) if !cycle.breaks_writes_follow_reads() => Holds::Unknown,
-            Holds::No(cycle) => Holds::No(Cycle { conclusion: None, also: None, ..cycle }),
-            holds => holds,
-        }
     }
 
     fn keeps_cursor_stability(&mut self) -> Holds {
@@ -361,88 +308,5 @@ impl Analysis<'_> {
             }
             holds => holds,
         }
-    }
-
-    /// Decides causal consistency, PRAM or monotonic reads if values repeat, so that reads do not
-    /// identify their writers. Sequential consistency proves them, and a client whose reads fit no
-    /// order refutes them. The result for any other level is unknown.
-    fn decide_by_one_client(&mut self, row: &LevelSpec) -> Holds {
-        let history = self.transactions.history;
-        let is_monotonic_reads =
-            matches!(row.rule, Rule::Session(level::Guarantee::MonotonicReads));
-        let is_supported = is_monotonic_reads || matches!(row.rule, Rule::Causal | Rule::Pram);
-        if !is_supported {
-            return Holds::Unknown;
-        }
-
-        // One order for all clients is found faster than one for each.
-        if self.decide_directly(&level::SEQUENTIAL) == Holds::Yes {
-            return Holds::Yes;
-        }
-        let Some(cycle) = interleavings::refute_one_client(history, self.transactions.budget)
-        else {
-            return Holds::Unknown;
-        };
-        if !is_monotonic_reads {
-            return Holds::No(cycle);
-        }
-
-        // If the client also wrote, the violated guarantee may be another one than monotonic reads.
-        let client = cycle.reader.map(|node| self.transactions.client(node));
-        let mut witnesses = cycle.witnesses.iter().map(|id| history.operation(*id));
-        if witnesses.any(|witness| Some(witness.client) == client && !witness.op.is_read()) {
-            return Holds::Unknown;
-        }
-        Holds::No(Cycle { kind: AnomalyKind::MonotonicReads, ..cycle })
-    }
-
-    /// Decides the level `causal`, which holds if causal convergence or causal memory does. To refute
-    /// it takes one cycle that breaks both, or a cycle for each. A cycle of causal convergence breaks both
-    /// if it needs only the causal order and the reads of one client.
-    fn decide_causal(&mut self) -> Holds {
-        let breaks_both =
-            || Some("This breaks both causal convergence and causal memory.".to_string());
-        let convergence = match self.decide_directly(&level::CAUSAL_CONVERGENCE) {
-            Holds::Yes => return Holds::Yes,
-            Holds::No(cycle) if self.needs_only_one_client(&cycle) => {
-                return Holds::No(Cycle { conclusion: breaks_both(), ..cycle });
-            }
-            other => other,
-        };
-
-        match (convergence, self.decide_directly(&level::CAUSAL_MEMORY)) {
-            (_, Holds::Yes) => Holds::Yes,
-            // `reasons` justify the steps that hold only in one client's order. A cycle without any uses
-            // nothing but the causal order, which both levels keep.
-            (_, Holds::No(cycle))
-                if cycle.reasons.is_empty() && self.needs_only_one_client(&cycle) =>
-            {
-                Holds::No(Cycle { conclusion: breaks_both(), ..cycle })
-            }
-            // Show both cycles. A refutation without steps, as by a single read, has no cycle to show.
-            (Holds::No(of_convergence), Holds::No(of_memory))
-                if !of_convergence.steps.is_empty() =>
-            {
-                let conclusion = Some("This breaks causal memory.".to_string());
-                let also = Some(Box::new(Cycle { conclusion, ..of_memory }));
-                let text =
-                    "This breaks causal convergence. The following breaks the other causal level.";
-                Holds::No(Cycle { conclusion: Some(text.to_string()), also, ..of_convergence })
-            }
-            _ => Holds::Unknown,
-        }
-    }
-
-    /// Whether a cycle of causal convergence needs only the causal order and one client's reads. It
-    /// then refutes causal memory too.
-    fn needs_only_one_client(&self, cycle: &Cycle) -> bool {
-        let client = |node| self.transactions.client(node);
-        !cycle.steps.is_empty()
-            && cycle.steps.iter().all(|step| match step.how {
-                Dependency::Superseded { reader, .. } => {
-                    Some(client(reader)) == cycle.reader.map(client)
-                }
-                how => matches!(how, Dependency::Wr(_) | Dependency::Rw(_) | Dependency::Session),
-            })
     }
 }

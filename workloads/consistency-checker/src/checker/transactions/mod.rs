@@ -13,17 +13,15 @@
 //! Alvaro, "Elle: inferring isolation anomalies from experimental observations", 2020). For
 //! registers the unknown version orders are searched, so a pass is a proof for both.
 //!
-//! [`levels`] decides the weaker levels for [`super::consistency`]. Most of them need no search:
-//! see [`commit_order`] and [`client_order`].
+//! [`levels`] decides the weaker levels for [`super::check::level`]. Most of them need no search:
+//! see [`commit_order`].
 
 mod classes;
-mod client_order;
 mod commit_order;
 mod components;
 mod dancing_links;
 mod explain;
 mod graph;
-mod interleavings;
 mod levels;
 mod lost_updates;
 mod objects;
@@ -36,9 +34,10 @@ use std::collections::BTreeMap;
 
 use rustc_hash::FxHashSet;
 
+use super::list;
 use super::support::findings::{Candidate, Findings, Rank};
 use super::support::time::NEVER;
-use super::{list, unjudged};
+use super::support::unjudged;
 use crate::checker::search::Budget;
 use crate::history::level::{self, Cycles, Guarantee, Order, RwEdges};
 use crate::history::{History, OperationId};
@@ -47,7 +46,7 @@ use crate::verdict::{AnomalyKind, Judgement, Verdict};
 
 pub(super) use explain::Cycle;
 use graph::{CycleSearch, Dependency, Graph, Step};
-pub(super) use levels::{forbidden_by, forbids, may_miss_rows};
+pub(super) use levels::{forbidden_by, forbids};
 use objects::{NO_TRANSACTION, Node, Object, Transactions, TxnEvidence, Version, VersionInfo};
 use orders::{Forbidden, OrderSearch, Orders};
 use schedule::Span;

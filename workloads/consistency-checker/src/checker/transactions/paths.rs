@@ -1,5 +1,5 @@
 //! Sessions, the dependencies that reads and sessions give directly, and short paths and cycles among
-//! dependencies. Shared by [`super::commit_order`] and [`super::client_order`].
+//! dependencies.
 
 use std::collections::VecDeque;
 use std::collections::hash_map::Entry;

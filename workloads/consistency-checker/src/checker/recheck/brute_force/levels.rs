@@ -5,11 +5,9 @@
 //! A level defines which commits are visible to a read, and requires a commit order in which each
 //! read returns the last visible write or a later one (R. Biswas and C. Enea, "On the complexity of
 //! checking transactional consistency", 2019; A. Cerone and others, "A framework for transactional
-//! consistency models with atomic visibility", 2015). Causal memory and PRAM require one such order
-//! per client. The search also tries every subset of the transactions of unknown outcome, either of
+//! consistency models with atomic visibility", 2015). The search also tries every subset of the
+//! transactions of unknown outcome, either of
 //! their branches, and every writer of a repeated value.
-
-use std::collections::BTreeSet;
 
 use rustc_hash::FxHashSet;
 
@@ -46,11 +44,7 @@ pub fn judge_file(contents: &str, level: &str) -> Result<BruteForceResult, Strin
     }
 
     let mut tried = 0;
-    let mut holds = |level: &str| keeps(&all, definition(level)?, &mut tried);
-    let possible = match level {
-        "causal" => holds("causal-convergence")? || holds("causal-memory")?,
-        _ => holds(level)?,
-    };
+    let possible = keeps(&all, definition(level)?, &mut tried)?;
     Ok(BruteForceResult { possible, orders_tried: tried, operations: recorded.len() })
 }
 
@@ -81,11 +75,6 @@ enum Visibility {
     /// All up to the last one that its transaction read from, overwrites, or must follow.
     Snapshot,
     All,
-    /// All, in a separate order for each client. If `is_causal`, that order also respects the reads
-    /// of other clients.
-    OfClient {
-        is_causal: bool,
-    },
 }
 
 /// What a level requires.
@@ -109,9 +98,7 @@ fn definition(level: &str) -> Result<Definition, String> {
         "parallel-snapshot-isolation" | "consistent-view" => {
             (Visibility::Dependencies, RequiredOrder::Free)
         }
-        "causal-convergence" => (Visibility::Past, RequiredOrder::Sessions),
-        "causal-memory" => (Visibility::OfClient { is_causal: true }, RequiredOrder::Sessions),
-        "pram" => (Visibility::OfClient { is_causal: false }, RequiredOrder::Sessions),
+        "causal" => (Visibility::Past, RequiredOrder::Sessions),
         "strong-session-read-atomic" => (Visibility::ReadFrom, RequiredOrder::Sessions),
         "read-atomic" => (Visibility::ReadFrom, RequiredOrder::Free),
         "strong-session-atomic-view" => (Visibility::ReadEarlier, RequiredOrder::Sessions),
@@ -500,7 +487,7 @@ impl<'r> Execution<'_, 'r> {
         tried: &mut u64,
     ) -> Result<bool, String> {
         let Some((first, rest)) = sources.split_first() else {
-            return self.has_orders(chosen, tried);
+            return self.has_order(chosen, tried);
         };
 
         for candidate in first {
@@ -513,30 +500,17 @@ impl<'r> Execution<'_, 'r> {
         Ok(false)
     }
 
-    /// Returns whether these reads have a legal order, or one for each client if the level asks for that.
-    fn has_orders(&self, reads: &[ReadSource<'r>], tried: &mut u64) -> Result<bool, String> {
-        let is_per_client = matches!(self.level.visible, Visibility::OfClient { .. });
-        let clients: BTreeSet<Option<ClientId>> = self
-            .committed
-            .iter()
-            .map(|transaction| if is_per_client { Some(transaction.recorded.client) } else { None })
-            .collect();
-
-        for client in clients {
-            let mut search = OrderSearch {
-                committed: self.committed,
-                reads,
-                level: self.level,
-                client,
-                order: Vec::new(),
-                past: vec![0; self.committed.len()],
-                visited: FxHashSet::default(),
-            };
-            if !search.extend(tried)? {
-                return Ok(false);
-            }
-        }
-        Ok(true)
+    /// Returns whether these reads have a legal order.
+    fn has_order(&self, reads: &[ReadSource<'r>], tried: &mut u64) -> Result<bool, String> {
+        let mut search = OrderSearch {
+            committed: self.committed,
+            reads,
+            level: self.level,
+            order: Vec::new(),
+            past: vec![0; self.committed.len()],
+            visited: FxHashSet::default(),
+        };
+        search.extend(tried)
     }
 }
 
@@ -545,8 +519,6 @@ struct OrderSearch<'a, 'r> {
     committed: &'a [&'a Transaction<'r>],
     reads: &'a [ReadSource<'r>],
     level: Definition,
-    /// Only the reads of this client must fit.
-    client: Option<ClientId>,
     order: Vec<usize>,
     /// For each transaction in `order`, those that it depends on, directly or not.
     past: Vec<BitSet>,
@@ -566,10 +538,6 @@ impl Predecessors {
 }
 
 impl<'r> OrderSearch<'_, 'r> {
-    fn must_fit(&self, read: &ReadSource<'_>) -> bool {
-        self.client.is_none_or(|client| client == self.committed[read.reader].recorded.client)
-    }
-
     fn reads_of(&self, reader: usize) -> impl Iterator<Item = &ReadSource<'r>> {
         self.reads.iter().filter(move |read| read.reader == reader)
     }
@@ -616,8 +584,7 @@ impl<'r> OrderSearch<'_, 'r> {
 
     /// Returns whether each read of a list is a prefix of what the order appends, or can still become one.
     fn list_reads_match_order(&self, is_complete: bool) -> bool {
-        let mut lists =
-            self.reads.iter().filter(|read| !read.elements.is_empty() && self.must_fit(read));
+        let mut lists = self.reads.iter().filter(|read| !read.elements.is_empty());
         lists.all(|read| {
             let writers = self.order.iter().map(|writer| self.committed[*writer]);
             let appended: Vec<Option<Value>> =
@@ -669,10 +636,8 @@ impl<'r> OrderSearch<'_, 'r> {
         let direct = required | read_from | self.overwritten_by(next);
         let predecessors = Predecessors { direct, transitive: self.with_their_past(direct) };
 
-        // No read may miss a write that the level makes visible to it. At the levels with one order for
-        // each client (causal memory, PRAM), only the reads of that client `must_fit`.
-        let mut reads = self.reads_of(next).filter(|read| self.must_fit(read));
-        let is_stale = reads.any(|read| self.misses_write(read, predecessors));
+        // No read may miss a write that the level makes visible to it.
+        let is_stale = self.reads_of(next).any(|read| self.misses_write(read, predecessors));
         if is_stale { None } else { Some(predecessors) }
     }
 
@@ -698,16 +663,9 @@ impl<'r> OrderSearch<'_, 'r> {
         members.fold(transactions, |set, member| set | self.past[*member])
     }
 
-    /// Returns the writers that must precede a transaction because it read from them. Under PRAM, the
-    /// reads of other clients count only in a compare-and-set that swapped.
+    /// Returns the writers that must precede a transaction because it read from them.
     fn read_from(&self, reader: usize) -> BitSet {
-        let transaction = self.committed[reader];
-        let is_swap = matches!(transaction.recorded.op, Op::CompareAndSet { .. })
-            && transaction.written_keys().next().is_some();
-        let is_pram = self.level.visible == Visibility::OfClient { is_causal: false };
-
-        let reads = self.reads_of(reader).filter(|read| !is_pram || is_swap || self.must_fit(read));
-        reads.fold(0, |set, read| set | read.shown)
+        self.reads_of(reader).fold(0, |set, read| set | read.shown)
     }
 
     /// Returns the transactions in the order that `next` overwrites, at the levels that make them visible.
@@ -758,8 +716,7 @@ impl<'r> OrderSearch<'_, 'r> {
                 // The snapshot has all commits up to the last direct predecessor.
                 self.order[position..].iter().any(|later| contains(predecessors.direct, *later))
             }
-            // `OfClient` is weaker only in that each client has an order of its own.
-            Visibility::All | Visibility::OfClient { .. } => true,
+            Visibility::All => true,
         }
     }
 }

@@ -10,7 +10,6 @@ use crate::checker::search::configuration::{
 };
 use crate::checker::search::lookahead::UpcomingRead;
 use crate::checker::search::space::{NOT_ALLOWED, StateId, view};
-use crate::checker::support::bugs::{Bug, is_seeded};
 use crate::model::Model;
 
 /// The number of configurations, well under a millisecond of work, between polls of the limits.
@@ -163,9 +162,6 @@ impl<M: Model + ?Sized> Search<'_, M> {
             if configuration.done & target != 0 {
                 // The slot is about to be freed for another call.
                 configuration.done &= !target;
-                if is_seeded(Bug::ForgetsOpen) {
-                    configuration.done = 0;
-                }
                 expansion.found.insert(&configuration);
             } else if expansion.seen.insert(&configuration) {
                 expansion.queue.push_back(configuration);
@@ -189,7 +185,7 @@ impl<M: Model + ?Sized> Search<'_, M> {
                 let Some(open) = open else { continue };
                 let after = space.step(state, open.kind);
                 let is_allowed = after != NOT_ALLOWED;
-                if open.is_read_only && (is_allowed || is_seeded(Bug::AllowsAnyRead)) {
+                if open.is_read_only && is_allowed {
                     successors.reads |= 1 << slot;
                 } else if is_allowed {
                     successors.updates.push((slot, after));
@@ -216,7 +212,7 @@ impl<M: Model + ?Sized> Search<'_, M> {
 
         let is_done = |call: usize| self.point.is_in_slots(call, configuration.done);
         let has_no_reset = read.resets.iter().all(|reset| is_done(*reset));
-        (has_no_reset || is_seeded(Bug::IgnoresResets)) && !is_done(call)
+        has_no_reset && !is_done(call)
     }
 
     /// Records that an upcoming call has ruled out a state, for the report of a dead end.
@@ -294,8 +290,7 @@ impl<M: Model + ?Sized> Search<'_, M> {
             let class_id = index as ClassId;
 
             // A write is unread if no call requires its state. It can then only help a hazard.
-            // `is_seeded` is false, unless a test has planted that bug.
-            if class.is_unread && (!has_hazard || is_seeded(Bug::SkipsUnreadWrites)) {
+            if class.is_unread && !has_hazard {
                 continue;
             }
             // It is also free if it is unconditional and no hazard excludes its state. All such writes
@@ -305,10 +300,8 @@ impl<M: Model + ?Sized> Search<'_, M> {
                 continue;
             }
 
-            // Each call of the class that has begun can take effect once. `seeded_extra` is zero outside
-            // tests.
-            let seeded_extra = usize::from(is_seeded(Bug::AppliesTwice) && class.available > 0);
-            let is_used_up = occurrences(&from.used, class_id) >= class.available + seeded_extra;
+            // Each call of the class that has begun can take effect once.
+            let is_used_up = occurrences(&from.used, class_id) >= class.available;
             if is_used_up {
                 continue;
             }

@@ -46,7 +46,6 @@ use super::state_facts::StateFacts;
 use super::{
     Budget, Completion, DeadEnd, Decision, LastState, OPEN_MAX, UndecidedReason, completions,
 };
-use crate::checker::support::bugs::{Bug, is_seeded};
 use crate::model::{CallOf, Model};
 
 /// The search stays exhaustive while it has visited fewer than `EASY * (completed calls +
@@ -248,10 +247,9 @@ impl SweepPoint {
     fn order_twins(&mut self, slot: usize, new: &mut OpenCall) {
         for (twin_slot, open) in self.open.iter_mut().enumerate() {
             let Some(twin) = open.as_mut().filter(|open| open.kind == new.kind) else { continue };
-            if (twin.end, twin_slot) < (new.end, slot) || is_seeded(Bug::TwinsWait) {
+            if (twin.end, twin_slot) < (new.end, slot) {
                 new.earlier_twins |= 1 << twin_slot;
-            }
-            if (twin.end, twin_slot) > (new.end, slot) || is_seeded(Bug::TwinsWait) {
+            } else {
                 twin.earlier_twins |= 1 << slot;
             }
         }

@@ -6,9 +6,10 @@
 
 use std::time::Duration;
 
+use crate::checker::linearizable;
 use crate::checker::search::Budget;
 use crate::checker::support::findings::restore_ids;
-use crate::checker::{linearizable, unjudged};
+use crate::checker::support::unjudged;
 use crate::history::{History, Kind, Micros, Operation, OperationId, Operations};
 use crate::operation::{Consistency, Op};
 use crate::verdict::{AnomalyKind, Judgement, Verdict};

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use rand::RngExt;
 
 use super::*;
-use crate::checker::consistency;
+use crate::checker::check::level as consistency;
 use crate::checker::recheck::brute_force;
 use crate::checker::search::Budget;
 use crate::checker::testing::{self, Model, compare_verdict, complete, file, move_end};

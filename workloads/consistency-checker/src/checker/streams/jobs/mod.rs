@@ -13,11 +13,9 @@
 
 mod run;
 
-use std::fmt;
-
 use rustc_hash::{FxHashMap, FxHashSet};
 
-use crate::checker::observation::{Observation, numbered, outcome};
+use crate::checker::observation::{Observation, numbered};
 use crate::checker::support::findings::{Candidate, Findings, Rank};
 use crate::history::OperationId;
 use crate::names::counted;
@@ -41,24 +39,6 @@ pub enum Action {
     /// A read listed the job of each completed run. Empty if it was not answered.
     Read(Vec<Value>),
 }
-
-impl fmt::Display for Observation<Action> {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match &self.what {
-            Action::Add(job) => write!(f, "add job {job}")?,
-            Action::Run(job) => write!(f, "run job {job}")?,
-            Action::Read(jobs) if jobs.len() > SHOWN_MAX => write!(f, "read {} runs", jobs.len())?,
-            Action::Read(jobs) => {
-                let jobs: Vec<String> = jobs.iter().map(Value::to_string).collect();
-                write!(f, "read runs of [{}]", jobs.join(" "))?;
-            }
-        }
-        f.write_str(outcome(self))
-    }
-}
-
-/// The number of runs above which a read is shown only by its length.
-const SHOWN_MAX: usize = 12;
 
 /// The evidence about one job.
 #[derive(Default)]

@@ -8,7 +8,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use super::{Action, NAME, Operation};
 use crate::checker::observation::observe;
 use crate::checker::support::findings::{restore_ids, with_anomalies};
-use crate::checker::unjudged;
+use crate::checker::support::unjudged;
 use crate::history::{self, History, Micros, OperationId};
 use crate::names::counted;
 use crate::operation::{ClientId, Key, Op, Reply, Token, Value};

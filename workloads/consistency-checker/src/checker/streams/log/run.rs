@@ -6,7 +6,7 @@ use super::{Action, LogId, Message, NAME, Step};
 use crate::checker::final_state::tally;
 use crate::checker::observation::observe;
 use crate::checker::support::findings::restore_ids;
-use crate::checker::unjudged;
+use crate::checker::support::unjudged;
 use crate::history::{History, Kind, Operation};
 use crate::operation::{Key, Op, Reply, stream};
 use crate::verdict::{Judgement, Verdict};

@@ -1,31 +1,16 @@
-//! Explains the anomalies of watches, and describes their operations.
+//! Explains the anomalies of watches.
 
 use std::fmt;
 
-use super::{Action, Change, Operation, Span, WatchEvent, WatchViolation};
-use crate::checker::observation::{Observation, outcome};
+use super::{Change, Operation, WatchEvent, WatchViolation};
 use crate::checker::support::findings::Candidate;
 use crate::history::OperationId;
 use crate::operation::Key;
-use crate::verdict::{Anomaly, AnomalyKind};
-
-/// The number of changes that the description of a watch shows.
-const SHOWN_MAX: usize = 8;
-
-impl Change {
-    fn short(&self) -> String {
-        match self {
-            Change::Value(value) => value.to_string(),
-            Change::Write(key, value) => format!("{key}={value}"),
-            Change::Delete(key) => format!("{key}=absent"),
-        }
-    }
-}
+use crate::verdict::Anomaly;
 
 impl fmt::Display for Change {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Change::Value(value) => write!(f, "the change to {value}"),
             Change::Write(key, value) => write!(f, "the write {key}={value}"),
             Change::Delete(key) => write!(f, "the deletion of {key}"),
         }
@@ -34,28 +19,7 @@ impl fmt::Display for Change {
 
 impl fmt::Display for WatchEvent<'_> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self.revision {
-            Some(revision) => write!(f, "{} (revision {revision})", self.change),
-            None => self.change.fmt(f),
-        }
-    }
-}
-
-impl fmt::Display for Observation<Action> {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match &self.what {
-            Action::Write(change) => write!(f, "write {}", change.short())?,
-            Action::Watch { seen, span, .. } => {
-                let from = seen.len().saturating_sub(SHOWN_MAX);
-                let shown: Vec<String> = seen[from..].iter().map(Change::short).collect();
-                let before = if from > 0 { ".. " } else { "" };
-                write!(f, "watch: [{before}{}]", shown.join(" "))?;
-                if let Span::Resumed { revision: Some(revision), .. } = span {
-                    write!(f, " up to revision {revision}")?;
-                }
-            }
-        }
-        f.write_str(outcome(self))
+        write!(f, "{} (revision {})", self.change, self.revision)
     }
 }
 
@@ -107,26 +71,10 @@ pub(super) fn anomaly(
             "{actor} watched from revision {from} and was shown {next}, but not {missed}, which {} saw.",
             client(missed.by)
         ),
-        WatchViolation::Diverged { event, other, before } => {
+        WatchViolation::Diverged { event, other } => {
             let seen = format!("{} saw {other} and {actor} saw {event}", client(other.by));
-            explain_divergence(candidate.kind, &seen, before)
+            format!("{seen}: one revision has two changes.")
         }
-        WatchViolation::MissingAtRevision { unseen, revision } => format!(
-            "{actor} had watched up to revision {revision}, like {}, but had not seen {unseen}.",
-            client(unseen.by)
-        ),
     };
     candidate.anomaly(&Key::new("watch"), candidate.proof.others(), vec![sentence])
-}
-
-/// Explains that two watchers have `seen` different changes directly after the change `before`.
-fn explain_divergence(kind: AnomalyKind, seen: &str, before: Option<&Change>) -> String {
-    let position = before.map_or("First".to_string(), |before| format!("Directly after {before}"));
-    match kind {
-        AnomalyKind::InconsistentOffsets => format!("{seen}: one revision has two changes."),
-        AnomalyKind::IncompatibleOrder => {
-            format!("{position}, {seen}. Later each saw the other change as well.")
-        }
-        _ => format!("{position}, {seen}. So one of them missed a change."),
-    }
 }

@@ -6,12 +6,10 @@
 //! undecided unless a later one was seen, and so are watchers that ended at different revisions.
 //!
 //! What a watcher saw is compared with the real-time order of the writes. Then the watchers are compared
-//! with each other: by revision if the history has them (`revisions.rs`), and otherwise by position
-//! (`prefixes.rs`). The check takes O(n log n) time in the writes and events.
+//! with each other, by revision. The check takes O(n log n) time in the writes and events.
 
 pub(crate) mod data;
 mod explain;
-mod prefixes;
 mod revisions;
 
 use std::collections::BTreeMap;
@@ -20,7 +18,7 @@ use rustc_hash::FxHashMap;
 
 use crate::checker::observation::{Observation, numbered, observe};
 use crate::checker::support::findings::{Findings, Rank, restore_ids};
-use crate::checker::unjudged;
+use crate::checker::support::unjudged;
 use crate::history::{self, History, OperationId};
 use crate::operation::stream::Event;
 use crate::operation::{Key, NodeId, Op, Reply, Value};
@@ -50,42 +48,30 @@ pub enum Action {
 /// What a write does, and what a watcher is told about it.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub enum Change {
-    /// The new value of the only key.
-    Value(Value),
     /// The new value of a key.
     Write(Key, Value),
     /// The deletion of a key.
     Delete(Key),
 }
 
-/// The position of a watch among all changes. All watches of a history have the same variant.
+/// The position of a watch among all changes.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Span {
-    /// The watch resumed where the client's last one had stopped, or began with the first change.
-    Resumed {
-        /// The last revision that it reached, if the history records it.
-        revision: Option<i64>,
-        /// Whether the client itself noticed that a revision came after a greater one.
-        is_backwards: bool,
-    },
-    /// The watch began at a revision of the client's choice.
-    Revisions {
-        /// The first revision that was asked for.
-        from: u64,
-        /// The revision of each change that was seen.
-        revisions: Vec<u64>,
-        /// The oldest revision that the store still had, if it ended the watch for that reason.
-        compacted: Option<u64>,
-        /// The node that answered.
-        node: Option<NodeId>,
-    },
+pub struct Span {
+    /// The first revision that was asked for.
+    from: u64,
+    /// The revision of each change that was seen.
+    revisions: Vec<u64>,
+    /// The oldest revision that the store still had, if it ended the watch for that reason.
+    compacted: Option<u64>,
+    /// The node that answered.
+    node: Option<NodeId>,
 }
 
 /// One change that a client saw.
 #[derive(Clone, Copy, Debug)]
 struct WatchEvent<'h> {
     change: &'h Change,
-    revision: Option<u64>,
+    revision: u64,
     /// The watch that showed it.
     by: OperationId,
 }
@@ -114,10 +100,8 @@ enum WatchViolation<'h> {
     Missed { change: &'h Change, after: WatchEvent<'h>, later: OperationId },
     /// A watch passed over the revision of a change that another watch saw.
     Skipped { missed: WatchEvent<'h>, write: OperationId, next: WatchEvent<'h>, from: u64 },
-    /// Two watchers saw different changes at the same position or revision.
-    Diverged { event: WatchEvent<'h>, other: WatchEvent<'h>, before: Option<&'h Change> },
-    /// A client was at the same revision as another one, but had not seen this change.
-    MissingAtRevision { unseen: WatchEvent<'h>, revision: i64 },
+    /// Two watchers saw different changes at the same revision.
+    Diverged { event: WatchEvent<'h>, other: WatchEvent<'h> },
 }
 
 /// The write that made each change.
@@ -150,7 +134,7 @@ fn convert(operation: &history::Operation) -> Option<Action> {
         (Op::Write { key, value }, _) => Some(Action::Write(Change::Write(key.clone(), *value))),
         (Op::Delete { key }, _) => Some(Action::Write(Change::Delete(key.clone()))),
         (Op::Watch { from, .. }, Some(Reply::Watched(watched))) => {
-            let span = Span::Revisions {
+            let span = Span {
                 from: *from,
                 revisions: watched.events.iter().map(|event| event.revision).collect(),
                 compacted: watched.compacted,
@@ -180,21 +164,14 @@ fn find_silent_node(history: &History) -> Option<NodeId> {
 }
 
 /// Judges all watchers. The verdict is `unknown` if some changes may not have been delivered yet.
-pub fn check(operations: &[Operation]) -> Judgement {
+fn check(operations: &[Operation]) -> Judgement {
     let writes = match index_writes(operations) {
         Ok(writes) => writes,
         Err(why) => return Judgement::unknown(NAME, why),
     };
 
-    let has_revisions = |operation: &Operation| {
-        matches!(operation.what, Action::Watch { span: Span::Revisions { .. }, .. })
-    };
     let mut findings = Findings::new();
-    let (verdict, summary) = if operations.iter().any(has_revisions) {
-        revisions::check(operations, &writes, &mut findings)
-    } else {
-        prefixes::check(operations, &writes, &mut findings)
-    };
+    let (verdict, summary) = revisions::check(operations, &writes, &mut findings);
     findings.judge(NAME, verdict, summary, |candidate| explain::anomaly(operations, candidate))
 }
 
@@ -280,7 +257,6 @@ impl WatchViolation<'_> {
             WatchViolation::Missed { after, later, .. } => vec![after.by, later],
             WatchViolation::Skipped { missed, write, .. } => vec![missed.by, write],
             WatchViolation::Diverged { other, .. } => vec![other.by],
-            WatchViolation::MissingAtRevision { unseen, .. } => vec![unseen.by],
         }
     }
 }

@@ -81,7 +81,7 @@ fn merge_watches<'h>(
     for &(revision, event) in watches.iter().flat_map(|watch| &watch.events) {
         let other = *changes.entry(revision).or_insert(event);
         if other.change != event.change {
-            let proof = WatchViolation::Diverged { event, other, before: None };
+            let proof = WatchViolation::Diverged { event, other };
             report(findings, AnomalyKind::InconsistentOffsets, event.by, proof);
         }
     }
@@ -160,15 +160,15 @@ fn valid_watches<'h>(
     let mut watches = Vec::new();
     for (by, operation) in numbered(operations).filter(|(_, operation)| operation.is_done()) {
         let Action::Watch { seen, span, is_final } = &operation.what else { continue };
-        let &Span::Revisions { from, ref revisions, compacted, node } = span else { continue };
+        let &Span { from, ref revisions, compacted, node } = span;
         let events: Vec<WatchEvent<'h>> = seen
             .iter()
             .zip(revisions)
-            .map(|(change, revision)| WatchEvent { change, revision: Some(*revision), by })
+            .map(|(change, revision)| WatchEvent { change, revision: *revision, by })
             .collect();
 
         let found_before = findings.count();
-        if let Some(&event) = events.iter().find(|event| event.revision < Some(from)) {
+        if let Some(&event) = events.iter().find(|event| event.revision < from) {
             let proof = WatchViolation::BeforeStart { event, from };
             report(findings, AnomalyKind::NonmonotonicPoll, by, proof);
         }

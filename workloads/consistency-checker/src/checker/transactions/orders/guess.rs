@@ -1,7 +1,6 @@
 //! The version orders that the schedule suggests, and the pairs of versions whose order is certain without
 //! a search. They decide most histories: either they have no cycle, or one whose pairs are all certain.
 
-use crate::checker::support::bugs::{Bug, is_seeded};
 use crate::checker::transactions::graph::{Dependency, Step};
 use crate::checker::transactions::objects::{NO_TRANSACTION, Node, Transactions, Version};
 use crate::checker::transactions::schedule::Span;
@@ -151,10 +150,9 @@ impl Transactions<'_> {
         let second_writer = self.writer(later);
 
         // The first `known` versions of an object certainly precede the rest. So does the initial
-        // version, which no transaction wrote. `is_seeded` is a bug planted for tests, and false
-        // otherwise.
+        // version, which no transaction wrote.
         let is_known = positions[earlier as usize] < self.object_of(earlier).known;
-        if is_known || first_writer == NO_TRANSACTION || is_seeded(Bug::KnowsEveryOrder) {
+        if is_known || first_writer == NO_TRANSACTION {
             return true;
         }
         // If wr edges count and the second writer read the earlier version, it follows the first writer.

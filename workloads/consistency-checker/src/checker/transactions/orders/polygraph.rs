@@ -16,7 +16,6 @@ use rustc_hash::FxHashMap;
 
 use super::Forbidden;
 use super::dag::{Edge, Vertex};
-use crate::checker::support::bugs::{Bug, is_seeded};
 use crate::checker::support::rows::Rows;
 use crate::checker::support::time::NEVER;
 use crate::checker::transactions::graph::{Dependency, Step};
@@ -285,7 +284,7 @@ impl<'m> Polygraph<'m> {
 
     fn vertices_per_member(&self) -> u32 {
         let is_split = self.forbidden.cycles.rw_edges == RwEdges::Apart;
-        if is_split && !is_seeded(Bug::JoinsStartAndCommit) { 2 } else { 1 }
+        if is_split { 2 } else { 1 }
     }
 
     fn start(&self, member: Member) -> Vertex {

@@ -12,7 +12,6 @@ use super::dag::Edge;
 use super::polygraph::{Pair, Polygraph, Slot};
 use super::trail::{Conflict, Reason, Trail};
 use super::{OrderSearch, Refutation};
-use crate::checker::support::bugs::{Bug, is_seeded};
 use crate::checker::support::rows::Rows;
 
 /// The extent of one round of pruning and search.
@@ -168,9 +167,7 @@ impl Solver<'_> {
 
         let mut forced = Vec::new();
         for (slot, precedes_writer) in near.iter().copied().zip(precedes_writer) {
-            // `is_seeded` is a bug planted for tests, and false otherwise.
-            let precedes_reader = dag.is_marked(polygraph.commit_of_writer(slot))
-                || is_seeded(Bug::PrunesByStart) && dag.is_marked(polygraph.start_of_writer(slot));
+            let precedes_reader = dag.is_marked(polygraph.commit_of_writer(slot));
             if slot != later && (precedes_writer || precedes_reader) {
                 forced.push(slot);
             }

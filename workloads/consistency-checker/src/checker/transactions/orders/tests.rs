@@ -1,14 +1,12 @@
 //! Compares the solver with the brute force. It gets every history here, also those that the schedule decides.
 
 use std::fmt::Write as _;
-use std::panic::catch_unwind;
 
 use rand::RngExt;
 use rand::seq::SliceRandom as _;
 
 use super::*;
 use crate::checker::recheck::brute_force::levels::judge_file;
-use crate::checker::support::bugs::{Bug, seed_bug};
 use crate::checker::testing::{self, file};
 use crate::checker::transactions::Analysis;
 use crate::history::History;
@@ -133,16 +131,6 @@ fn pruning_and_search_agree_with_the_brute_force() {
     let counts = compare(count);
     assert!(counts.found > count && counts.pruned > count / 2, "{counts:?}");
     assert!(counts.searched > 0, "{counts:?}");
-}
-
-#[test]
-fn every_bug_seeded_in_the_solver_is_found() {
-    for bug in Bug::OF_ORDERS {
-        seed_bug(Some(bug));
-        let result = catch_unwind(|| compare(CASES));
-        seed_bug(None);
-        assert!(result.is_err(), "{bug:?} was missed");
-    }
 }
 
 #[test]

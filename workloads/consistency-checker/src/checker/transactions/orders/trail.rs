@@ -11,7 +11,6 @@ use rustc_hash::FxHashMap;
 use super::dag::{self, Dag, Edge};
 use super::polygraph::{Pair, Polygraph};
 use super::{ForcedOrder, Proof, Refutation};
-use crate::checker::support::bugs::{Bug, is_seeded};
 use crate::checker::transactions::objects::Node;
 
 /// Why a pair has its order.
@@ -180,7 +179,7 @@ impl<'p> Trail<'p> {
     fn push(&mut self, pair: Pair, reason: Reason) -> Result<(), Conflict> {
         let index = self.assignments.len() as u32;
         let level = self.assignments.last().map_or(0, |last| last.level);
-        let is_guess = reason == Reason::Decision && !is_seeded(Bug::TrustsDecisions);
+        let is_guess = reason == Reason::Decision;
         self.assignments.push(Assignment { pair, reason, level: level + u32::from(is_guess) });
         self.indices.insert(pair, index);
 

@@ -10,8 +10,9 @@
 //!
 //! The harness judges the history of a run in progress in the same way.
 
-use super::support::findings::summarize;
-use crate::checker::{needs_final_reads, unjudged};
+use crate::checker::check::table::needs_final_reads;
+use crate::checker::support::findings::summarize;
+use crate::checker::support::unjudged;
 use crate::history::History;
 use crate::verdict::{Judgement, Verdict};
 
@@ -65,8 +66,8 @@ pub(crate) fn from_prefix_judgement(mut judgement: Judgement) -> Judgement {
 
 #[cfg(test)]
 mod tests {
-    use crate::checker::run_all;
-    use crate::checker::search::Budget;
+    use crate::checker::check::check_run;
+
     use crate::checker::testing::{file, history};
     use crate::history::{History, jsonl};
 
@@ -80,7 +81,8 @@ mod tests {
     }
 
     fn summaries(history: &History) -> String {
-        run_all(history, Budget::default())
+        check_run(history)
+            .judgements
             .iter()
             .map(|judgement| {
                 format!("{}: {}: {}\n", judgement.checker, judgement.verdict, judgement.summary)

@@ -1,18 +1,19 @@
-//! The choice of checkers: those of each kind of history, what each judges, and what it can find.
+//! The table from a data type and a level to its checkers. Any other pair is refused.
 
-use super::final_state::{agreement, lost_write, sums, transfers};
-use super::search::Budget;
-use super::staleness::bounded;
-use super::streams::{jobs, log, watches};
-use super::{
-    bank, counter, eventual, insertion_order, linearizable, list, lock, queue, rw_register,
-    sessions, siblings, transactions, unique_ids,
+use super::{ModelHistory, calls};
+use crate::checker::final_state::{agreement, lost_write, sums, transactional, transfers};
+use crate::checker::search::Budget;
+use crate::checker::staleness::bounded;
+use crate::checker::streams::{jobs, log, watches};
+use crate::checker::{
+    bank, counter, eventual, linearizable, list, lock, queue, rw_register, sessions, siblings,
+    transactions, unique_ids,
 };
-use crate::history::level::{self, Level};
+use crate::history::level::{self, Level, Rule, RwEdges};
 use crate::history::{History, Kind};
 use crate::operation::Op;
 use crate::verdict::AnomalyKind::{self, *};
-use crate::verdict::Judgement;
+use crate::verdict::{Judgement, Verdict};
 
 /// A checker.
 #[derive(Clone, Copy, Debug)]
@@ -43,7 +44,141 @@ pub fn role_of(name: &str) -> Option<Role> {
     ALL.iter().find(|checker| checker.name == name).map(|checker| checker.role)
 }
 
-/// Returns the checkers of a kind of history, in the order of their judgements.
+/// Returns whether a checker judges only the final reads.
+pub fn needs_final_reads(checker: &str) -> bool {
+    role_of(checker) == Some(Role::FinalState)
+}
+
+/// A data type and a level for which there is no checker.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum Unsupported {
+    /// The history names a workload that this version lacks.
+    #[error("unknown workload \"{0}\": expected one of {known}", known = Kind::NAMES.join(", "))]
+    DataType(String),
+    /// The data type has checkers, but not for this level.
+    #[error("no checker decides {level} for {data_type} histories; choose one of {}", supported.join(", "))]
+    Level {
+        /// The name of the workload or model.
+        data_type: String,
+        /// The requested level.
+        level: Level,
+        /// The levels that can be checked.
+        supported: Vec<&'static str>,
+    },
+}
+
+impl Unsupported {
+    fn level(data_type: &str, level: Level, is_supported: impl Fn(Level) -> bool) -> Self {
+        let all = level::LEVELS.iter().map(|spec| spec.level());
+        let supported = all.filter(|other| is_supported(*other)).map(Level::name).collect();
+        Unsupported::Level { data_type: data_type.to_string(), level, supported }
+    }
+}
+
+/// Returns the checkers of a data type at a level, in the order of their judgements. `None` is the strongest
+/// level.
+pub fn checkers(kind: &Kind, level: Option<Level>) -> Result<Vec<Checker>, Unsupported> {
+    if let Kind::Unknown(name) = kind {
+        return Err(Unsupported::DataType(name.clone()));
+    }
+    let level = level.unwrap_or(Level::STRICT_SERIALIZABLE);
+    row(kind, level)
+        .ok_or_else(|| Unsupported::level(kind.name(), level, |other| row(kind, other).is_some()))
+}
+
+fn row(kind: &Kind, level: Level) -> Option<Vec<Checker>> {
+    use Kind::*;
+    let is_regular = *level.spec == level::REGULAR;
+
+    Some(match (kind, level.spec.rule) {
+        _ if level.is_strongest() => for_kind(kind).to_vec(),
+
+        (Register | Deletes | Set | Append, Rule::Convergence(_)) => {
+            vec![if is_regular { REGULAR } else { VALUES }, JUSTIFIED_WRITES, AGREEMENT]
+        }
+        (CounterWithoutSums, Rule::Convergence(_)) => for_kind(kind).to_vec(),
+        (Siblings, Rule::Convergence(_)) if !is_regular => for_kind(kind).to_vec(),
+        (_, Rule::Convergence(_)) => return None,
+
+        (Register | Deletes | Set | Sessions | BoundedReads, _) => weakened(kind, level),
+        (_, Rule::Stale) => return None,
+        (Append | RwRegister | IdempotentRetry, _) => weakened(kind, level),
+        // Only a level that forbids read skew implies correct totals.
+        (Bank | SolventBank, Rule::Cycles(cycles)) if cycles.rw_edges != RwEdges::None => {
+            for_kind(kind).to_vec()
+        }
+        _ => return None,
+    })
+}
+
+/// Returns the checkers of a data type, with one for `level` in place of those for the strongest level.
+fn weakened(kind: &Kind, level: Level) -> Vec<Checker> {
+    let of_level = Checker {
+        name: level.name(),
+        role: Role::Order,
+        check: super::level::check,
+        finds: FOUND_BY_LEVELS,
+    };
+    let others = for_kind(kind).iter().copied().filter(|checker| checker.role != Role::Order);
+    [of_level].into_iter().chain(others).collect()
+}
+
+/// A checker that is bound to its history.
+type ModelChecker<'h> = Box<dyn FnOnce(Budget<'_>) -> Judgement + 'h>;
+
+/// Like [`checkers`], for the data types that only other tools have.
+pub(super) fn model_checker(
+    history: &ModelHistory,
+    level: Option<Level>,
+) -> Result<ModelChecker<'_>, Unsupported> {
+    let level = level.unwrap_or(strongest_of(history));
+    model_row(history, level).ok_or_else(|| {
+        Unsupported::level(history.name(), level, |other| model_row(history, other).is_some())
+    })
+}
+
+/// The levels of a log only say whether consumers may get the messages of uncommitted transactions.
+pub(super) fn strongest_of(history: &ModelHistory) -> Level {
+    if matches!(history, ModelHistory::Log(_)) {
+        Level::READ_COMMITTED
+    } else {
+        Level::LINEARIZABLE
+    }
+}
+
+fn model_row(history: &ModelHistory, level: Level) -> Option<ModelChecker<'_>> {
+    use ModelHistory::*;
+    let is_strongest = level.is_strongest();
+
+    Some(match history {
+        KeyValue(all) if is_strongest => Box::new(|budget| calls::check_linearizable(all, budget)),
+        Mutex(all) if is_strongest => Box::new(|budget| calls::check_linearizable(all, budget)),
+        UnorderedQueue(all) if is_strongest => {
+            Box::new(|budget| calls::check_linearizable(all, budget))
+        }
+        Counter(all) if is_strongest => Box::new(|budget| calls::check_linearizable(all, budget)),
+        Counter(all) if *level.spec == level::EVENTUAL => {
+            Box::new(|_| calls::check_convergence(all))
+        }
+        Log(log) if level == Level::READ_COMMITTED => Box::new(|_| log::check(log)),
+        Log(log) if level == Level::READ_UNCOMMITTED => {
+            Box::new(|_| log::check(&log::History { reads_uncommitted: true, ..log.clone() }))
+        }
+        _ => return None,
+    })
+}
+
+/// Returns whether a run of this data type at this level can show an anomaly.
+pub fn can_find(kind: &Kind, level: Option<Level>, anomaly: AnomalyKind) -> bool {
+    let mut all = checkers(kind, level).unwrap_or_default();
+    // The checker of a weaker level can fall back on those of the strongest.
+    if !level.is_some_and(|level| level.is_convergent()) {
+        all.extend(for_kind(kind));
+    }
+    all.iter().any(|checker| checker.finds.contains(&anomaly))
+}
+
+/// Returns the checkers of a data type at its strongest level.
 pub fn for_kind(kind: &Kind) -> &'static [Checker] {
     match kind {
         Kind::Register => &[REGISTERS, LOST_REGISTER_WRITES, AGREEMENT],
@@ -64,29 +199,9 @@ pub fn for_kind(kind: &Kind) -> &'static [Checker] {
         Kind::Log => &[LOG],
         Kind::LogWithDuplicates => &[LOG_WITH_DUPLICATES],
         Kind::Jobs => &[JOBS, LOCK, LOST_APPENDS, AGREEMENT],
-        Kind::SolventBank => &[SOLVENT_BANK],
-        Kind::InsertionOrder => &[INSERTION_ORDER],
-        Kind::RwRegister => &[RW_REGISTERS],
+        Kind::SolventBank => &[SOLVENT_BANK, LOST_TRANSFERS, AGREEMENT],
+        Kind::RwRegister => &[RW_REGISTERS, LOST_TRANSACTIONS, AGREEMENT],
         Kind::Unknown(_) => &[],
-    }
-}
-
-/// Returns the checkers of a kind of history under a promise. `eventual` and `regular` have their own, which
-/// read the level from the header. [`super::consistency`] judges any other level, next to those of [`for_kind`].
-pub fn for_promise(kind: &Kind, level: Option<Level>) -> &'static [Checker] {
-    let Some(level) = level.filter(Level::is_convergent) else { return for_kind(kind) };
-    match kind {
-        Kind::Register | Kind::Deletes | Kind::Set | Kind::Append
-            if *level.spec == level::REGULAR =>
-        {
-            &[REGULAR, JUSTIFIED_WRITES, AGREEMENT]
-        }
-        Kind::Register | Kind::Deletes | Kind::Set | Kind::Append => {
-            &[VALUES, JUSTIFIED_WRITES, AGREEMENT]
-        }
-        Kind::Siblings if *level.spec == level::EVENTUAL => for_kind(kind),
-        Kind::CounterWithoutSums => for_kind(kind),
-        _ => &[NOT_CONVERGENT, AGREEMENT],
     }
 }
 
@@ -108,16 +223,13 @@ pub(super) fn for_linearizability(history: &History) -> &'static Checker {
     }
 }
 
-/// Returns the checkers that can find lost writes in an imported history of single operations. Its registers
-/// may have deletes and repeated values.
-pub(super) fn for_durability(kind: &Kind) -> impl Iterator<Item = &'static Checker> + use<> {
-    let checkers: &[Checker] = match kind {
-        Kind::Register => &[LOST_REGISTER_WRITES, LOST_WRITES_AND_DELETES],
-        kind => for_kind(kind),
-    };
-    checkers
-        .iter()
-        .filter(|checker| checker.finds.contains(&LostWrite) && checker.role == Role::FinalState)
+/// Unique values allow the more exact rule, which follows chains of compare-and-sets.
+fn lost_register_writes(history: &History) -> Judgement {
+    let judgement = lost_write::check_registers(history);
+    if judgement.verdict == Verdict::Unknown && !lost_write::has_unique_values(history) {
+        return eventual::check_ordered_writes(history);
+    }
+    judgement
 }
 
 /// Defines one [`Checker`] constant per row, and [`ALL`]. A row has the name, the role, the function and the
@@ -145,7 +257,6 @@ checkers! {
     BOUNDED_READS: "bounded-staleness", Invariant, bounded::check_bounds, REGISTERS.finds;
     SET: linearizable::NAME, Order, direct!(linearizable::check_set),
         &[LostWrite, StaleRead, FlipFlop, FutureRead, Phantom, AbortedRead, Duplicate, Resurrected];
-    INSERTION_ORDER: insertion_order::NAME, Invariant, insertion_order::check, SET.finds;
     LISTS: list::NAME, Order, direct!(list::check), &[
         LostWrite, StaleRead, FutureRead, Phantom, AbortedRead, Duplicate, OutOfOrder,
         IncompatibleOrder,
@@ -189,7 +300,8 @@ checkers! {
         AbortedRead,
     ];
     JOBS: jobs::NAME, Invariant, direct!(jobs::check_run), &[LostWrite, Duplicate, FutureRead, Phantom];
-    LOST_REGISTER_WRITES: lost_write::NAME, FinalState, direct!(lost_write::check_registers), &[LostWrite];
+    LOST_REGISTER_WRITES: lost_write::NAME, FinalState, direct!(lost_register_writes), &[LostWrite];
+    LOST_TRANSACTIONS: lost_write::NAME, FinalState, direct!(transactional::check), &[LostWrite];
     LOST_WRITES_AND_DELETES: lost_write::NAME, FinalState, direct!(eventual::check_ordered_writes), &[LostWrite, Resurrected];
     LOST_TRANSFERS: lost_write::NAME, FinalState, direct!(transfers::check), &[LostWrite];
     LOST_SET_ELEMENTS: lost_write::NAME, FinalState, direct!(lost_write::check_set), &[LostWrite];
@@ -200,13 +312,12 @@ checkers! {
     REGULAR: eventual::REGULAR, Invariant, direct!(eventual::check_regular),
         &[StaleRead, FutureRead, Phantom, AbortedRead, Duplicate, LostUpdate, SpuriousMismatch];
     JUSTIFIED_WRITES: lost_write::NAME, FinalState, direct!(eventual::check_writes), &[LostWrite, Resurrected];
-    NOT_CONVERGENT: eventual::VALUES, Invariant, direct!(eventual::refuse), &[];
     AGREEMENT: agreement::NAME, FinalState, direct!(agreement::check), &[Divergence];
 }
 
-/// The additional anomalies that [`super::consistency`] can find when a target declares a consistency level.
+/// The additional anomalies that [`super::level`] can find when a target declares a consistency level.
 #[rustfmt::skip]
-pub const FOUND_BY_LEVELS: &[AnomalyKind] = &[
+const FOUND_BY_LEVELS: &[AnomalyKind] = &[
     LostUpdate, ReadYourWrites, MonotonicReads, MonotonicWrites, Internal, G0, G1a, G1b, G1c,
     GSingle, GNonadjacent, G2, G0Process, G1cProcess, GSingleProcess, GNonadjacentProcess,
     G2Process, StaleRead, FutureRead,

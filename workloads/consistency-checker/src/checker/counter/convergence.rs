@@ -6,13 +6,13 @@ use std::collections::BTreeMap;
 
 use crate::checker::counter::additions::Contradiction;
 use crate::checker::counter::subset_sums::SubsetSums;
-use crate::import::Calls;
+use crate::model::Calls;
 use crate::model::counter::{Action, Counter, Output};
 use crate::operation::{ClientId, Key};
 use crate::verdict::AnomalyKind;
 
 /// Why a history does not pass.
-pub(super) enum Objection {
+pub(crate) enum Objection {
     Violation(AnomalyKind, Contradiction),
     Undecided(String),
 }
@@ -27,7 +27,7 @@ struct CounterCalls {
 }
 
 /// Judges all counters. A violation takes precedence over a doubt.
-pub(super) fn check(history: &Calls<Counter>) -> Result<(), Objection> {
+pub(crate) fn check(history: &Calls<Counter>) -> Result<(), Objection> {
     let mut doubt = history.final_doubt.clone();
     let is_acknowledged = |output| output == Some(Output::Done);
     if !history.calls.iter().any(|call| is_acknowledged(call.output)) {
@@ -44,19 +44,6 @@ pub(super) fn check(history: &Calls<Counter>) -> Result<(), Objection> {
         }
     }
     doubt.map_or(Ok(()), |why| Err(Objection::Undecided(why)))
-}
-
-/// Finds a last final read of a client that no subset of the additions explains, although it includes
-/// those that were acknowledged before the read began.
-pub(super) fn find_loss(history: &Calls<Counter>) -> Option<(AnomalyKind, Contradiction)> {
-    counters(history).values().find_map(|counter| {
-        counter.last_final_reads(history).into_values().find_map(|(read, added)| {
-            match counter.check_final_sum(history, read, added) {
-                Err(Objection::Violation(kind, proof)) => Some((kind, proof)),
-                Ok(()) | Err(Objection::Undecided(_)) => None,
-            }
-        })
-    })
 }
 
 fn counters(history: &Calls<Counter>) -> BTreeMap<&Key, CounterCalls> {
