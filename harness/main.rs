@@ -7,10 +7,10 @@
 use std::process::ExitCode;
 
 use clap::Parser;
-use splitbrain::testbed::compose;
-use splitbrain::testbed::file_layer::{self, DiskArgs};
-use splitbrain::testbed::ssh::agent;
 use splitbrain_node::NodeArgs;
+use splitbrain_testbed::compose;
+use splitbrain_testbed::file_layer::{self, DiskArgs};
+use splitbrain_testbed::ssh::agent;
 
 /// Run one node of the built-in store.
 #[derive(Parser)]
@@ -30,7 +30,7 @@ struct Disk {
 
 fn main() -> ExitCode {
     // The reaper and the launcher are this same program, and must start before any thread does.
-    if let Some(code) = splitbrain::testbed::local::reaper::main() {
+    if let Some(code) = splitbrain_testbed::local::reaper::main() {
         return code;
     }
 

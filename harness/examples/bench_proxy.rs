@@ -15,11 +15,11 @@ use std::process::{Child, Command, Stdio};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use splitbrain::testbed::LinkChange::{AddProfile, RemoveProfile};
-use splitbrain::testbed::local::RunAddress;
-use splitbrain::testbed::network::{LinkProfile, Links as _, Proxies};
-use splitbrain_reports::record::Link;
-use splitbrain_workloads::operation::NodeId;
+use splitbrain_history::operation::NodeId;
+use splitbrain_record::Link;
+use splitbrain_testbed::LinkChange::{AddProfile, RemoveProfile};
+use splitbrain_testbed::local::RunAddress;
+use splitbrain_testbed::network::{LinkProfile, Links as _, Proxies};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 
 /// The number of measurements of each route.

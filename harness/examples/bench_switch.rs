@@ -12,11 +12,11 @@ use std::time::{Duration, Instant};
 use anyhow::Result;
 use nix::time::ClockId;
 use socket2::Socket;
-use splitbrain::testbed::local::namespace::Namespace;
-use splitbrain::testbed::local::reaper;
-use splitbrain::testbed::network::Links as _;
-use splitbrain::testbed::network::switch::NamespaceSwitch;
-use splitbrain_workloads::operation::NodeId;
+use splitbrain_history::operation::NodeId;
+use splitbrain_testbed::local::namespace::Namespace;
+use splitbrain_testbed::local::reaper;
+use splitbrain_testbed::network::Links as _;
+use splitbrain_testbed::network::switch::NamespaceSwitch;
 
 const ROUNDS: usize = 7;
 

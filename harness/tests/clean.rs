@@ -13,7 +13,7 @@ use std::time::{Duration, Instant};
 
 use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
-use splitbrain::testbed::local::process_table::ProcessTable;
+use splitbrain_testbed::local::process_table::ProcessTable;
 
 use crate::broken_stores::Toy;
 
@@ -58,7 +58,7 @@ fn family(root: u32) -> BTreeSet<(u32, u64)> {
 }
 
 fn alive(processes: &BTreeSet<(u32, u64)>) -> Vec<u32> {
-    let entry = |pid| splitbrain::testbed::local::process_table::ProcessStat::read(pid);
+    let entry = |pid| splitbrain_testbed::local::process_table::ProcessStat::read(pid);
     let same = |(pid, started): &&(u32, u64)| {
         entry(*pid).is_some_and(|entry| entry.started == *started && !entry.is_dead())
     };

@@ -8,13 +8,13 @@ use std::time::{Duration, Instant};
 
 use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
-use splitbrain::testbed::ExitStatus;
-use splitbrain::testbed::local::process::{
+use splitbrain_history::operation::NodeId;
+use splitbrain_record::ExitCause;
+use splitbrain_testbed::ExitStatus;
+use splitbrain_testbed::local::process::{
     Process, ProcessError, ProcessSpec, Processes, Purpose, Reaper,
 };
-use splitbrain::testbed::local::process_table::{ProcessStat, ProcessTable};
-use splitbrain_reports::record::ExitCause;
-use splitbrain_workloads::operation::NodeId;
+use splitbrain_testbed::local::process_table::{ProcessStat, ProcessTable};
 use tempfile::TempDir;
 
 /// The timeout of every wait, generous enough for a busy machine.

@@ -9,7 +9,7 @@ use std::process::{Command, Output, Stdio};
 use std::sync::OnceLock;
 
 use rustix::process::{Pid, Resource, Rlimit, getrlimit, prlimit};
-use splitbrain::results::compressed;
+use splitbrain_testbed::results::compressed;
 
 /// The shared run of the smoke suite.
 struct Smoke {

@@ -98,7 +98,7 @@ impl Drop for Engine {
 }
 
 fn children(pid: u32) -> Vec<u32> {
-    let table = splitbrain::testbed::local::process_table::ProcessTable::read();
+    let table = splitbrain_testbed::local::process_table::ProcessTable::read();
     table.children(pid).map(|child| child.pid).collect()
 }
 

@@ -6,9 +6,9 @@ use std::os::unix::fs::{PermissionsExt, symlink};
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-use splitbrain::store::description::{Description, Links};
-use splitbrain::suite;
-use splitbrain_workloads::operation::OpKind;
+use splitbrain_history::operation::OpKind;
+use splitbrain_runner::suite;
+use splitbrain_testbed::target::description::{Description, Links};
 use tempfile::TempDir;
 
 const SPLITBRAIN: &str = env!("CARGO_BIN_EXE_splitbrain");
@@ -57,7 +57,7 @@ impl Project {
     }
 
     fn parse(&self) -> Result<suite::Suite, String> {
-        let kinds = splitbrain::store::kinds_of(Path::new(SPLITBRAIN)).unwrap();
+        let kinds = splitbrain_testbed::target::kinds_of(Path::new(SPLITBRAIN)).unwrap();
         let file = self.directory.join("suite.yaml").display().to_string();
         suite::parse(&file, &self.read("suite.yaml"), &kinds).map_err(|error| error.to_string())
     }
@@ -347,14 +347,15 @@ done"#;
 
 #[tokio::test(flavor = "multi_thread")]
 async fn the_error_of_a_driver_is_passed_on_and_its_pipes_are_closed() {
-    use splitbrain::store::client::driver::Driver;
-    use splitbrain::store::{Endpoints, Topology};
-    use splitbrain::testbed::local::command::Commands;
-    use splitbrain::testbed::local::process::Reaper;
-    use splitbrain_workloads::operation::NodeId;
+    use splitbrain_history::operation::NodeId;
+    use splitbrain_testbed::local::command::Commands;
+    use splitbrain_testbed::local::process::Reaper;
+    use splitbrain_testbed::target::client::driver::Driver;
+    use splitbrain_testbed::target::{Endpoints, Topology};
 
     let project = Project::with_target("{ driver: sh, run: sh, status: { driver: status } }");
-    let target = splitbrain::store::open(&project.parse().unwrap().target.unwrap()).unwrap();
+    let target =
+        splitbrain_testbed::target::open(&project.parse().unwrap().target.unwrap()).unwrap();
     let processes = Reaper::start_program(Path::new(SPLITBRAIN)).unwrap().into_async().unwrap();
     let words = ["sh", "-c", REFUSING].map(str::to_string);
     let processes = std::sync::Arc::new(processes);

@@ -7,11 +7,11 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 
 use clap::error::ErrorKind;
-use splitbrain::store::installed::Package;
-use splitbrain::suite;
-use splitbrain::suite::settings::{self, Assignment};
-use splitbrain_workloads::operation::NodeId;
-use splitbrain_workloads::seed::Seed;
+use splitbrain_history::operation::NodeId;
+use splitbrain_history::seed::Seed;
+use splitbrain_runner::suite;
+use splitbrain_runner::suite::settings::{self, Assignment};
+use splitbrain_testbed::target::installed::Package;
 
 /// Ten minutes of reading. The details of a longer guide belong on a reference page.
 const GUIDE_WORDS_MAX: usize = 2000;
@@ -367,14 +367,14 @@ fn every_word_of_the_reports_is_explained() {
     assert!(words.len() > 60, "{words:?}");
     // The samples lack some kinds of operation and some failure reasons, so add those.
     let source = |file: &str| fs::read_to_string(root().join(file)).unwrap();
-    words.extend(splitbrain_workloads::operation::OpKind::ALL.map(|kind| kind.to_string()));
+    words.extend(splitbrain_history::operation::OpKind::ALL.map(|kind| kind.to_string()));
     for client in ["answer", "driver", "http", "response", "exchange"] {
-        let client = source(&format!("harness/src/store/client/{client}.rs"));
+        let client = source(&format!("harness/testbed/src/target/client/{client}.rs"));
         let without_tests = client.split("#[cfg(test)]").next().unwrap();
         let reasons = without_tests.split("Reason::new(\"").skip(1);
         words.extend(reasons.filter_map(|rest| Some(rest.split_once('"')?.0.to_string())));
     }
-    words.insert(splitbrain_workloads::operation::Reason::NOT_OFFERED.to_string());
+    words.insert(splitbrain_history::operation::Reason::NOT_OFFERED.to_string());
     assert!(words.contains("write-guarded") && words.contains("driver-broken"), "{words:?}");
     let is_unknown = |word: &&String| {
         let mut command = Command::new(env!("CARGO_BIN_EXE_splitbrain"));

@@ -5,7 +5,7 @@ use std::io::Write;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-use splitbrain::store::installed::Package;
+use splitbrain_testbed::target::installed::Package;
 
 /// Returns the etcd that `splitbrain install` has unpacked, or else the one on `PATH`.
 pub(crate) fn program() -> Option<PathBuf> {

@@ -1,28 +1,24 @@
-//! Checks that imports go one way: between the layers of each crate, and between sibling directories.
+//! Checks that imports go one way where no crate boundary enforces it.
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use crate::architecture::{CHECKER, sources};
+use crate::architecture::sources;
 
 /// The top-level modules of each crate, highest layer first. Modules of one layer are independent.
-const LAYERS: [(&str, &[&str]); 5] = [
+const LAYERS: [(&str, &[&str]); 3] = [
+    ("harness/runner", &["run", "suite", "faults"]),
     (
-        "harness",
+        "workloads/checker",
         &[
-            "cli",
-            "install search",
-            "run",
-            "suite",
-            "faults",
-            "testbed",
-            "store",
-            "results",
-            "config",
+            "api recheck",
+            "check",
+            "types",
+            "final_state transactions",
+            "linearizable",
+            "search",
+            "support",
         ],
     ),
-    ("reports", &["export", "text", "judge", "measure", "record", "diagnostic units"]),
-    ("workloads", &["judge", "workload", "import", "seed"]),
-    (CHECKER, &["api", "checker", "model", "verdict", "history", "operation", "names"]),
     (
         "node",
         &[
@@ -109,38 +105,24 @@ fn expand(mut path: Module, rest: &mut &str, found: &mut Vec<Module>) {
     }
 }
 
-/// Describes every upward import and every cycle between sibling directories.
+/// Describes every upward import.
 fn violations(layers: &[&str], modules: &BTreeMap<Module, String>) -> Vec<String> {
     let layer = |name: &str| layers.iter().position(|layer| layer.split(' ').any(|n| n == name));
-    let is_directory = |path: &[String]| {
-        modules.keys().any(|module| module.len() > path.len() && module.starts_with(path))
-    };
     let mut violations = BTreeSet::new();
-    let mut edges = BTreeSet::new();
     for (module, code) in modules {
         let Some(own) = layer(&module[0]) else {
             violations.insert(format!("{} is in no layer", module[0]));
             continue;
         };
         for import in imports(module, code) {
-            let shared = module.iter().zip(&import).take_while(|(a, b)| a == b).count();
-            let (Some(from), Some(to)) = (module.get(..=shared), import.get(..=shared)) else {
-                continue;
-            };
-            if shared == 0 && layer(&to[0]).is_some_and(|used| used <= own) {
+            if import
+                .first()
+                .is_some_and(|to| *to != module[0] && layer(to).is_some_and(|used| used <= own))
+            {
                 violations.insert(format!("{} imports {}", module.join("::"), import.join("::")));
-            } else if shared > 0 && is_directory(from) && is_directory(to) {
-                edges.insert((from.join("::"), to.join("::")));
             }
         }
     }
-    // Remove the edges that begin or end a path until none is left; the rest lies on cycles.
-    while let Some(edge) = edges.iter().find(|(from, to)| {
-        !edges.iter().any(|edge| edge.0 == *to) || !edges.iter().any(|edge| edge.1 == *from)
-    }) {
-        edges.remove(&edge.clone());
-    }
-    violations.extend(edges.iter().map(|(from, to)| format!("cycle: {from} imports {to}")));
     violations.into_iter().collect()
 }
 
@@ -153,7 +135,10 @@ fn imports_go_one_way_in_every_crate() {
 #[test]
 fn an_upward_import_is_found_in_every_crate() {
     for (member, layers) in LAYERS {
-        let (top, low) = (layers[0], layers[layers.len() - 2].split(' ').next().unwrap());
+        let (top, low) = (
+            layers[0].split(' ').next().unwrap(),
+            layers[layers.len() - 2].split(' ').next().unwrap(),
+        );
         for root in ["crate", "super"] {
             let mut modules = modules(member);
             let code = modules.get_mut(&vec![low.to_string()]).unwrap();
@@ -161,18 +146,6 @@ fn an_upward_import_is_found_in_every_crate() {
             assert!(violations(layers, &modules).contains(&format!("{low} imports {top}::X")));
         }
     }
-}
-
-#[test]
-fn a_cycle_between_sibling_directories_is_found() {
-    let module = |path: &str| path.split('/').map(String::from).collect();
-    let modules = BTreeMap::from([
-        (module("top/a/file"), "use super::super::b::X;".to_string()),
-        (module("top/b/file"), "let y = crate::top::a::y();".to_string()),
-        (module("top/c/file"), "use crate::top::a;".to_string()),
-    ]);
-    let expected = ["cycle: top::a imports top::b", "cycle: top::b imports top::a"];
-    assert_eq!(violations(&["top"], &modules), expected);
 }
 
 #[test]

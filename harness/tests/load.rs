@@ -5,18 +5,16 @@ use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
-use splitbrain::results::directory::SuiteDirectory;
-use splitbrain::run::evaluate::evaluate;
-use splitbrain::run::{RunContext, execute, setup};
-use splitbrain::store;
-use splitbrain::store::KnownTargets;
-use splitbrain::suite;
-use splitbrain::suite::plan::{self};
-use splitbrain::testbed::local::process::Reaper;
-use splitbrain_reports::record::{Event, Phase, RunRecord, RunResult, TargetRecord};
-use splitbrain_workloads::history::Micros;
-use splitbrain_workloads::operation::OpKind;
-use splitbrain_workloads::seed::Seed;
+use splitbrain_history::Micros;
+use splitbrain_history::operation::OpKind;
+use splitbrain_history::seed::Seed;
+use splitbrain_record::{Event, Phase, RunRecord, RunResult, TargetRecord};
+use splitbrain_runner::run::evaluate::evaluate;
+use splitbrain_runner::run::{RunContext, execute, setup};
+use splitbrain_runner::suite::{self, plan};
+use splitbrain_testbed::local::process::Reaper;
+use splitbrain_testbed::results::directory::SuiteDirectory;
+use splitbrain_testbed::target::{self, KnownTargets};
 
 /// Executes and judges a run against `memory_driver.py`, which answers after `delay_ms`. When the load ends,
 /// the driver gets the flaw of the given name.
@@ -46,7 +44,7 @@ runs: [{{ name: it, {run} }}]",
     let plan = plan::expand(&suite, &KnownTargets::default(), Seed(1), None).unwrap().remove(0);
     let context = RunContext {
         prompt: None,
-        target: store::open(&plan.target).unwrap(),
+        target: target::open(&plan.target).unwrap(),
         processes: processes.clone(),
         directory: directory.clone(),
         listener: Box::new(move |_, event, _| {

@@ -9,11 +9,9 @@ use std::fs;
 use std::io::BufReader;
 use std::path::Path;
 
-use splitbrain_reports::measure::schedule::{self, FaultTiming};
-use splitbrain_reports::record::FaultId;
-use splitbrain_reports::record::json;
-use splitbrain_reports::units;
-use splitbrain_workloads::history::Micros;
+use splitbrain_history::Micros;
+use splitbrain_judge::measure::schedule::{self, FaultTiming};
+use splitbrain_record::{FaultId, json, units};
 
 use super::search::{newest, splitbrain};
 

@@ -1,8 +1,8 @@
 //! Clients move to the leader, and follow redirects through the proxies.
 
-use splitbrain::run::evaluate::read_history;
-use splitbrain_workloads::history::Operation;
-use splitbrain_workloads::operation::NodeId;
+use splitbrain_history::Operation;
+use splitbrain_history::operation::NodeId;
+use splitbrain_runner::run::evaluate::read_history;
 
 use crate::broken_stores::{FAIL, PASS, Toy};
 

@@ -83,7 +83,7 @@ fn root() -> &'static Path {
 #[test]
 fn every_shipped_suite_and_every_example_of_the_docs_is_valid() {
     let schema = schema();
-    let mut texts = vec![include_str!("../src/suite/tests/everything.yaml").to_string()];
+    let mut texts = vec![include_str!("../runner/src/suite/tests/everything.yaml").to_string()];
     for path in super::suites::suite_files() {
         texts.push(fs::read_to_string(path).unwrap());
     }
@@ -102,7 +102,7 @@ fn every_shipped_suite_and_every_example_of_the_docs_is_valid() {
 #[test]
 fn a_misspelled_key_is_refused_anywhere() {
     let schema = schema();
-    let text = include_str!("../src/suite/tests/everything.yaml");
+    let text = include_str!("../runner/src/suite/tests/everything.yaml");
     let mut tried = 0;
     for (at, _) in text.match_indices(": ").chain(text.match_indices(":\n")) {
         if text[..at].ends_with(|c: char| c.is_alphanumeric()) {
@@ -118,7 +118,7 @@ fn a_misspelled_key_is_refused_anywhere() {
 #[test]
 fn a_misspelled_word_and_a_wrong_unit_are_refused() {
     let schema = schema();
-    let text = include_str!("../src/suite/tests/everything.yaml");
+    let text = include_str!("../runner/src/suite/tests/everything.yaml");
     for (right, wrong) in [
         ("node: leader", "node: leadr"),
         ("for: 1s", "for: 1sec"),

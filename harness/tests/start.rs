@@ -6,22 +6,21 @@ use std::path::Path;
 use std::process::Command;
 use std::sync::Arc;
 
-use splitbrain::results::directory::SuiteDirectory;
-use splitbrain::run::evaluate::evaluate;
-use splitbrain::run::recording::Listener;
-use splitbrain::run::{RunContext, execute, setup};
-use splitbrain::store;
-use splitbrain::store::KnownTargets;
-use splitbrain::suite;
-use splitbrain::suite::plan::{self, PlannedRun};
-use splitbrain::testbed::clock::Clock;
-use splitbrain::testbed::cluster::Cluster;
-use splitbrain::testbed::events::EventLog;
-use splitbrain::testbed::local::process::Reaper;
-use splitbrain::testbed::local::process_table::ProcessStat;
-use splitbrain_reports::record::{Event, ProcessChange, RunRecord, RunResult, TargetRecord};
-use splitbrain_workloads::operation::NodeId;
-use splitbrain_workloads::seed::Seed;
+use splitbrain_history::operation::NodeId;
+use splitbrain_history::seed::Seed;
+use splitbrain_record::{Event, ProcessChange, RunRecord, RunResult, TargetRecord};
+use splitbrain_runner::run::evaluate::evaluate;
+use splitbrain_runner::run::recording::Listener;
+use splitbrain_runner::run::{RunContext, execute, setup};
+use splitbrain_runner::suite;
+use splitbrain_runner::suite::plan::{self, PlannedRun};
+use splitbrain_testbed::clock::Clock;
+use splitbrain_testbed::cluster::Cluster;
+use splitbrain_testbed::events::EventLog;
+use splitbrain_testbed::local::process::Reaper;
+use splitbrain_testbed::local::process_table::ProcessStat;
+use splitbrain_testbed::results::directory::SuiteDirectory;
+use splitbrain_testbed::target::{self, KnownTargets};
 use tokio::sync::watch::{self, Receiver};
 
 #[tokio::test(flavor = "multi_thread")]
@@ -38,7 +37,7 @@ async fn a_failed_start_of_one_node_leaves_no_process() {
     let (_stop, interrupt) = watch::channel(false);
     let plan = planned("sleep 60");
     let cluster = Cluster::start(
-        store::open(&plan.target).unwrap(),
+        target::open(&plan.target).unwrap(),
         plan.cluster_spec(),
         processes.clone(),
         directory,
@@ -89,7 +88,7 @@ async fn run_and_judge(
     let plan = planned(script);
     let context = RunContext {
         prompt: None,
-        target: store::open(&plan.target).unwrap(),
+        target: target::open(&plan.target).unwrap(),
         processes: processes.clone(),
         directory: SuiteDirectory::at(scratch.path()).run("it"),
         listener,

@@ -4,13 +4,12 @@ use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-use splitbrain::config::units::Time;
-use splitbrain::store::KnownTargets;
-use splitbrain::store::description::Description;
-use splitbrain::store::kinds_of;
-use splitbrain::store::loading::spec::TargetSpec;
-use splitbrain::suite::{conformance, plan, scenarios, settings};
-use splitbrain_workloads::seed::Seed;
+use splitbrain_history::seed::Seed;
+use splitbrain_runner::suite::{conformance, plan, scenarios, settings};
+use splitbrain_testbed::config::units::Time;
+use splitbrain_testbed::target::description::Description;
+use splitbrain_testbed::target::loading::spec::TargetSpec;
+use splitbrain_testbed::target::{KnownTargets, kinds_of};
 
 /// Returns the kinds of target of the program under test.
 pub(crate) fn kinds() -> KnownTargets {
@@ -54,7 +53,7 @@ pub(crate) fn store_pages() -> impl Iterator<Item = PathBuf> {
 #[test]
 fn every_fault_has_a_suite_that_requires_its_effect() {
     let kinds = kinds();
-    for fault in splitbrain::faults::KINDS {
+    for fault in splitbrain_runner::faults::KINDS {
         let file = format!("{}.yaml", fault.name);
         let text = fs::read_to_string(suites().join("faults").join(&file)).unwrap_or_else(|error| {
             panic!(
@@ -64,7 +63,7 @@ fn every_fault_has_a_suite_that_requires_its_effect() {
                 fault.name, fault.name
             )
         });
-        let suite = splitbrain::suite::parse(&file, &text, &kinds)
+        let suite = splitbrain_runner::suite::parse(&file, &text, &kinds)
             .unwrap_or_else(|error| panic!("{error}"));
         for run in &suite.runs {
             let insists = run.require.iter().any(|required| required.fault == fault.name);
@@ -84,7 +83,7 @@ fn every_shipped_suite_is_valid_and_heals_its_faults_before_the_end() {
     for path in suite_files() {
         let text = fs::read_to_string(&path).unwrap();
         let file = path.file_name().unwrap().to_str().unwrap();
-        let suite = splitbrain::suite::parse(&path.display().to_string(), &text, &kinds)
+        let suite = splitbrain_runner::suite::parse(&path.display().to_string(), &text, &kinds)
             .unwrap_or_else(|error| panic!("{error}"));
         assert_eq!(file, format!("{}.yaml", suite.suite), "a suite's file has its name");
         let runs = plan::expand(&suite, &kinds, Seed(1), None).unwrap();
@@ -192,21 +191,27 @@ fn every_store_directory_is_embedded_and_equals_its_description_on_disk() {
             continue;
         }
         let text = "suite: s\ntarget: target.yaml\nruns: [{ name: a, workload: { register: { compare-and-sets: 0 } } }]";
-        let suite =
-            splitbrain::suite::parse(&directory.join("s").display().to_string(), text, &kinds);
+        let suite = splitbrain_runner::suite::parse(
+            &directory.join("s").display().to_string(),
+            text,
+            &kinds,
+        );
         let on_disk =
             suite.unwrap_or_else(|error| panic!("{name}: {error}")).target.unwrap().own.unwrap();
         let embedded = kinds.get(name).expect(name);
         assert_eq!(embedded.launch.files, on_disk.launch.files, "{name}");
-        assert!(splitbrain::suite::named(name).is_some(), "{name} has no suite of that name");
+        assert!(
+            splitbrain_runner::suite::named(name).is_some(),
+            "{name} has no suite of that name"
+        );
     }
 }
 
 #[test]
 fn the_answer_knows_the_other_suites_of_a_store_and_their_weak_settings() {
     let kinds = kinds();
-    let (file, text) = splitbrain::suite::named("redis").unwrap();
-    let suite = splitbrain::suite::parse(file, text, &kinds).unwrap();
+    let (file, text) = splitbrain_runner::suite::named("redis").unwrap();
+    let suite = splitbrain_runner::suite::parse(file, text, &kinds).unwrap();
     let (suite, _) = settings::apply(suite, &["wait=1".parse().unwrap()], &kinds).unwrap();
 
     let scenarios = scenarios::list(&suite, &kinds);

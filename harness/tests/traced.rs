@@ -5,7 +5,7 @@ use std::io::Write as _;
 use std::path::Path;
 use std::process::Command;
 
-use splitbrain::testbed::tracer;
+use splitbrain_tracer as tracer;
 use tempfile::TempDir;
 
 /// Returns whether this machine can trace nodes, and reports it if not.

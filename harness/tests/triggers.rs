@@ -3,7 +3,7 @@
 use std::io::Write as _;
 use std::process::Command;
 
-use splitbrain::testbed::local::intercept;
+use splitbrain_testbed::local::intercept;
 
 use crate::broken_stores::{ENVIRONMENT, FAIL, PASS, Toy, UNDECIDED, USAGE};
 

@@ -2,8 +2,8 @@
 
 use std::io::{self, Write};
 
+use splitbrain_record::json;
 use splitbrain_reports::export::verdicts;
-use splitbrain_reports::record::json;
 
 fn main() -> io::Result<()> {
     let mut suites = Vec::new();

@@ -1,26 +1,9 @@
-//! Turns the files of a run into a result and a report.
+//! Renders results: [`text`] for people, and [`export`] for CI systems (JUnit, Markdown, annotations and SVG).
 //!
-//! The crate is pure: it opens no file and reads no clock, so the same input always gives the same
-//! bytes. Each module imports only those below it:
-//!
-//! ```text
-//! export/     JUnit, Markdown, GitHub annotations, SVG
-//! text/       the reports that people read
-//! judge/      verdict, gates, evidence, result and exit code
-//! measure/    availability, latency, recovery, loss and other numbers
-//! record/     the formats of events.jsonl and summary.json
-//! units.rs    formatting of durations, counts and sizes
-//! diagnostic.rs   an error with a help text
-//! ```
+//! The crate decides nothing, opens no file and reads no clock. Start with `text/run.rs`, the report of one run.
+//! `reports/samples/` has the expected output of each report.
 
-mod diagnostic;
 pub mod export;
-pub mod judge;
-pub mod measure;
-pub mod record;
 #[cfg(test)]
 mod samples;
 pub mod text;
-pub mod units;
-
-pub use diagnostic::Diagnostic;

@@ -42,7 +42,7 @@ fi
 
 # The first call compiles dependencies with the features that this crate alone asks for.
 timed cargo test -p splitbrain-workloads --lib --locked
-sed -i '0,/^pub fn check(.*{$/s//&\n    std::hint::black_box(0);/' workloads/consistency-checker/src/checker/counter/mod.rs
+sed -i '0,/^pub fn check(.*{$/s//&\n    std::hint::black_box(0);/' workloads/checker/src/types/counter/mod.rs
 if git diff --quiet; then echo 'no line was changed: has checker/counter.rs another form?'; exit 1; fi
 timed cargo test -p splitbrain-workloads --lib --locked
 row 'one line of a checker changed, until its unit tests have run' "$seconds" 20 s

@@ -18,7 +18,7 @@ trap 'rm -rf "$out"' EXIT
 # cargo-mutants numbers parts from zero. Its exit code 2, for a surviving mutant, is expected here.
 code=0
 cargo mutants --package consistency-checker --test-package consistency-checker,splitbrain-workloads \
-  --file 'workloads/consistency-checker/src/checker/**' --test-tool nextest \
+  --file 'workloads/checker/src/**' --test-tool nextest \
   --baseline skip --timeout 180 --sharding round-robin --shard "$((${part%/*} - 1))/${part#*/}" \
   --output "$out" -- --lib || code=$?
 printf '\nnot noticed:\n'

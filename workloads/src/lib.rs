@@ -1,29 +1,258 @@
-//! The workloads that generate histories, the readers of other tools' histories, and their judge.
+//! Workloads: generators of client operations, and their parameters.
 //!
-//! The crate has no processes, sockets, clock or async code. The modules from [`checker`] to [`operation`] are
-//! those of the crate `consistency-checker`. Each module imports only those below it:
-//!
-//! | module | contents |
-//! |---|---|
-//! | [`workload`] | generators of operations |
-//! | [`import`] | readers for the history formats of other tools |
-//! | [`checker`] | the checking algorithms, and which of them apply to each kind of history |
-//! | [`model`] | sequential specifications |
-//! | [`verdict`] | verdicts and anomalies |
-//! | [`history`] | histories, their file format, and consistency levels |
-//! | [`operation`] | requests and replies |
-//! | [`seed`] | reproducible random streams |
+//! To add a workload, implement [`Workload`] in a new file, and add a row to `workloads!` below, a [`Kind`] of
+//! the same name, and its checkers in the checker crate's `check/table.rs`.
 
-pub mod import;
+mod append;
+mod bank;
+mod bounded_reads;
 #[cfg(test)]
-mod long_tests;
-pub mod seed;
-#[cfg(test)]
-#[path = "../consistency-checker/src/checker/testing/mod.rs"]
-#[expect(dead_code, unused_imports, reason = "these tests use only a part")]
-mod testing;
-#[cfg(test)]
-mod tests;
-pub mod workload;
+mod checked;
+mod counter;
+mod deletes;
+mod idempotent_retry;
+mod jobs;
+mod keys;
+mod lock;
+mod log;
+mod queue;
+mod register;
+pub mod rewrite;
+mod sessions;
+mod set;
+mod set_by_key;
+mod siblings;
+mod unique_ids;
+mod watch;
 
-pub use consistency_checker::{checker, history, model, operation, verdict};
+use std::collections::BTreeSet;
+use std::ops::Deref;
+use std::time::Duration;
+
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+use splitbrain_history::level::Level;
+use splitbrain_history::operation::{Capability, ClientId, Consistency, Key, Op, OpKind, Outcome};
+use splitbrain_history::seed::Seed;
+use splitbrain_history::{Kind, Operation};
+
+/// Defines [`WorkloadSpec`] and [`WORKLOADS`] from rows of the form `Kind(module::Parameters) "summary",`.
+macro_rules! workloads {
+    ($($kind:ident($module:ident::$spec:ident) $summary:literal,)*) => {
+        $(pub use $module::$spec;)*
+
+        /// A workload and its parameters, as written in a suite: `set`, or `register: { keys: 8 }`.
+        #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+        #[serde(rename_all = "kebab-case")]
+        pub enum WorkloadSpec {
+            $(#[doc = $summary] $kind($spec),)*
+        }
+
+        /// The name and a one-line summary of every workload.
+        pub const WORKLOADS: [(&str, &str); [$($summary,)*].len()] =
+            [$((Kind::name(const { &Kind::$kind }), $summary),)*];
+
+        impl WorkloadSpec {
+            /// Returns the name in suites.
+            pub fn name(&self) -> &'static str {
+                match self { $(WorkloadSpec::$kind(_) => Kind::name(const { &Kind::$kind }),)* }
+            }
+        }
+
+        impl Deref for WorkloadSpec {
+            type Target = dyn Workload;
+
+            fn deref(&self) -> &Self::Target {
+                match self { $(WorkloadSpec::$kind(spec) => spec,)* }
+            }
+        }
+    };
+}
+
+workloads! {
+    Register(register::RegisterSpec) "reads, writes and compare-and-sets of a few keys",
+    Set(set::SetSpec) "adds and reads of unique elements, optionally with removes",
+    Append(append::AppendSpec) "appends to lists and reads of lists, alone or in transactions",
+    Counter(counter::CounterSpec) "increments by one, with or without sums, and reads",
+    Bank(bank::BankSpec)
+        "transfers between accounts and reads of all accounts; the total must not change",
+    UniqueIds(unique_ids::UniqueIdsSpec) "takes IDs from a counter; no ID may be given out twice",
+    Sessions(sessions::SessionsSpec)
+        "each client writes its own keys and reads the keys of other clients",
+    BoundedReads(bounded_reads::BoundedReadsSpec)
+        "writes of registers, and reads that may be stale up to a given age",
+    Deletes(deletes::DeletesSpec) "writes, reads and deletes of many keys",
+    IdempotentRetry(idempotent_retry::IdempotentRetrySpec)
+        "appends that are sent again with the same idempotency key; each must be done once",
+    Queue(queue::QueueSpec) "adds elements to queues and takes them out, first in, first out",
+    Lock(lock::LockSpec)
+        "takes locks and writes to what they protect, sometimes too late, with an old token",
+    Siblings(siblings::SiblingsSpec)
+        "writes that replace the values that were read; concurrent writes must all be kept",
+    Watch(watch::WatchSpec) "writes and deletes, and watches that must show each change once, in order",
+    Log(log::LogSpec) "sends of messages to logs, and polls from an offset",
+    Jobs(jobs::JobsSpec) "workers crash while they hold the lease of a job; each job must be done once",
+}
+
+/// The behavior of a workload, implemented by its parameters.
+pub trait Workload {
+    /// Returns a short description for reports, such as `register, 8 keys`.
+    fn describe(&self) -> String;
+
+    /// Checks the parameters. The error names the field, the expected range and the actual value.
+    fn validate(&self) -> Result<(), String> {
+        Ok(())
+    }
+
+    /// Returns the capabilities that a target must have. The final local reads are not among them: without
+    /// those, only the agreement of the replicas is undecided.
+    fn needs(&self) -> Vec<Capability>;
+
+    /// Returns the kinds of operation that clients issue, not counting the final reads.
+    fn kinds(&self) -> Vec<OpKind>;
+
+    /// Returns the generator for all clients of a run. It uses the seed's stream `workload`.
+    fn generator(&self, seed: Seed) -> Box<dyn Generator + Send>;
+
+    /// Returns reads that together cover all data under the `written` keys; see [`written_keys`].
+    ///
+    /// The default reads each key as a register. There are no local reads if the workload's data cannot
+    /// be read from one replica.
+    fn final_reads(&self, written: &BTreeSet<Key>, consistency: Consistency) -> Vec<Op> {
+        written.iter().map(|key| Op::Read { key: key.clone(), consistency }).collect()
+    }
+
+    /// Returns whether the workload's histories can be checked against a consistency level.
+    fn supports(&self, _level: Level) -> bool {
+        false
+    }
+}
+
+/// The source of client operations.
+///
+/// All clients of a run share one generator, so values are unique across the run. Its output depends only on
+/// the seed and the order of the calls.
+pub trait Generator {
+    /// Returns a client's next operation, or `None` if a limit that the suite has set is reached. The
+    /// client then idles until the run ends.
+    fn next(&mut self, client: ClientId) -> Option<Op>;
+
+    /// Returns how long the client must sleep before it sends `op`, to simulate a paused process. If the run
+    /// ends first, `op` is never sent.
+    fn pause(&mut self, _client: ClientId, _op: &Op) -> Option<Duration> {
+        None
+    }
+
+    /// Records an outcome, so that later operations can build on it. Call this in completion order.
+    fn completed(&mut self, _client: ClientId, _op: &Op, _outcome: &Outcome) {}
+
+    /// Stops writing to the most recently written keys, so that no later write repairs them. Call this
+    /// when a fault has taken effect, when its heal begins, and when a node has recovered.
+    fn retire_keys(&mut self) {}
+
+    /// Sends the next few writes to keys that are never overwritten. Call this at each step of a node's
+    /// recovery.
+    fn preserve_next_writes(&mut self, _share: Preserve) {}
+}
+
+/// Which writes [`Generator::preserve_next_writes`] preserves.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Preserve {
+    /// Every write.
+    All,
+    /// Every second write. The others can still conflict with older versions of their keys.
+    Half,
+}
+
+impl WorkloadSpec {
+    /// Returns the kind of history that the workload produces. The elements of a set that is read key by key
+    /// are registers.
+    pub fn kind(&self) -> Kind {
+        match self {
+            WorkloadSpec::Set(set) if set.removes > 0 => Kind::Deletes,
+            WorkloadSpec::Set(set) if set.by_key => Kind::Register,
+            WorkloadSpec::Counter(counter) if !counter.sums => Kind::CounterWithoutSums,
+            WorkloadSpec::Log(log) if log.duplicates => Kind::LogWithDuplicates,
+            other => Kind::from(other.name()),
+        }
+    }
+
+    /// Returns the workload as it runs on a target with these capabilities.
+    pub fn adapted(&self, capabilities: &[Capability]) -> WorkloadSpec {
+        match self {
+            WorkloadSpec::Set(set) => WorkloadSpec::Set(set.adapted(capabilities)),
+            other => other.clone(),
+        }
+    }
+
+    /// Returns the final reads of the workload's first keys, as examples before a run has a history.
+    pub fn first_reads(&self, consistency: Consistency) -> Vec<Op> {
+        let keys = self.first_of_load().iter().flat_map(Op::keys).cloned().collect();
+        self.final_reads(&keys, consistency)
+    }
+
+    /// Returns examples of the operations of the load and of the final reads.
+    pub fn first_operations(&self) -> Vec<Op> {
+        [self.first_of_load(), self.first_reads(Consistency::Linearizable)].concat()
+    }
+
+    fn first_of_load(&self) -> Vec<Op> {
+        const OPERATIONS: u32 = 64;
+
+        let mut generator = self.generator(Seed(0));
+        (0..OPERATIONS).map_while(|_| generator.next(ClientId(0))).collect()
+    }
+}
+
+/// Returns the keys that these operations tried to change.
+pub fn written_keys(operations: &[Operation]) -> BTreeSet<Key> {
+    let keys = operations.iter().flat_map(|write| write.op.written_keys(&write.outcome));
+    keys.cloned().collect()
+}
+
+/// A parameter's name, value, minimum, maximum, and the reason for this range.
+type InRange<'a> = (&'a str, u32, u32, u32, &'a str);
+
+/// Returns an error for the first parameter that is out of range.
+fn in_ranges(ranges: &[InRange<'_>]) -> Result<(), String> {
+    for &(name, got, least, most, why) in ranges {
+        if !(least..=most).contains(&got) {
+            return Err(format!("{name}: expected {least} to {most} ({why}), got {got}"));
+        }
+    }
+    Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn defaults_are_valid_and_names_match_the_suite_syntax() {
+        for (name, _) in WORKLOADS {
+            let spec: WorkloadSpec =
+                serde_json::from_value(serde_json::json!({ name: {} })).unwrap();
+            assert_eq!(spec.validate(), Ok(()));
+            assert_eq!(spec.name(), name);
+            assert!(!spec.first_reads(Consistency::Linearizable).is_empty(), "{name}");
+        }
+    }
+
+    #[test]
+    fn descriptions_are_short() {
+        let register = WorkloadSpec::Register(RegisterSpec { hot: 50, ..Default::default() });
+        assert_eq!(register.describe(), "register, 8 keys, 50 % on r0");
+        assert_eq!(WorkloadSpec::Set(Default::default()).describe(), "set");
+    }
+
+    #[test]
+    fn the_same_seed_and_the_same_calls_give_the_same_operations() {
+        let spec = WorkloadSpec::Register(Default::default());
+        let operations = |seed| {
+            let mut generator = spec.generator(seed);
+            (0..100).map(|i| generator.next(ClientId(i % 5))).collect::<Vec<_>>()
+        };
+        assert_eq!(operations(Seed(1)), operations(Seed(1)));
+        assert_ne!(operations(Seed(1)), operations(Seed(2)));
+    }
+}

@@ -2,18 +2,18 @@
 //! at every level of consistency.
 
 use clap::ValueEnum as _;
+use consistency_checker::check::check_run;
+use splitbrain_history::level::Level;
+use splitbrain_history::operation::{ClientId, Consistency, NodeId, Op, Outcome, queue};
+use splitbrain_history::seed::Seed;
+use splitbrain_history::verdict::Verdict;
+use splitbrain_history::{
+    Header, History, Kind, Micros, Operation, OperationId, Operations, Timestamp,
+};
 use splitbrain_matrix::cells::flaws;
 use splitbrain_matrix::store::replica::{Replica, Settings};
 use splitbrain_matrix::store::{Flaw, Model, NODES};
-use splitbrain_workloads::checker::check::check_run;
-use splitbrain_workloads::history::level::Level;
-use splitbrain_workloads::history::{
-    Header, History, Kind, Micros, Operation, OperationId, Operations, Timestamp,
-};
-use splitbrain_workloads::operation::{ClientId, Consistency, NodeId, Op, Outcome, queue};
-use splitbrain_workloads::seed::Seed;
-use splitbrain_workloads::verdict::Verdict;
-use splitbrain_workloads::workload::{Generator, WorkloadSpec, written_keys};
+use splitbrain_workloads::{Generator, WorkloadSpec, written_keys};
 
 const CLIENTS: u32 = 6;
 

@@ -3,17 +3,17 @@
 use std::path::{Path, PathBuf};
 
 use anyhow::Context as _;
-use splitbrain_reports::Diagnostic;
-use splitbrain_reports::judge::ExitCode;
-use splitbrain_workloads::seed::Seed;
+use splitbrain_history::seed::Seed;
+use splitbrain_judge::ExitCode;
+use splitbrain_record::Diagnostic;
+use splitbrain_runner::run::batch::Targets;
+use splitbrain_runner::suite::{conformance, plan};
+use splitbrain_testbed::target::loading::spec::TargetSpec;
+use splitbrain_testbed::target::loading::standalone;
+use splitbrain_testbed::target::{self, KnownTargets};
 
 use super::output::Output;
 use super::{CommandResult, Failure, sources, with_pool};
-use crate::run::batch::Targets;
-use crate::store::loading::spec::TargetSpec;
-use crate::store::loading::standalone;
-use crate::store::{self, KnownTargets};
-use crate::suite::{conformance, plan};
 
 #[derive(clap::Args)]
 pub(super) struct Args {
@@ -30,7 +30,7 @@ pub(super) struct Args {
 }
 
 pub(super) fn main(args: &Args, verbose: bool) -> CommandResult {
-    let kinds = store::kinds()?;
+    let kinds = target::kinds()?;
     let target = load_target(&args.target, &kinds)?;
     let suite = conformance::suite(&target, &kinds).map_err(|why| {
         Failure::usage(Diagnostic::new(

@@ -4,21 +4,20 @@ use std::path::PathBuf;
 
 use anyhow::Context as _;
 use percent_encoding::percent_decode_str;
-use splitbrain_reports::Diagnostic;
-use splitbrain_reports::judge::ExitCode;
-use splitbrain_reports::record::SuiteRecord;
+use splitbrain_history::seed::Seed;
+use splitbrain_judge::ExitCode;
+use splitbrain_record::{Diagnostic, SuiteRecord};
 use splitbrain_reports::text;
-use splitbrain_workloads::seed::Seed;
+use splitbrain_runner::run::batch::Targets;
+use splitbrain_runner::run::evaluate::read_history;
+use splitbrain_runner::suite::database::{self, Failover, Test};
+use splitbrain_testbed::config::units::Time;
+use splitbrain_testbed::results::directory::SuiteDirectory;
+use splitbrain_testbed::results::secret;
+use splitbrain_testbed::target;
 
 use super::output::{Output, command_line};
 use super::{CommandResult, Failure, eprint, print, sources, with_pool};
-use crate::config::units::Time;
-use crate::results::directory::SuiteDirectory;
-use crate::results::secret;
-use crate::run::batch::Targets;
-use crate::run::evaluate::read_history;
-use crate::store;
-use crate::suite::database::{self, Failover, Test};
 
 /// The options whose values can hold a password, and so are saved nowhere.
 const SECRET_OPTIONS: [&str; 3] = ["--url", "--inject", "--heal"];
@@ -62,7 +61,7 @@ pub(super) fn main(
     verbose: bool,
 ) -> CommandResult {
     let test = define_test(args, stores)?;
-    let suite = database::suite(&test, &store::kinds()?).map_err(Failure::usage)?;
+    let suite = database::suite(&test, &target::kinds()?).map_err(Failure::usage)?;
     let seed = seed.unwrap_or_else(sources::random_seed);
     let plan = sources::plan_one(&suite, seed, None)?;
 

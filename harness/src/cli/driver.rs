@@ -2,11 +2,11 @@
 
 use std::net::SocketAddr;
 
-use splitbrain_reports::Diagnostic;
-use splitbrain_reports::judge::ExitCode;
+use splitbrain_judge::ExitCode;
+use splitbrain_record::Diagnostic;
+use splitbrain_runner::run::probe::driver;
 
 use super::{CommandResult, Failure, print, with_pool};
-use crate::run::probe::driver;
 
 #[derive(clap::Subcommand)]
 pub(super) enum Command {

@@ -3,24 +3,22 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use consistency_checker::check::table;
 use serde_json::{Value, json};
-use splitbrain_reports::Diagnostic;
-use splitbrain_reports::judge::{ExitCode, wording};
-use splitbrain_reports::record::{Cause, Metric};
+use splitbrain_history::level::Level;
+use splitbrain_history::verdict::AnomalyKind;
+use splitbrain_judge::{ExitCode, wording};
+use splitbrain_record::{Cause, Diagnostic, Metric};
 use splitbrain_reports::text;
-use splitbrain_workloads::checker::check::table;
-use splitbrain_workloads::history::level::Level;
-use splitbrain_workloads::verdict::AnomalyKind;
-use splitbrain_workloads::workload::{WORKLOADS, WorkloadSpec};
+use splitbrain_runner::faults::{KINDS, Kind};
+use splitbrain_runner::suite::{self, manual};
+use splitbrain_testbed::config;
+use splitbrain_testbed::target::KnownTargets;
+use splitbrain_testbed::target::description::Description;
+use splitbrain_testbed::target::loading::catalog::{self, Bug, Profile, StoreMetadata, Switch};
+use splitbrain_workloads::{WORKLOADS, WorkloadSpec};
 
 use super::{CommandResult, Failure, list, print, terms};
-use crate::config;
-use crate::faults::{KINDS, Kind};
-use crate::store::KnownTargets;
-use crate::store::description::Description;
-use crate::store::loading::catalog::{self, Bug, Profile, StoreMetadata, Switch};
-use crate::suite;
-use crate::suite::manual;
 
 #[derive(clap::Args)]
 pub(super) struct Args {

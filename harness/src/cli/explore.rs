@@ -2,17 +2,20 @@
 
 use std::path::{Path, PathBuf};
 
-use splitbrain_reports::judge::ExitCode;
+use splitbrain_history::seed::Seed;
+use splitbrain_judge::ExitCode;
 use splitbrain_reports::text::{self, ExploreStep, Finding, Waiver};
-use splitbrain_workloads::seed::Seed;
+use splitbrain_runner::run::batch::selection::Part;
+use splitbrain_runner::run::batch::{Batch, Targets};
+use splitbrain_runner::run::pool::Pool;
+use splitbrain_runner::suite::plan::PlannedRun;
+use splitbrain_testbed::config::units::Time;
+use splitbrain_testbed::target;
+use splitbrain_tracer::FunctionPattern;
 
 use super::output::Output;
 use super::subject::SubjectArgs;
 use super::{CommandResult, Failure, eprint, number, shrink, style, with_pool};
-use crate::config::units::Time;
-use crate::run::batch::selection::Part;
-use crate::run::batch::{Batch, Targets};
-use crate::run::pool::Pool;
 use crate::search::campaign::log::Log;
 use crate::search::campaign::{Campaign, Parallelism};
 use crate::search::crash_points::{Phase, Scope, Sweep};
@@ -20,9 +23,6 @@ use crate::search::explore::{Explorer, Options, RANDOM};
 use crate::search::replay::RecordedRun;
 use crate::search::stall_points::{self, StallSweep};
 use crate::search::subject::Subject;
-use crate::store;
-use crate::suite::plan::PlannedRun;
-use crate::testbed::tracer::FunctionPattern;
 
 /// The range of the rest of the budget that is spent on shrinking.
 const SHRINK_MIN: Time = Time::from_secs(60);
@@ -112,7 +112,7 @@ fn function_pattern(text: &str) -> Result<FunctionPattern, String> {
 
 pub(super) fn main(args: &Args) -> CommandResult {
     with_pool(args.jobs.unwrap_or_else(Parallelism::workers_max), &|pool| {
-        let (subject, seed) = args.subject.load(args.seed, &store::kinds()?)?;
+        let (subject, seed) = args.subject.load(args.seed, &target::kinds()?)?;
         let jobs = if subject.allows_parallel_runs() { args.jobs } else { args.jobs.or(Some(1)) };
         let search = Search {
             args,
@@ -191,7 +191,7 @@ impl Search<'_> {
 
         let output =
             Output { out: batch.directory.path().join("shrunk"), ..self.args.output.clone() };
-        let recorded = RecordedRun::open(Path::new(&finding.directory), None, &store::kinds()?)?;
+        let recorded = RecordedRun::open(Path::new(&finding.directory), None, &target::kinds()?)?;
         shrink::shrink(self.pool, self.parallelism(), recorded, budget, None, &output, Some(code))
             .map(drop)
     }

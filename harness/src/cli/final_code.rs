@@ -4,10 +4,9 @@
 use std::path::{Path, PathBuf};
 
 use parking_lot::Mutex;
-use splitbrain_reports::judge::ExitCode;
-use splitbrain_reports::record::{RunResult, SuiteRecord};
-
-use crate::results::directory::SuiteDirectory;
+use splitbrain_judge::ExitCode;
+use splitbrain_record::{RunResult, SuiteRecord};
+use splitbrain_testbed::results::directory::SuiteDirectory;
 
 /// The directory to which this command writes its summary.
 static RESULTS: Mutex<Option<PathBuf>> = Mutex::new(None);
@@ -54,8 +53,9 @@ fn amend(summary: &mut SuiteRecord, code: ExitCode) -> ExitCode {
 
 #[cfg(test)]
 mod tests {
+    use splitbrain_testbed::results::summary::empty;
+
     use super::*;
-    use crate::results::summary::empty;
 
     #[test]
     fn a_late_error_replaces_a_pass_but_not_a_failure() {

@@ -3,15 +3,14 @@
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 
-use splitbrain_reports::Diagnostic;
-use splitbrain_reports::judge;
-use splitbrain_reports::measure::regression;
-use splitbrain_reports::record::SuiteRecord;
+use splitbrain_judge as judge;
+use splitbrain_judge::measure::regression;
+use splitbrain_record::{Diagnostic, SuiteRecord};
 use splitbrain_reports::text::{self, RegressionReport};
+use splitbrain_testbed::results::summary;
 
 use super::style::{self, StyleArgs};
 use super::{CommandResult, Failure, number, print};
-use crate::results::summary;
 
 #[derive(clap::Args)]
 pub(super) struct Args {

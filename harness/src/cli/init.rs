@@ -7,15 +7,15 @@ use std::path::{Path, PathBuf};
 use anyhow::Context as _;
 use clap::builder::PossibleValuesParser;
 use serde_json::{Value as Json, json};
-use splitbrain_reports::Diagnostic;
-use splitbrain_reports::judge::ExitCode;
+use splitbrain_judge::ExitCode;
+use splitbrain_record::Diagnostic;
+use splitbrain_runner::run::probe::store::{Findings, first_suite, probe};
+use splitbrain_testbed::compose::project::Project;
+use splitbrain_testbed::config::embedded;
+use splitbrain_testbed::results::directory;
+use splitbrain_testbed::target;
 
 use super::{CommandResult, Failure, eprint, number, print, with_pool};
-use crate::config::embedded;
-use crate::results::directory;
-use crate::run::probe::store::{Findings, first_suite, probe};
-use crate::store;
-use crate::testbed::compose::project::Project;
 
 #[derive(clap::Args)]
 pub(super) struct Args {
@@ -250,7 +250,7 @@ fn most_alike_services(project: &Project) -> Vec<String> {
 fn target_named_like(image: &str) -> Result<Option<String>, Failure> {
     let without_registry = image.rsplit('/').next().unwrap_or_default();
     let image_name = without_registry.split([':', '@', '-']).next().unwrap_or_default();
-    Ok(store::kinds()?.iter().map(|kind| kind.name()).find(|name| name == image_name))
+    Ok(target::kinds()?.iter().map(|kind| kind.name()).find(|name| name == image_name))
 }
 
 /// Returns the value of an option, or asks the user for it.

@@ -4,17 +4,17 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use indicatif::{ProgressBar, ProgressStyle};
-use splitbrain_reports::Diagnostic;
-use splitbrain_reports::judge::ExitCode;
+use splitbrain_judge::ExitCode;
+use splitbrain_record::Diagnostic;
+use splitbrain_runner::run::pool::{Aborted, Pool};
+use splitbrain_runner::suite::{self, Suite};
+use splitbrain_testbed::config::similar;
+use splitbrain_testbed::config::usage::UsageError;
+use splitbrain_testbed::target;
+use splitbrain_testbed::target::installed::Package;
 
 use super::{CommandResult, Failure, eprint, print, progress, sources, with_notifying_pool};
-use crate::config::similar;
-use crate::config::usage::UsageError;
 use crate::install::{Installer, Interrupted, Plan, Scope, Step};
-use crate::run::pool::{Aborted, Pool};
-use crate::store::installed::Package;
-use crate::suite::Suite;
-use crate::{store, suite};
 
 #[derive(clap::Args)]
 #[command(after_help = "\
@@ -35,7 +35,7 @@ pub(super) struct Args {
 
 pub(super) fn main(args: &Args) -> CommandResult {
     let scope = if args.driver_only { Scope::DriverOnly } else { Scope::Everything };
-    let plan = Plan::new(&load_suites(&args.names)?, scope, &store::kinds()?)?;
+    let plan = Plan::new(&load_suites(&args.names)?, scope, &target::kinds()?)?;
 
     if plan.steps.is_empty() {
         print("nothing to install: no driver is missing\n");

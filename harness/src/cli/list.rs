@@ -1,20 +1,19 @@
 //! `splitbrain list`: prints the names that suites and reports use, each with a short description.
 
 use clap::ValueEnum as _;
-use splitbrain_reports::Diagnostic;
-use splitbrain_reports::judge::ExitCode;
-use splitbrain_reports::record::Metric;
+use splitbrain_history::level::Level;
+use splitbrain_history::verdict::AnomalyKind;
+use splitbrain_judge::ExitCode;
+use splitbrain_record::{Diagnostic, Metric};
 use splitbrain_reports::text;
-use splitbrain_workloads::history::level::Level;
-use splitbrain_workloads::verdict::AnomalyKind;
-use splitbrain_workloads::workload::WORKLOADS;
+use splitbrain_runner::faults::KINDS;
+use splitbrain_runner::suite;
+use splitbrain_testbed::config::embedded;
+use splitbrain_testbed::target::description::Description;
+use splitbrain_testbed::target::loading::catalog;
+use splitbrain_workloads::WORKLOADS;
 
 use super::{CommandResult, Failure, print};
-use crate::config::embedded;
-use crate::faults::KINDS;
-use crate::store::description::Description;
-use crate::store::loading::catalog;
-use crate::suite;
 
 #[derive(clap::Args)]
 pub(super) struct Args {

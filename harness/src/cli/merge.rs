@@ -2,14 +2,15 @@
 
 use std::path::PathBuf;
 
-use splitbrain_reports::judge::ExitCode;
+use splitbrain_judge::ExitCode;
 use splitbrain_reports::text;
+use splitbrain_runner::run::batch::merge;
 
 use super::CommandResult;
 use super::output::Output;
 use super::style::StyleArgs;
-use crate::run::batch::merge;
-use crate::search::campaign::{self, log::Kind};
+use crate::search::campaign;
+use crate::search::campaign::log::Kind;
 use crate::search::explore::outcome;
 
 #[derive(clap::Args)]

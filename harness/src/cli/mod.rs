@@ -37,20 +37,18 @@ use std::ops::RangeInclusive;
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use clap::{ArgAction, CommandFactory, FromArgMatches, Parser, Subcommand};
-use splitbrain_reports::Diagnostic;
-use splitbrain_reports::judge::ExitCode;
+use splitbrain_judge::ExitCode;
+use splitbrain_record::Diagnostic;
 use splitbrain_reports::text;
-
-use crate::config::DocumentError;
-use crate::config::usage::UsageError;
-use crate::run::pool::panics;
-use crate::run::pool::{Aborted, Pool};
+use splitbrain_runner::run::pool::{Aborted, Pool, panics};
+use splitbrain_testbed::config::DocumentError;
+use splitbrain_testbed::config::usage::UsageError;
 
 /// Tests replicated stores: injects faults into a cluster and checks the recorded history.
 #[derive(Parser)]
 #[command(
     name = "splitbrain",
-    version = crate::VERSION,
+    version = splitbrain_runner::VERSION,
     long_about = "Splitbrain tests replicated stores. It starts a cluster of real processes, sends \
                   requests, injects faults such as kills, pauses and partitions, records every \
                   operation, and checks the recorded history. It prints a verdict as plain text; \
@@ -350,7 +348,8 @@ fn dispatch(Cli { verbose, command }: Cli) -> CommandResult {
         Command::Validate(args) => validate::main(&args),
         Command::Plan(args) => plan::main(&args),
         Command::Schema => {
-            let schema = crate::suite::schema::schema(&crate::store::kinds()?);
+            let schema =
+                splitbrain_runner::suite::schema::schema(&splitbrain_testbed::target::kinds()?);
             print(&format!("{:#}\n", schema.0));
             Ok(ExitCode::Pass)
         }

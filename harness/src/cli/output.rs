@@ -5,17 +5,16 @@ use std::sync::Arc;
 use std::time::Instant;
 
 use anyhow::Context as _;
-use splitbrain_reports::Diagnostic;
-use splitbrain_reports::record::{RunRecord, SuiteRecord};
+use splitbrain_history::seed::Seed;
+use splitbrain_record::{Diagnostic, RunRecord, SuiteRecord};
 use splitbrain_reports::text::{self, Style};
-use splitbrain_workloads::seed::Seed;
+use splitbrain_runner::run::batch::{Batch, Origin, Progress, Targets};
+use splitbrain_runner::run::pool::Pool;
+use splitbrain_testbed::results::abandoned;
+use splitbrain_testbed::results::directory::{self, SuiteDirectory};
 
 use super::style::{self, StyleArgs};
 use super::{eprint, print, progress, report};
-use crate::results::abandoned;
-use crate::results::directory::{self, SuiteDirectory};
-use crate::run::batch::{Batch, Origin, Progress, Targets};
-use crate::run::pool::Pool;
 
 /// The options for results and progress.
 #[derive(Clone, clap::Args)]

@@ -3,14 +3,13 @@
 use std::collections::BTreeSet;
 use std::path::PathBuf;
 
-use splitbrain_reports::judge::ExitCode;
+use splitbrain_history::seed::Seed;
+use splitbrain_judge::ExitCode;
 use splitbrain_reports::text;
-use splitbrain_workloads::seed::Seed;
+use splitbrain_runner::suite::plan::{self, PlannedRun};
+use splitbrain_testbed::target::{self, KnownTargets};
 
 use super::{CommandResult, Failure, print, sources};
-use crate::store;
-use crate::store::KnownTargets;
-use crate::suite::plan::{self, PlannedRun};
 
 #[derive(clap::Args)]
 pub(super) struct Args {
@@ -26,7 +25,7 @@ pub(super) struct Args {
 
 pub(super) fn main(args: &Args) -> CommandResult {
     let (suite, seed) = sources::load_one(args.suite.as_deref(), args.seed)?;
-    let kinds = store::kinds()?;
+    let kinds = target::kinds()?;
     let runs = plan::expand(&suite, &kinds, seed, args.only.as_deref()).map_err(Failure::usage)?;
 
     let mut output = format!("seed {seed}\n{}", plan::render(&suite.suite, &runs));

@@ -8,17 +8,17 @@ use std::time::Duration;
 
 use indicatif::{ProgressBar, ProgressDrawTarget, ProgressStyle};
 use parking_lot::Mutex;
-use splitbrain_reports::record::{
+use splitbrain_history::Micros;
+use splitbrain_history::operation::NodeId;
+use splitbrain_record::{
     EarlyViolation, Event, FaultId, FaultStep, Purpose, Role, RunRecord, RunResult, TargetRecord,
     process_name,
 };
 use splitbrain_reports::text::{self, Style};
-use splitbrain_workloads::history::Micros;
-use splitbrain_workloads::operation::NodeId;
+use splitbrain_runner::run::batch::Progress;
+use splitbrain_runner::suite::plan::PlannedRun;
 
 use super::{eprint, style};
-use crate::run::batch::Progress;
-use crate::suite::plan::PlannedRun;
 
 /// Returns whether stderr is a terminal that can move its cursor.
 pub(super) fn is_interactive() -> bool {

@@ -2,12 +2,12 @@
 
 use std::path::PathBuf;
 
-use splitbrain_reports::judge::ExitCode;
-use splitbrain_reports::units;
+use splitbrain_judge::ExitCode;
+use splitbrain_record::units;
+use splitbrain_testbed::results::directory::SuiteDirectory;
+use splitbrain_testbed::results::stored::{self, Retention};
 
 use super::{CommandResult, eprint, print};
-use crate::results::directory::SuiteDirectory;
-use crate::results::stored::{self, Retention};
 
 #[derive(clap::Args)]
 #[command(after_help = "\

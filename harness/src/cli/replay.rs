@@ -4,20 +4,21 @@
 
 use std::path::PathBuf;
 
-use splitbrain_reports::judge::ExitCode;
-use splitbrain_reports::record::{RunRecord, SuiteRecord, Symptom};
+use splitbrain_history::Micros;
+use splitbrain_judge::ExitCode;
+use splitbrain_judge::measure::rate;
+use splitbrain_record::{RunRecord, SuiteRecord, Symptom};
 use splitbrain_reports::text::{self, FailureRate, Repetition, Replay};
-use splitbrain_workloads::history::Micros;
+use splitbrain_runner::run::batch::Targets;
+use splitbrain_runner::run::pool::Pool;
+use splitbrain_testbed::results::directory::SuiteDirectory;
+use splitbrain_testbed::target;
 
 use super::output::Output;
 use super::{CommandResult, JobsArg, number, print, style, with_pool};
-use crate::results::directory::SuiteDirectory;
-use crate::run::batch::Targets;
-use crate::run::pool::Pool;
 use crate::search::campaign::log::Log;
 use crate::search::campaign::{Campaign, Parallelism};
 use crate::search::replay::{RecordedRun, Repetitions, ReplayPlan, first_anomaly};
-use crate::store;
 
 #[derive(clap::Args)]
 pub(super) struct Args {
@@ -45,7 +46,7 @@ pub(super) struct Args {
 pub(super) fn main(args: &Args) -> CommandResult {
     let jobs = args.parallel.jobs.min(args.runs);
     with_pool(jobs, &|pool| {
-        let recorded = RecordedRun::open(&args.run, args.only.as_deref(), &store::kinds()?)?;
+        let recorded = RecordedRun::open(&args.run, args.only.as_deref(), &target::kinds()?)?;
         let replay = ReplayPlan::new(&recorded);
         let symptom = recorded.symptom();
         Replayer { args, jobs, recorded, replay, symptom }.run(pool)
@@ -151,8 +152,8 @@ fn print_rate(args: &Args, symptom: &Symptom, finished: &[RunRecord], took: Micr
         number: finished.len() as u64,
         planned: args.runs.into(),
         run,
-        failed: symptom.shows(run),
-        so_far: symptom.share(finished),
+        failed: rate::shows(&symptom, run),
+        so_far: rate::share(&symptom, finished),
         took,
     };
     args.output.note(&text::repetition(&line, &style::file(args.output.style)));

@@ -3,18 +3,17 @@
 use std::path::{Path, PathBuf};
 
 use anyhow::Context as _;
-use splitbrain_reports::Diagnostic;
+use splitbrain_judge::{self as judge, ExitCode};
+use splitbrain_record::{Diagnostic, RunRecord, SuiteRecord, json};
 use splitbrain_reports::export::{github, junit, markdown, svg};
-use splitbrain_reports::judge::{self, ExitCode};
-use splitbrain_reports::record::{RunRecord, SuiteRecord, json};
 use splitbrain_reports::text::{self, RunDetail, UnfinishedSuite};
+use splitbrain_runner::run::evaluate::{read_events, read_history};
+use splitbrain_testbed::results::abandoned::{self, Writer};
+use splitbrain_testbed::results::directory::{RunDirectory, SuiteDirectory};
+use splitbrain_testbed::results::summary::{self, not_a_suite};
 
 use super::style::{self, StyleArgs};
 use super::{CommandResult, Failure, print};
-use crate::results::abandoned::{self, Writer};
-use crate::results::directory::{RunDirectory, SuiteDirectory};
-use crate::results::summary::{self, not_a_suite};
-use crate::run::evaluate::{read_events, read_history};
 
 #[derive(clap::Args)]
 pub(super) struct Args {

@@ -3,28 +3,25 @@
 use std::path::PathBuf;
 
 use anyhow::bail;
-use splitbrain_reports::Diagnostic;
-use splitbrain_reports::judge::{self, ExitCode};
-use splitbrain_reports::record::{PartRecord, Purpose, RunResult, Scenario, SuiteRecord};
-use splitbrain_reports::units;
-use splitbrain_workloads::seed::Seed;
-use splitbrain_workloads::verdict::Verdict;
+use splitbrain_history::seed::Seed;
+use splitbrain_history::verdict::Verdict;
+use splitbrain_judge::{self as judge, ExitCode};
+use splitbrain_record::{Diagnostic, PartRecord, Purpose, RunResult, Scenario, SuiteRecord, units};
+use splitbrain_runner::run::batch::selection::{self, Part};
+use splitbrain_runner::run::batch::{Batch, Targets};
+use splitbrain_runner::run::pool::{Aborted, Pool};
+use splitbrain_runner::suite::alternatives::{Alternatives, TRIES_MAX};
+use splitbrain_runner::suite::plan::{self, PlannedRun};
+use splitbrain_runner::suite::settings::{self, Assignment};
+use splitbrain_runner::suite::stop::Stop;
+use splitbrain_runner::suite::{Suite, scenarios};
+use splitbrain_testbed::results::sparse::on_disk;
+use splitbrain_testbed::ssh::HostName;
+use splitbrain_testbed::target::{self, KnownTargets};
 
 use super::output::Output;
-use super::sources::HashedSuite;
-use super::{CommandResult, Failure, database, eprint, number, sources, with_pool};
-use crate::results::sparse::on_disk;
-use crate::run::batch::selection::{self, Part};
-use crate::run::batch::{Batch, Targets};
-use crate::run::pool::{Aborted, Pool};
-use crate::store;
-use crate::store::KnownTargets;
-use crate::suite::alternatives::{Alternatives, TRIES_MAX};
-use crate::suite::plan::{self, PlannedRun};
-use crate::suite::settings::{self, Assignment};
-use crate::suite::stop::Stop;
-use crate::suite::{Suite, scenarios};
-use crate::testbed::ssh::HostName;
+use super::sources::{self, HashedSuite};
+use super::{CommandResult, Failure, database, eprint, number, with_pool};
 
 /// The size in bytes of `--out` above which the command suggests `prune`. It never removes results
 /// itself, because they may be the only evidence of a rare failure.
@@ -95,7 +92,7 @@ pub(super) fn main(args: &Args, verbose: bool) -> CommandResult {
 /// Runs the suites one after the other, and returns the exit code of the worst result.
 fn run_suites(args: &Args, verbose: bool, pool: &Pool) -> CommandResult {
     // Report the errors of all suites before the first cluster starts.
-    let kinds = store::kinds()?;
+    let kinds = target::kinds()?;
     let mut suites = Vec::new();
     for loaded in sources::load(&args.suite)? {
         suites.push(prepare(args, loaded, &kinds)?);

@@ -2,19 +2,19 @@
 
 use std::path::{Path, PathBuf};
 
-use splitbrain_reports::judge::ExitCode;
+use splitbrain_judge::ExitCode;
 use splitbrain_reports::text;
+use splitbrain_runner::run::batch::Targets;
+use splitbrain_runner::run::pool::Pool;
+use splitbrain_testbed::config::units::Time;
+use splitbrain_testbed::target;
 
 use super::output::Output;
 use super::{CommandResult, JobsArg, print, style, with_pool};
-use crate::config::units::Time;
-use crate::run::batch::Targets;
-use crate::run::pool::Pool;
 use crate::search::campaign::log::Log;
 use crate::search::campaign::{Campaign, Parallelism};
 use crate::search::replay::RecordedRun;
 use crate::search::shrink::{Outcome, Progress, RecordedFailure};
-use crate::store;
 
 #[derive(clap::Args)]
 pub(super) struct Args {
@@ -38,7 +38,7 @@ pub(super) struct Args {
 
 pub(super) fn main(args: &Args) -> CommandResult {
     with_pool(args.parallel.jobs, &|pool| {
-        let recorded = RecordedRun::open(&args.run, args.only.as_deref(), &store::kinds()?)?;
+        let recorded = RecordedRun::open(&args.run, args.only.as_deref(), &target::kinds()?)?;
         shrink(
             pool,
             Parallelism::fixed(pool.size()),
@@ -71,7 +71,7 @@ pub(super) fn shrink(
 
     let campaign = Campaign::new(&batch, log, parallelism)?;
     let on_progress = |progress: Progress<'_>| print_progress(progress, output);
-    let outcome = failure.shrink(campaign, &store::kinds()?, budget.duration(), &on_progress)?;
+    let outcome = failure.shrink(campaign, &target::kinds()?, budget.duration(), &on_progress)?;
 
     match outcome {
         Outcome::NotReproduced(runs) => {

@@ -3,16 +3,15 @@
 use std::io::{self, Read as _};
 use std::path::{Path, PathBuf};
 
-use splitbrain_reports::Diagnostic;
-use splitbrain_reports::judge::ExitCode;
-use splitbrain_workloads::seed::Seed;
-
-use crate::config::FILE_MAX;
-use crate::results::hash::{hexadecimal, sha256};
-use crate::store::installed::Package;
-use crate::store::{self, KnownTargets};
-use crate::suite::plan::{self, PlannedRun};
-use crate::suite::{self, Suite, settings};
+use splitbrain_history::seed::Seed;
+use splitbrain_judge::ExitCode;
+use splitbrain_record::Diagnostic;
+use splitbrain_runner::suite::plan::{self, PlannedRun};
+use splitbrain_runner::suite::{self, Suite, settings};
+use splitbrain_testbed::config::FILE_MAX;
+use splitbrain_testbed::results::hash::{hexadecimal, sha256};
+use splitbrain_testbed::target::installed::Package;
+use splitbrain_testbed::target::{self, KnownTargets};
 
 use super::Failure;
 
@@ -70,7 +69,7 @@ pub(super) fn plan_one(
     seed: Seed,
     only: Option<&str>,
 ) -> Result<PlannedRun, Failure> {
-    let runs = plan::expand(suite, &store::kinds()?, seed, None).map_err(Failure::usage)?;
+    let runs = plan::expand(suite, &target::kinds()?, seed, None).map_err(Failure::usage)?;
     if let Some(run) = runs.iter().find(|run| only.is_none_or(|only| run.name == only)) {
         return Ok(run.clone());
     }
@@ -84,7 +83,7 @@ pub(super) fn plan_one(
 
 /// Returns the valid suites, and the errors of the others. Without any path, it loads the built-in suite.
 pub(super) fn load_valid(paths: &[PathBuf]) -> Result<LoadedSuites, Failure> {
-    let kinds = store::kinds()?;
+    let kinds = target::kinds()?;
     let mut loaded = LoadedSuites::default();
 
     let default = [PathBuf::from("release")];

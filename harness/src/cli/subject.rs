@@ -3,16 +3,16 @@
 use std::path::{Path, PathBuf};
 
 use serde_json::{Value as Json, json};
-use splitbrain_workloads::history::level::Level;
-use splitbrain_workloads::seed::Seed;
+use splitbrain_history::level::Level;
+use splitbrain_history::seed::Seed;
+use splitbrain_runner::suite::settings::{self, Assignment};
+use splitbrain_runner::suite::{self, Suite};
+use splitbrain_testbed::config::Document;
+use splitbrain_testbed::target::KnownTargets;
+use splitbrain_testbed::target::loading::spec::TargetSpec;
 
 use super::{Failure, sources};
-use crate::config::Document;
 use crate::search::subject::{Given, Subject};
-use crate::store::KnownTargets;
-use crate::store::loading::spec::TargetSpec;
-use crate::suite::settings::{self, Assignment};
-use crate::suite::{self, Suite};
 
 /// The arguments that name the store.
 #[derive(clap::Args)]

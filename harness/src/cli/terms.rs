@@ -1,9 +1,8 @@
 //! The terms that only reports use: results, purposes of runs, implicit gates, checkers and kinds
 //! of evidence.
 
-use splitbrain_reports::record::Metric;
-
-use crate::suite::manual;
+use splitbrain_record::Metric;
+use splitbrain_runner::suite::manual;
 
 /// Returns each term with its section of the manual.
 pub(super) fn all() -> impl Iterator<Item = (&'static str, &'static str)> {

@@ -3,20 +3,20 @@
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 
-use splitbrain_reports::judge::ExitCode;
-use splitbrain_reports::record::Purpose;
-use splitbrain_reports::{Diagnostic, text, units};
-use splitbrain_workloads::seed::Seed;
+use splitbrain_history::seed::Seed;
+use splitbrain_judge::ExitCode;
+use splitbrain_record::{Diagnostic, Purpose, units};
+use splitbrain_reports::text;
+use splitbrain_runner::run::batch::machine;
+use splitbrain_runner::run::not_applicable;
+use splitbrain_runner::suite::Suite;
+use splitbrain_runner::suite::plan::{self, PlannedRun};
+use splitbrain_testbed::ssh::HostName;
+use splitbrain_testbed::target::loading::standalone;
+use splitbrain_testbed::target::{self, KnownTargets};
 
-use super::sources::HashedSuite;
-use super::{CommandResult, Failure, print, sources, style};
-use crate::run::batch::machine;
-use crate::run::not_applicable;
-use crate::store::loading::standalone;
-use crate::store::{self, KnownTargets};
-use crate::suite::Suite;
-use crate::suite::plan::{self, PlannedRun};
-use crate::testbed::ssh::HostName;
+use super::sources::{self, HashedSuite};
+use super::{CommandResult, Failure, print, style};
 
 #[derive(clap::Args)]
 pub(super) struct Args {
@@ -38,7 +38,7 @@ struct ValidationReport {
 
 /// Validates each file, which is a suite or the description of a store, and reports the errors of all.
 pub(super) fn main(args: &Args) -> CommandResult {
-    let kinds = store::kinds()?;
+    let kinds = target::kinds()?;
     let mut report = ValidationReport::default();
 
     let mut suite_paths = Vec::new();

@@ -5,10 +5,10 @@ use std::fs;
 use std::path::Path;
 
 use anyhow::Context as _;
+use splitbrain_testbed::config::embedded;
+use splitbrain_testbed::target::installed::{self, DRIVER_PREFIX};
 
 use super::runner::{Invocation, Runner};
-use crate::config::embedded;
-use crate::store::installed::{self, DRIVER_PREFIX};
 
 /// Builds the drivers of the stores with these names, and puts them into the data directory `data`.
 pub(super) fn build(

@@ -3,7 +3,7 @@
 //! A shipped suite names what it needs: the `package` and the `driver` of its targets. [`Plan::new`] turns
 //! that into [`Step`]s without changing anything, and an [`Installer`] executes them. The last step for each
 //! store starts it, and only then does the store count as installed
-//! (see [`installed`](crate::store::installed)).
+//! (see [`installed`](splitbrain_testbed::target::installed)).
 //!
 //! - `recipe` reads each store's `install.yaml`, which says where its programs come from.
 //! - `debian` and `registry` download them, and `unpack` puts a package together.
@@ -23,16 +23,17 @@ use std::fs::{self, File, TryLockError};
 use std::path::{Path, PathBuf};
 
 use anyhow::{Context as _, bail};
-use splitbrain_reports::Diagnostic;
+use splitbrain_record::Diagnostic;
 
 pub use self::plan::{Plan, Scope, Step};
 pub use self::runner::Interrupted;
 
+use splitbrain_runner::run::pool::Pool;
+use splitbrain_runner::run::probe::cluster;
+use splitbrain_runner::suite::plan::PlannedRun;
+use splitbrain_testbed::target::installed::Installation;
+
 use self::runner::Runner;
-use crate::run::pool::Pool;
-use crate::run::probe::cluster;
-use crate::store::installed::Installation;
-use crate::suite::plan::PlannedRun;
 
 /// Executes the steps of a plan. When dropped, it removes a store that has not passed its check.
 pub struct Installer<'a> {

@@ -4,19 +4,19 @@ use std::collections::BTreeSet;
 use std::fmt;
 use std::path::{Path, PathBuf};
 
-use splitbrain_reports::Diagnostic;
-use splitbrain_workloads::seed::Seed;
+use splitbrain_history::seed::Seed;
+use splitbrain_record::Diagnostic;
+use splitbrain_runner::suite::plan::{self, PlannedRun};
+use splitbrain_runner::suite::{Suite, database};
+use splitbrain_testbed::config::usage::usage;
+use splitbrain_testbed::target::KnownTargets;
+use splitbrain_testbed::target::description::Description;
+use splitbrain_testbed::target::installed::{self, Package};
+use splitbrain_testbed::target::program::find_program;
 
 use super::recipe;
 use super::tools::Tool;
 use super::unpack::Request;
-use crate::config::usage::usage;
-use crate::store::KnownTargets;
-use crate::store::description::Description;
-use crate::store::installed::{self, Package};
-use crate::store::program::find_program;
-use crate::suite::plan::{self, PlannedRun};
-use crate::suite::{Suite, database};
 
 /// How much of a store to install.
 #[derive(Clone, Copy, PartialEq, Eq)]

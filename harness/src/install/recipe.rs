@@ -4,10 +4,10 @@ use std::collections::BTreeMap;
 
 use schemars::JsonSchema;
 use serde::Deserialize;
+use splitbrain_testbed::config::{self, embedded};
 
 use super::registry::Registry;
 use super::tools::Tool;
-use crate::config::{self, embedded};
 
 /// How to install one package. `install.yaml` maps package names to recipes.
 #[derive(Clone, Debug, Default, Deserialize, JsonSchema)]
@@ -50,10 +50,11 @@ pub(super) fn all() -> BTreeMap<String, Recipe> {
 
 #[cfg(test)]
 mod tests {
+    use splitbrain_runner::suite;
+    use splitbrain_testbed::target::installed::VERSION;
+    use splitbrain_testbed::target::loading::catalog::embedded_targets;
+
     use super::*;
-    use crate::store::installed::VERSION;
-    use crate::store::loading::catalog::embedded_targets;
-    use crate::suite;
 
     #[test]
     fn a_description_offers_versions_if_its_recipe_has_a_registry() {

@@ -8,12 +8,12 @@ use anyhow::Context as _;
 use schemars::JsonSchema;
 use serde::Deserialize;
 use serde_json::Value as Json;
-use splitbrain_reports::Diagnostic;
+use splitbrain_record::Diagnostic;
+use splitbrain_testbed::config::usage::usage;
+use splitbrain_testbed::target::installed::{Package, newest_matching, version_numbers};
 
 use super::runner::{Invocation, Runner};
 use super::tools::Tool;
-use crate::config::usage::usage;
-use crate::store::installed::{Package, newest_matching, version_numbers};
 
 /// The number of release series that the error for an unknown version lists.
 const LISTED_MAX: usize = 8;

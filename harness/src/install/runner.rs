@@ -6,12 +6,12 @@ use std::time::Duration;
 use std::{env, fs};
 
 use anyhow::{Context as _, bail};
+use splitbrain_runner::run::pool::Pool;
+use splitbrain_testbed::host::ExitStatus;
+use splitbrain_testbed::local::process::{Process, ProcessSpec, Purpose};
+use splitbrain_testbed::target::installed;
 
 use super::{create_empty, tools};
-use crate::run::pool::Pool;
-use crate::store::installed;
-use crate::testbed::host::ExitStatus;
-use crate::testbed::local::process::{Process, ProcessSpec, Purpose};
 
 /// How often the output of a running tool is shown.
 const POLL_INTERVAL: Duration = Duration::from_millis(100);

@@ -7,12 +7,12 @@ use std::{fmt, fs};
 
 use schemars::JsonSchema;
 use serde::Deserialize;
-use splitbrain_reports::Diagnostic;
+use splitbrain_record::Diagnostic;
+use splitbrain_testbed::target::program::find_program;
 
 use super::create_empty;
 use super::registry::create_conda_environment;
 use super::runner::Runner;
-use crate::store::program::find_program;
 
 /// The file that marks a tool's directory as complete.
 const COMPLETE: &str = "complete";

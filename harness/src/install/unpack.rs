@@ -13,15 +13,15 @@ use std::path::{Path, PathBuf};
 use std::{fmt, fs};
 
 use anyhow::Context as _;
-use splitbrain_reports::Diagnostic;
+use splitbrain_record::Diagnostic;
+use splitbrain_testbed::config::embedded;
+use splitbrain_testbed::target::installed::{Installation, Manifest, Package};
 
 use super::recipe::Recipe;
 use super::registry::Registry;
 use super::runner::{Invocation, Runner};
 use super::tools::Tool;
 use super::{create_empty, debian};
-use crate::config::embedded;
-use crate::store::installed::{Installation, Manifest, Package};
 
 /// A package, with the source from which this machine can get it.
 pub struct Request {

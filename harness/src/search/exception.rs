@@ -1,9 +1,8 @@
 //! The faults under which a promise does not hold, and which a search therefore leaves out.
 
 use glob::Pattern;
-use splitbrain_reports::Diagnostic;
-
-use crate::faults::{AnyFault, KINDS, Selector};
+use splitbrain_record::Diagnostic;
+use splitbrain_runner::faults::{AnyFault, KINDS, Selector};
 
 /// One entry of `except`.
 #[derive(Clone, Debug)]

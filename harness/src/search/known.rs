@@ -1,9 +1,8 @@
 //! The bugs that a search reports, but tolerates.
 
 use serde::Serialize;
-use splitbrain_reports::record::{Day, KnownBug, RunRecord};
-
-use crate::store::description::exploration::KnownFinding;
+use splitbrain_record::{Day, KnownBug, RunRecord};
+use splitbrain_testbed::target::description::exploration::KnownFinding;
 
 /// The bugs that are tolerated today.
 #[derive(Serialize)]

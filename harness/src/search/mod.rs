@@ -14,13 +14,12 @@ pub mod shrink;
 pub mod stall_points;
 pub mod subject;
 
-use splitbrain_workloads::seed::Seed;
-
-use crate::config::usage::usage;
-use crate::results::hash::{hexadecimal, sha256};
-use crate::store::KnownTargets;
-use crate::suite::plan::{self, PlannedRun};
-use crate::suite::{self};
+use splitbrain_history::seed::Seed;
+use splitbrain_runner::suite;
+use splitbrain_runner::suite::plan::{self, PlannedRun};
+use splitbrain_testbed::config::usage::usage;
+use splitbrain_testbed::results::hash::{hexadecimal, sha256};
+use splitbrain_testbed::target::KnownTargets;
 
 /// Returns a short hash of plain data.
 fn fingerprint(data: &impl serde::Serialize) -> String {

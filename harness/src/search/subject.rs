@@ -3,25 +3,24 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use anyhow::Context as _;
-use splitbrain_reports::Diagnostic;
-use splitbrain_reports::record::{Expect, Purpose};
-use splitbrain_workloads::history::level::Conflicts;
-use splitbrain_workloads::workload::WorkloadSpec;
+use splitbrain_history::level::Conflicts;
+use splitbrain_record::{Diagnostic, Expect, Purpose};
+use splitbrain_runner::suite::gates::Gates;
+use splitbrain_runner::suite::limits::NODES_MAX;
+use splitbrain_runner::suite::plan::PlannedRun;
+use splitbrain_runner::suite::stop::Stop;
+use splitbrain_testbed::config::from_json;
+use splitbrain_testbed::config::usage::usage;
+use splitbrain_testbed::results::hash;
+use splitbrain_testbed::target::KnownTargets;
+use splitbrain_testbed::target::description::Description;
+use splitbrain_testbed::target::description::exploration::{Exploration, Promise};
+use splitbrain_testbed::target::loading::spec::{DEFAULT_NODES, TargetSpec};
+use splitbrain_workloads::WorkloadSpec;
 
 use super::exception::Exception;
 use super::findings::is_symptom;
 use super::known::KnownBugs;
-use crate::config::from_json;
-use crate::config::usage::usage;
-use crate::results::hash;
-use crate::store::KnownTargets;
-use crate::store::description::Description;
-use crate::store::description::exploration::{Exploration, Promise};
-use crate::store::loading::spec::{DEFAULT_NODES, TargetSpec};
-use crate::suite::gates::Gates;
-use crate::suite::limits::NODES_MAX;
-use crate::suite::plan::PlannedRun;
-use crate::suite::stop::Stop;
 
 /// What the user has decided, and a search must not vary.
 #[derive(Clone, Debug, Default)]

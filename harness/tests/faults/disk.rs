@@ -9,23 +9,23 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use async_trait::async_trait;
-use splitbrain::faults::{ActivePeriod, ClusterView, Evidence};
-use splitbrain::results::directory::SuiteDirectory;
-use splitbrain::store::description::files::{FilePattern, FileRole};
-use splitbrain::store::disk::DiskReport;
-use splitbrain::store::{MemberChange, Members};
-use splitbrain::testbed::host::files::{NodeFile, NodeFiles as _};
-use splitbrain::testbed::local::address::RunAddress;
-use splitbrain::testbed::local::files::LocalFiles;
-use splitbrain::testbed::local::limits;
-use splitbrain::testbed::local::process::{Process, ProcessSpec, Processes, Purpose, Reaper};
-use splitbrain::testbed::local::process_table::ProcessStat;
-use splitbrain::testbed::network::Links;
-use splitbrain::testbed::status::ClusterStatus;
-use splitbrain::testbed::{
+use splitbrain_history::operation::NodeId;
+use splitbrain_runner::faults::{ActivePeriod, ClusterView, Evidence};
+use splitbrain_testbed::host::files::{NodeFile, NodeFiles as _};
+use splitbrain_testbed::local::address::RunAddress;
+use splitbrain_testbed::local::files::LocalFiles;
+use splitbrain_testbed::local::limits;
+use splitbrain_testbed::local::process::{Process, ProcessSpec, Processes, Purpose, Reaper};
+use splitbrain_testbed::local::process_table::ProcessStat;
+use splitbrain_testbed::network::Links;
+use splitbrain_testbed::results::directory::SuiteDirectory;
+use splitbrain_testbed::status::ClusterStatus;
+use splitbrain_testbed::target::description::files::{FilePattern, FileRole};
+use splitbrain_testbed::target::disk::DiskReport;
+use splitbrain_testbed::target::{MemberChange, Members};
+use splitbrain_testbed::{
     DataDir, ExitStatus, FileName, Listing, NodeChange, ProcessInfo, Program, Testbed,
 };
-use splitbrain_workloads::operation::NodeId;
 
 const NODE: NodeId = NodeId(1);
 

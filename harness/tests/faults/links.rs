@@ -3,9 +3,9 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use splitbrain::testbed::local::address::RunAddress;
-use splitbrain_reports::record::Effect;
-use splitbrain_workloads::operation::NodeId;
+use splitbrain_history::operation::NodeId;
+use splitbrain_record::Effect;
+use splitbrain_testbed::local::address::RunAddress;
 use tokio::io::AsyncWriteExt;
 use tokio::net::TcpStream;
 

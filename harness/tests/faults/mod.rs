@@ -12,10 +12,10 @@ mod sleep_cluster;
 use std::sync::LazyLock;
 use std::time::Duration;
 
-use splitbrain::faults::{ActivePeriod, ClusterView, KINDS};
-use splitbrain::store::KnownTargets;
-use splitbrain::suite::plan::{self, PlannedRun};
-use splitbrain_workloads::seed::Seed;
+use splitbrain_history::seed::Seed;
+use splitbrain_runner::faults::{ActivePeriod, ClusterView, KINDS};
+use splitbrain_runner::suite::plan::{self, PlannedRun};
+use splitbrain_testbed::target::KnownTargets;
 
 use sleep_cluster::{SleepCluster, start_traffic};
 
@@ -26,7 +26,7 @@ fn plan_faults(settings: &str, faults: &str) -> PlannedRun {
         "suite: faults\ntarget: {{ store: {{ {settings} }} }}\nruns:\n  - name: test\n    \
          workload: set\n    duration: 5s\n    faults: [{faults}]\n"
     );
-    let suite = splitbrain::suite::parse("faults.yaml", &text, &TARGETS).unwrap();
+    let suite = splitbrain_runner::suite::parse("faults.yaml", &text, &TARGETS).unwrap();
     plan::expand(&suite, &TARGETS, Seed(1), None).unwrap().remove(0)
 }
 

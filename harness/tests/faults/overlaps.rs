@@ -1,9 +1,9 @@
 //! Several faults on one node at the same time.
 
-use splitbrain::suite::plan::PlannedRun;
-use splitbrain::testbed::Testbed;
-use splitbrain_reports::record::{Effect, FaultRecord};
-use splitbrain_workloads::operation::NodeId;
+use splitbrain_history::operation::NodeId;
+use splitbrain_record::{Effect, FaultRecord};
+use splitbrain_runner::suite::plan::PlannedRun;
+use splitbrain_testbed::Testbed;
 
 use super::sleep_cluster::{SleepCluster, planned, run_plan, start_traffic};
 use crate::broken_stores::{COMMAND, PASS, Toy};

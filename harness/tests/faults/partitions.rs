@@ -1,8 +1,8 @@
 //! Every form of partition and every selector: each proves its effect, and has none as a no-op.
 
-use splitbrain::testbed::Testbed;
-use splitbrain_reports::record::Effect;
-use splitbrain_workloads::operation::NodeId;
+use splitbrain_history::operation::NodeId;
+use splitbrain_record::Effect;
+use splitbrain_testbed::Testbed;
 
 use super::sleep_cluster::{SleepCluster, inject, start_traffic};
 

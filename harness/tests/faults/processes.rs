@@ -1,8 +1,8 @@
 //! Process and admin faults, proven by the process table and by the status of the nodes.
 
-use splitbrain::testbed::Testbed;
-use splitbrain_reports::record::Effect;
-use splitbrain_workloads::operation::NodeId;
+use splitbrain_history::operation::NodeId;
+use splitbrain_record::Effect;
+use splitbrain_testbed::Testbed;
 
 use super::sleep_cluster::{SleepCluster, inject};
 

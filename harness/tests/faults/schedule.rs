@@ -3,10 +3,10 @@
 use std::time::Duration;
 
 use futures_util::FutureExt as _;
-use splitbrain::suite::plan::PlannedRun;
-use splitbrain::testbed::Testbed;
-use splitbrain_reports::record::Effect;
-use splitbrain_workloads::operation::NodeId;
+use splitbrain_history::operation::NodeId;
+use splitbrain_record::Effect;
+use splitbrain_runner::suite::plan::PlannedRun;
+use splitbrain_testbed::Testbed;
 use tokio::sync::watch;
 
 use super::sleep_cluster::{

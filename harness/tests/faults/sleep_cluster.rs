@@ -8,26 +8,26 @@ use std::time::Duration;
 
 use async_trait::async_trait;
 use nix::sys::signal::Signal;
-use splitbrain::faults::{Injection, Injector};
-use splitbrain::results::directory::SuiteDirectory;
-use splitbrain::store::disk::DiskReport;
-use splitbrain::store::{MemberChange, Members, Replica};
-use splitbrain::suite::plan::PlannedRun;
-use splitbrain::testbed::clock::Clock;
-use splitbrain::testbed::events::EventLog;
-use splitbrain::testbed::host::files::{NodeFile, NodeFiles as _};
-use splitbrain::testbed::local::address::RunAddress;
-use splitbrain::testbed::local::files::LocalFiles;
-use splitbrain::testbed::local::process::{Process, ProcessSpec, Processes, Purpose, Reaper};
-use splitbrain::testbed::local::process_table::{ProcessStat, Root};
-use splitbrain::testbed::network::{LinkEvidence, Links, Proxies};
-use splitbrain::testbed::status::ClusterStatus;
-use splitbrain::testbed::{
+use splitbrain_history::operation::NodeId;
+use splitbrain_record::{Effect, FaultRecord, Link, NetworkFinding, Role};
+use splitbrain_runner::faults::{Injection, Injector};
+use splitbrain_runner::suite::plan::PlannedRun;
+use splitbrain_testbed::clock::Clock;
+use splitbrain_testbed::events::EventLog;
+use splitbrain_testbed::host::files::{NodeFile, NodeFiles as _};
+use splitbrain_testbed::local::address::RunAddress;
+use splitbrain_testbed::local::files::LocalFiles;
+use splitbrain_testbed::local::process::{Process, ProcessSpec, Processes, Purpose, Reaper};
+use splitbrain_testbed::local::process_table::{ProcessStat, Root};
+use splitbrain_testbed::network::{LinkEvidence, Links, Proxies};
+use splitbrain_testbed::results::directory::SuiteDirectory;
+use splitbrain_testbed::status::ClusterStatus;
+use splitbrain_testbed::target::disk::DiskReport;
+use splitbrain_testbed::target::{MemberChange, Members, Replica};
+use splitbrain_testbed::{
     DataDir, ExitStatus, FileName, LinkChange, Listing, NodeChange, ProcessInfo, Program,
     Replacement, Testbed,
 };
-use splitbrain_reports::record::{Effect, FaultRecord, Link, NetworkFinding, Role};
-use splitbrain_workloads::operation::NodeId;
 use tokio::io::AsyncWriteExt;
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::watch;

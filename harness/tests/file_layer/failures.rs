@@ -3,7 +3,7 @@
 use std::fs;
 use std::process::Command;
 
-use splitbrain::testbed::local::intercept;
+use splitbrain_testbed::local::intercept;
 
 use super::is_possible;
 use crate::broken_stores::{ENVIRONMENT, FAIL, Toy, UNDECIDED};

@@ -11,7 +11,7 @@ use std::io::Write as _;
 use std::path::Path;
 use std::process::{Command, Output};
 
-use splitbrain::store::disk;
+use splitbrain_testbed::target::disk;
 
 fn is_possible() -> bool {
     let Some(why) = disk::cannot_mount() else { return true };

@@ -1,15 +1,14 @@
 //! Power failures, and the uses of files that the differential tests leave out.
 
-use std::fs;
 use std::io::Write as _;
 use std::os::unix::fs::FileExt as _;
 use std::os::unix::net::{UnixListener, UnixStream};
 use std::path::Path;
 use std::process::Command;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::thread;
+use std::{fs, thread};
 
-use splitbrain::testbed::local::intercept;
+use splitbrain_testbed::local::intercept;
 
 use super::{is_possible, script};
 use crate::broken_stores::{FAIL, Toy, UNDECIDED};

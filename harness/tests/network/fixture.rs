@@ -4,11 +4,11 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
-use splitbrain::testbed::local::RunAddress;
-use splitbrain::testbed::local::process_table::Root;
-use splitbrain::testbed::network::{LinkEvidence, Links as _, Proxies, UnknownPeer};
-use splitbrain_reports::record::Link;
-use splitbrain_workloads::operation::NodeId;
+use splitbrain_history::operation::NodeId;
+use splitbrain_record::Link;
+use splitbrain_testbed::local::RunAddress;
+use splitbrain_testbed::local::process_table::Root;
+use splitbrain_testbed::network::{LinkEvidence, Links as _, Proxies, UnknownPeer};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::mpsc;

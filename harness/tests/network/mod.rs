@@ -14,15 +14,15 @@ use std::time::Duration;
 use nix::sys::socket::{
     ControlMessage, MsgFlags, Shutdown, SockaddrIn, getsockname, sendmsg, shutdown,
 };
-use splitbrain::testbed::LinkChange::*;
-use splitbrain::testbed::local::process_table::Root;
-use splitbrain::testbed::network::{CutAction, LinkProfile, Links as _};
-use splitbrain_reports::record::Link;
-
-use fixture::*;
-use splitbrain_workloads::operation::NodeId;
+use splitbrain_history::operation::NodeId;
+use splitbrain_record::Link;
+use splitbrain_testbed::LinkChange::*;
+use splitbrain_testbed::local::process_table::Root;
+use splitbrain_testbed::network::{CutAction, LinkProfile, Links as _};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
+
+use fixture::*;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn bytes_pass_unchanged_both_ways_for_any_chunk_sizes_and_cuts() {

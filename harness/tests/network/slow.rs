@@ -2,9 +2,9 @@
 
 use std::time::{Duration, Instant};
 
-use splitbrain::testbed::LinkChange::*;
-use splitbrain::testbed::network::{CutAction, LinkProfile, Links as _};
-use splitbrain_reports::record::Link;
+use splitbrain_record::Link;
+use splitbrain_testbed::LinkChange::*;
+use splitbrain_testbed::network::{CutAction, LinkProfile, Links as _};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 use tokio::time::timeout;

@@ -3,15 +3,13 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use splitbrain_workloads::history::{
-    Header, History, Micros, Operation, OperationId, Operations, Timestamp,
-};
-use splitbrain_workloads::operation::{
+use splitbrain_history::operation::{
     ClientId, Condition, Key, NodeId, Op, Outcome, Reason, Reply, Siblings, Step, StepReply,
     Transaction, Value,
 };
-use splitbrain_workloads::seed::Seed;
-use splitbrain_workloads::workload::{Generator, written_keys};
+use splitbrain_history::seed::Seed;
+use splitbrain_history::{Header, History, Micros, Operation, OperationId, Operations, Timestamp};
+use splitbrain_workloads::{Generator, written_keys};
 
 use super::workload::Setup;
 use crate::request::{self, FailureKind, MergeableRequest, Request, RequestId};

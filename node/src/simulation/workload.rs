@@ -5,9 +5,9 @@ use std::time::Duration;
 
 use rand::RngExt;
 use rand_xoshiro::Xoshiro256PlusPlus;
-use splitbrain_workloads::history::History;
-use splitbrain_workloads::operation::{Consistency, Op};
-use splitbrain_workloads::workload::WorkloadSpec;
+use splitbrain_history::History;
+use splitbrain_history::operation::{Consistency, Op};
+use splitbrain_workloads::WorkloadSpec;
 
 use super::clients::Clients;
 use super::{Conditions, Latency, Notice, Simulated, World};

@@ -2,7 +2,8 @@
 
 use std::io::{self, Write};
 
-use crate::record::{RunRecord, RunResult, SuiteRecord};
+use splitbrain_record::{RunRecord, RunResult, SuiteRecord};
+
 use crate::text::words;
 
 /// Writes one annotation for each run that did not pass, and one for the suite.

@@ -7,9 +7,9 @@ use std::io::{self, Write};
 use std::time::Duration;
 
 use quick_junit::{NonSuccessKind, Report, TestCase, TestCaseStatus, TestSuite};
+use splitbrain_judge::measure::main_anomaly::{MainAnomaly, main_anomaly};
+use splitbrain_record::{Check, Expect, Outcome, Purpose, RunRecord, RunResult, SuiteRecord};
 
-use crate::measure::main_anomaly::{MainAnomaly, main_anomaly};
-use crate::record::{Check, Expect, Outcome, Purpose, RunRecord, RunResult, SuiteRecord};
 use crate::text::words;
 
 /// Writes a suite as JUnit XML.

@@ -3,9 +3,9 @@
 
 use std::io::{self, Write};
 
-use crate::record::{Expect, Purpose, RunRecord, RunResult, SuiteRecord, TargetRecord};
+use splitbrain_record::{Expect, Purpose, RunRecord, RunResult, SuiteRecord, TargetRecord, units};
+
 use crate::text::words;
-use crate::units;
 
 /// Writes the verdict of a suite in one line, then the table.
 pub fn write_suite(suite: &SuiteRecord, mut to: impl Write) -> io::Result<()> {

@@ -1,14 +1,13 @@
 //! The timeline of a run as an SVG image, for `report --format svg`.
 
-use splitbrain_workloads::history::Micros;
+use splitbrain_history::Micros;
+use splitbrain_judge::measure::cluster::NodeState;
+use splitbrain_judge::measure::timeline::{Column, Difference, Timeline};
+use splitbrain_record::{RunRecord, units};
 use svg::Document;
 use svg::node::element::{Group, Line, Polyline, Rectangle, Text, Title};
 
-use crate::measure::cluster::NodeState;
-use crate::measure::timeline::{Column, Difference, Timeline};
-use crate::record::RunRecord;
 use crate::text::{RunDetail, anomaly_columns, words};
-use crate::units;
 
 /// Lengths are in pixels.
 const WIDTH: f64 = 1000.0;

@@ -4,10 +4,10 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use splitbrain_workloads::verdict::{AnomalyKind, Verdict};
+use splitbrain_history::verdict::{AnomalyKind, Verdict};
+use splitbrain_record::{Expect, Outcome, Purpose, RunRecord, RunResult, SuiteRecord};
 
 use crate::export::markdown::{code, faults};
-use crate::record::{Expect, Outcome, Purpose, RunRecord, RunResult, SuiteRecord};
 use crate::text::words::{self, CountRange};
 
 /// The name of the built-in store.

@@ -4,11 +4,11 @@
 
 use std::path::PathBuf;
 
-use splitbrain_workloads::history::{Micros, OperationId, Operations};
+use splitbrain_history::{Micros, OperationId, Operations};
+use splitbrain_judge::measure::regression;
+use splitbrain_record::{Effect, FaultId, FaultRecord, Interval, Purpose, RunRecord};
 
 use super::suites::{self, Sample};
-use crate::measure::regression;
-use crate::record::{Effect, FaultId, FaultRecord, Interval, Purpose, RunRecord};
 use crate::text::{self, Charset, Style, UnfinishedSuite};
 
 const PLAIN: Style = Style { charset: Charset::Unicode, color: false };
@@ -24,6 +24,22 @@ fn golden(name: &str, text: &str) {
         assert_eq!(line, line.trim_end(), "{name}: trailing blanks");
         assert!(!line.contains('\x1b') || name.contains("color"), "{name}: an escape code");
     }
+    compare(name, text);
+}
+
+/// The judge's tests read these two summaries.
+#[test]
+fn summaries() {
+    for (name, suite) in
+        [("release-gate", super::release_gate().0), ("lost-write", super::lost_write_on_raft().0)]
+    {
+        let mut text = Vec::new();
+        splitbrain_record::json::write_suite(&suite, &mut text).unwrap();
+        compare(&format!("summary-{name}.json"), &String::from_utf8(text).unwrap());
+    }
+}
+
+fn compare(name: &str, text: &str) {
     let path = PathBuf::from(env!("CARGO_MANIFEST_DIR")).join("samples").join(name);
     if std::env::var_os("SPLITBRAIN_UPDATE_SAMPLES").is_some() {
         std::fs::write(&path, text).unwrap();

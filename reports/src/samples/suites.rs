@@ -4,26 +4,27 @@
 
 use std::collections::BTreeMap;
 
-use splitbrain_workloads::checker::check::{Options, check, check_run};
-use splitbrain_workloads::checker::recheck::brute_force;
-use splitbrain_workloads::checker::{list, transactions};
-use splitbrain_workloads::history::{History, Micros, jsonl};
-use splitbrain_workloads::operation::{
+use consistency_checker::check::{Options, check, check_run};
+use consistency_checker::linearizable::list;
+use consistency_checker::recheck::brute_force;
+use consistency_checker::transactions;
+use splitbrain_history::operation::{
     Consistency, Key, NodeId, Op, Outcome, Reply, Step, StepReply, Transaction, Value,
 };
-use splitbrain_workloads::verdict::{AnomalyKind, Judgement, Verdict};
-
-use super::{Events, HistoryBuilder, fault};
-use crate::measure::coverage::Coverage;
-use crate::measure::main_anomaly::{MainAnomaly, main_anomaly};
-use crate::measure::{
+use splitbrain_history::verdict::{AnomalyKind, Judgement, Verdict};
+use splitbrain_history::{History, Micros, jsonl};
+use splitbrain_judge::measure::coverage::Coverage;
+use splitbrain_judge::measure::main_anomaly::{MainAnomaly, main_anomaly};
+use splitbrain_judge::measure::{
     self, MeasureInput, Window, availability, fault_coverage, latency, operations,
 };
-use crate::record::{
-    self, Cause, Check, CheckName, DistanceRecord, Effect, Event, EventRecord, Expect, Expectation,
-    FaultRecord, HostRecord, Opinion, Proof, Purpose, Recheck, RegionsRecord, Role, RunRecord,
-    RunResult, SCHEMA_VERSION, SuiteRecord, Symptom, TargetRecord,
+use splitbrain_record::{
+    self as record, Cause, Check, CheckName, DistanceRecord, Effect, Event, EventRecord, Expect,
+    Expectation, FaultRecord, HostRecord, Opinion, Proof, Purpose, Recheck, RegionsRecord, Role,
+    RunRecord, RunResult, SCHEMA_VERSION, SuiteRecord, Symptom, TargetRecord,
 };
+
+use super::{Events, HistoryBuilder, fault};
 use crate::text::{self, HistoryReport, RunDetail, Style};
 
 /// A suite and, by the names of its runs, their histories and events.
@@ -242,7 +243,7 @@ fn run(
     let coverage = fault_coverage::matrix(&faults, &hits);
     let why = match (spec.result, verdict) {
         (RunResult::Fail, Verdict::Fail) => {
-            crate::judge::violation::describe(&history, &judgements, None, &events, &faults)
+            splitbrain_judge::violation::describe(&history, &judgements, None, &events, &faults)
         }
         _ => spec.why.to_string(),
     };
@@ -308,7 +309,7 @@ fn target(profile: &str) -> TargetRecord {
         version: "0.1.0".into(),
         binary: "9f2c".repeat(16),
         hosts: Vec::new(),
-        network: Some(crate::record::NetworkPath::Switch),
+        network: Some(splitbrain_record::NetworkPath::Switch),
     }
 }
 
@@ -337,7 +338,7 @@ fn gates(ok: u64, asked: u64) -> Vec<Check> {
             if held { record::Outcome::Held(observed) } else { record::Outcome::broken(observed) };
         Check::new(name.parse().unwrap(), rule, outcome)
     };
-    let share = crate::units::percent(ok, asked).unwrap_or("no operations".into());
+    let share = splitbrain_record::units::percent(ok, asked).unwrap_or("no operations".into());
     vec![
         gate("no-crash", "no node crashes", "0".into(), true),
         gate("settled", "no node is down or behind 20.0 s after the heal", "310 ms".into(), true),
@@ -393,10 +394,8 @@ fn evidence(faults: &[FaultRecord], history: &History) -> Vec<Check> {
 /// Confirms the main anomaly with the second checker.
 fn second_opinion(history: &History, judgements: &[Judgement]) -> Option<Recheck> {
     let MainAnomaly { judgement, anomaly } = main_anomaly(judgements, None)?;
-    let minimal = splitbrain_workloads::checker::recheck::counterexample::minimal(
-        history, judgement, anomaly,
-    )
-    .unwrap();
+    let minimal =
+        consistency_checker::recheck::counterexample::minimal(history, judgement, anomaly).unwrap();
     let text = String::from_utf8(jsonl::write(&minimal, Vec::new()).unwrap()).unwrap();
     let judged = brute_force::judge_file(&text).unwrap();
     assert!(!judged.possible, "the second judge agrees");
@@ -505,11 +504,12 @@ pub(crate) fn lost_write_on_raft() -> Sample {
 
 /// A recorded run of `tests/runs/`, as the only run of a suite.
 pub(crate) fn recorded(case: &str, code: u8, reason: &str) -> Sample {
-    let directory = std::path::Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/runs").join(case);
+    let directory =
+        std::path::Path::new(env!("CARGO_MANIFEST_DIR")).join("judge/tests/runs").join(case);
     let read = |file| std::fs::read(directory.join(file)).unwrap();
-    let events = crate::record::json::read_events(&read("events.jsonl")[..]).unwrap();
-    let history = splitbrain_workloads::history::jsonl::read(&read("history.jsonl")[..]).unwrap();
-    let record = crate::judge::evaluate(&events, &history).unwrap().record;
+    let events = splitbrain_record::json::read_events(&read("events.jsonl")[..]).unwrap();
+    let history = splitbrain_history::jsonl::read(&read("history.jsonl")[..]).unwrap();
+    let record = splitbrain_judge::evaluate(&events, &history).unwrap().record;
     suite("multi-leader", vec![(record, RunDetail { history, events })], code, reason)
 }
 

@@ -7,16 +7,16 @@
 use std::borrow::Cow;
 use std::collections::BTreeSet;
 
-use splitbrain_workloads::history::Micros;
-use splitbrain_workloads::history::level::Level;
-use splitbrain_workloads::operation::OpKind;
-use splitbrain_workloads::verdict::{AnomalyKind, Judgement, Verdict};
+use splitbrain_history::Micros;
+use splitbrain_history::level::Level;
+use splitbrain_history::operation::OpKind;
+use splitbrain_history::verdict::{AnomalyKind, Judgement, Verdict};
+use splitbrain_record::{
+    CheckName, FaultRecord, Outcome, Purpose, RunRecord, RunResult, SuiteRecord, TargetRecord,
+    units,
+};
 
 use super::{scenarios, table, words};
-use crate::record::{
-    CheckName, FaultRecord, Outcome, Purpose, RunRecord, RunResult, SuiteRecord, TargetRecord,
-};
-use crate::units;
 
 const NOT_MEASURED: &str = "not measured";
 
@@ -408,8 +408,9 @@ fn cost(run: &RunRecord, other: &RunRecord) -> String {
 
 #[cfg(test)]
 mod tests {
+    use splitbrain_record::{Scenario, Weakness};
+
     use super::*;
-    use crate::record::{Scenario, Weakness};
     use crate::samples::release_gate;
 
     /// Returns a suite as `--set` leaves it: a run that lost writes, and its passing alternative.
@@ -507,7 +508,7 @@ mod tests {
         let mut weak = passed.clone();
         weak.result = RunResult::Fail;
         weak.checks[3].outcome =
-            Outcome::Unknown(crate::record::Cause::TooLittleLoad, String::new());
+            Outcome::Unknown(splitbrain_record::Cause::TooLittleLoad, String::new());
         assert_eq!(cells(&weak), [NOT_MEASURED; 2]);
         let mut undecided = passed.clone();
         undecided.judgements.iter_mut().for_each(|one| one.verdict = Verdict::Unknown);

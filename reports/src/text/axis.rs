@@ -3,7 +3,7 @@
 //! The axis shows the order of events and is not to scale, because a proof depends on the order and
 //! may mix milliseconds with minutes. `//` marks a gap longer than [`GAP`].
 
-use splitbrain_workloads::history::{Micros, Operation};
+use splitbrain_history::{Micros, Operation};
 
 /// Adjacent events further apart than this get a gap mark.
 const GAP: Micros = Micros(100_000);

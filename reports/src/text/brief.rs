@@ -1,14 +1,14 @@
 //! The one-screen summary that `run` prints: the evidence of a pass, or the cause of a failure, and
 //! the commands to see either again.
 
+use splitbrain_record::{
+    Check, CheckName, Measurement, Metric, Purpose, RunRecord, RunResult, SuiteRecord, units,
+};
+
 use super::{
     RunDetail, answer, findings, gates, next, operations, regions, run, summary, table, theme,
     timeline, words,
 };
-use crate::record::{
-    Check, CheckName, Measurement, Metric, Purpose, RunRecord, RunResult, SuiteRecord,
-};
-use crate::units;
 
 /// The number of failed runs that are shown. Further ones usually have the same cause.
 const SHOWN_MAX: usize = 2;

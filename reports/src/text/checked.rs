@@ -2,12 +2,10 @@
 
 use std::collections::BTreeSet;
 
-use splitbrain_workloads::checker::check::table::needs_final_reads;
-use splitbrain_workloads::checker::final_state::agreement;
-use splitbrain_workloads::verdict::{Judgement, Verdict};
-
-use crate::record::{CheckName, Outcome, RunRecord};
-use crate::units;
+use consistency_checker::check::table::needs_final_reads;
+use consistency_checker::final_state::agreement;
+use splitbrain_history::verdict::{Judgement, Verdict};
+use splitbrain_record::{CheckName, Outcome, RunRecord, units};
 
 /// Returns one line on what these runs checked, and one on what they could not, if there is anything.
 pub(super) fn lines(runs: &[&RunRecord]) -> Vec<String> {

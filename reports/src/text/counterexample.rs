@@ -3,19 +3,16 @@
 
 use std::collections::BTreeSet;
 
-use splitbrain_workloads::history::{History, Micros, Operation, OperationId};
-use splitbrain_workloads::operation::{
-    ClientId, Consistency, Op, Outcome, Reply, StepReply, Value,
-};
-use splitbrain_workloads::verdict::{Anomaly, Judgement};
+use splitbrain_history::operation::{ClientId, Consistency, Op, Outcome, Reply, StepReply, Value};
+use splitbrain_history::verdict::{Anomaly, Judgement};
+use splitbrain_history::{History, Micros, Operation, OperationId};
+use splitbrain_judge::checks::shards;
+use splitbrain_judge::measure::cluster::ClusterHistory;
+use splitbrain_record::{EventRecord, FaultRecord, GroupId, Opinion, Recheck, page, units};
 
 use super::axis::{self, Axis};
 use super::table::{self, paragraph, shortened, wrapped};
-use super::{faults, page, words};
-use crate::judge::shards;
-use crate::measure::cluster::ClusterHistory;
-use crate::record::{EventRecord, FaultRecord, GroupId, Opinion, Recheck};
-use crate::units;
+use super::{faults, words};
 
 /// Columns reserved for the result of an operation.
 const ANSWER: usize = 20;
@@ -529,8 +526,9 @@ fn order_others<'a>(anomalies: &[&'a Anomaly]) -> Vec<OtherAnomaly<'a>> {
 
 #[cfg(test)]
 mod tests {
+    use splitbrain_record::Role;
+
     use super::*;
-    use crate::record::Role;
     use crate::samples::{Events, HistoryBuilder, fault, lost_write};
     use crate::text::WIDTH;
 

@@ -1,9 +1,9 @@
 //! The section COVERAGE: how many faults took effect, by the role of the victim and the state of
 //! the cluster.
 
+use splitbrain_record::{ClusterState, CoverageRecord, VictimRole, units};
+
 use super::table;
-use crate::record::{ClusterState, CoverageRecord, VictimRole};
-use crate::units;
 
 /// Roles that always get a row, because a fault can select them. Others get one only if they
 /// occurred.
@@ -59,8 +59,9 @@ fn name(record: &CoverageRecord) -> String {
 
 #[cfg(test)]
 mod tests {
+    use splitbrain_record::CoverageCell;
+
     use super::*;
-    use crate::record::CoverageCell;
 
     #[test]
     fn leader_and_follower_have_a_row_even_without_faults() {

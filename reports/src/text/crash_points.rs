@@ -1,12 +1,11 @@
 //! The text of `splitbrain explore --crash-points`: the outcome of each kind of crash at each point.
 
-use splitbrain_workloads::history::Micros;
+use splitbrain_history::Micros;
+use splitbrain_judge::ExitCode;
+use splitbrain_record::{RunResult, page, units};
 
 use super::finding::{self, Finding};
-use super::{Style, next, page, table, theme, words};
-use crate::judge::ExitCode;
-use crate::record::RunResult;
-use crate::units;
+use super::{Style, next, table, theme, words};
 
 /// The characters of a reason that decide whether two runs ended alike.
 const REASON_COMPARED: usize = 240;

@@ -1,13 +1,12 @@
 //! The answer of `run STORE --url URL`: what the run means for the operator of the database.
 
-use splitbrain_workloads::checker::check::{Options, check};
-use splitbrain_workloads::history::History;
-use splitbrain_workloads::history::level::Level;
-use splitbrain_workloads::verdict::{AnomalyKind, Verdict};
+use consistency_checker::check::{Options, check};
+use splitbrain_history::History;
+use splitbrain_history::level::Level;
+use splitbrain_history::verdict::{AnomalyKind, Verdict};
+use splitbrain_record::{Effect, FaultRecord, RunRecord, RunResult, units};
 
 use super::table::wrapped;
-use crate::record::{Effect, FaultRecord, RunRecord, RunResult};
-use crate::units;
 
 /// Returns the answer, or `None` if the run has none, because it could not take place or was cut short.
 pub fn database_answer(run: &RunRecord, history: &History) -> Option<String> {

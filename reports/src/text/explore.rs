@@ -4,12 +4,11 @@ use std::collections::BTreeMap;
 use std::str::FromStr;
 
 use serde::{Deserialize, Serialize};
-use splitbrain_workloads::history::Micros;
+use splitbrain_history::Micros;
+use splitbrain_record::{RunResult, page, units};
 
 use super::finding::{self, Finding};
-use super::{Style, next, page, table, theme, words};
-use crate::record::RunResult;
-use crate::units;
+use super::{Style, next, table, theme, words};
 
 /// One finished run of the search.
 #[derive(Clone, Copy, Debug)]

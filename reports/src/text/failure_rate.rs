@@ -2,12 +2,11 @@
 
 use std::collections::BTreeMap;
 
-use splitbrain_workloads::history::Micros;
+use splitbrain_history::Micros;
+use splitbrain_judge::measure::rate::{self, HitRate};
+use splitbrain_record::{RunRecord, RunResult, SuiteRecord, Symptom, page, units};
 
-use super::{Style, next, page, table, theme, words};
-use crate::measure::rate::{self, HitRate};
-use crate::record::{RunRecord, RunResult, SuiteRecord, Symptom};
-use crate::units;
+use super::{Style, next, table, theme, words};
 
 /// The maximum number of failed runs that are listed by name.
 const NAMED_MAX: usize = 8;
@@ -81,10 +80,10 @@ pub fn failure_rate(report: &FailureRate<'_>, style: &Style) -> String {
     let title = format!("{symptom} in {of}, {jobs} at a time, {seeds}");
     let mut lines = table::wrapped("REPLAY  ", &title);
 
-    if suite.runs.iter().all(|run| symptom.shows(run).is_none()) {
+    if suite.runs.iter().all(|run| rate::shows(&symptom, run).is_none()) {
         lines.push("  no run was decided, so the failure rate is unknown".to_string());
     } else {
-        lines.push(format!("  failed {}", symptom.share(&suite.runs)));
+        lines.push(format!("  failed {}", rate::share(&symptom, &suite.runs)));
     }
     for (label, text) in details(report) {
         lines.extend(table::wrapped(&format!("  {label:14}  "), &text));
@@ -111,7 +110,7 @@ fn details(report: &FailureRate<'_>) -> Vec<(&'static str, String)> {
     }
 
     let undecided: Vec<&RunRecord> =
-        suite.runs.iter().filter(|run| symptom.shows(run).is_none()).collect();
+        suite.runs.iter().filter(|run| rate::shows(&symptom, run).is_none()).collect();
     if let Some(first) = undecided.first() {
         let runs = units::counted(undecided.len() as u64, "run");
         rows.push(("not decided", format!("{runs}, not counted: {}", first.why)));
@@ -128,7 +127,7 @@ fn details(report: &FailureRate<'_>) -> Vec<(&'static str, String)> {
     }
 
     let failed: Vec<&RunRecord> =
-        suite.runs.iter().filter(|run| symptom.shows(run) == Some(true)).collect();
+        suite.runs.iter().filter(|run| rate::shows(&symptom, run) == Some(true)).collect();
     if !failed.is_empty() {
         rows.push(("failed runs", directories(&failed)));
     }
@@ -159,7 +158,7 @@ fn other_anomalies(runs: &[RunRecord], symptom: &Symptom) -> String {
 
 #[cfg(test)]
 mod tests {
-    use splitbrain_workloads::verdict::{AnomalyKind, Verdict};
+    use splitbrain_history::verdict::{AnomalyKind, Verdict};
 
     use super::*;
     use crate::samples;
@@ -205,7 +204,7 @@ mod tests {
     fn progress_lines() {
         let (suite, _) = samples::lost_write_on_raft();
         let lines = (9..).zip(&suite.runs).map(|(number, run)| {
-            let (failed, so_far) = (SYMPTOM.shows(run), HitRate { hits: 1, of: number });
+            let (failed, so_far) = (rate::shows(&SYMPTOM, run), HitRate { hits: 1, of: number });
             let line =
                 Repetition { number, planned: 20, run, failed, so_far, took: Micros(6_200_000) };
             repetition(&line, &Style::default())

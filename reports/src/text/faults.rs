@@ -1,11 +1,10 @@
 //! The section FAULTS: each fault with its victims, its evidence and its cost.
 
-use splitbrain_workloads::history::Micros;
+use splitbrain_history::Micros;
+use splitbrain_judge::measure::schedule;
+use splitbrain_record::{Effect, FaultRecord, OnLinks, RunRecord, TriggerRecord, units};
 
 use super::{table, words};
-use crate::measure::schedule;
-use crate::record::{Effect, FaultRecord, OnLinks, RunRecord, TriggerRecord};
-use crate::units;
 
 /// The maximum number of links that are named.
 const LINKS_MAX: usize = 6;
@@ -222,7 +221,7 @@ mod tests {
         run.faults[0].planned = None;
         run.faults[1].lost_writes = Some(2);
         run.faults[1].unavailable =
-            Some(crate::record::Interval { at_least: Micros(0), at_most: None });
+            Some(splitbrain_record::Interval { at_least: Micros(0), at_most: None });
 
         let lines = section(&run);
         assert!(lines.iter().all(|line| line.chars().count() <= crate::text::WIDTH));
@@ -259,7 +258,7 @@ mod tests {
     #[test]
     fn a_failure_of_the_target_is_shown_below_its_fault() {
         let mut fault = fault(1, "kill", &[1], 0, 1);
-        fault.failure = Some(crate::record::TargetFailure {
+        fault.failure = Some(splitbrain_record::TargetFailure {
             summary: "n1 did not answer for 15 s".to_string(),
             log_line: None,
             details: "\n  = help: see its log".to_string(),

@@ -1,11 +1,10 @@
 //! A finding of a search: on the screen, and as a page for the issue tracker of the store.
 
 use serde::Serialize;
-use splitbrain_workloads::history::Micros;
+use splitbrain_history::Micros;
+use splitbrain_record::{Effect, FaultRecord, RunRecord, page, units};
 
-use super::{KeptRun, page, table, words};
-use crate::record::{Effect, FaultRecord, RunRecord};
-use crate::units;
+use super::{KeptRun, table, words};
 
 /// The name of the page in the directory of a run.
 pub const FINDING_FILE: &str = "finding.md";

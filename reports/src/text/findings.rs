@@ -5,13 +5,12 @@
 
 use std::collections::BTreeMap;
 
-use splitbrain_workloads::verdict::AnomalyKind;
+use splitbrain_history::verdict::AnomalyKind;
+use splitbrain_judge::violation;
+use splitbrain_record::{FaultRecord, Purpose, RunRecord, SuiteRecord, TargetRecord, page, units};
 
-use super::words::CountRange;
-use super::{RunDetail, page, table, words};
-use crate::judge::violation;
-use crate::record::{FaultRecord, Purpose, RunRecord, SuiteRecord, TargetRecord};
-use crate::units;
+use super::words::{self, CountRange};
+use super::{RunDetail, table};
 
 /// Whether the findings are the main result of a suite that passed: it has only canaries, or a canary
 /// shows what the store does with its default settings. Other canaries only test the checkers.

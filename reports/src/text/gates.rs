@@ -2,11 +2,10 @@
 
 use std::cmp::Ordering;
 
-use splitbrain_workloads::verdict::{AnomalyKind, Judgement};
+use splitbrain_history::verdict::{AnomalyKind, Judgement};
+use splitbrain_record::{Check, Outcome, RunRecord, RunResult, units};
 
 use super::{table, words};
-use crate::record::{Check, Outcome, RunRecord, RunResult};
-use crate::units;
 
 /// Renders the verdict and summary of each checker, and with `counts` also its counters.
 pub(super) fn checkers(judgements: &[Judgement], counts: bool) -> Vec<String> {
@@ -141,7 +140,7 @@ fn row(run: &RunRecord, check: &Check) -> Vec<String> {
 
 #[cfg(test)]
 mod tests {
-    use splitbrain_workloads::verdict::Verdict;
+    use splitbrain_history::verdict::Verdict;
 
     use super::*;
     use crate::samples::{judgement, lost_write};

@@ -3,17 +3,16 @@
 
 use std::collections::BTreeSet;
 
-use splitbrain_workloads::checker::check::summary::{self, LevelSummary};
-use splitbrain_workloads::history::History;
-use splitbrain_workloads::history::level::Level;
-use splitbrain_workloads::operation::{ClientId, NodeId, Op};
-use splitbrain_workloads::verdict::{Judgement, Verdict};
+use consistency_checker::check::summary::{self, LevelSummary};
+use splitbrain_history::History;
+use splitbrain_history::level::Level;
+use splitbrain_history::operation::{ClientId, NodeId, Op};
+use splitbrain_history::verdict::{Judgement, Verdict};
+use splitbrain_judge::measure::{main_anomaly, operations};
+use splitbrain_record::{Recheck, units};
 
-use super::counterexample::RunData;
-use super::{Style, counterexample, gates, next, table, theme, words};
-use crate::measure::{main_anomaly, operations};
-use crate::record::Recheck;
-use crate::units;
+use super::counterexample::{self, RunData};
+use super::{Style, gates, next, table, theme, words};
 
 /// The input of the report on one history file.
 #[derive(Clone, Copy, Debug)]

@@ -1,13 +1,12 @@
 //! The section LAG: how far nodes were behind the leader, by their own status and by what clients read.
 
-use splitbrain_workloads::history::Micros;
-use splitbrain_workloads::operation::NodeId;
+use splitbrain_history::Micros;
+use splitbrain_history::operation::NodeId;
+use splitbrain_judge::measure::Window;
+use splitbrain_judge::measure::lag::{self, Lag};
+use splitbrain_record::{RunRecord, units};
 
 use super::{RunDetail, table, words};
-use crate::measure::Window;
-use crate::measure::lag::{self, Lag};
-use crate::record::RunRecord;
-use crate::units;
 
 /// A shorter lag may be only the interval between two status polls.
 const LAG_MIN: Micros = Micros(100_000);

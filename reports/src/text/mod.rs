@@ -25,7 +25,6 @@ mod lag;
 mod model_report;
 mod next;
 mod operations;
-mod page;
 pub mod progress;
 mod regions;
 mod regression;
@@ -41,10 +40,9 @@ mod timeline;
 mod watch;
 pub(crate) mod words;
 
-use splitbrain_workloads::history::History;
-
-use crate::measure::fault_coverage;
-use crate::record::{EventRecord, Purpose, RunRecord, RunResult, SuiteRecord};
+use splitbrain_history::History;
+use splitbrain_judge::measure::fault_coverage;
+use splitbrain_record::{EventRecord, Purpose, RunRecord, RunResult, SuiteRecord};
 
 pub use crash_points::{PointRow, SweepReport, Trial, TrialOutcome, sweep, sweep_step};
 pub use database::database_answer;
@@ -56,19 +54,15 @@ pub use failure_rate::{FailureRate, Repetition, failure_rate, repetition};
 pub use finding::{FINDING_FILE, Finding, FindingStatus, finding_page, finding_title};
 pub use history_report::{HistoryReport, history_report};
 pub use model_report::{ModelReport, model_report};
-pub use page::{fitted, with_width};
 pub use regression::{RegressionReport, regression_report};
 pub use replay::{Replay, ReplayedFault, replay};
 pub use shrink::{ShrinkReport, ShrinkStep, shrink, shrink_step};
+pub use splitbrain_record::page::{self, WIDTH, fitted, with_width, wrapped};
 pub use stall_points::{
     STALL_POINTS_FILE, StallOutcome, StallRow, StallSweepReport, stall_points, stall_sweep,
 };
-pub use table::wrapped;
 pub use theme::{Charset, Style};
 pub(crate) use timeline::{anomaly_columns, window as load_and_heal};
-
-/// The columns of a report in a file or a pipe. Commands and paths can be longer there.
-pub const WIDTH: usize = 100;
 
 /// The history and events of a run, which the timeline and the counterexample need.
 #[derive(Clone, Debug)]

@@ -1,12 +1,12 @@
 //! The report of `splitbrain check FILE` for a history that only a sequential model can judge. The
 //! operations of a counterexample are listed with their line numbers in the file.
 
-use splitbrain_workloads::checker::check::{ExplainedCall, Explanation, LevelSummary};
-use splitbrain_workloads::verdict::Verdict;
+use consistency_checker::check::{ExplainedCall, Explanation, LevelSummary};
+use splitbrain_history::verdict::Verdict;
+use splitbrain_record::units;
 
 use super::history_report::{level_lines, remark_rows};
 use super::{Style, next, table, theme};
-use crate::units;
 
 /// The input of the report on a history that a model judged.
 #[derive(Clone, Copy, Debug)]

@@ -2,14 +2,13 @@
 
 use std::collections::BTreeSet;
 
-use splitbrain_workloads::operation::NodeId;
-use splitbrain_workloads::verdict::Verdict;
+use splitbrain_history::operation::NodeId;
+use splitbrain_history::verdict::Verdict;
+use splitbrain_judge::measure::main_anomaly::main_anomaly;
+use splitbrain_record::{RunRecord, RunResult, SuiteRecord, page, units};
 
 use super::table::{paragraph, wrapped};
-use super::{page, words};
-use crate::measure::main_anomaly::main_anomaly;
-use crate::record::{RunRecord, RunResult, SuiteRecord};
-use crate::units;
+use super::words;
 
 /// Renders the commands for investigating a failed run or a canary.
 pub(super) fn run(suite: &SuiteRecord, run: &RunRecord) -> Vec<String> {

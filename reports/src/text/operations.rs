@@ -2,13 +2,12 @@
 
 use std::collections::BTreeMap;
 
-use splitbrain_workloads::history::{History, Micros};
-use splitbrain_workloads::operation::Reason;
+use splitbrain_history::operation::Reason;
+use splitbrain_history::{History, Micros};
+use splitbrain_judge::measure::availability;
+use splitbrain_record::{LatencyRecord, RunRecord, units};
 
 use super::{table, words};
-use crate::measure::availability;
-use crate::record::{LatencyRecord, RunRecord};
-use crate::units;
 
 /// Renders the section OPERATIONS: a row for each kind of operation, a row for all kinds together if
 /// there are several, and the reasons for the errors.

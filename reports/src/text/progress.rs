@@ -3,13 +3,14 @@
 //!
 //! Times in brackets count from the start of the run, as in its report.
 
-use splitbrain_workloads::history::Micros;
-use splitbrain_workloads::operation::NodeId;
-use splitbrain_workloads::verdict::AnomalyKind;
+use splitbrain_history::Micros;
+use splitbrain_history::operation::NodeId;
+use splitbrain_history::verdict::AnomalyKind;
+use splitbrain_record::{
+    FaultId, FaultStep, Phase, Purpose, RunRecord, RunResult, TargetRecord, units,
+};
 
 use super::{Style, theme, words};
-use crate::record::{FaultId, FaultStep, Phase, Purpose, RunRecord, RunResult, TargetRecord};
-use crate::units;
 
 /// A run begins: `RUN 3 of 9  leader-killed  proof on store raft, register, 8 keys`.
 pub fn run_begins(

@@ -1,10 +1,10 @@
 //! The section REGIONS: the distances between regions, and the write latency that they caused.
 
+use splitbrain_judge::measure::cluster::ClusterHistory;
+use splitbrain_judge::measure::regions::{at_least, writes};
+use splitbrain_record::{DistanceRecord, RunRecord, units};
+
 use super::{RunDetail, table, words};
-use crate::measure::cluster::ClusterHistory;
-use crate::measure::regions::{at_least, writes};
-use crate::record::{DistanceRecord, RunRecord};
-use crate::units;
 
 /// Renders the section REGIONS: the latency of writes, by the region of the leader and that of the node
 /// that received them, beside the least latency that the distances allow. Empty without regions.

@@ -1,9 +1,9 @@
 //! The report of `splitbrain gate`: a suite compared with a baseline.
 
+use splitbrain_judge::measure::regression::{Comparison, MeasureChange, Significance};
+use splitbrain_record::{RunResult, SuiteRecord, units};
+
 use super::{Style, next, table, theme, words};
-use crate::measure::regression::{Comparison, MeasureChange, Significance};
-use crate::record::{RunResult, SuiteRecord};
-use crate::units;
 
 /// The input of the report of `splitbrain gate`.
 #[derive(Clone, Copy, Debug)]

@@ -1,12 +1,11 @@
 //! The section REPLAY, which compares a replay with the recorded run.
 
-use splitbrain_workloads::history::Micros;
-use splitbrain_workloads::operation::NodeId;
+use splitbrain_history::Micros;
+use splitbrain_history::operation::NodeId;
+use splitbrain_judge::measure::schedule::{FaultTiming, ON_TIME};
+use splitbrain_record::{FaultId, RunRecord, TargetRecord, units};
 
 use super::{Style, table, theme, words};
-use crate::measure::schedule::{FaultTiming, ON_TIME};
-use crate::record::{FaultId, RunRecord, TargetRecord};
-use crate::units;
 
 /// A run and its replay.
 #[derive(Clone, Debug)]

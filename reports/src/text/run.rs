@@ -3,17 +3,17 @@
 //! A run that did not pass, and the only run of a suite, are shown in full. A test that passed
 //! shows its faults, a canary its counterexample, and a control only two lines.
 
-use super::counterexample::RunData;
+use splitbrain_judge::checks::shards;
+use splitbrain_judge::measure::cluster::ClusterHistory;
+use splitbrain_judge::measure::loss::{self, Loss};
+use splitbrain_judge::measure::main_anomaly;
+use splitbrain_record::{Convergence, Purpose, RunRecord, RunResult, SuiteRecord, units};
+
+use super::counterexample::{self, RunData};
 use super::{
-    RunDetail, counterexample, coverage, faults, gates, lag, next, operations, regions, table,
-    theme, timeline, watch, words,
+    RunDetail, coverage, faults, gates, lag, next, operations, regions, table, theme, timeline,
+    watch, words,
 };
-use crate::judge::shards;
-use crate::measure::cluster::ClusterHistory;
-use crate::measure::loss::{self, Loss};
-use crate::measure::main_anomaly;
-use crate::record::{Convergence, Purpose, RunRecord, RunResult, SuiteRecord};
-use crate::units;
 
 /// How much of a run is shown.
 #[derive(Clone, Copy, PartialEq, Eq)]

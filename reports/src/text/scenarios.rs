@@ -1,8 +1,9 @@
 //! The limits of the section ANSWER: the store's scenarios that were not run, and those that are
 //! known to break a setting.
 
+use splitbrain_record::{Scenario, TargetRecord};
+
 use super::{table, words};
-use crate::record::{Scenario, TargetRecord};
 
 /// Lists the scenarios that were left out, beginning with an empty line and with those that break a
 /// setting of `target`. Empty if all were run.

@@ -1,11 +1,10 @@
 //! The text of `splitbrain shrink`: a progress line for each plan, and the final report.
 
-use splitbrain_workloads::history::Micros;
+use splitbrain_history::Micros;
+use splitbrain_judge::measure::rate::HitRate;
+use splitbrain_record::{Symptom, page, units};
 
-use super::{Style, next, page, table, theme, words};
-use crate::measure::rate::HitRate;
-use crate::record::Symptom;
-use crate::units;
+use super::{Style, next, table, theme, words};
 
 /// One tested candidate.
 #[derive(Clone, Copy, Debug)]
@@ -131,7 +130,7 @@ fn commands(report: &ShrinkReport) -> Vec<String> {
 
 #[cfg(test)]
 mod tests {
-    use splitbrain_workloads::verdict::AnomalyKind;
+    use splitbrain_history::verdict::AnomalyKind;
 
     use super::*;
 

@@ -1,11 +1,11 @@
 //! The text of `splitbrain explore --stall-points`: how many points were tried, and at which the store failed.
 
-use splitbrain_workloads::history::Micros;
+use splitbrain_history::Micros;
+use splitbrain_judge::ExitCode;
+use splitbrain_record::{page, units};
 
 use super::finding::{self, Finding};
-use super::{Style, next, page, table, theme};
-use crate::judge::ExitCode;
-use crate::units;
+use super::{Style, next, table, theme};
 
 /// The name of the list of all points, in the directory of a sweep.
 pub const STALL_POINTS_FILE: &str = "points.txt";

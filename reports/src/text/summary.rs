@@ -3,13 +3,12 @@
 
 use std::collections::BTreeMap;
 
-use splitbrain_workloads::verdict::AnomalyKind;
+use splitbrain_history::verdict::AnomalyKind;
+use splitbrain_judge::violation;
+use splitbrain_record::{Expect, Opinion, Purpose, RunRecord, RunResult, SuiteRecord, page, units};
 
-use super::words::CountRange;
-use super::{RunDetail, UnfinishedSuite, checked, findings, page, table, words};
-use crate::judge::violation;
-use crate::record::{Expect, Opinion, Purpose, RunRecord, RunResult, SuiteRecord};
-use crate::units;
+use super::words::{self, CountRange};
+use super::{RunDetail, UnfinishedSuite, checked, findings, table};
 
 /// The number of failed runs that the summary describes.
 const DESCRIBED_MAX: usize = 3;

@@ -4,7 +4,8 @@ use tabled::builder::Builder;
 use tabled::settings::object::Columns;
 use tabled::settings::{Alignment, Padding, Style};
 
-use super::page;
+pub(super) use splitbrain_record::page::wrapped;
+use splitbrain_record::page::{self, wrapped_to};
 
 /// Lays out one line per row, indented by two spaces.
 ///
@@ -120,26 +121,9 @@ pub(super) fn shortened(text: &str, room: usize) -> String {
     format!("{kept}..")
 }
 
-/// Wraps `text` to the width of the page. The first line begins with `first`, and the others are
-/// indented as far. Words are not broken.
-pub fn wrapped(first: &str, text: &str) -> Vec<String> {
-    wrapped_to(first, text, page::width())
-}
-
 /// Like [`wrapped`], after an empty line.
 pub(super) fn paragraph(first: &str, text: &str) -> Vec<String> {
     [vec![String::new()], wrapped(first, text)].concat()
-}
-
-fn wrapped_to(first: &str, text: &str, width: usize) -> Vec<String> {
-    let indent = " ".repeat(first.chars().count());
-    let options = textwrap::Options::new(width)
-        .initial_indent(first)
-        .subsequent_indent(&indent)
-        .word_splitter(textwrap::WordSplitter::NoHyphenation)
-        .break_words(false);
-    let text = text.split_whitespace().collect::<Vec<_>>().join(" ");
-    textwrap::wrap(&text, options).into_iter().map(Into::into).collect()
 }
 
 fn layout(cells: &[Vec<String>], right: &[usize]) -> Vec<String> {

@@ -3,10 +3,9 @@
 //! Sections produce plain Unicode. [`finish`] converts it to ASCII one character for one, so that
 //! columns stay aligned, and colors the verdict words. Color carries no information of its own.
 
-use super::page;
-use crate::measure::cluster::NodeState;
-use crate::measure::group_timeline::GroupState;
-use crate::record::FaultId;
+use splitbrain_judge::measure::cluster::NodeState;
+use splitbrain_judge::measure::group_timeline::GroupState;
+use splitbrain_record::{FaultId, page};
 
 /// The capabilities of the output device.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]

@@ -3,17 +3,16 @@
 use std::cmp::Reverse;
 use std::collections::BTreeSet;
 
-use splitbrain_workloads::history::{Micros, Operation};
-use splitbrain_workloads::verdict::AnomalyKind;
+use splitbrain_history::verdict::AnomalyKind;
+use splitbrain_history::{Micros, Operation};
+use splitbrain_judge::measure::Window;
+use splitbrain_judge::measure::cluster::NodeState;
+use splitbrain_judge::measure::group_timeline::{GroupRow, GroupState};
+use splitbrain_judge::measure::groups::Groups;
+use splitbrain_judge::measure::timeline::{Difference, Span, Timeline};
+use splitbrain_record::{Convergence, GroupId, RunRecord, page, units};
 
-use super::{RunDetail, page, table, theme, words};
-use crate::measure::Window;
-use crate::measure::cluster::NodeState;
-use crate::measure::group_timeline::{GroupRow, GroupState};
-use crate::measure::groups::Groups;
-use crate::measure::timeline::{Difference, Span, Timeline};
-use crate::record::{Convergence, GroupId, RunRecord};
-use crate::units;
+use super::{RunDetail, table, theme, words};
 
 /// Columns for the scales at the right.
 const SCALE: usize = 22;
@@ -352,9 +351,9 @@ fn anomalies(run: &RunRecord, detail: &RunDetail, timeline: &Timeline) -> Vec<St
 
 #[cfg(test)]
 mod tests {
-    use splitbrain_workloads::checker::check::check_run;
-    use splitbrain_workloads::operation::{Consistency, Key, Op, Outcome, Reply};
-    use splitbrain_workloads::verdict::Judgement;
+    use consistency_checker::check::check_run;
+    use splitbrain_history::operation::{Consistency, Key, Op, Outcome, Reply};
+    use splitbrain_history::verdict::Judgement;
 
     use super::*;
     use crate::samples::{self, HistoryBuilder};

@@ -1,10 +1,9 @@
 //! The results of the live check in a report: an early violation, and an early stop.
 
-use splitbrain_workloads::operation::NodeId;
+use splitbrain_history::operation::NodeId;
+use splitbrain_record::{EarlyViolation, Outcome, RunRecord, RunResult, StopRecord, units};
 
 use super::{table, words};
-use crate::record::{EarlyViolation, Outcome, RunRecord, RunResult, StopRecord};
-use crate::units;
 
 /// Renders the lines about the live check. Empty if there is nothing to report.
 pub(super) fn about(run: &RunRecord) -> Vec<String> {
@@ -69,19 +68,20 @@ fn frozen_copies(nodes: &[NodeId], cluster: &str, run: &RunRecord) -> Option<Str
 
 #[cfg(test)]
 mod tests {
-    use splitbrain_workloads::history::Micros;
-    use splitbrain_workloads::operation::Key;
-    use splitbrain_workloads::verdict::AnomalyKind;
+    use splitbrain_history::Micros;
+    use splitbrain_history::operation::Key;
+    use splitbrain_history::verdict::AnomalyKind;
+    use splitbrain_record::{Effect, LiveCheckRecord};
 
     use super::*;
-    use crate::record::{Effect, LiveCheckRecord};
     use crate::samples;
 
     fn run(watch: LiveCheckRecord) -> RunRecord {
         let (mut suite, _) = samples::lost_write_on_raft();
         let mut run = suite.runs.remove(0);
         run.faults[0].effect = Effect::Skipped("the load was over".to_string());
-        run.checks[2].outcome = Outcome::Unknown(crate::record::Cause::Interrupted, String::new());
+        run.checks[2].outcome =
+            Outcome::Unknown(splitbrain_record::Cause::Interrupted, String::new());
         run.live_check = watch;
         run
     }

@@ -2,16 +2,16 @@
 
 use std::collections::BTreeMap;
 
-use splitbrain_workloads::history::Micros;
-use splitbrain_workloads::operation::NodeId;
-use splitbrain_workloads::verdict::{AnomalyKind, Verdict};
+use splitbrain_history::Micros;
+use splitbrain_history::operation::NodeId;
+use splitbrain_history::verdict::{AnomalyKind, Verdict};
 
-pub(crate) use crate::judge::wording::{anomalies, fault, found, row, still_held};
-use crate::record::{
+pub(crate) use splitbrain_judge::wording::{anomalies, fault, found, row, still_held};
+pub(crate) use splitbrain_record::page::quoted;
+use splitbrain_record::{
     CheckEnd, Effect, Expect, FaultRecord, Interval, Outcome, Purpose, RunRecord, RunResult,
-    SuiteRecord, TargetRecord, process_name,
+    SuiteRecord, TargetRecord, process_name, units,
 };
-use crate::units;
 
 /// The result of one run.
 pub(crate) fn result(result: RunResult) -> &'static str {
@@ -44,11 +44,6 @@ pub(super) fn was_stopped(suite: &SuiteRecord) -> bool {
 /// Whether every run of a suite took place and ended as expected.
 pub(super) fn passed(suite: &SuiteRecord) -> bool {
     suite.result == RunResult::Pass && !was_stopped(suite)
-}
-
-/// Quotes a path for a shell command.
-pub(crate) fn quoted(path: &str) -> String {
-    shlex::try_quote(path).map_or_else(|_| path.to_string(), Into::into)
 }
 
 /// The directory of a run, for a command line.

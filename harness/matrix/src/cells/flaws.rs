@@ -2,8 +2,8 @@
 
 use clap::ValueEnum as _;
 use serde_json::{Value as Json, json};
-use splitbrain_workloads::history::level::Level;
-use splitbrain_workloads::workload::{WORKLOADS, WorkloadSpec};
+use splitbrain_history::level::Level;
+use splitbrain_workloads::{WORKLOADS, WorkloadSpec};
 
 use super::{Cell, Exclusion, capabilities};
 use crate::store::replica::Settings;

@@ -11,7 +11,7 @@ use std::collections::BTreeMap;
 use std::path::Path;
 
 use serde_json::{Value as Json, json};
-use splitbrain_workloads::operation::Capability;
+use splitbrain_history::operation::Capability;
 
 use crate::store::replica::Settings;
 use crate::store::{Model, Variant, name};

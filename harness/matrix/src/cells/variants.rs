@@ -2,7 +2,7 @@
 
 use clap::ValueEnum as _;
 use serde_json::{Value as Json, json};
-use splitbrain::faults::KINDS;
+use splitbrain_runner::faults::KINDS;
 
 use super::{Cell, Exclusion};
 use crate::store::replica::Settings;

@@ -3,8 +3,8 @@
 use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
-use splitbrain_workloads::operation::stream::Message;
-use splitbrain_workloads::operation::{
+use splitbrain_history::operation::stream::Message;
+use splitbrain_history::operation::{
     ClientId, Key, Op, Reply, Siblings, Step, StepReply, Token, Transaction, Value,
 };
 

@@ -9,7 +9,7 @@ use std::time::Duration;
 use anyhow::Context as _;
 use serde::Deserialize;
 use serde_json::{Map, Value as Json, from_value, json};
-use splitbrain_workloads::operation::{Op, Outcome, Reply, Siblings, StepReply};
+use splitbrain_history::operation::{Op, Outcome, Reply, Siblings, StepReply};
 
 use super::protocol::{Connections, NodeRequest};
 

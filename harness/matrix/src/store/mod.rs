@@ -12,7 +12,7 @@ pub mod replica;
 pub mod server;
 
 use clap::ValueEnum;
-use splitbrain_workloads::operation::Key;
+use splitbrain_history::operation::Key;
 
 /// The number of nodes. They are numbered from 0, so node 0 is `n1`.
 pub const NODES: usize = 3;

@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
-use splitbrain_workloads::operation::{Key, Op};
+use splitbrain_history::operation::{Key, Op};
 
 use super::replica::Version;
 

@@ -3,8 +3,8 @@
 use std::collections::{BTreeMap, VecDeque};
 
 use serde::{Deserialize, Serialize};
-use splitbrain_workloads::operation::stream::{Event, Watched};
-use splitbrain_workloads::operation::{Key, Op, Outcome, Reason, Reply};
+use splitbrain_history::operation::stream::{Event, Watched};
+use splitbrain_history::operation::{Key, Op, Outcome, Reason, Reply};
 
 use super::data::{Change, Data, Execution, Time};
 use super::{Flaw, Model, NODES, Variant};

@@ -12,7 +12,7 @@ use chrono::Utc;
 use nix::sys::signal::{self, SigSet, Signal};
 use nix::unistd::Pid;
 use serde_json::{Value as Json, json};
-use splitbrain_workloads::operation::{NodeId, Op, Outcome, Reason, Reply};
+use splitbrain_history::operation::{NodeId, Op, Outcome, Reason, Reply};
 
 use super::log_file::LogFile;
 use super::protocol::{self, Connections, NodeRequest};

@@ -1,7 +1,7 @@
 //! The options of `splitbrain check` that resolve ambiguities in a history file.
 
 use clap::Args;
-use splitbrain_workloads::import::{EventOrder, NilRead, OkFalse, Pairs, Sessions, Written};
+use splitbrain_import::{EventOrder, NilRead, OkFalse, Pairs, Sessions, Written};
 
 /// A file whose meaning depends on one of these options is refused until the option is given.
 const HEADING: &str = "Ambiguous files";

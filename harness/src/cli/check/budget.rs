@@ -4,9 +4,8 @@ use std::cell::RefCell;
 use std::io::{self, IsTerminal, Write};
 use std::time::{Duration, Instant};
 
-use splitbrain_workloads::checker::search::{Budget, Progress};
-
-use crate::config::units::Time;
+use consistency_checker::search::{Budget, Progress};
+use splitbrain_testbed::config::units::Time;
 
 /// The time before the first update of the status line, and between updates.
 const INTERVAL: Duration = Duration::from_secs(1);

@@ -13,25 +13,22 @@ use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
 use clap::builder::PossibleValuesParser;
-use splitbrain_reports::Diagnostic;
-use splitbrain_reports::judge::{ExitCode, recheck, wording};
-use splitbrain_reports::measure::main_anomaly::{MainAnomaly, main_anomaly};
-use splitbrain_reports::record::Opinion;
+use consistency_checker::check::{Assessment, LevelSummary, Options, check};
+use consistency_checker::recheck::brute_force;
+use consistency_checker::search::Budget;
+use splitbrain_history::History;
+use splitbrain_history::level::{Conflicts, Level};
+use splitbrain_history::verdict::{AnomalyKind, Judgement, Verdict};
+use splitbrain_import::{Format, ModelName, ParsedFile, ParsedHistory, ReadOptions, Remark};
+use splitbrain_judge::measure::main_anomaly::{MainAnomaly, main_anomaly};
+use splitbrain_judge::{ExitCode, recheck, wording};
+use splitbrain_record::{Diagnostic, Opinion};
 use splitbrain_reports::text::{self, HistoryReport, ModelReport};
-use splitbrain_workloads::checker::check::{Assessment, LevelSummary, Options, check};
-use splitbrain_workloads::checker::recheck::brute_force;
-use splitbrain_workloads::checker::search::Budget;
-use splitbrain_workloads::history::History;
-use splitbrain_workloads::history::level::{Conflicts, Level};
-use splitbrain_workloads::import::{
-    Format, ModelName, ParsedFile, ParsedHistory, ReadOptions, Remark,
-};
-use splitbrain_workloads::verdict::{AnomalyKind, Judgement, Verdict};
+use splitbrain_testbed::config::units::Time;
+use splitbrain_testbed::results::directory::SuiteDirectory;
 
 use super::style::{self, StyleArgs};
 use super::{CommandResult, Failure, eprint, print};
-use crate::config::units::Time;
-use crate::results::directory::SuiteDirectory;
 use ambiguity::AmbiguityArgs;
 use source::Source;
 

@@ -5,19 +5,18 @@ use std::collections::BTreeMap;
 use std::path::Path;
 use std::time::Instant;
 
-use splitbrain_reports::Diagnostic;
-use splitbrain_reports::judge::{self, ExitCode};
-use splitbrain_reports::record::{
-    Cause, Check, CheckName, Event, EventRecord, Expectation, Outcome, Purpose, RunRecord,
-    RunResult,
+use splitbrain_history::verdict::Verdict;
+use splitbrain_judge::{self as judge, ExitCode};
+use splitbrain_record::{
+    Cause, Check, CheckName, Diagnostic, Event, EventRecord, Expectation, Outcome, Purpose,
+    RunRecord, RunResult,
 };
 use splitbrain_reports::text::{self, RunDetail};
-use splitbrain_workloads::verdict::Verdict;
+use splitbrain_runner::run::evaluate::{read_events, read_history};
+use splitbrain_testbed::results::directory::{RunDirectory, SuiteDirectory};
 
 use super::{Args, Timer};
 use crate::cli::{CommandResult, Failure, eprint, print, style};
-use crate::results::directory::{RunDirectory, SuiteDirectory};
-use crate::run::evaluate::{read_events, read_history};
 
 /// Judges the files of a run. Returns `None` if one of its workloads has no history, or no events with a setup.
 fn rejudge(path: &Path, args: &Args) -> Result<Option<(RunRecord, RunDetail)>, Failure> {

@@ -3,14 +3,14 @@
 use std::io::{self, BufRead};
 use std::path::{Path, PathBuf};
 
-use splitbrain_reports::Diagnostic;
-use splitbrain_reports::judge::ExitCode;
-use splitbrain_workloads::import::{self, ParsedFile, ReadOptions};
+use splitbrain_import::{self as import, ParsedFile, ReadOptions};
+use splitbrain_judge::ExitCode;
+use splitbrain_record::Diagnostic;
+use splitbrain_testbed::config::embedded;
+use splitbrain_testbed::results::compressed;
+use splitbrain_testbed::results::directory::RunDirectory;
 
 use crate::cli::Failure;
-use crate::config::embedded;
-use crate::results::compressed;
-use crate::results::directory::RunDirectory;
 
 const HELP: &str = "give a history file, or the directory of a run, of a suite or of a Jepsen test";
 

@@ -10,9 +10,9 @@ use rustyline::hint::Hinter;
 use rustyline::history::DefaultHistory;
 use rustyline::validate::Validator;
 use rustyline::{CompletionType, Config, Context, Editor, Helper};
+use splitbrain_runner::run::by_hand::command;
 
 use crate::cli::print;
-use crate::run::by_hand::command;
 
 const PROMPT: &str = "splitbrain> ";
 

@@ -7,15 +7,15 @@ pub(super) mod up;
 
 use std::path::{Path, PathBuf};
 
-use splitbrain_reports::judge::ExitCode;
+use splitbrain_judge::ExitCode;
+use splitbrain_runner::run::batch::selection;
+use splitbrain_runner::suite::Suite;
+use splitbrain_runner::suite::settings::{self, Assignment};
+use splitbrain_testbed::cluster::preview;
+use splitbrain_testbed::results::directory::SuiteDirectory;
+use splitbrain_testbed::target;
 
 use super::{CommandResult, Failure, print, sources, with_pool};
-use crate::results::directory::SuiteDirectory;
-use crate::run::batch::selection;
-use crate::store;
-use crate::suite::Suite;
-use crate::suite::settings::{self, Assignment};
-use crate::testbed::cluster::preview;
 
 #[derive(clap::Subcommand)]
 pub(super) enum Command {
@@ -43,7 +43,7 @@ pub(super) fn show(args: &ShowArgs) -> CommandResult {
         let suite = apply_settings(suite, args)?;
         let plan = sources::plan_one(&suite, seed, args.only.as_deref())?;
 
-        let target = store::open(&plan.target)?;
+        let target = target::open(&plan.target)?;
         let directory = SuiteDirectory::at(Path::new("runs/latest")).run(&plan.name);
         let Ok(text) = pool.block_on(preview(&target, &directory)) else {
             return Ok(ExitCode::Undecided);
@@ -56,7 +56,7 @@ pub(super) fn show(args: &ShowArgs) -> CommandResult {
 
 /// Applies `--set`, and checks the settings for the run to show.
 fn apply_settings(suite: Suite, args: &ShowArgs) -> Result<Suite, Failure> {
-    let kinds = store::kinds()?;
+    let kinds = target::kinds()?;
     let (mut suite, _) = settings::apply(suite, &args.set, &kinds).map_err(Failure::usage)?;
     if args.set.is_empty() {
         return Ok(suite);

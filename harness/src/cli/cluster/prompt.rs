@@ -2,13 +2,13 @@
 
 use std::sync::mpsc::{self as blocking, Receiver, Sender};
 
+use splitbrain_runner::run::by_hand::command::Command;
+use splitbrain_runner::run::by_hand::interactive::Endpoint;
+use splitbrain_runner::run::by_hand::{Prompt, Reply};
 use tokio::sync::{mpsc, oneshot};
 
 use super::editor::{Line, Lines};
 use crate::cli::{eprint, print};
-use crate::run::by_hand::command::Command;
-use crate::run::by_hand::interactive::Endpoint;
-use crate::run::by_hand::{Prompt, Reply};
 
 /// Why the prompt has ended.
 #[derive(Clone, Copy, PartialEq, Eq)]

@@ -4,22 +4,22 @@ use std::path::{Path, PathBuf};
 
 use anyhow::Context as _;
 use serde_json::{Value as Json, json};
-use splitbrain_reports::judge::ExitCode;
-use splitbrain_reports::record::RunResult;
-use splitbrain_workloads::seed::Seed;
+use splitbrain_history::seed::Seed;
+use splitbrain_judge::ExitCode;
+use splitbrain_record::RunResult;
+use splitbrain_runner::run::batch::Targets;
+use splitbrain_runner::run::pool::Pool;
+use splitbrain_runner::suite::Suite;
+use splitbrain_runner::suite::plan::PlannedRun;
+use splitbrain_runner::suite::settings::{self, Assignment};
+use splitbrain_testbed::target::description::Description;
+use splitbrain_testbed::target::{self, KnownTargets};
 
 use super::editor::SavedTerminal;
 use super::prompt::{self, Exit};
 use crate::cli::output::Output;
 use crate::cli::style::StyleArgs;
 use crate::cli::{CommandResult, Failure, print, sources, subject, with_pool};
-use crate::run::batch::Targets;
-use crate::run::pool::Pool;
-use crate::store::description::Description;
-use crate::store::{self, KnownTargets};
-use crate::suite::Suite;
-use crate::suite::plan::PlannedRun;
-use crate::suite::settings::{self, Assignment};
 
 const TOO_LITTLE: &str = "\nNo violation was found. A pass needs more evidence than a few operations by \
                           hand: `splitbrain run` collects it.\n";
@@ -49,7 +49,7 @@ pub(in crate::cli) struct Args {
 pub(in crate::cli) fn main(args: &Args, verbose: bool) -> CommandResult {
     with_pool(1, &|pool| {
         let seed = args.seed.unwrap_or_else(sources::random_seed);
-        let plan = plan(args, seed, &store::kinds()?)?;
+        let plan = plan(args, seed, &target::kinds()?)?;
         let targets = Targets::open(std::slice::from_ref(&plan), 1)?;
         let output = Output { out: args.out.clone(), quiet: false, style: args.style };
         let batch = output.batch(pool, targets, "cluster".to_string(), seed, None)?;

@@ -7,14 +7,14 @@ use std::path::Path;
 
 use anyhow::Context as _;
 use serde::{Deserialize, Serialize};
-use splitbrain_reports::Diagnostic;
+use splitbrain_history::seed::Seed;
+use splitbrain_record::Diagnostic;
 use splitbrain_reports::text::Offer;
-use splitbrain_workloads::seed::Seed;
+use splitbrain_runner::run::batch::selection::Part;
+use splitbrain_testbed::config::usage::usage;
+use splitbrain_testbed::results::nofollow::{self, Access};
 
 use super::trial::Trial;
-use crate::config::usage::usage;
-use crate::results::nofollow::{self, Access};
-use crate::run::batch::selection::Part;
 
 /// The name of the file.
 pub(super) const FILE: &str = "campaign.jsonl";
@@ -181,7 +181,7 @@ impl Log {
         for trial in &self.trials {
             text += &(serde_json::to_string(trial)? + "\n");
         }
-        crate::results::directory::write(&directory.join(FILE), text)
+        splitbrain_testbed::results::directory::write(&directory.join(FILE), text)
     }
 
     /// Adds a run, here and in the file.
@@ -223,7 +223,7 @@ fn parse_trial(line: &str) -> Result<Trial, String> {
 
 #[cfg(test)]
 mod tests {
-    use splitbrain_reports::record::RunResult;
+    use splitbrain_record::RunResult;
 
     use super::*;
 

@@ -2,16 +2,15 @@
 
 use std::path::{Path, PathBuf};
 
-use splitbrain_reports::Diagnostic;
-use splitbrain_reports::judge::ExitCode;
-use splitbrain_reports::record::{RunRecord, RunResult, SuiteRecord};
+use splitbrain_judge::ExitCode;
+use splitbrain_record::{Diagnostic, RunRecord, RunResult, SuiteRecord};
+use splitbrain_testbed::config::usage::usage;
+use splitbrain_testbed::results::directory::SuiteDirectory;
+use splitbrain_testbed::results::sparse::{Links, copy};
+use splitbrain_testbed::results::{abandoned, summary};
 
 use super::log::{self, Kind, Log};
 use super::trial::Trial;
-use crate::config::usage::usage;
-use crate::results::directory::SuiteDirectory;
-use crate::results::sparse::{Links, copy};
-use crate::results::{abandoned, summary};
 
 /// The results of a campaign, or of a part of it.
 #[derive(Clone)]

@@ -12,16 +12,17 @@ pub mod trial;
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use splitbrain_reports::record::{EventRecord, RunRecord, RunResult};
+use splitbrain_record::{EventRecord, RunRecord, RunResult};
 
 use self::log::Log;
 pub use self::parallelism::Parallelism;
+use splitbrain_runner::run::batch::Batch;
+use splitbrain_runner::run::evaluate::read_events;
+use splitbrain_runner::run::pool::{FinishedJob, Queue};
+use splitbrain_runner::suite::plan::PlannedRun;
+use splitbrain_testbed::results::directory::{RunDirectory, SuiteDirectory};
+
 use self::trial::Trial;
-use crate::results::directory::{RunDirectory, SuiteDirectory};
-use crate::run::batch::Batch;
-use crate::run::evaluate::read_events;
-use crate::run::pool::{FinishedJob, Queue};
-use crate::suite::plan::PlannedRun;
 
 /// How often the campaign looks at the clock and at the load of the machine.
 const TICK: Duration = Duration::from_millis(250);

@@ -7,13 +7,12 @@
 use std::time::{Duration, Instant};
 
 use procfs::{Current as _, Meminfo};
-use splitbrain_reports::measure::Window;
-use splitbrain_reports::measure::starvation::Starvation;
-use splitbrain_reports::record::EventRecord;
-use splitbrain_workloads::history::Micros;
-
-use crate::testbed::local::cpu_time::CpuTime;
-use crate::testbed::local::limits;
+use splitbrain_history::Micros;
+use splitbrain_judge::measure::Window;
+use splitbrain_judge::measure::starvation::Starvation;
+use splitbrain_record::EventRecord;
+use splitbrain_testbed::local::cpu_time::CpuTime;
+use splitbrain_testbed::local::limits;
 
 /// The most clusters for each processor, and in all.
 const PER_PROCESSOR: u32 = 8;
@@ -148,7 +147,7 @@ fn memory_limit() -> Option<u64> {
 
 #[cfg(test)]
 mod tests {
-    use splitbrain_reports::record::Event;
+    use splitbrain_record::Event;
 
     use super::*;
 

@@ -3,13 +3,12 @@
 use std::collections::BTreeSet;
 
 use serde::{Deserialize, Serialize};
-use splitbrain_reports::record::{Effect, FaultRecord, RunRecord, RunResult, Symptom};
+use splitbrain_history::Micros;
+use splitbrain_record::{Effect, FaultRecord, RunRecord, RunResult, Symptom};
 use splitbrain_reports::text::ExploreStep;
-use splitbrain_workloads::history::Micros;
-
-use crate::config::units::Time;
-use crate::store::description::exploration::Harm;
-use crate::testbed::FileCall;
+use splitbrain_testbed::FileCall;
+use splitbrain_testbed::config::units::Time;
+use splitbrain_testbed::target::description::exploration::Harm;
 
 /// One run of a campaign.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]

@@ -12,13 +12,19 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use clap::ValueEnum as _;
-use splitbrain_reports::Diagnostic;
-use splitbrain_reports::judge::ExitCode;
-use splitbrain_reports::record::{EventRecord, RunResult};
+use splitbrain_history::seed::Seed;
+use splitbrain_judge::ExitCode;
+use splitbrain_record::{Diagnostic, EventRecord, RunResult};
 use splitbrain_reports::text::{PointRow, SweepReport, Trial, TrialOutcome, Waiver};
-use splitbrain_workloads::seed::Seed;
 
 pub use self::phases::Phase;
+use splitbrain_runner::run::batch::selection::Part;
+use splitbrain_runner::run::evaluate::read_events;
+use splitbrain_runner::suite::plan::PlannedRun;
+use splitbrain_testbed::config::usage::usage;
+use splitbrain_testbed::local::intercept;
+use splitbrain_testbed::target::disk;
+
 use self::phases::Traits;
 use self::plans::{Crash, Planner};
 use self::runs::{Planned, Runs};
@@ -27,12 +33,6 @@ use super::campaign::log::{Header, Kind, Log};
 use super::campaign::{Campaign, Proposal};
 use super::findings;
 use super::subject::Subject;
-use crate::config::usage::usage;
-use crate::run::batch::selection::Part;
-use crate::run::evaluate::read_events;
-use crate::store::disk;
-use crate::suite::plan::PlannedRun;
-use crate::testbed::local::intercept;
 
 /// The extent of a sweep.
 pub struct Scope {

@@ -4,17 +4,17 @@
 use std::collections::BTreeMap;
 
 use serde_json::{Value as Json, json};
-use splitbrain_reports::record::{Event, EventRecord, FaultId, FaultStep, Phase as RunPhase, Role};
-use splitbrain_workloads::history::Micros;
-use splitbrain_workloads::operation::NodeId;
+use splitbrain_history::Micros;
+use splitbrain_history::operation::NodeId;
+use splitbrain_record::{Event, EventRecord, FaultId, FaultStep, Phase as RunPhase, Role};
+use splitbrain_runner::faults::Selector;
+use splitbrain_runner::faults::trigger::{Awaited, During, EventKind, Trigger};
+use splitbrain_testbed::FileCall;
+use splitbrain_testbed::clock::micros;
+use splitbrain_testbed::config::units::Time;
+use splitbrain_testbed::target::description::Description;
 
 use super::sites::RecordedCall;
-use crate::config::units::Time;
-use crate::faults::Selector;
-use crate::faults::trigger::{Awaited, During, EventKind, Trigger};
-use crate::store::description::Description;
-use crate::testbed::FileCall;
-use crate::testbed::clock::micros;
 
 /// The load before a crash, so that there are writes to lose. It ends before the first snapshot.
 const LEAD_IN: Time = Time::from_millis(200);

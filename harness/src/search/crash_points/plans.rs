@@ -1,21 +1,21 @@
 //! The plans of a sweep: a recording for each phase, and a trial for each point and kind of crash.
 
 use serde_json::{Value as Json, json};
-use splitbrain_workloads::workload::WorkloadSpec;
+use splitbrain_runner::faults::AnyFault;
+use splitbrain_runner::faults::trigger::EventKind;
+use splitbrain_runner::suite::plan::PlannedRun;
+use splitbrain_runner::suite::stop::Stop;
+use splitbrain_runner::suite::{self, limits};
+use splitbrain_testbed::FileCall;
+use splitbrain_testbed::config::from_json;
+use splitbrain_testbed::config::units::{Rate, Time};
+use splitbrain_testbed::config::usage::usage;
+use splitbrain_workloads::WorkloadSpec;
 
 use super::phases::{DOWN, Phase, Traits};
 use super::sites::Point;
-use crate::config::from_json;
-use crate::config::units::{Rate, Time};
-use crate::config::usage::usage;
-use crate::faults::AnyFault;
-use crate::faults::trigger::EventKind;
 use crate::search::subject::{Subject, Variant};
 use crate::search::{exception, from_yaml};
-use crate::suite::plan::PlannedRun;
-use crate::suite::stop::Stop;
-use crate::suite::{self, limits};
-use crate::testbed::FileCall;
 
 /// The load: enough for two snapshots a second.
 const CLIENTS: u16 = 9;

@@ -1,8 +1,8 @@
 //! The strategy of a sweep: runs a list of plans, and repeats those that decide nothing.
 
-use splitbrain_reports::record::{FaultRecord, RunResult};
+use splitbrain_history::Micros;
+use splitbrain_record::{FaultRecord, RunResult};
 use splitbrain_reports::text::{self, TrialOutcome};
-use splitbrain_workloads::history::Micros;
 
 use super::sites::Site;
 use crate::search::campaign::log::Log;
@@ -106,12 +106,12 @@ fn miss(faults: &[FaultRecord], site: &Site) -> Option<String> {
 
 #[cfg(test)]
 mod tests {
-    use splitbrain_reports::record::{CallRecord, FaultId, TriggerRecord};
-    use splitbrain_workloads::operation::NodeId;
+    use splitbrain_history::operation::NodeId;
+    use splitbrain_record::{CallRecord, FaultId, TriggerRecord};
+    use splitbrain_testbed::FileCall;
 
     use super::*;
     use crate::search::crash_points::sites::RecordedCall;
-    use crate::testbed::FileCall;
 
     #[test]
     fn a_trial_reaches_its_point_only_by_a_crash_at_its_site() {

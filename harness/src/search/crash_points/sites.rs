@@ -4,13 +4,12 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 
 use glob::Pattern;
-use splitbrain_reports::record::CallRecord;
-use splitbrain_workloads::history::Micros;
-use splitbrain_workloads::operation::NodeId;
-
-use crate::faults::Selector;
-use crate::faults::trigger::{Awaited, EventKind};
-use crate::testbed::FileCall;
+use splitbrain_history::Micros;
+use splitbrain_history::operation::NodeId;
+use splitbrain_record::CallRecord;
+use splitbrain_runner::faults::Selector;
+use splitbrain_runner::faults::trigger::{Awaited, EventKind};
+use splitbrain_testbed::FileCall;
 
 /// One recorded system call.
 #[derive(Clone, Debug)]

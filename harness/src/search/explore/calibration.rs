@@ -1,10 +1,10 @@
 //! Scales plans to the store: how long its failover takes, and how much load it can serve.
 
-use splitbrain_reports::record::{FaultRecord, RunRecord, RunResult, WaitResult};
-use splitbrain_workloads::history::Micros;
+use splitbrain_history::Micros;
+use splitbrain_record::{FaultRecord, RunRecord, RunResult, WaitResult};
+use splitbrain_testbed::config::units::Time;
 
 use super::template::Units;
-use crate::config::units::Time;
 use crate::search::campaign::log::Log;
 
 /// The failover time of a store in which none was measured.

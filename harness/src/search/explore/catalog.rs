@@ -7,13 +7,13 @@ use std::path::Path;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use serde_json::Value as Json;
-use splitbrain_reports::Diagnostic;
+use splitbrain_record::Diagnostic;
+use splitbrain_runner::faults::trigger::EventKind;
+use splitbrain_testbed::FileCall;
+use splitbrain_testbed::config::usage::usage;
 
 use super::template::Choices;
-use crate::config::usage::usage;
-use crate::faults::trigger::EventKind;
 use crate::search::subject::Subject;
-use crate::testbed::FileCall;
 
 /// An independent choice of a plan. Choices are made in this order.
 #[derive(
@@ -192,8 +192,8 @@ impl Catalog {
     }
 
     fn read(&mut self, name: &str, text: &str) -> anyhow::Result<()> {
-        let (file, _): (File, _) =
-            crate::config::parse(name, text).map_err(|error| usage(error.to_string()))?;
+        let (file, _): (File, _) = splitbrain_testbed::config::parse(name, text)
+            .map_err(|error| usage(error.to_string()))?;
 
         self.defaults.extend(file.choose);
         for (dimension, parts) in file.parts {

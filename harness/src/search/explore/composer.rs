@@ -7,8 +7,8 @@
 use std::collections::HashMap;
 
 use rand::seq::IndexedRandom;
-use splitbrain_reports::record::RunResult;
-use splitbrain_workloads::seed::Stream;
+use splitbrain_history::seed::Stream;
+use splitbrain_record::RunResult;
 
 use super::catalog::{Dimension, Part};
 use super::file_calls::FileCalls;

@@ -4,11 +4,11 @@
 
 use std::collections::{BTreeSet, HashMap};
 
-use splitbrain_reports::record::{Event, FaultRecord};
+use splitbrain_record::{Event, FaultRecord};
+use splitbrain_testbed::FileCall;
 
 use crate::search::campaign::FinishedRun;
 use crate::search::campaign::trial::Trial;
-use crate::testbed::FileCall;
 
 /// The moment whose plans record the calls of their state.
 pub(super) const TRACED: &str = "afterwards";

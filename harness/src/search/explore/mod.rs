@@ -23,27 +23,28 @@ use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use splitbrain_reports::judge::ExitCode;
-use splitbrain_reports::record::{Effect, RunResult};
+use splitbrain_history::seed::Seed;
+use splitbrain_judge::ExitCode;
+use splitbrain_record::{Effect, RunResult};
 use splitbrain_reports::text::{ExploreReport, ExploreStep, Finding, Offer, Waiver};
-use splitbrain_workloads::seed::Seed;
 
 pub(super) use self::calibration::time_until_met;
 use self::calibration::{Cause, Failover};
 use self::catalog::Catalog;
 use self::planner::{Planner, Situation};
 pub use self::random::NAME as RANDOM;
+use splitbrain_runner::faults::schedule::End;
+use splitbrain_runner::run::batch::selection::Part;
+use splitbrain_runner::suite::plan::PlannedRun;
+use splitbrain_testbed::config::units::Time;
+use splitbrain_testbed::config::usage::usage;
+
 use self::space::Space;
 use super::campaign::log::{Header, Kind, Log};
 use super::campaign::trial::Trial;
 use super::campaign::{Campaign, Files, FinishedRun, Next, Proposal, Strategy};
 use super::subject::Subject;
 use super::{findings, from_yaml};
-use crate::config::units::Time;
-use crate::config::usage::usage;
-use crate::faults::schedule::End;
-use crate::run::batch::selection::Part;
-use crate::suite::plan::PlannedRun;
 
 /// What the user asks of a search.
 #[derive(Clone, Debug, Default)]

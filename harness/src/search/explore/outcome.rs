@@ -2,18 +2,18 @@
 
 use std::collections::BTreeMap;
 
-use splitbrain_reports::judge::ExitCode;
-use splitbrain_reports::record::{RunResult, SuiteRecord};
+use splitbrain_history::Micros;
+use splitbrain_history::seed::Seed;
+use splitbrain_judge::ExitCode;
+use splitbrain_record::{RunResult, SuiteRecord};
 use splitbrain_reports::text::{
     ExploreReport, Finding, KeptRun, Obstacle, Offer, OfferedPart, PartCoverage,
 };
-use splitbrain_workloads::history::Micros;
-use splitbrain_workloads::seed::Seed;
+use splitbrain_testbed::results::directory::{self, SuiteDirectory};
 
 use super::calibration::Cause;
 use super::catalog::Dimension;
 use super::planner::NO_FAULTS;
-use crate::results::directory::{self, SuiteDirectory};
 use crate::search::campaign::Campaign;
 use crate::search::campaign::log::Log;
 use crate::search::campaign::merge::Results;

@@ -8,9 +8,11 @@ use std::time::Duration;
 
 use glob::Pattern;
 use rand::RngExt as _;
-use splitbrain_reports::Diagnostic;
+use splitbrain_history::seed::{Seed, Stream};
+use splitbrain_record::Diagnostic;
 use splitbrain_reports::text::{Obstacle, Offer, OfferedPart};
-use splitbrain_workloads::seed::{Seed, Stream};
+use splitbrain_runner::suite::Run;
+use splitbrain_testbed::config::usage::usage;
 
 use super::calibration::{Calibration, Cause, Failover};
 use super::catalog::{Dimension, Part};
@@ -18,10 +20,8 @@ use super::composer::{self, CANDIDATES, Coverage};
 use super::file_calls::TRACED;
 use super::space::{Refusal, Space};
 use super::survey;
-use crate::config::usage::usage;
 use crate::search::campaign::Proposal;
 use crate::search::campaign::log::Log;
-use crate::suite::Run;
 
 /// The shape with which a search begins.
 pub(super) const NO_FAULTS: &str = "no-faults";

@@ -3,13 +3,12 @@
 use rand::RngExt;
 use rand::seq::IndexedRandom;
 use serde_json::Value as Json;
-use splitbrain_workloads::seed::Stream;
-
-use crate::config::units::Time;
-use crate::faults::schedule::Schedule;
-use crate::faults::{AnyFault, InRandomPlans, KINDS};
-use crate::store::description::Description;
-use crate::suite::fault::FaultSpec;
+use splitbrain_history::seed::Stream;
+use splitbrain_runner::faults::schedule::Schedule;
+use splitbrain_runner::faults::{AnyFault, InRandomPlans, KINDS};
+use splitbrain_runner::suite::fault::FaultSpec;
+use splitbrain_testbed::config::units::Time;
+use splitbrain_testbed::target::description::Description;
 
 /// The name of the shape whose faults are random.
 pub const NAME: &str = "random";
@@ -93,10 +92,10 @@ fn with_random_victim(fault: AnyFault) -> AnyFault {
 
 #[cfg(test)]
 mod tests {
-    use splitbrain_workloads::seed::Seed;
+    use splitbrain_history::seed::Seed;
+    use splitbrain_runner::suite::testing::kinds;
 
     use super::*;
-    use crate::suite::tests::kinds;
 
     #[test]
     fn every_kind_of_fault_has_examples() {

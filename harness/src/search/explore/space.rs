@@ -2,27 +2,27 @@
 
 use serde::de::DeserializeOwned;
 use serde_json::{Value as Json, json};
-use splitbrain_reports::record::Leaders;
-use splitbrain_workloads::seed::{Seed, Stream};
-use splitbrain_workloads::workload::WorkloadSpec;
+use splitbrain_history::seed::{Seed, Stream};
+use splitbrain_record::Leaders;
+use splitbrain_runner::faults::{AnyFault, Feature, Selector};
+use splitbrain_runner::suite::fault::FaultSpec;
+use splitbrain_runner::suite::mix::Mix;
+use splitbrain_runner::suite::plan::{self, PlannedRun};
+use splitbrain_runner::suite::{Run, limits, validate};
+use splitbrain_testbed::config::from_json;
+use splitbrain_testbed::config::units::Time;
+use splitbrain_testbed::local::intercept;
+use splitbrain_testbed::target::description::Description;
+use splitbrain_testbed::target::loading::spec::{SPARES, TargetSpec};
+use splitbrain_tracer::Skew;
+use splitbrain_workloads::WorkloadSpec;
 
 use super::calibration::{Calibration, Cause};
 use super::catalog::{Catalog, Need, Part};
 use super::random;
 use super::template::{Choices, Draw};
-use crate::config::from_json;
-use crate::config::units::Time;
-use crate::faults::{AnyFault, Feature, Selector};
 use crate::search::exception;
 use crate::search::subject::{Subject, Variant};
-use crate::store::description::Description;
-use crate::store::loading::spec::{SPARES, TargetSpec};
-use crate::suite::fault::FaultSpec;
-use crate::suite::mix::Mix;
-use crate::suite::plan::{self, PlannedRun};
-use crate::suite::{Run, limits, validate};
-use crate::testbed::local::intercept;
-use crate::testbed::tracer::Skew;
 
 /// The start of a fault that names none. The clients have written some data by then.
 const START: Time = Time::from_millis(600);

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use splitbrain_workloads::seed::Seed;
+use splitbrain_history::seed::Seed;
 
 use super::calibration::Calibration;
 use super::catalog::{Dimension, Part};

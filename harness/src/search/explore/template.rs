@@ -5,9 +5,8 @@ use std::collections::BTreeMap;
 use rand::RngExt;
 use rand::seq::IndexedRandom;
 use serde_json::Value as Json;
-use splitbrain_workloads::seed::Stream;
-
-use crate::config::units::Time;
+use splitbrain_history::seed::Stream;
+use splitbrain_testbed::config::units::Time;
 
 /// The key whose value is merged into its map.
 const SPLICE: &str = "...";
@@ -132,7 +131,7 @@ impl<'a> Draw<'a> {
 #[cfg(test)]
 mod tests {
     use serde_json::json;
-    use splitbrain_workloads::seed::Seed;
+    use splitbrain_history::seed::Seed;
 
     use super::*;
 

@@ -3,16 +3,16 @@
 use std::collections::BTreeSet;
 
 use splitbrain_reports::text::Obstacle;
+use splitbrain_runner::suite::testing::kinds;
+use splitbrain_testbed::FileCall;
+use splitbrain_testbed::results::directory::SuiteDirectory;
+use splitbrain_testbed::target::KnownTargets;
+use splitbrain_testbed::target::description::Description;
 
 use super::calibration::Calibration;
 use super::*;
-use crate::results::directory::SuiteDirectory;
 use crate::search::subject::Given;
 use crate::search::{from_yaml, to_yaml};
-use crate::store::KnownTargets;
-use crate::store::description::Description;
-use crate::suite::tests::kinds;
-use crate::testbed::FileCall;
 
 /// A target with nearly everything that a part can need.
 fn full() -> Description {
@@ -104,7 +104,7 @@ fn plans_are_valid_suites_and_use_nearly_every_part_early() {
 #[test]
 fn no_plan_waits_for_a_file_operation_that_its_state_does_not_have() {
     let mut search = Search::new(full(), 1, with_election(400));
-    if crate::testbed::local::intercept::unavailable().is_some() {
+    if splitbrain_testbed::local::intercept::unavailable().is_some() {
         return;
     }
 
@@ -287,9 +287,7 @@ fn services_are_harmed_and_cut_off() {
 #[test]
 fn a_slow_store_gets_less_load() {
     let rate = |micros| {
-        Calibration { failover: None, latency: splitbrain_workloads::history::Micros(micros) }
-            .units()
-            .rate
+        Calibration { failover: None, latency: splitbrain_history::Micros(micros) }.units().rate
     };
     assert_eq!([500, 40_000, 900_000].map(rate), [100, 50, 25]);
 }

@@ -2,23 +2,24 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use splitbrain_reports::judge;
-use splitbrain_reports::record::{
+use splitbrain_history::operation::NodeId;
+use splitbrain_history::verdict::{AnomalyKind, Verdict};
+use splitbrain_judge as judge;
+use splitbrain_judge::measure::rate;
+use splitbrain_record::{
     Cause, Check, CheckName, Event, ExitCause, Expectation, OnData, Outcome, ProcessChange,
     RunRecord, RunResult, Symptom, WorkerExit,
 };
-use splitbrain_workloads::operation::NodeId;
-use splitbrain_workloads::verdict::{AnomalyKind, Verdict};
+use splitbrain_runner::faults::{Feature, Needs, Resource};
+use splitbrain_testbed::target::description::exploration::{Harm, KnownFinding};
 
 use super::log_lines;
 use super::symptoms::{self, Severity, TIME_LIMITS};
-use crate::faults::{Feature, Needs, Resource};
 use crate::search::campaign::FinishedRun;
 use crate::search::campaign::log::Log;
 use crate::search::campaign::trial::{Failure, LogLine, Observation};
 use crate::search::known::KnownBugs;
 use crate::search::to_yaml;
-use crate::store::description::exploration::{Harm, KnownFinding};
 
 /// The unusual log lines that are remembered of a failed run. Later runs that pass explain most of them.
 const LINES_MAX: usize = 60;
@@ -188,7 +189,7 @@ fn observe_anomaly(record: &RunRecord, kind: AnomalyKind) -> Observation {
 
     // The reason of the run describes only one kind.
     let what = match anomalies.find(|anomaly| anomaly.kind == kind) {
-        Some(anomaly) if Symptom::from_run(record) != symptom => anomaly.explanation.join(" "),
+        Some(anomaly) if rate::symptom_of(record) != symptom => anomaly.explanation.join(" "),
         _ => record.why.clone(),
     };
     Observation { symptom, what, fatal_line: None }

@@ -5,7 +5,7 @@
 
 use std::collections::BTreeSet;
 
-use splitbrain_reports::record::RunResult;
+use splitbrain_record::RunResult;
 
 use super::log_lines;
 use super::symptoms::{Severity, are_alike, name};

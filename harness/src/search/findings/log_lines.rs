@@ -3,15 +3,15 @@
 use std::cmp::Reverse;
 use std::collections::{HashMap, HashSet};
 
-use splitbrain_workloads::operation::NodeId;
+use splitbrain_history::operation::NodeId;
+use splitbrain_testbed::host::log_tail::{self, LogTail, is_error};
+use splitbrain_testbed::results::directory::RunDirectory;
+use splitbrain_testbed::results::hash::sha256;
+use splitbrain_testbed::results::secret;
+use splitbrain_testbed::target::LOGS;
 
-use crate::results::directory::RunDirectory;
-use crate::results::hash::sha256;
-use crate::results::secret;
 use crate::search::campaign::log::Log;
 use crate::search::campaign::trial::{LinePattern, LogLine};
-use crate::store::LOGS;
-use crate::testbed::host::log_tail::{self, LogTail, is_error};
 
 /// The bytes at the end of each log that are read.
 const BYTES_MAX: u64 = 256 * 1024;

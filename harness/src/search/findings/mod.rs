@@ -10,16 +10,17 @@ mod tests;
 use std::cmp::Reverse;
 use std::collections::BTreeSet;
 
-use splitbrain_reports::record::{RunRecord, RunResult};
+use splitbrain_record::{RunRecord, RunResult};
 use splitbrain_reports::text::{self, Finding, FindingStatus, KeptRun};
 
 pub(super) use self::diagnosis::{Requirement, diagnose};
 use self::groups::{Case, Group};
 use self::symptoms::Severity;
 pub(super) use self::symptoms::is_name as is_symptom;
+use splitbrain_testbed::results::directory::{self, SuiteDirectory};
+
 use super::campaign::log::{Kind, Log};
 use super::campaign::trial::{LogLine, Trial};
-use crate::results::directory::{self, SuiteDirectory};
 
 /// The most repetitions of one plan, and for one finding.
 const REPETITIONS_OF_PLAN: usize = 3;

@@ -1,7 +1,7 @@
 //! Ranks symptoms, and knows which of them one bug shows under different workloads.
 
-use splitbrain_reports::record::{CheckName, Metric, Symptom};
-use splitbrain_workloads::verdict::AnomalyKind;
+use splitbrain_history::verdict::AnomalyKind;
+use splitbrain_record::{CheckName, Metric, Symptom};
 
 /// The gates that are broken if the store is too slow, which a busy machine can cause.
 pub(super) const TIME_LIMITS: [CheckName; 5] = [

@@ -2,13 +2,15 @@
 
 use std::path::Path;
 
-use splitbrain_workloads::seed::Seed;
+use splitbrain_history::seed::Seed;
+use splitbrain_testbed::config::from_json;
+use splitbrain_testbed::target::description::exploration::Harm::{
+    self, Network, PowerCut, Restart,
+};
 
 use super::*;
-use crate::config::from_json;
 use crate::search::campaign::log::Header;
 use crate::search::campaign::trial::{Failure, Observation};
-use crate::store::description::exploration::Harm::{self, Network, PowerCut, Restart};
 
 fn passed(plan: &str) -> Trial {
     Trial::new(plan.to_string(), RunResult::Pass, String::new())

@@ -6,15 +6,15 @@
 
 use std::collections::BTreeMap;
 
-use splitbrain_reports::measure::schedule::FaultTiming;
-use splitbrain_reports::record::FaultId;
-use splitbrain_workloads::history::Micros;
-use splitbrain_workloads::operation::NodeId;
+use splitbrain_history::Micros;
+use splitbrain_history::operation::NodeId;
+use splitbrain_judge::measure::schedule::FaultTiming;
+use splitbrain_record::FaultId;
+use splitbrain_runner::suite::plan::{PlannedFault, PlannedRun, Start};
+use splitbrain_testbed::clock::micros;
+use splitbrain_testbed::config::units::Time;
 
 use super::ReplayPlan;
-use crate::config::units::Time;
-use crate::suite::plan::{PlannedFault, PlannedRun, Start};
-use crate::testbed::clock::micros;
 
 /// Returns the plan for a replay: `plan` with its faults at the times in `timings`, which are those of the
 /// recorded run, and renumbered in that order. A fault on a role, such as `leader`, keeps the role; its

@@ -8,20 +8,19 @@ mod by_role;
 mod recorded;
 mod repeat;
 
-use splitbrain_reports::measure::rate::{self};
-use splitbrain_reports::measure::schedule;
-use splitbrain_reports::record::{FaultId, RunRecord, Symptom};
+use splitbrain_history::Micros;
+use splitbrain_judge::measure::{rate, schedule};
+use splitbrain_record::{FaultId, RunRecord, Symptom};
 use splitbrain_reports::text::ReplayedFault;
-use splitbrain_workloads::history::Micros;
 
 pub use recorded::RecordedRun;
 pub use repeat::Repetitions;
 
-use crate::results::directory::RunDirectory;
-use crate::run::batch::selection::numbered_names;
-use crate::run::evaluate::{read_events, read_history};
-use crate::suite::plan::{PlannedRun, Start};
-use crate::suite::stop::Stop;
+use splitbrain_runner::run::batch::selection::numbered_names;
+use splitbrain_runner::run::evaluate::{read_events, read_history};
+use splitbrain_runner::suite::plan::{PlannedRun, Start};
+use splitbrain_runner::suite::stop::Stop;
+use splitbrain_testbed::results::directory::RunDirectory;
 
 /// A plan that repeats a recorded run.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -86,7 +85,7 @@ pub fn first_anomaly(
     directory: &RunDirectory,
     symptom: &Symptom,
 ) -> Option<Micros> {
-    if symptom.shows(run) != Some(true) {
+    if rate::shows(&symptom, run) != Some(true) {
         return None;
     }
     let history = read_history(&directory.of_workload(run).history()).ok()?;
@@ -95,12 +94,12 @@ pub fn first_anomaly(
 
 #[cfg(test)]
 pub(super) mod tests {
-    use splitbrain_reports::measure::schedule::FaultTiming;
-    use splitbrain_workloads::operation::NodeId;
+    use splitbrain_history::operation::NodeId;
+    use splitbrain_judge::measure::schedule::FaultTiming;
+    use splitbrain_runner::suite::testing::kinds;
 
     use super::*;
     use crate::search::{from_yaml, to_yaml};
-    use crate::suite::tests::kinds;
 
     /// Plans a run on the built-in store with these faults, given as a YAML list.
     pub(crate) fn planned(faults: &str) -> PlannedRun {

@@ -6,16 +6,16 @@ use std::collections::BTreeMap;
 use std::fs;
 use std::path::{Path, PathBuf};
 
-use splitbrain_reports::Diagnostic;
-use splitbrain_reports::measure::schedule::{self, FaultTiming};
-use splitbrain_reports::record::{FaultId, RunRecord, RunResult, Symptom};
+use splitbrain_judge::measure::rate;
+use splitbrain_judge::measure::schedule::{self, FaultTiming};
+use splitbrain_record::{Diagnostic, FaultId, RunRecord, RunResult, Symptom};
+use splitbrain_runner::run::evaluate::read_events;
+use splitbrain_runner::suite::plan::PlannedRun;
+use splitbrain_testbed::config::usage::usage;
+use splitbrain_testbed::results::directory::{RunDirectory, SuiteDirectory};
+use splitbrain_testbed::target::KnownTargets;
 
-use crate::config::usage::usage;
-use crate::results::directory::{RunDirectory, SuiteDirectory};
-use crate::run::evaluate::read_events;
 use crate::search::from_yaml;
-use crate::store::KnownTargets;
-use crate::suite::plan::PlannedRun;
 
 /// A run of an earlier command.
 #[derive(Clone, Debug)]
@@ -53,7 +53,7 @@ impl RecordedRun {
 
     /// Returns the failure that a repetition must show to count as the same one.
     pub fn symptom(&self) -> Symptom {
-        self.record.as_ref().map_or(Symptom::Anything, Symptom::from_run)
+        self.record.as_ref().map_or(Symptom::Anything, rate::symptom_of)
     }
 }
 

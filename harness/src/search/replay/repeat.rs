@@ -2,14 +2,14 @@
 
 use std::time::Duration;
 
-use splitbrain_reports::record::{RunRecord, SuiteRecord};
-use splitbrain_workloads::history::Micros;
+use splitbrain_history::Micros;
+use splitbrain_record::{RunRecord, SuiteRecord};
+use splitbrain_runner::suite::plan::PlannedRun;
 
 use crate::search::campaign::log::{Header, Kind, Log};
 use crate::search::campaign::trial::Trial;
 use crate::search::campaign::{Campaign, Files, FinishedRun, Next, Proposal, Strategy};
 use crate::search::{fingerprint, to_yaml};
-use crate::suite::plan::PlannedRun;
 
 /// The replays of one command.
 pub struct Repetitions<'a> {

@@ -2,10 +2,10 @@
 //!
 //! A hint is only a guess, which real runs then confirm or refute.
 
-use splitbrain_reports::record::{FaultId, FaultRecord, Symptom};
-use splitbrain_workloads::history::Micros;
+use splitbrain_history::Micros;
+use splitbrain_record::{FaultId, FaultRecord, Symptom};
+use splitbrain_runner::run::evaluate::read_history;
 
-use crate::run::evaluate::read_history;
 use crate::search::replay::RecordedRun;
 
 /// Returns the hints for the earliest anomaly of the symptom's kind. A broken gate gives no hints.
@@ -63,7 +63,7 @@ fn suspects(begun: &[&FaultRecord], from: Micros, to: Micros) -> Vec<FaultId> {
 
 #[cfg(test)]
 mod tests {
-    use splitbrain_reports::record::Effect;
+    use splitbrain_record::Effect;
 
     use super::*;
 

@@ -17,25 +17,24 @@ mod tests;
 use std::time::Duration;
 
 use anyhow::bail;
-use splitbrain_reports::Diagnostic;
-use splitbrain_reports::judge::ExitCode;
-use splitbrain_reports::measure::rate::HitRate;
-use splitbrain_reports::record::Symptom;
+use splitbrain_judge::ExitCode;
+use splitbrain_judge::measure::rate::HitRate;
+use splitbrain_record::{Diagnostic, Symptom};
 use splitbrain_reports::text::{ShrinkReport, ShrinkStep};
+use splitbrain_runner::run::batch::Batch;
+use splitbrain_runner::suite;
+use splitbrain_runner::suite::gates::Gates;
+use splitbrain_runner::suite::plan::{PlannedFault, PlannedRun};
+use splitbrain_runner::suite::stop::Stop;
+use splitbrain_testbed::clock::micros;
+use splitbrain_testbed::config::usage::usage;
+use splitbrain_testbed::results::directory::{self, RunDirectory};
+use splitbrain_testbed::target::KnownTargets;
 
 use super::campaign::Campaign;
 use super::campaign::log::{Header, Kind};
 use super::replay::RecordedRun;
 use super::{fingerprint, to_yaml};
-use crate::config::usage::usage;
-use crate::results::directory::{self, RunDirectory};
-use crate::run::batch::Batch;
-use crate::store::KnownTargets;
-use crate::suite;
-use crate::suite::gates::Gates;
-use crate::suite::plan::{PlannedFault, PlannedRun};
-use crate::suite::stop::Stop;
-use crate::testbed::clock::micros;
 use minimizer::{Candidate, Minimizer};
 use sample::FailureSample;
 use sequential_test::SequentialTest;
@@ -349,7 +348,7 @@ impl Shrinker<'_> {
     fn write_suite(&self, plan: &PlannedRun, failures: HitRate) -> anyhow::Result<String> {
         let RecordedFailure { recorded, symptom, .. } = self.failure;
         let header = [
-            format!("splitbrain {}, {}", crate::VERSION, self.batch.origin.started),
+            format!("splitbrain {}, {}", splitbrain_runner::VERSION, self.batch.origin.started),
             format!("shrunk from {}", recorded.directory.path().display()),
             match failures.of {
                 0 => format!("{symptom}, rate not measured yet"),
@@ -382,7 +381,7 @@ fn describe_fault(fault: &PlannedFault) -> String {
 
 fn describe(plan: &PlannedRun) -> String {
     let PlannedRun { faults, duration, clients, rate, .. } = plan;
-    let faults = splitbrain_reports::units::counted(faults.len() as u64, "fault");
+    let faults = splitbrain_record::units::counted(faults.len() as u64, "fault");
     let keys = reduce::keys(plan).map_or(String::new(), |keys| format!(", {keys} keys"));
     format!("{faults}, {duration}, {clients} clients, {rate}/s{keys}")
 }

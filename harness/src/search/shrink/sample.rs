@@ -5,15 +5,15 @@
 
 use std::time::Duration;
 
-use splitbrain_reports::measure::rate::HitRate;
-use splitbrain_reports::record::{RunResult, Symptom};
+use splitbrain_judge::measure::rate::{self, HitRate};
+use splitbrain_record::{RunResult, Symptom};
+use splitbrain_runner::suite::plan::PlannedRun;
+use splitbrain_testbed::results::directory::RunDirectory;
 
-use crate::results::directory::RunDirectory;
 use crate::search::campaign::log::Log;
 use crate::search::campaign::trial::Trial;
 use crate::search::campaign::{Campaign, Files, FinishedRun, Next, Proposal, Strategy};
 use crate::search::{fingerprint, to_yaml};
-use crate::suite::plan::PlannedRun;
 
 /// The number of consecutive undecided runs after which a plan is given up.
 const UNDECIDED_MAX: u32 = 3;
@@ -66,7 +66,7 @@ impl Strategy for Sampler<'_> {
 
     fn assess(&mut self, _log: &Log, run: &mut FinishedRun) -> Files {
         // A plan that has become too small to test anything has lost the failure.
-        run.trial.result = match self.symptom.was_observed(&run.record) {
+        run.trial.result = match rate::was_observed(&self.symptom, &run.record) {
             Some(true) => RunResult::Fail,
             Some(false) => RunResult::Pass,
             None => RunResult::Undecided,

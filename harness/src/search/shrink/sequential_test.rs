@@ -68,7 +68,7 @@ impl SequentialTest {
 #[cfg(test)]
 mod tests {
     use rand::RngExt;
-    use splitbrain_workloads::seed::Seed;
+    use splitbrain_history::seed::Seed;
 
     use super::*;
 

@@ -1,14 +1,14 @@
 //! Tests of the minimizer against deterministic and random oracles.
 
 use rand::RngExt;
-use splitbrain_reports::record::FaultId;
-use splitbrain_workloads::seed::Seed;
+use splitbrain_history::seed::Seed;
+use splitbrain_record::FaultId;
+use splitbrain_runner::suite;
+use splitbrain_runner::suite::plan::{self, PlannedRun};
+use splitbrain_runner::suite::testing::kinds;
+use splitbrain_testbed::config::units::Time;
 
 use super::{Minimizer, SequentialTest, reduce};
-use crate::config::units::Time;
-use crate::suite::plan::{self, PlannedRun};
-use crate::suite::tests::kinds;
-use crate::suite::{self};
 
 /// Returns a plan of one minute with thirty faults, of which every fifth is a partition.
 fn thirty() -> PlannedRun {

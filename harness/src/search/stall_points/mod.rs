@@ -15,12 +15,17 @@ mod stalls;
 
 use std::time::Duration;
 
-use splitbrain_reports::judge::ExitCode;
-use splitbrain_reports::record::RunResult;
+use splitbrain_history::seed::Seed;
+use splitbrain_judge::ExitCode;
+use splitbrain_record::RunResult;
 use splitbrain_reports::text::{
     self, ExploreStep, Finding, StallOutcome, StallRow, StallSweepReport,
 };
-use splitbrain_workloads::seed::Seed;
+use splitbrain_runner::run::batch::selection::Part;
+use splitbrain_runner::suite::plan::PlannedRun;
+use splitbrain_testbed::config::units::Time;
+use splitbrain_testbed::results::directory;
+use splitbrain_tracer::FunctionPattern;
 
 use self::plans::Planner;
 use self::points::{Point, Tally};
@@ -32,11 +37,6 @@ use super::campaign::{Campaign, FinishedRun};
 use super::explore::outcome::stopped_by;
 use super::findings;
 use super::subject::Subject;
-use crate::config::units::Time;
-use crate::results::directory;
-use crate::run::batch::selection::Part;
-use crate::suite::plan::PlannedRun;
-use crate::testbed::tracer::FunctionPattern;
 
 /// A pass allows one in this many points to be out of reach. Some functions run only at the first leader.
 const UNREACHED_ONE_IN: usize = 10;

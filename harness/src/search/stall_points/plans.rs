@@ -1,19 +1,19 @@
 //! The plans of a sweep over stall points.
 
 use serde_json::{Value as Json, json};
-use splitbrain_workloads::workload::WorkloadSpec;
+use splitbrain_runner::faults::schedule::Schedule;
+use splitbrain_runner::suite::fault::FaultSpec;
+use splitbrain_runner::suite::plan::PlannedRun;
+use splitbrain_runner::suite::stop::Stop;
+use splitbrain_runner::suite::{self, limits};
+use splitbrain_testbed::config::from_json;
+use splitbrain_testbed::config::units::{Rate, Time};
+use splitbrain_testbed::config::usage::usage;
+use splitbrain_workloads::WorkloadSpec;
 
 use super::points::{Point, Victim};
-use crate::config::from_json;
-use crate::config::units::{Rate, Time};
-use crate::config::usage::usage;
-use crate::faults::schedule::Schedule;
 use crate::search::subject::{Subject, Variant};
 use crate::search::{exception, from_yaml};
-use crate::suite::fault::FaultSpec;
-use crate::suite::plan::PlannedRun;
-use crate::suite::stop::Stop;
-use crate::suite::{self, limits};
 
 /// The load of each workload.
 const CLIENTS: u16 = 12;

@@ -4,13 +4,12 @@ use std::collections::{BTreeSet, HashMap};
 use std::fmt;
 
 use rand::seq::SliceRandom as _;
-use splitbrain_reports::record::{Event, EventRecord, RunResult};
+use splitbrain_history::seed::Seed;
+use splitbrain_record::{Event, EventRecord, RunResult, units};
 use splitbrain_reports::text::{StallOutcome, StallRow};
-use splitbrain_reports::units;
-use splitbrain_workloads::seed::Seed;
+use splitbrain_runner::faults::AnyFault;
 
 use super::Scope;
-use crate::faults::AnyFault;
 use crate::search::campaign::log::Log;
 
 /// Functions with one of these in their names are tried first. A budget is often too short for all.

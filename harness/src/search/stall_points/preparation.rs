@@ -1,10 +1,10 @@
 //! The first runs of a sweep: one records the functions, and some measure the failover.
 
-use splitbrain_reports::record::{EventRecord, RunResult};
+use splitbrain_record::{EventRecord, RunResult};
+use splitbrain_runner::run::evaluate::read_events;
+use splitbrain_testbed::config::units::Time;
 
 use super::StallSweep;
-use crate::config::units::Time;
-use crate::run::evaluate::read_events;
 use crate::search::campaign::log::Log;
 use crate::search::campaign::trial::Trial;
 use crate::search::campaign::{Campaign, Files, FinishedRun, Next, Proposal, Strategy};

@@ -1,18 +1,18 @@
 //! The strategy of a sweep: tries many points on each cluster, and each of them alone if that fails.
 
-use splitbrain_reports::record::{Effect, FaultRecord, RunResult, Symptom};
+use splitbrain_record::{Effect, FaultRecord, RunResult, Symptom};
 use splitbrain_reports::text::Finding;
+use splitbrain_runner::suite::plan::PlannedRun;
+use splitbrain_testbed::config::units::Time;
 
 use super::StallSweep;
 use super::points::{Attempts, IN_TURN, Point, Tally};
 use super::preparation::PAUSE;
-use crate::config::units::Time;
 use crate::search::campaign::log::Log;
 use crate::search::campaign::trial::Trial;
 use crate::search::campaign::{Campaign, Files, FinishedRun, Next, Proposal, Strategy};
 use crate::search::explore::outcome::stopped_by;
 use crate::search::{findings, from_yaml};
-use crate::suite::plan::PlannedRun;
 
 /// The names of runs with many points begin with this. A run that tries one of them alone adds a suffix.
 const PREFIX: &str = "stalls-";

@@ -2,11 +2,11 @@
 
 use std::fmt;
 
+use consistency_checker::check::check_run;
 use serde_json::json;
-use splitbrain_workloads::checker::check::check_run;
-use splitbrain_workloads::history::History;
-use splitbrain_workloads::verdict::{AnomalyKind, Verdict};
-use splitbrain_workloads::workload::WorkloadSpec;
+use splitbrain_history::History;
+use splitbrain_history::verdict::{AnomalyKind, Verdict};
+use splitbrain_workloads::WorkloadSpec;
 
 use crate::eventual::Engine;
 use crate::eventual::message::{Frame, Message};

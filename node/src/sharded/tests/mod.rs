@@ -6,7 +6,7 @@ mod scenario;
 
 use std::collections::BTreeSet;
 
-use splitbrain_workloads::verdict::AnomalyKind;
+use splitbrain_history::verdict::AnomalyKind;
 
 use crate::long_tests::cases;
 use crate::settings::eventual::Cause;

@@ -3,12 +3,12 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
+use consistency_checker::check::check_run;
 use rand::RngExt;
 use rand_xoshiro::Xoshiro256PlusPlus;
 use serde_json::{Value, json};
-use splitbrain_workloads::checker::check::check_run;
-use splitbrain_workloads::operation::Outcome;
-use splitbrain_workloads::verdict::{AnomalyKind, Verdict};
+use splitbrain_history::operation::Outcome;
+use splitbrain_history::verdict::{AnomalyKind, Verdict};
 
 use crate::replica::Startup;
 use crate::request::Request;

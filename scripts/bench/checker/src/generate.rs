@@ -11,12 +11,8 @@ use std::collections::BinaryHeap;
 use clap::Args;
 use rand::{RngExt, SeedableRng};
 use rand_xoshiro::Xoshiro256PlusPlus;
-use splitbrain_workloads::history::{
-    Header, History, Micros, Operation, OperationId, Operations, Timestamp,
-};
-use splitbrain_workloads::operation::{
-    ClientId, Consistency, Key, Op, Outcome, Reason, Reply, Value,
-};
+use splitbrain_history::{Header, History, Micros, Operation, OperationId, Operations, Timestamp};
+use splitbrain_history::operation::{ClientId, Consistency, Key, Op, Outcome, Reason, Reply, Value};
 
 /// The parameters of a generated history.
 #[derive(Args, Clone, Copy, Debug)]

@@ -18,13 +18,13 @@ use clap::Parser;
 use nix::sys::resource::{UsageWho, getrusage};
 use nix::sys::time::{TimeVal, TimeValLike};
 use serde::Deserialize;
-use splitbrain_workloads::checker::linearizable::{self, FastPath};
-use splitbrain_workloads::checker::search::{self, Budget};
-use splitbrain_workloads::history::{Micros, jsonl};
-use splitbrain_workloads::import::{self, ParsedHistory, ReadOptions};
-use splitbrain_workloads::checker::check::{ModelHistory, Options, check, check_run};
-use splitbrain_workloads::operation::{ClientId, NodeId, Op, Reason, Reply};
-use splitbrain_workloads::verdict::Verdict;
+use consistency_checker::linearizable::{self, FastPath};
+use consistency_checker::search::{self, Budget};
+use splitbrain_history::{Micros, jsonl};
+use splitbrain_import::{self as import, ParsedHistory, ReadOptions};
+use consistency_checker::check::{ModelHistory, Options, check, check_run};
+use splitbrain_history::operation::{ClientId, NodeId, Op, Reason, Reply};
+use splitbrain_history::verdict::Verdict;
 
 use generate::Parameters;
 

@@ -3,8 +3,8 @@
 use std::time::Duration;
 
 use porcupine_rs::{CheckResult, Model, Operation, check_operations_timeout};
-use splitbrain_workloads::history::History;
-use splitbrain_workloads::operation::{Op, Outcome, Reply, Value};
+use splitbrain_history::History;
+use splitbrain_history::operation::{Op, Outcome, Reply, Value};
 
 /// A register that is absent at first.
 #[derive(Clone)]

@@ -5,14 +5,10 @@ use std::collections::{BTreeSet, HashMap};
 
 use anyhow::bail;
 use rand::RngExt;
-use splitbrain_workloads::history::{
-    Header, History, Micros, Operation, OperationId, Operations, Timestamp,
-};
-use splitbrain_workloads::operation::{
-    ClientId, Consistency, Key, NodeId, Op, Outcome, Reason, Reply, Siblings, Value,
-};
-use splitbrain_workloads::seed::Seed;
-use splitbrain_workloads::workload::{WorkloadSpec, written_keys};
+use splitbrain_history::{Header, History, Micros, Operation, OperationId, Operations, Timestamp};
+use splitbrain_history::operation::{ClientId, Consistency, Key, NodeId, Op, Outcome, Reason, Reply, Siblings, Value};
+use splitbrain_history::seed::Seed;
+use splitbrain_workloads::{WorkloadSpec, written_keys};
 
 const CLIENTS: u32 = 20;
 

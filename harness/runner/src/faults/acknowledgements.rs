@@ -1,0 +1,70 @@
+//! Holds a client whose write was acknowledged, until the fault that this triggers is active.
+//!
+//! The history already has the acknowledgement, so the wait adds no latency and hides no violation.
+
+use parking_lot::Mutex;
+use splitbrain_history::operation::NodeId;
+use tokio::sync::mpsc;
+
+/// The connection between the clients of a run and the triggers on `acknowledged-write`.
+#[derive(Default)]
+pub struct Acknowledgements {
+    /// One channel for each trigger that waits for an acknowledged write.
+    triggers: Mutex<Vec<mpsc::UnboundedSender<HeldClient>>>,
+}
+
+/// A client that sends no further operation until this is dropped.
+pub(super) struct HeldClient {
+    /// The node that acknowledged the write.
+    pub node: NodeId,
+    _release: mpsc::Sender<()>,
+}
+
+impl Acknowledgements {
+    /// Holds every client after an acknowledged write, until the receiver is dropped.
+    pub(super) fn hold(&self) -> mpsc::UnboundedReceiver<HeldClient> {
+        let (trigger, clients) = mpsc::unbounded_channel();
+        self.triggers.lock().push(trigger);
+        clients
+    }
+
+    /// Reports a write that `node` has acknowledged, and waits until no trigger holds the client.
+    pub async fn report(&self, node: NodeId) {
+        let mut released = {
+            let mut triggers = self.triggers.lock();
+            if triggers.is_empty() {
+                return;
+            }
+            let (release, released) = mpsc::channel(1);
+            let client = || HeldClient { node, _release: release.clone() };
+            triggers.retain(|trigger| trigger.send(client()).is_ok());
+            released
+        };
+        // Nothing is ever sent: this returns when every `HeldClient` has been dropped.
+        released.recv().await;
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::pin::pin;
+
+    use futures_util::FutureExt as _;
+
+    use super::*;
+
+    #[tokio::test]
+    async fn a_client_waits_only_while_a_trigger_holds_it() {
+        let acknowledgements = Acknowledgements::default();
+        let mut clients = acknowledgements.hold();
+        let mut client = pin!(acknowledgements.report(NodeId(2)));
+        assert!(client.as_mut().now_or_never().is_none());
+        let held = clients.recv().await.unwrap();
+        drop(clients);
+        assert_eq!(held.node, NodeId(2));
+        assert!(client.as_mut().now_or_never().is_none());
+        assert!(acknowledgements.report(NodeId(1)).now_or_never().is_some(), "another client");
+        drop(held);
+        assert!(client.now_or_never().is_some());
+    }
+}

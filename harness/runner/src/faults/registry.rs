@@ -1,0 +1,191 @@
+//! The list of all faults, and the enum over them.
+
+use std::ops::{Deref, DerefMut};
+
+use schemars::{JsonSchema, Schema, SchemaGenerator};
+use serde::{Deserialize, Deserializer, Serialize};
+use splitbrain_history::seed::Stream;
+
+use super::{
+    Fault, Feature, HasSelector, Prerequisite, Problem, Selector, admin, clock, disk, network,
+    process,
+};
+
+/// A registered kind of fault.
+#[derive(Clone, Copy, Debug)]
+pub struct Kind {
+    /// The name in suites and reports.
+    pub name: &'static str,
+    /// The line that `splitbrain list faults` prints.
+    pub summary: &'static str,
+    /// Returns the [`Fault::examples`] of this kind.
+    pub examples: fn() -> Vec<AnyFault>,
+    /// Returns the [`Fault::prerequisite`] of this kind.
+    pub prerequisite: fn() -> Option<Prerequisite>,
+    /// Returns the JSON Schema of its parameters.
+    pub schema: fn(&mut SchemaGenerator) -> Schema,
+}
+
+/// Generates [`AnyFault`] and [`KINDS`] from one entry per fault: `path::Type.node = "name":
+/// "summary"`. `.node` names the field with the fault's selector; a fault without one implements
+/// [`HasSelector`] itself.
+macro_rules! registry {
+    ($($group:ident::$file:ident::$fault:ident $(.$node:ident)? = $name:literal: $summary:literal,)+) => {
+        $($(impl HasSelector for $group::$file::$fault {
+            fn selector(&self) -> Option<Selector> {
+                self.$node.clone().into()
+            }
+
+            fn node_key(&mut self) -> Option<&mut Selector> {
+                (&mut self.$node).into()
+            }
+        })?)+
+
+        /// A fault of any kind. Dereferences to [`Fault`].
+        #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+        #[serde(untagged)]
+        pub enum AnyFault {
+            $(#[doc = $summary] $fault($group::$file::$fault),)+
+        }
+
+        /// All kinds of fault, in the order of `splitbrain list faults`.
+        pub const KINDS: &[Kind] = &[$(Kind {
+            name: $name,
+            summary: $summary,
+            examples: || $group::$file::$fault::examples().into_iter().map(AnyFault::$fault).collect(),
+            prerequisite: $group::$file::$fault::prerequisite,
+            schema: $group::$file::$fault::json_schema,
+        },)+];
+
+        impl AnyFault {
+            /// Returns the name of the fault's kind.
+            pub fn kind(&self) -> &'static str {
+                match self { $(AnyFault::$fault(_) => $name,)+ }
+            }
+
+            /// Deserializes the parameters of a fault. Returns `None` if `kind` is unknown.
+            pub fn read<'de, D: Deserializer<'de>>(
+                kind: &str,
+                deserializer: D,
+            ) -> Option<Result<AnyFault, D::Error>> {
+                match kind {
+                    $($name => Some(Deserialize::deserialize(deserializer).map(AnyFault::$fault)),)+
+                    _ => None,
+                }
+            }
+        }
+
+        impl Deref for AnyFault {
+            type Target = dyn Fault;
+
+            fn deref(&self) -> &Self::Target {
+                match self { $(AnyFault::$fault(fault) => fault,)+ }
+            }
+        }
+
+        impl DerefMut for AnyFault {
+            fn deref_mut(&mut self) -> &mut Self::Target {
+                match self { $(AnyFault::$fault(fault) => fault,)+ }
+            }
+        }
+    };
+}
+
+registry! {
+    process::kill::Kill.node = "kill":
+        "kill nodes with SIGKILL; start them again on the same data",
+    process::stop::Stop.node = "stop":
+        "stop nodes with SIGTERM; start them again on the same data",
+    process::rolling_restart::RollingRestart = "rolling-restart":
+        "restart every node with SIGTERM, one after the other",
+    process::upgrade::Upgrade.node = "upgrade":
+        "restart nodes with another program on the same data, and go back",
+    disk::wipe::Wipe.node = "wipe":
+        "kill a node and delete its data; start it with an empty disk",
+    process::pause::Pause.node = "pause":
+        "freeze nodes with SIGSTOP; continue them with SIGCONT",
+    process::slow::Slow.node = "slow":
+        "slow nodes down: stop and continue them many times a second",
+    process::stall::Stall.node = "stall":
+        "stop a thread at a function and freeze its process; that thread returns late",
+    admin::promote::Promote.node = "promote":
+        "tell a node to become the leader, as an operator would",
+    admin::membership::Membership.node = "membership":
+        "add, remove or replace a member of the cluster while clients use it",
+    network::partition::Partition = "partition":
+        "cut links between nodes: isolate, halves, majorities-ring, bridge, ...",
+    network::delay::Delay.node = "delay":
+        "delay the bytes on the links of nodes",
+    network::bandwidth::Bandwidth.node = "bandwidth":
+        "limit the bytes per second on the links of nodes",
+    network::reset::Reset.node = "reset":
+        "reset the open connections of nodes, once or repeatedly",
+    network::half_open::HalfOpen.node = "half-open":
+        "make nodes forget their connections; the other ends do not notice",
+    network::packet::Packet.node = "packet":
+        "drop, duplicate or reorder TCP and UDP packets between nodes",
+    disk::loss::DiskLoss.node = "disk-loss":
+        "cut the power of nodes: data that was not synced is lost",
+    disk::torn::DiskTorn.node = "disk-torn":
+        "cut the power of nodes in the middle of writes: only parts are on the disk",
+    disk::full::DiskFull.node = "disk-full":
+        "leave no free space on the disks of nodes",
+    disk::error::DiskError.node = "disk-error":
+        "make writes or syncs of nodes fail with an input/output error",
+    disk::slow::DiskSlow.node = "disk-slow":
+        "delay every sync of nodes",
+    disk::flip::DiskFlip.node = "disk-flip":
+        "kill a node, flip one bit of its data, and start it again",
+    disk::truncate::DiskTruncate.node = "disk-truncate":
+        "kill a node, cut off the end of one of its files, and start it again",
+    disk::rollback::DiskRollback.node = "disk-rollback":
+        "kill a node, put back an old copy of its data, and start it again",
+    disk::syscall::Syscall = "syscall":
+        "delay one system call on a file, or make it fail",
+    clock::drift::ClockDrift.node = "clock-drift":
+        "make the clocks of nodes run too slow or too fast",
+    clock::jump::ClockJump.node = "clock-jump":
+        "set a clock of nodes forward or back",
+    clock::strobe::ClockStrobe.node = "clock-strobe":
+        "set the wall clock of nodes forward and back many times",
+    admin::task::RunTask.node = "task":
+        "run an operator's task of the description, such as resharding",
+    admin::command::Command.node = "command":
+        "run a command that breaks something, and one that heals it",
+}
+
+impl AnyFault {
+    /// Returns a copy in which all plan-time random choices have been made.
+    pub fn randomized(&self, nodes: u16, rng: &mut Stream) -> AnyFault {
+        let mut fault = self.clone();
+        fault.draw(nodes, rng);
+        if let Some(node) = fault.node_key() {
+            node.draw(nodes, rng);
+        }
+        fault
+    }
+
+    /// Validates all parameters for a cluster of `nodes` nodes.
+    pub fn problems(&self, nodes: u16) -> Vec<Problem> {
+        let selector = self.clone().node_key().map(|node| node.problems(nodes, &["node"]));
+        [selector.unwrap_or_default(), self.validate(nodes)].concat()
+    }
+
+    /// Returns whether the victims depend on which node is the leader.
+    pub fn targets_leader(&self) -> bool {
+        self.role().is_some_and(|role| role.is_leader()) || self.needs().has(Feature::Leader)
+    }
+
+    /// Returns the selector on which the victims depend, even if it does not select them.
+    pub fn role(&self) -> Option<Selector> {
+        match self {
+            AnyFault::Partition(partition) => partition.role(),
+            other => other.selector(),
+        }
+    }
+
+    /// Returns the parameters as a JSON object.
+    pub fn parameters(&self) -> Result<serde_json::Value, serde_json::Error> {
+        serde_json::to_value(self)
+    }
+}

@@ -1,0 +1,242 @@
+//! The wait for the moment at which a fault begins or ends: `when`, `trigger` and `until`.
+//!
+//! A wait is for an optional event and its delay, and then for a condition on the state. It has no
+//! time limit of its own: the caller cancels it, and can then still ask how far it got.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+
+use splitbrain_history::operation::NodeId;
+use splitbrain_record::{FaultId, GroupId, WaitResult, units};
+use splitbrain_testbed::status::ClusterStatus;
+use tokio::time::Instant;
+
+use super::Injector;
+use super::occurrences::{Occurrence, Occurrences, Progress};
+use super::schedule::{Condition, PlannedFault};
+use super::trigger::Trigger;
+
+/// How often a condition is polled. The counters of acknowledged writes send no notifications.
+const POLL_INTERVAL: Duration = Duration::from_millis(5);
+
+/// Numbers of acknowledged writes.
+#[derive(Clone, Copy, Debug, Default)]
+pub(super) struct WriteCounts {
+    all: u64,
+    by_victims: u64,
+}
+
+impl WriteCounts {
+    pub(super) fn read(injector: &Injector, victims: &BTreeSet<NodeId>) -> WriteCounts {
+        WriteCounts {
+            all: (injector.acknowledged)(None),
+            by_victims: victims.iter().map(|node| (injector.acknowledged)(Some(*node))).sum(),
+        }
+    }
+}
+
+/// The nodes that a fault may keep from acknowledging writes safely.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(super) enum Blocked {
+    #[default]
+    None,
+    Victims,
+    All,
+}
+
+/// What the keys of a condition refer to. The default is for a fault that has not begun.
+#[derive(Debug, Default)]
+pub(super) struct Scope {
+    /// The group of the fault's roles, if it has one.
+    pub group: Option<GroupId>,
+    /// The nodes that are hit. A sidecar counts as its node.
+    pub victims: BTreeSet<NodeId>,
+    /// The status just before the fault.
+    pub before: ClusterStatus,
+    /// The writes that do not count, because they were acknowledged earlier.
+    pub baseline: WriteCounts,
+    pub blocked: Blocked,
+}
+
+/// The event of a wait has not happened, and it is too late for that.
+pub(super) struct NoEvent;
+
+/// How far a wait has got.
+enum Stage<'a> {
+    NotObserving,
+    Event(Box<Occurrences<'a>>),
+    Delay,
+    /// `missing` writes have been outstanding since the given time.
+    State {
+        missing: u64,
+        since: Instant,
+    },
+    Met,
+}
+
+/// One wait for a condition.
+pub(super) struct Wait<'a> {
+    injector: &'a Injector,
+    /// The faults of the plan.
+    faults: &'a BTreeMap<FaultId, PlannedFault>,
+    condition: &'a Condition,
+    scope: Scope,
+    began: Instant,
+    stage: Stage<'a>,
+    /// Why the latest matching event was rejected.
+    rejection: Option<String>,
+}
+
+impl<'a> Wait<'a> {
+    pub(super) fn new(
+        injector: &'a Injector,
+        faults: &'a BTreeMap<FaultId, PlannedFault>,
+        condition: &'a Condition,
+        scope: Scope,
+    ) -> Wait<'a> {
+        let began = Instant::now();
+        Wait {
+            injector,
+            faults,
+            condition,
+            scope,
+            began,
+            stage: Stage::NotObserving,
+            rejection: None,
+        }
+    }
+
+    /// Waits for the first matching event that `accept` does not reject with a reason. Returns `None` at
+    /// once if the condition has no event.
+    pub(super) async fn event(
+        &mut self,
+        mut accept: impl FnMut(&Occurrence) -> Result<(), String>,
+    ) -> Result<Option<Occurrence>, NoEvent> {
+        let Some(trigger) = &self.condition.trigger else { return Ok(None) };
+        if let Some(occurrences) = Occurrences::begin(self.injector, trigger, self.faults).await {
+            self.stage = Stage::Event(Box::new(occurrences));
+        }
+
+        while let Stage::Event(occurrences) = &mut self.stage
+            && let Some(occurrence) = occurrences.next().await
+        {
+            self.rejection = accept(&occurrence).err();
+            if self.rejection.is_none() {
+                // This ends the observation, so that no other thread or client is held.
+                self.stage = Stage::Delay;
+                return Ok(Some(occurrence));
+            }
+        }
+        Err(NoEvent)
+    }
+
+    /// Waits for the delay of the event, and then until all other keys of the condition hold.
+    pub(super) async fn state(&mut self) {
+        if let Some(delay) = self.condition.trigger.as_ref().and_then(|trigger| trigger.delay) {
+            tokio::time::sleep(delay.duration()).await;
+        }
+
+        loop {
+            let WriteCounts { all, by_victims } = self.missing_writes();
+            let missing_now = all.saturating_add(by_victims);
+            if missing_now == 0 && self.roles_hold() {
+                self.stage = Stage::Met;
+                return;
+            }
+
+            // Remember when the last write was acknowledged, for `are_writes_refused`.
+            if !matches!(self.stage, Stage::State { missing, .. } if missing == missing_now) {
+                self.stage = Stage::State { missing: missing_now, since: Instant::now() };
+            }
+            tokio::time::sleep(POLL_INTERVAL).await;
+        }
+    }
+
+    /// Ends the wait.
+    pub(super) fn into_result(self) -> WaitResult {
+        let waited = format!("{:.1} s", self.began.elapsed().as_secs_f64());
+        match (&self.stage, &self.condition.trigger) {
+            (Stage::Met, _) => WaitResult::Met,
+            (Stage::State { since, .. }, _) if self.are_writes_refused(*since) => {
+                WaitResult::WritesRefused
+            }
+            (Stage::State { .. }, _) | (_, None) => WaitResult::ConditionFalse(format!(
+                "the condition \"{}\" did not become true within {waited}",
+                self.condition
+            )),
+            (_, Some(trigger)) => {
+                let progress = self.describe_progress(trigger);
+                WaitResult::NoEvent(format!("it waited {waited} {trigger}, but {progress}"))
+            }
+        }
+    }
+
+    /// Explains why the wait for `trigger` has not ended.
+    fn describe_progress(&self, trigger: &Trigger) -> String {
+        let Progress { steps_left, count } = match &self.stage {
+            Stage::Event(occurrences) => occurrences.progress(),
+            Stage::NotObserving => return "could not observe that event".to_string(),
+            _ => return "the delay was not over".to_string(),
+        };
+
+        let mut text = format!("saw {}", units::counted(count, "matching event"));
+        if !trigger.after.is_empty() {
+            text += &format!(" in step {}", trigger.sequence().count() - steps_left + 1);
+        }
+        if let Some(rejection) = &self.rejection {
+            text += &format!(", and at the last one {rejection}");
+        }
+        text
+    }
+
+    /// Returns whether only writes of blocked nodes are missing, and those nodes have stopped
+    /// acknowledging. Writes that were in flight may still succeed early in the wait.
+    fn are_writes_refused(&self, last_acknowledged: Instant) -> bool {
+        let are_blocked = match self.scope.blocked {
+            Blocked::None => false,
+            Blocked::Victims => self.missing_writes().all == 0,
+            Blocked::All => true,
+        };
+        // No write may have been acknowledged in the second half of the wait.
+        are_blocked && self.roles_hold() && 2 * last_acknowledged.elapsed() >= self.began.elapsed()
+    }
+
+    /// Returns how many more acknowledged writes the condition asks for.
+    fn missing_writes(&self) -> WriteCounts {
+        let now = WriteCounts::read(self.injector, &self.scope.victims);
+        let all = now.all.saturating_sub(self.scope.baseline.all);
+        let by_victims = now.by_victims.saturating_sub(self.scope.baseline.by_victims);
+
+        let Condition { acknowledged, acknowledged_by_victim, .. } = self.condition;
+        WriteCounts {
+            all: acknowledged.unwrap_or(0).saturating_sub(all),
+            by_victims: acknowledged_by_victim.unwrap_or(0).saturating_sub(by_victims),
+        }
+    }
+
+    fn roles_hold(&self) -> bool {
+        self.condition.leader_is.is_none_or(|node| self.leads(node))
+            && (!self.condition.other_leader || self.has_other_leader())
+    }
+
+    fn leads(&self, node: NodeId) -> bool {
+        let status = self.injector.status.borrow();
+        let groups = self.scope.group.map_or_else(|| status.groups(), |group| [group].into());
+        groups.into_iter().any(|group| status.leader(group) == Some(node))
+    }
+
+    /// Returns whether a node other than the victims leads the fault's group, or without one, each
+    /// group that a victim led before.
+    fn has_other_leader(&self) -> bool {
+        let Scope { group, victims, before, .. } = &self.scope;
+        let groups = match group {
+            Some(group) => vec![*group],
+            None => victims.iter().flat_map(|node| before.led_by(*node)).collect(),
+        };
+
+        let status = self.injector.status.borrow();
+        groups.into_iter().all(|group| {
+            status.leaders_not_deposed(group, before).any(|node| !victims.contains(&node))
+        })
+    }
+}

@@ -1,0 +1,56 @@
+//! One client of the audit, with its connections to the nodes.
+
+use std::collections::BTreeMap;
+
+use splitbrain_history::operation::{NodeId, Op};
+use splitbrain_testbed::status::ClusterStatus;
+use tokio::sync::watch;
+
+use super::CLIENTS;
+use crate::run::ActiveRun;
+use crate::run::load::clients::Worker;
+
+/// A connection to each of some nodes.
+pub(super) struct Connections {
+    workers: BTreeMap<NodeId, Worker>,
+    status: watch::Receiver<ClusterStatus>,
+    last_used: Option<NodeId>,
+}
+
+impl ActiveRun<'_> {
+    /// Creates a client with its own proxies to `nodes`.
+    pub(super) async fn connect(&self, nodes: &[NodeId]) -> anyhow::Result<Connections> {
+        let mut workers = BTreeMap::new();
+        for node in nodes {
+            workers.insert(*node, self.clients.auditor(*node).await?);
+        }
+        Ok(Connections { workers, status: self.cluster.status(), last_used: None })
+    }
+}
+
+/// Divides requests among the clients of the audit.
+pub(super) fn shares<T>(requests: &[T]) -> impl Iterator<Item = &[T]> {
+    requests.chunks(requests.len().div_ceil(CLIENTS).max(1))
+}
+
+impl Connections {
+    /// Returns the nodes in the order in which to ask them. The leader of the key comes first, because a
+    /// replaced primary may still answer, but the data of its successor counts.
+    pub(super) fn nodes_for(&self, op: &Op) -> Vec<NodeId> {
+        let leader = self.status.borrow().leader_of(op.key());
+        let mut nodes: Vec<NodeId> = self.workers.keys().copied().collect();
+        // `false` sorts first: the leader, then the node that was used last, then the others.
+        nodes.sort_by_key(|node| (Some(*node) != leader, Some(*node) != self.last_used));
+        nodes
+    }
+
+    /// Returns the connection to a node.
+    ///
+    /// # Panics
+    ///
+    /// If the client was not created for that node.
+    pub(super) fn at(&mut self, node: NodeId) -> &mut Worker {
+        self.last_used = Some(node);
+        self.workers.get_mut(&node).expect("the client is connected to the node")
+    }
+}

@@ -1,0 +1,67 @@
+//! Sends a sample of the final reads to every node of a store with one leader. A follower can hold the right
+//! data and still respond wrongly, and the load no longer reads the keys that it has retired.
+
+use std::collections::BTreeMap;
+
+use futures_util::future::try_join_all;
+use splitbrain_history::operation::{NodeId, Op, OpKind};
+use tokio::time::sleep;
+
+use super::RETRY_PAUSE;
+use super::compare::is_answer;
+use crate::run::ActiveRun;
+use crate::run::load::clients::Worker;
+
+/// A node that fails this many reads in a row serves none. Many followers do that by design.
+const FAILURES_MAX: usize = 8;
+
+impl ActiveRun<'_> {
+    /// Sends evenly spaced `reads` to each node.
+    pub(super) async fn read_at_followers(&self, reads: &[Op]) -> anyhow::Result<()> {
+        if !self.has_one_leader() {
+            return Ok(());
+        }
+
+        // A node may serve only some groups, or only some kinds of read.
+        let status = self.cluster.status().borrow().clone();
+        let sample = reads.iter().step_by(reads.len().div_ceil(self.sample_size()).max(1));
+        let mut batches = BTreeMap::<_, Vec<&Op>>::new();
+        for read in sample.filter(|read| read.kind() != OpKind::Watch) {
+            batches.entry((status.owner(read.key()), read.kind())).or_default().push(read);
+        }
+
+        let nodes = self.running_nodes().await;
+        for batch in batches.values() {
+            try_join_all(nodes.iter().map(|node| self.read_batch(*node, batch))).await?;
+        }
+        Ok(())
+    }
+
+    /// Sends reads to a node, unless it serves none of them.
+    async fn read_batch(&self, node: NodeId, reads: &[&Op]) -> anyhow::Result<()> {
+        let mut client = self.clients.auditor(node).await?;
+        let Some(served) = first_served(&mut client, reads).await else { return Ok(()) };
+
+        for read in reads.iter().filter(|read| **read != served) {
+            let mut attempts = self.attempts_at(read);
+            while !is_answer(&client.final_read(read).await) {
+                // Only while the node serves another key is this one to blame. It may have lost its role.
+                sleep(RETRY_PAUSE).await;
+                if first_served(&mut client, &[served]).await.is_none() || !attempts.try_again() {
+                    return Ok(());
+                }
+            }
+        }
+        Ok(())
+    }
+}
+
+/// Tries each read twice, and returns the first that succeeds.
+async fn first_served<'r>(client: &mut Worker, reads: &[&'r Op]) -> Option<&'r Op> {
+    for read in reads.iter().flat_map(|read| [read, read]).cycle().take(FAILURES_MAX) {
+        if is_answer(&client.final_read(read).await) {
+            return Some(read);
+        }
+    }
+    None
+}

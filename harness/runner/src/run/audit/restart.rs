@@ -1,0 +1,70 @@
+//! Restarts all nodes at once, so that the last final reads show what is on their disks.
+
+use futures_util::future::try_join_all;
+use splitbrain_history::operation::NodeId;
+use splitbrain_record::{Event, Phase, Purpose, Restart, TargetFailure};
+use splitbrain_testbed::results::secret;
+use splitbrain_testbed::target::description::Description;
+use splitbrain_testbed::target::disk::{DiskControl, PowerCut, cannot_mount};
+use splitbrain_testbed::{NodeChange, Testbed as _};
+
+use crate::faults::Feature;
+use crate::run::ActiveRun;
+use crate::suite::plan::PlannedRun;
+
+/// Returns the hardest restart that the store claims to survive and that the run can cause.
+pub(in crate::run) fn planned_restart(plan: &PlannedRun, description: &Description) -> Restart {
+    // The restart is a fault too. A canary must owe its anomaly to the faults that it lists.
+    let isolates_faults = matches!(plan.purpose, Purpose::FaultFree { .. })
+        || (plan.purpose == Purpose::Canary && !plan.faults.is_empty());
+    if description.is_external() || isolates_faults {
+        return Restart::Nothing;
+    }
+
+    let possible =
+        if has_file_layer(plan, description) { Restart::PowerCut } else { Restart::Kill };
+    possible.min(description.survives())
+}
+
+/// Returns whether the nodes are certain to run on the file layer. `disk-full` uses it only where it can.
+fn has_file_layer(plan: &PlannedRun, description: &Description) -> bool {
+    let needs = |feature| plan.faults.iter().any(|planned| planned.fault.needs().has(feature));
+    let is_local = description.has_own_processes() && plan.hosts.is_empty();
+    needs(Feature::FileLayer)
+        || (needs(Feature::FailingWrites) && is_local && cannot_mount().is_none())
+}
+
+impl ActiveRun<'_> {
+    /// Kills and restarts all nodes. Returns whether they came back, and records why not.
+    pub(super) async fn restart_all(&self, restart: Restart) -> anyhow::Result<bool> {
+        self.close_connections().await?;
+        self.events.emit(Event::Phase(Phase::Restart));
+
+        self.change_all(NodeChange::Kill).await?;
+        if restart == Restart::PowerCut {
+            try_join_all(NodeId::first(self.target.nodes()).map(|node| self.cut_power(node)))
+                .await?;
+        }
+
+        // Start all before waiting: a node may not become ready until a majority is running.
+        self.change_all(NodeChange::Start).await?;
+        let Err(error) = self.change_all(NodeChange::AwaitReady).await else { return Ok(true) };
+
+        let failure = error.downcast::<TargetFailure>()?;
+        self.events.emit(Event::RestartFailed(secret::masked(&failure.summary)));
+        Ok(false)
+    }
+
+    async fn change_all(&self, change: NodeChange) -> anyhow::Result<()> {
+        let nodes = NodeId::first(self.target.nodes());
+        try_join_all(nodes.map(|node| self.cluster.change(node, change.clone()))).await.map(drop)
+    }
+
+    /// Orders a dead node's file layer to lose the unsynced data at the next start.
+    async fn cut_power(&self, node: NodeId) -> anyhow::Result<()> {
+        let done = self.cluster.disk_report(node).await.unwrap_or_default().power_cuts;
+        let cut = PowerCut { number: done + 1, torn: None, only_contents: false };
+        let orders = DiskControl { power_cut: Some(cut), ..DiskControl::default() };
+        self.cluster.change(node, NodeChange::Disk(orders)).await
+    }
+}

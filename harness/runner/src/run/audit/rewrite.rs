@@ -1,0 +1,168 @@
+//! Writes once more to the keys that a fault is most likely to have left locked. The load has retired them.
+
+use std::collections::BTreeSet;
+use std::ops::Range;
+use std::sync::atomic::{AtomicI64, Ordering};
+use std::time::Duration;
+
+use futures_util::future::try_join_all;
+use splitbrain_history::operation::{Key, NodeId, Op, OpKind, Value};
+use splitbrain_history::{History, Micros, Origin};
+use splitbrain_judge::measure::Window;
+use splitbrain_judge::measure::serving::Deadline;
+use splitbrain_record::Event;
+use splitbrain_workloads::rewrite::{self, LastWrite};
+use splitbrain_workloads::written_keys;
+use tokio::time::sleep;
+
+use super::connections::{Connections, shares};
+use super::{RETRY_PAUSE, judge_so_far};
+use crate::run::ActiveRun;
+
+/// Each fault adds this many keys to the sample, for the writes that it has interrupted.
+const KEYS_PER_FAULT: usize = 16;
+
+/// The time that watches get to open before the first write.
+const WATCH_HEAD_START: Duration = Duration::from_millis(200);
+
+/// Attempts go on this long after their deadline, because starvation is reported with a delay.
+const OVERTIME: Micros = Micros(500_000);
+
+/// The failed attempts at one key.
+pub(super) struct Attempts<'a> {
+    run: &'a ActiveRun<'a>,
+    op: &'a Op,
+    /// From the end of the first to the end of the latest.
+    failing: Option<Window>,
+}
+
+impl Attempts<'_> {
+    /// Records a failure. Returns `false` once the failures are enough to break the check `serving`.
+    pub(super) fn try_again(&mut self) -> bool {
+        let now = self.run.clock.now();
+        let earlier = self.failing.unwrap_or(Window { from: now, to: now });
+        self.failing = Some(Window { to: now, ..earlier });
+
+        let proven = Window { to: earlier.to.saturating_sub(OVERTIME), ..earlier };
+        let deadline = Deadline::from_events(&self.run.events.records());
+        deadline.is_some_and(|deadline| !deadline.is_missed_by(proven, self.op))
+    }
+}
+
+impl ActiveRun<'_> {
+    pub(super) fn attempts_at<'a>(&'a self, op: &'a Op) -> Attempts<'a> {
+        Attempts { run: self, op, failing: None }
+    }
+
+    /// Returns the number of keys in a sample, which keeps its cost in proportion to the load.
+    pub(super) fn sample_size(&self) -> usize {
+        (self.clients.recorder.succeeded() as usize / 20).clamp(32, 1_000)
+    }
+
+    /// Rewrites a sample of the keys, and returns the keys that may have changed.
+    pub(super) async fn rewrite_keys(&self) -> anyhow::Result<BTreeSet<Key>> {
+        let history = self.with_history(|history| history).await?;
+        let faults = self.fault_periods();
+        let count = self.sample_size() + KEYS_PER_FAULT * faults.len();
+        let mut writes = rewrite::choose(&history, &faults, count);
+        if !self.plan.known.is_empty() {
+            // A rewrite would erase the proof of a known bug.
+            let judgements = self.with_history(judge_so_far).await?;
+            let culprits =
+                judgements.iter().flat_map(|judgement| judgement.culprits.values().flatten());
+            let damaged: BTreeSet<&Key> =
+                culprits.map(|id| history.operation(*id).op.key()).collect();
+            writes.retain(|write| !damaged.contains(write.op.key()));
+        }
+
+        if writes.is_empty() {
+            return Ok(BTreeSet::new());
+        }
+
+        let nodes = self.running_nodes().await;
+        let values = AtomicI64::new(rewrite::FIRST_VALUE);
+
+        // The load would not notice that open watches get no events, because its next watch finds them.
+        let watches: Vec<_> = nodes.iter().filter_map(|node| last_watch(&history, *node)).collect();
+        let watching = try_join_all(watches.iter().map(|(node, watch)| self.watch(*node, watch)));
+        let writing = async {
+            if !watches.is_empty() {
+                sleep(WATCH_HEAD_START).await;
+            }
+            try_join_all(shares(&writes).map(|share| self.rewrite_share(&nodes, share, &values)))
+                .await
+        };
+        tokio::try_join!(watching, writing)?;
+
+        let earlier = history.operations.len();
+        self.with_history(move |history| written_keys(&history.operations[earlier..])).await
+    }
+
+    /// Returns the periods in which the faults were active.
+    fn fault_periods(&self) -> Vec<Range<Micros>> {
+        let period = |event| match event {
+            Event::FaultEnded(fault) => Some(fault.in_force?..fault.healed?),
+            _ => None,
+        };
+        self.events.records().into_iter().filter_map(|record| period(record.event)).collect()
+    }
+
+    async fn watch(&self, node: NodeId, watch: &Op) -> anyhow::Result<()> {
+        self.clients.auditor(node).await?.call(watch, Origin::Load(Micros(0))).await;
+        Ok(())
+    }
+
+    /// Rewrites keys from one client, up to the first that stays unwritable.
+    async fn rewrite_share(
+        &self,
+        nodes: &[NodeId],
+        writes: &[LastWrite],
+        values: &AtomicI64,
+    ) -> anyhow::Result<()> {
+        let mut client = self.connect(nodes).await?;
+        for write in writes {
+            let mut attempts = self.attempts_at(&write.op);
+            let mut last = write.clone();
+            while !self.try_rewrite(&mut client, &mut last, values).await {
+                if !attempts.try_again() {
+                    return Ok(());
+                }
+                sleep(RETRY_PAUSE).await;
+            }
+        }
+        Ok(())
+    }
+
+    /// Sends the successor of `last` to one node after the other, and returns whether the key is done.
+    async fn try_rewrite(
+        &self,
+        client: &mut Connections,
+        last: &mut LastWrite,
+        values: &AtomicI64,
+    ) -> bool {
+        // Without a single leader, a key can be locked at one node only.
+        let mut nodes = client.nodes_for(&last.op);
+        nodes.retain(|node| self.has_one_leader() || *node == last.node);
+
+        for &node in &nodes {
+            let worker = client.at(node);
+            let value = Value(values.fetch_add(1, Ordering::Relaxed));
+            let Some(op) = last.successor(worker.id(), value) else { return true };
+
+            last.outcome = worker.call(&op, Origin::Load(Micros(0))).await;
+            last.op = op;
+            if rewrite::is_done(&last.outcome) {
+                return true;
+            }
+        }
+        nodes.is_empty()
+    }
+}
+
+/// Returns the last successful final watch at a node. It begins after all events so far.
+fn last_watch(history: &History, node: NodeId) -> Option<(NodeId, &Op)> {
+    let mut finals =
+        history.operations.iter().filter(|read| read.is_final && read.reply().is_some());
+    let watch = finals.rfind(|read| read.node == Some(node) && read.op.kind() == OpKind::Watch)?;
+    Some((node, &watch.op))
+}

@@ -1,0 +1,163 @@
+//! Waits until the healed cluster has settled: all nodes are ready, have opened their replicas, and have
+//! applied all committed entries.
+
+use std::collections::BTreeSet;
+use std::time::{Duration, Instant};
+
+use splitbrain_history::Micros;
+use splitbrain_history::operation::NodeId;
+use splitbrain_record::{Event, Settling};
+use splitbrain_testbed::results::secret;
+use splitbrain_testbed::status::{ClusterStatus, CommitIndices};
+use splitbrain_testbed::target::GroupId;
+use tokio::time::timeout;
+
+use super::{Stage, convergence_timeout};
+use crate::run::ActiveRun;
+
+impl ActiveRun<'_> {
+    /// Waits for the cluster, and records the result. `before` is its status before the load.
+    pub(super) async fn settle(&self, stage: Stage, before: &ClusterStatus) -> Settling {
+        let exited = self.cluster.exited_nodes().await;
+        let settling = if self.may_lose_nodes() {
+            self.await_primary().await
+        } else if exited.is_empty() {
+            self.await_settled(before).await
+        } else {
+            self.with_nodes_down(exited).await
+        };
+
+        match (stage, &settling) {
+            (Stage::Restarted, Settling::Never { why, .. }) => {
+                self.events.emit_own(Event::RestartFailed(why.clone()));
+            }
+            (Stage::Healed, _) | (_, Settling::Never { .. }) => {
+                self.events.emit_own(Event::Settling(settling.clone()));
+            }
+            _ => {}
+        }
+        settling
+    }
+
+    /// Returns the time that the nodes have to catch up or converge.
+    pub(super) fn catch_up_timeout(&self) -> Duration {
+        let convergence =
+            convergence_timeout(self.plan, self.target.description()).unwrap_or_default();
+        self.settle_timeout().max(Duration::from_micros(convergence.0))
+    }
+
+    /// Returns whether a node need not come back. The operator's own failover can remove one for good.
+    pub(super) fn may_lose_nodes(&self) -> bool {
+        !self.target.description().external.urls.is_empty() && !self.plan.faults.is_empty()
+    }
+
+    /// Waits until the nodes that answer have one leader.
+    async fn await_primary(&self) -> Settling {
+        let began = Instant::now();
+        let is_ready = |status: &ClusterStatus| has_primary(status, began);
+
+        let deadline = self.sleep_unstarved(self.clock.now(), self.settle_timeout());
+        match self.await_stable(deadline, is_ready).await {
+            Some(_) => Settling::NoPositions,
+            None => self.unsettled(&CommitIndices::default()).await,
+        }
+    }
+
+    /// A cluster that lacks nodes cannot settle, so nothing is waited for but one status of the others. Those
+    /// that have not caught up are behind too, but are not blamed: they may have lost their majority.
+    async fn with_nodes_down(&self, exited: Vec<NodeId>) -> Settling {
+        let began = Instant::now();
+        let others_answer = |status: &ClusterStatus| {
+            status.since(began).silent_nodes().iter().all(|node| exited.contains(node))
+        };
+        let mut status = self.cluster.status();
+        let limit = self.target.description().timeouts().status;
+        timeout(limit, status.wait_for(others_answer)).await.ok();
+
+        let recent = status.borrow().since(began);
+        let lagging = recent.lagging_nodes(&recent.commit_indices());
+        let mut behind: BTreeSet<NodeId> = lagging.into_iter().map(|(node, _)| node).collect();
+        behind.extend(&exited);
+
+        let reasons: Vec<String> = exited.iter().map(|node| format!("{node} is down")).collect();
+        Settling::Never { behind: behind.into_iter().collect(), why: reasons.join(", ") }
+    }
+
+    /// Waits for three things in turn: each group has as many replicas as `before` the load, the cluster is
+    /// ready, and every node has applied what was committed by then. Returns how long that took, or which
+    /// nodes stayed behind. If the nodes report no log positions, the third step is left out.
+    async fn await_settled(&self, before: &ClusterStatus) -> Settling {
+        let limit = self.catch_up_timeout();
+        // The same moment on two clocks: that of the run's events, and that of the status polls.
+        let healed = self.clock.now();
+        let began = Instant::now();
+        let settled_at = |at: Micros| Settling::After(Micros(at.0.saturating_sub(healed.0)));
+
+        // A timeout is no error here, because the judge reports replicas that stay away.
+        let mut status = self.cluster.status();
+        timeout(limit, status.wait_for(|status| has_all_replicas(status, before))).await.ok();
+
+        let deadline = self.sleep_unstarved(self.clock.now(), limit);
+        let ready_since =
+            self.await_stable(deadline, |status| status.since(began).is_ready()).await;
+
+        // The nodes must reach the commit indices of this moment. They might never reach the latest ones,
+        // because stores keep committing entries of their own.
+        let when_ready = status.borrow().clone();
+        let goals = when_ready.commit_indices();
+        let Some(ready_since) = ready_since else { return self.unsettled(&goals).await };
+        if !when_ready.has_positions() {
+            return Settling::NoPositions;
+        }
+        if when_ready.is_settled(&goals) {
+            return settled_at(ready_since);
+        }
+
+        let deadline = self.sleep_unstarved(healed, limit);
+        match self.await_stable(deadline, |status| status.is_settled(&goals)).await {
+            Some(since) => settled_at(since),
+            None => self.unsettled(&goals).await,
+        }
+    }
+
+    /// Describes the nodes that are behind. A node can run and answer its status with an error, as when it
+    /// cannot load its data, so that error is quoted.
+    async fn unsettled(&self, goals: &CommitIndices) -> Settling {
+        let status = self.cluster.status().borrow().clone();
+        let topology = self.cluster.topology();
+        let mut lagging = status.lagging_nodes(goals);
+
+        for (node, why) in &mut lagging {
+            if !status.answers(*node)
+                && let Some(error) = self.target.status_error(&topology, *node).await
+            {
+                *why = format!("{why} ({})", secret::masked(&error));
+            }
+        }
+        never_settled(lagging)
+    }
+}
+
+/// Returns whether some nodes have answered since `began`, and follow one leader.
+fn has_primary(status: &ClusterStatus, began: Instant) -> bool {
+    let recent = status.since(began);
+    recent.nodes().any(|node| recent.answers(node)) && recent.is_group_ready(GroupId::DEFAULT)
+}
+
+/// Returns whether no group has fewer replicas than before. A restarted node may open them late.
+fn has_all_replicas(status: &ClusterStatus, before: &ClusterStatus) -> bool {
+    let before = before.members();
+    let mut groups = status.members().into_iter();
+    groups.all(|(group, nodes)| nodes.len() >= before.get(&group).map_or(0, Vec::len))
+}
+
+/// Builds the result from the nodes that are behind, each with the reason.
+fn never_settled(nodes: Vec<(NodeId, String)>) -> Settling {
+    let reasons: Vec<String> = nodes.iter().map(|(node, why)| format!("{node} {why}")).collect();
+    let why = if reasons.is_empty() {
+        "the nodes did not agree on one leader".to_string()
+    } else {
+        reasons.join(", ")
+    };
+    Settling::Never { behind: nodes.into_iter().map(|(node, _)| node).collect(), why }
+}

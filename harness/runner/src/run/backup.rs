@@ -1,0 +1,79 @@
+//! Tests a backup: the store is backed up under load, and a copy is restored and read.
+//!
+//! In the history this is a read of all data that begins before the backup. The checkers thereby
+//! verify that the copy has every write that was acknowledged before, and that the store was once
+//! in that state.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use anyhow::{Context as _, bail};
+use splitbrain_history::operation::{ClientId, Key, NodeId, Op, Outcome, Value};
+use splitbrain_history::{Micros, Origin};
+use splitbrain_testbed::target::client::backup;
+
+use super::ActiveRun;
+use super::load::recorder::Route;
+
+/// The time limit for a backup and its restore, which take seconds even for an empty store.
+const BOUND: Duration = Duration::from_secs(60);
+
+/// The node on which the backup command runs.
+const OPERATOR: NodeId = NodeId(1);
+
+impl ActiveRun<'_> {
+    /// Backs up the store and records the reads of the restored copy. Returns its number of keys.
+    pub(super) async fn back_up_and_restore(&self) -> anyhow::Result<u64> {
+        let recorder = &self.clients.recorder;
+        let all_data = self.plan.workload.final_reads(&recorder.written_keys(), Default::default());
+
+        // Each read needs its own client id, because all are open at the same time.
+        let reads: Vec<(ClientId, Op)> =
+            all_data.into_iter().map(|read| (self.clients.next_id(), read)).collect();
+        for (client, read) in &reads {
+            recorder.invoke(*client, OPERATOR, Origin::Load(Micros(0)), read);
+        }
+
+        let copy = self.restore().await?;
+
+        for (client, read) in &reads {
+            let reply = backup::answer(&copy, read)
+                .with_context(|| format!("a backup does not answer {read}"))?;
+            recorder.complete(*client, Route::to(OPERATOR), &Outcome::Ok(reply));
+        }
+        Ok(copy.len() as u64)
+    }
+
+    /// Runs the backup command, and parses the content of the restored copy from its output.
+    async fn restore(&self) -> anyhow::Result<BTreeMap<Key, Value>> {
+        let line = self.target.description().admin.backup.as_deref();
+        let line = line.context("the description of the target has no `backup`")?;
+        let (status, output) = self.cluster.run_for(OPERATOR, line, BOUND).await?;
+        if status != 0 {
+            bail!("the backup failed with exit code {status}: {output}");
+        }
+
+        let copy = parse_copy(&output)?;
+        let Some(prefix) = self.target.key_prefix(&self.cluster.topology()) else {
+            return Ok(copy);
+        };
+        Ok(copy.iter().filter_map(|(key, value)| Some((prefix.remove(key)?, *value))).collect())
+    }
+}
+
+/// Parses the output of the backup command, which has a key and its value in each line.
+fn parse_copy(output: &str) -> anyhow::Result<BTreeMap<Key, Value>> {
+    let mut copy = BTreeMap::new();
+    for line in output.lines() {
+        let (key, value) = parse_entry(line).with_context(|| {
+            format!("`backup` printed `{line}`, expected a key and a number, such as `r0 7`")
+        })?;
+        copy.insert(key, value);
+    }
+    Ok(copy)
+}
+
+fn parse_entry(line: &str) -> Option<(Key, Value)> {
+    let (key, value) = line.split_once(' ')?;
+    Some((Key::new(key), Value(value.trim().parse().ok()?)))
+}

@@ -1,0 +1,170 @@
+//! Checks, before the first run starts, that the hosts of all runs can execute them.
+
+use std::collections::btree_map::{BTreeMap, Entry};
+use std::path::PathBuf;
+
+use anyhow::bail;
+use splitbrain_record::{Diagnostic, TargetRecord};
+use splitbrain_testbed::Replacement;
+use splitbrain_testbed::ssh::{HostName, Inspection, Inspector};
+use splitbrain_testbed::target::Target;
+use splitbrain_testbed::target::loading::spec::TargetSpec;
+use splitbrain_tracer::channel::errors::find_diagnostic;
+
+use super::{OpenTarget, Targets};
+use crate::faults::Feature;
+use crate::faults::schedule::PlannedFault;
+use crate::suite::plan::PlannedRun;
+
+/// Logs in to all hosts, copies this program to them, and inspects them once for each target.
+pub(crate) fn check(runs: &[PlannedRun], targets: &Targets) -> Result<(), Diagnostic> {
+    let on_hosts: Vec<&PlannedRun> = runs.iter().filter(|run| !run.hosts.is_empty()).collect();
+    check_all(&on_hosts, targets).map_err(|error| {
+        find_diagnostic(&error)
+            .unwrap_or_else(|| Diagnostic::new(format!("{error:#}"), "see docs/guides/hosts.md"))
+    })
+}
+
+fn check_all(runs: &[&PlannedRun], targets: &Targets) -> anyhow::Result<()> {
+    // These refusals need no login, so they come first.
+    for run in runs {
+        let target = &targets.get(run).target;
+        if let Some(why) = run.refusal_of_hosts(target.description()) {
+            bail!(why);
+        }
+    }
+
+    let mut inspections = Inspections::default();
+    for &run in runs {
+        let OpenTarget { target, record } = targets.get(run);
+        for (host, inspection) in inspections.inspect(run, target, record)? {
+            check_faults(run, target, host, inspection)?;
+        }
+    }
+    Ok(())
+}
+
+/// What an inspection depends on. Runs with the same subject share one inspection.
+#[derive(PartialEq)]
+struct Subject<'a> {
+    hosts: &'a [HostName],
+    target: &'a TargetSpec,
+    /// The programs to which faults upgrade nodes.
+    upgrades: Vec<PathBuf>,
+}
+
+impl<'a> Subject<'a> {
+    fn for_run(run: &'a PlannedRun) -> Self {
+        let mut upgrades = Vec::new();
+        for planned in &run.faults {
+            if let Some(Replacement::File(program)) = planned.fault.needs().program {
+                upgrades.push(program);
+            }
+        }
+        Subject { hosts: &run.hosts, target: &run.target, upgrades }
+    }
+}
+
+/// What each host of a run offers.
+type HostInspections = Vec<(HostName, Inspection)>;
+
+/// The logins and the inspections so far, so that neither is repeated.
+#[derive(Default)]
+struct Inspections<'a> {
+    inspectors: BTreeMap<&'a [HostName], Inspector>,
+    done: Vec<(Subject<'a>, HostInspections)>,
+}
+
+impl<'a> Inspections<'a> {
+    /// Returns what the hosts of `run` offer. Fails if one has another version of the target.
+    fn inspect(
+        &mut self,
+        run: &'a PlannedRun,
+        target: &Target,
+        record: &TargetRecord,
+    ) -> anyhow::Result<&HostInspections> {
+        let subject = Subject::for_run(run);
+        if let Some(index) = self.done.iter().position(|(known, _)| *known == subject) {
+            return Ok(&self.done[index].1);
+        }
+
+        let inspector = match self.inspectors.entry(subject.hosts) {
+            Entry::Occupied(entry) => entry.into_mut(),
+            Entry::Vacant(entry) => entry.insert(Inspector::open(subject.hosts)?),
+        };
+        let hosts = inspector.inspect(target, &subject.upgrades)?;
+        for (host, inspection) in &hosts {
+            check_program(host, inspection, record)?;
+        }
+
+        let index = self.done.len();
+        self.done.push((subject, hosts));
+        Ok(&self.done[index].1)
+    }
+}
+
+/// Refuses a host with another version of the target, and warns about another build. The report names
+/// the version and the hash of the program on this machine.
+fn check_program(
+    host: &HostName,
+    inspection: &Inspection,
+    record: &TargetRecord,
+) -> Result<(), Diagnostic> {
+    let Inspection { version, sha256, .. } = inspection;
+    if *version != record.version {
+        let message = format!(
+            "host {host} has {} {version}, but this machine has {}",
+            record.name, record.version
+        );
+        return Err(Diagnostic::new(message, "install the same version everywhere"));
+    }
+
+    if let Some(other) = sha256
+        && *other != record.binary
+    {
+        tracing::warn!("host {host} has another build of {}: sha256 {other}", record.name);
+    }
+    Ok(())
+}
+
+/// Refuses a run with a fault that `host` cannot inject.
+fn check_faults(
+    run: &PlannedRun,
+    target: &Target,
+    host: &HostName,
+    inspection: &Inspection,
+) -> Result<(), Diagnostic> {
+    for planned in &run.faults {
+        if let Some(why) = obstacle(planned, target, inspection) {
+            let message = format!(
+                "{}: cannot inject {} on host {host}: {why}",
+                run.name,
+                planned.fault.kind()
+            );
+            let help = "log in as root there, or leave this run out with --only";
+            return Err(Diagnostic::new(message, help));
+        }
+    }
+    Ok(())
+}
+
+/// Returns why the inspected host lacks a kernel feature that a fault needs, if it does.
+fn obstacle<'a>(
+    planned: &PlannedFault,
+    target: &Target,
+    inspection: &'a Inspection,
+) -> Option<&'a str> {
+    let needs = planned.fault.needs();
+    let mounts = needs.has(Feature::FileLayer) && target.description().launch.disk.is_none();
+    let intercepts = !planned.start.calls().is_empty();
+
+    if mounts && inspection.cannot_mount.is_some() {
+        inspection.cannot_mount.as_deref()
+    } else if needs.is_traced() && inspection.cannot_trace.is_some() {
+        inspection.cannot_trace.as_deref()
+    } else if intercepts {
+        inspection.cannot_intercept.as_deref()
+    } else {
+        None
+    }
+}

@@ -1,0 +1,198 @@
+//! Selects and multiplies the runs of a suite: `--only`, `--part` and `--repeat`.
+//!
+//! All three change the suite before it is planned, so a canary always keeps its control and its
+//! fault-free run, and each run's plan still derives from its name.
+
+use std::fmt;
+use std::path::Path;
+use std::str::FromStr;
+
+use anyhow::Context as _;
+use splitbrain_history::seed::Seed;
+use splitbrain_record::{Diagnostic, PartRecord};
+use splitbrain_testbed::config::usage::usage;
+use splitbrain_testbed::results::hash::{hash, hexadecimal, sha256};
+use splitbrain_testbed::target::KnownTargets;
+use splitbrain_testbed::target::loading::spec::TargetSpec;
+
+use crate::suite::plan::{self, PlannedRun};
+use crate::suite::{self, Suite, limits};
+
+/// The share of a suite that one machine runs. `2/5` is the second of five parts.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Part {
+    /// The part's number, from 1.
+    pub number: usize,
+    /// The number of parts.
+    pub of: usize,
+}
+
+impl FromStr for Part {
+    type Err = String;
+
+    fn from_str(text: &str) -> Result<Self, String> {
+        let numbers = text.split_once('/');
+        match numbers.and_then(|(number, of)| Some((number.parse().ok()?, of.parse().ok()?))) {
+            Some((number, of)) if 1 <= number && number <= of => Ok(Part { number, of }),
+            _ => Err(format!("expected a part such as `2/5`, the second of five, got `{text}`")),
+        }
+    }
+}
+
+impl fmt::Display for Part {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{}/{}", self.number, self.of)
+    }
+}
+
+impl Part {
+    /// Returns whether the item with this name belongs to the part. That does not depend on the other
+    /// items, which may differ between machines.
+    pub fn has_name(self, name: &str) -> bool {
+        let hash = sha256(name);
+        usize::from(u16::from_be_bytes([hash[0], hash[1]])) % self.of + 1 == self.number
+    }
+
+    /// Returns the suite with only this part's runs. Runs are dealt round-robin, because neighbors
+    /// often take similar time. A part is empty if the suite has fewer runs than the part's number.
+    pub fn select(self, suite: &Suite) -> Suite {
+        let runs = suite.runs.iter().skip(self.number - 1).step_by(self.of).cloned().collect();
+        Suite { runs, ..suite.clone() }
+    }
+
+    /// Returns the record that `merge` needs. `planned` are the runs of all parts.
+    pub fn record(self, planned: &[PlannedRun]) -> anyhow::Result<PartRecord> {
+        // A description inside the suite contains paths, which differ between machines.
+        let portable = |target: &TargetSpec| TargetSpec { own: None, ..target.clone() };
+        let mut plans = String::new();
+        for run in planned {
+            let target = portable(&run.target);
+            let control = run.control.as_ref().map(portable);
+            let run = PlannedRun { target, control, ..run.clone() };
+            plans.push_str(&suite::write(&run.to_suite(&run.name), &[]));
+        }
+
+        let build = hash(Path::new("/proc/self/exe"));
+        Ok(PartRecord {
+            number: self.number as u32,
+            of: self.of as u32,
+            suite_runs: planned.iter().map(|run| run.name.clone()).collect(),
+            plans: hexadecimal(&sha256(plans)),
+            build: build.context("cannot read the program of splitbrain")?,
+        })
+    }
+}
+
+/// Removes the runs that `--only` does not select.
+pub fn retain_matching(suite: &mut Suite, kinds: &KnownTargets, glob: &str) -> anyhow::Result<()> {
+    // The planner knows how names match. These plans are not run, so the seed does not matter.
+    let planned = plan::expand(suite, kinds, Seed(0), Some(glob)).map_err(usage)?;
+    suite.runs.retain(|run| planned.iter().any(|planned| planned.name == run.name));
+    Ok(())
+}
+
+/// Returns the suite with `times` numbered copies of each run. The copies get different plans,
+/// unless the run has its own seed.
+pub fn repeat(suite: &Suite, times: u32) -> anyhow::Result<Suite> {
+    if times == 1 {
+        return Ok(suite.clone());
+    }
+
+    let most = limits::RUNS_MAX / suite.runs.len().max(1);
+    if times as usize > most {
+        let message = format!(
+            "{times} times {} runs is more than {}, the maximum of a suite",
+            suite.runs.len(),
+            limits::RUNS_MAX
+        );
+        let help = format!("use --repeat with at most {most}, or choose fewer runs with --only");
+        return Err(usage(Diagnostic::new(message, help)));
+    }
+
+    let mut runs = Vec::new();
+    for run in &suite.runs {
+        for name in numbered_names(&run.name, times) {
+            let mut copy = run.clone();
+            copy.name = name;
+            runs.push(copy);
+        }
+    }
+    Ok(Suite { runs, ..suite.clone() })
+}
+
+/// Returns `NAME-01` to `NAME-20` for 20 `times`. Shortens `name` so that the names stay valid.
+pub fn numbered_names(name: &str, times: u32) -> impl Iterator<Item = String> {
+    let digits = times.to_string().len();
+    let base: String = name.chars().take(limits::NAME_MAX - digits - 1).collect();
+    (1..=times).map(move |number| format!("{base}-{number:0digits$}"))
+}
+
+#[cfg(test)]
+pub(super) mod tests {
+    use splitbrain_record::Purpose;
+
+    use super::*;
+    use crate::suite::testing::kinds;
+
+    pub(crate) fn builtin() -> Suite {
+        let (name, text) = suite::builtin();
+        suite::parse(name, text, &kinds()).unwrap_or_else(|error| panic!("{error}"))
+    }
+
+    pub(crate) fn plans(suite: &Suite) -> Vec<PlannedRun> {
+        plan::expand(suite, &kinds(), Seed(1), None).unwrap()
+    }
+
+    /// Only canaries of the same part share a fault-free run.
+    fn without_sharing(mut run: PlannedRun) -> PlannedRun {
+        if let Purpose::FaultFree { shared_with, .. } = &mut run.purpose {
+            shared_with.clear();
+        }
+        run
+    }
+
+    #[test]
+    fn the_parts_together_have_the_plans_of_the_whole_suite() {
+        let whole = builtin();
+        for of in 1..=whole.runs.len() {
+            let parts = (1..=of).map(|number| Part { number, of }.select(&whole));
+            let runs = Vec::from_iter(parts.flat_map(|part| plans(&part)).map(without_sharing));
+            for run in plans(&whole).into_iter().map(without_sharing) {
+                assert!(runs.contains(&run), "{} of {of}", run.name);
+            }
+        }
+        assert!(Part { number: 99, of: 99 }.select(&whole).runs.is_empty());
+    }
+
+    #[test]
+    fn a_canary_keeps_its_control_and_fault_free_run() {
+        let whole = builtin();
+        let last = Part { number: whole.runs.len(), of: whole.runs.len() };
+        let runs = plans(&last.select(&whole));
+        let names: Vec<&str> = runs.iter().map(|run| run.name.as_str()).collect();
+        assert_eq!(names.len(), 3, "{names:?}");
+        assert!(names[1].ends_with("-control") && names[2].ends_with("-fault-free"), "{names:?}");
+    }
+
+    #[test]
+    fn a_malformed_part_is_refused() {
+        assert_eq!("2/5".parse(), Ok(Part { number: 2, of: 5 }));
+        for text in ["", "2", "0/5", "6/5", "a/b", "1/0", "-1/2", "1/2/3"] {
+            assert!(text.parse::<Part>().is_err(), "{text}");
+        }
+    }
+
+    #[test]
+    fn repetitions_have_their_own_names_and_seeds() {
+        let whole = builtin();
+        let repeated = repeat(&whole, 12).unwrap();
+        assert_eq!(repeated.runs.len(), 12 * whole.runs.len());
+        assert_eq!(repeated.runs[0].name, format!("{}-01", whole.runs[0].name));
+        let mut seeds: Vec<u64> = plans(&repeated).iter().map(|run| run.seed.0).collect();
+        seeds.sort();
+        seeds.dedup();
+        assert!(seeds.len() >= repeated.runs.len());
+        assert_eq!(repeat(&whole, 1).unwrap(), whole);
+        assert!(repeat(&whole, 10_000).unwrap_err().to_string().contains("--repeat with at most"));
+    }
+}

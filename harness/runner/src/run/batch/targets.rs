@@ -1,0 +1,258 @@
+//! Opens the targets of a batch, and checks that this machine can run its plans.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+
+use splitbrain_record::{Diagnostic, TargetRecord};
+use splitbrain_testbed::Replacement;
+use splitbrain_testbed::local::limits;
+use splitbrain_testbed::results::hash::hash;
+use splitbrain_testbed::target::installed::Package;
+use splitbrain_testbed::target::loading::spec::TargetSpec;
+use splitbrain_testbed::target::programs::not_installed;
+use splitbrain_testbed::target::{self, Target};
+
+use super::{hosts, machine};
+use crate::faults::schedule::Schedule;
+use crate::faults::{AnyFault, Refusal};
+use crate::suite::plan::PlannedRun;
+
+/// An opened target with its record.
+#[derive(Clone)]
+pub struct OpenTarget {
+    /// The target, which all of its runs share.
+    pub target: Arc<Target>,
+    /// What the report says about the target.
+    pub record: TargetRecord,
+}
+
+/// The targets of a batch. Each is opened once.
+pub struct Targets {
+    /// Keyed by the whole specification, because two targets can have the same name.
+    opened: Vec<(TargetSpec, OpenTarget)>,
+}
+
+impl Targets {
+    /// Opens the targets of `runs`, of which `jobs` will execute in parallel.
+    ///
+    /// Fails if a target, a program that a fault needs, or enough file descriptors are not
+    /// available.
+    pub fn open(runs: &[PlannedRun], jobs: u32) -> Result<Targets, Diagnostic> {
+        for planned in runs.iter().flat_map(|run| &run.faults) {
+            check_programs_and_variables(&planned.fault)?;
+        }
+
+        let targets = Targets::open_each_once(runs)?;
+        for run in runs {
+            let target = &targets.get(run).target;
+            check_support(run, target)?;
+            if let Some(obstacle) = machine::obstacle(run, target.description()) {
+                return Err(obstacle);
+            }
+        }
+
+        for run in runs {
+            let target = &targets.get(run).target;
+            check_file_limit(run, target, jobs)?;
+        }
+
+        hosts::check(runs, &targets)?;
+        Ok(targets)
+    }
+
+    fn open_each_once(runs: &[PlannedRun]) -> Result<Targets, Diagnostic> {
+        let mut opened = Vec::new();
+        let mut hashes = BTreeMap::new();
+        for run in runs {
+            if opened.iter().any(|(spec, _)| *spec == run.target) {
+                continue;
+            }
+            let target = target::open(&run.target)?;
+            let record = target_record(&run.target, &target, &mut hashes)?;
+            opened.push((run.target.clone(), OpenTarget { target, record }));
+        }
+        Ok(Targets { opened })
+    }
+
+    /// Returns the name, the version and the hash of each program.
+    pub fn programs(&self) -> BTreeSet<String> {
+        let records = self.opened.iter().map(|(_, opened)| &opened.record);
+        records
+            .map(|record| {
+                format!("{} {} (sha256 {:.12})", record.name, record.version, record.binary)
+            })
+            .collect()
+    }
+
+    /// Returns the target of a run. Panics if [`Targets::open`] did not get a run with that target.
+    pub fn get(&self, run: &PlannedRun) -> &OpenTarget {
+        let same = self.opened.iter().find(|(spec, _)| *spec == run.target);
+        same.map(|(_, opened)| opened).expect("it was among those that were opened")
+    }
+}
+
+/// Checks that the program of an upgrade, and the environment variables in a fault's commands, exist.
+fn check_programs_and_variables(fault: &AnyFault) -> Result<(), Diagnostic> {
+    let needs = fault.needs();
+    if let Some(Replacement::File(program)) = &needs.program {
+        check_executable(program)?;
+    }
+
+    for (_, line) in &needs.commands {
+        target::template::require_environment(line)
+            .map_err(|what| Diagnostic::new(what, "set it where splitbrain is started"))?;
+    }
+    Ok(())
+}
+
+/// Refuses a run with a fault that the target does not support. The settings may have changed the
+/// description since the suite was validated.
+fn check_support(run: &PlannedRun, target: &Target) -> Result<(), Diagnostic> {
+    for fault in run.faults.iter().map(|planned| &planned.fault) {
+        let refusal = fault.refusal(&Schedule::default(), target.description());
+        if let Some(Refusal { reason: why, .. }) = refusal {
+            return Err(Diagnostic {
+                message: format!(
+                    "{}: the target does not support {}: {why}",
+                    run.name,
+                    fault.kind()
+                ),
+                help: format!("{} is set to: {}", target.name(), run.target),
+            });
+        }
+    }
+    Ok(())
+}
+
+/// Refuses a run that may exceed the limit of open files. A client without a file descriptor would
+/// look as if the store had refused it.
+fn check_file_limit(run: &PlannedRun, target: &Target, jobs: u32) -> Result<(), Diagnostic> {
+    let needed = open_files_of(run, target) * u64::from(jobs);
+
+    let message = match limits::raise_open_files() {
+        Err(error) => format!("cannot raise the limit of open files: {error}"),
+        Ok(Some(limit)) if limit < needed => format!(
+            "{}: {} clients may need {needed} open files, and this process may have {limit}",
+            run.name, run.clients
+        ),
+        Ok(_) => return Ok(()),
+    };
+    let help = format!(
+        "raise the hard limit where splitbrain is started (`ulimit -Hn {needed}` as root, \
+         LimitNOFILE={needed} of a service), or ask for fewer clients"
+    );
+    Err(Diagnostic { message, help })
+}
+
+/// Estimates the most file descriptors that a run has open.
+fn open_files_of(run: &PlannedRun, target: &Target) -> u64 {
+    /// Two for the listener and three sockets, for each client proxy.
+    const PER_PROXY: u64 = 5;
+    /// A listener and a few sockets for each directed pair of nodes.
+    const PER_PAIR: u64 = 8;
+    /// Files, and sockets that are open briefly while a peer is identified.
+    const PER_RUN: u64 = 128;
+
+    let nodes = u64::from(target.nodes() + target.spares());
+    let redirects = target.description().client.redirect.is_some();
+    let proxies = u64::from(run.clients) * if redirects { nodes } else { 1 };
+    PER_RUN + proxies * PER_PROXY + nodes * nodes * PER_PAIR
+}
+
+/// Checks that the program of an upgrade can be executed.
+fn check_executable(program: &Path) -> Result<(), Diagnostic> {
+    use std::os::unix::fs::PermissionsExt;
+
+    let package = Package::parse(&program.to_string_lossy());
+    let is_package = package.version.is_some() && !package.name.contains('/');
+    if is_package && !program.exists() && package.find().is_none() {
+        return Err(not_installed(&package));
+    }
+
+    let refusal = |why: String| Diagnostic {
+        message: format!("cannot upgrade to {}: {why}", program.display()),
+        help: "give the path of an executable file on this machine, or `copy`".to_string(),
+    };
+    let file = std::fs::metadata(program).map_err(|error| refusal(error.to_string()))?;
+    if !file.is_file() || file.permissions().mode() & 0o111 == 0 {
+        return Err(refusal("it is not an executable file".to_string()));
+    }
+    Ok(())
+}
+
+/// Describes a target for the report. `hashes` has the programs that were already hashed.
+fn target_record(
+    spec: &TargetSpec,
+    target: &Target,
+    hashes: &mut BTreeMap<PathBuf, String>,
+) -> Result<TargetRecord, Diagnostic> {
+    let binary = hash_program(target.program(), hashes)?;
+
+    let settings = target.settings();
+    let declared = &target.description().general.set;
+    let is_default =
+        |name: &str| declared.get(name).is_some_and(|entry| entry.default == settings[name]);
+
+    Ok(TargetRecord {
+        name: target.name().to_string(),
+        nodes: spec.nodes,
+        network: None,
+        defaults: settings.keys().filter(|name| is_default(name)).cloned().collect(),
+        settings,
+        sidecars: target
+            .sidecars()
+            .iter()
+            .map(|(node, entry)| (*node, entry.to_string()))
+            .collect(),
+        version: target.version().to_string(),
+        binary,
+        hosts: Vec::new(),
+    })
+}
+
+/// Returns the hash of a program, and reads each program only once.
+fn hash_program(
+    program: &Path,
+    hashes: &mut BTreeMap<PathBuf, String>,
+) -> Result<String, Diagnostic> {
+    // An external cluster has no program to hash.
+    if program == Path::new("") {
+        return Ok(String::new());
+    }
+    if let Some(known) = hashes.get(program) {
+        return Ok(known.clone());
+    }
+
+    let hash = hash(program).map_err(|error| Diagnostic {
+        message: format!("cannot read {}: {error}", program.display()),
+        help: "splitbrain reads the program of a target once, to identify its version".to_string(),
+    })?;
+    hashes.insert(program.to_path_buf(), hash.clone());
+    Ok(hash)
+}
+
+#[cfg(test)]
+mod tests {
+    use splitbrain_history::seed::Seed;
+    use splitbrain_testbed::target::KnownTargets;
+
+    use super::*;
+    use crate::suite::{self, plan};
+
+    #[test]
+    fn two_targets_with_the_same_name_are_kept_apart() {
+        let run = |number: u8| {
+            format!(
+                "  - name: run-{number}\n    workload: set\n    target: {{ name: kv, run: sleep 1, env: \
+                 {{ N: '{number}' }}, driver: cat, can: [atomic-list] }}\n"
+            )
+        };
+        let text = format!("suite: two\nruns:\n{}{}", run(1), run(2));
+        let suite = suite::parse("two.yaml", &text, &KnownTargets::default()).unwrap();
+        let runs = plan::expand(&suite, &KnownTargets::default(), Seed(1), None).unwrap();
+        let targets = Targets::open(&runs, 1).unwrap();
+        let numbers = runs.iter().map(|run| &targets.get(run).target.description().launch.env["N"]);
+        assert_eq!(numbers.collect::<Vec<_>>(), ["1", "2"]);
+    }
+}

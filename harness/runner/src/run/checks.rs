@@ -1,0 +1,89 @@
+//! Runs the user's checks on the healed cluster, and records how they ended.
+
+use anyhow::Context as _;
+use splitbrain_history::operation::NodeId;
+use splitbrain_record::{CheckEnd, Event, UserCheckRecord};
+use splitbrain_testbed::local::command::TimedOut;
+use splitbrain_testbed::results::{nofollow, secret};
+
+use super::ActiveRun;
+use crate::suite::checks::{Check, CheckSpec};
+
+/// The number of lines of output that an event keeps, and of characters in each.
+const LINES_MAX: usize = 20;
+const LINE_LENGTH_MAX: usize = 300;
+
+impl ActiveRun<'_> {
+    /// Completes the history, and runs the checks one after the other. No operation may follow.
+    pub(super) async fn run_checks(&self) -> anyhow::Result<()> {
+        if self.plan.checks.is_empty() {
+            return Ok(());
+        }
+
+        let recorder = self.clients.recorder.clone();
+        let events = self.events.clone();
+        let written = tokio::task::spawn_blocking(move || recorder.finish().and(events.flush()));
+        written.await?.context("cannot write the history and the events")?;
+
+        for (name, CheckSpec(check)) in &self.plan.checks {
+            let (end, raw_output) = self.run_check(check).await;
+            let output = secret::masked(&raw_output);
+
+            let log = self.directory.path().join(format!("check-{name}.log"));
+            nofollow::write(&log, format!("{output}\n"))
+                .with_context(|| format!("cannot write {}", log.display()))?;
+
+            let record = UserCheckRecord { name: name.clone(), end, output: last_lines(&output) };
+            self.events.emit_own(Event::Check(record));
+        }
+        Ok(())
+    }
+
+    /// Runs a check, and returns how it ended and what it printed.
+    async fn run_check(&self, check: &Check) -> (CheckEnd, String) {
+        let error = match self.run_command_of(check).await {
+            Ok((code, output)) => return (CheckEnd::Exited(code), output),
+            Err(error) => error,
+        };
+
+        match error.downcast::<TimedOut>() {
+            Ok(TimedOut { output, .. }) => {
+                (CheckEnd::Unfinished(format!("killed after {}", check.timeout)), output)
+            }
+            Err(error) => {
+                (CheckEnd::Unfinished(secret::masked(&format!("{error:#}"))), String::new())
+            }
+        }
+    }
+
+    /// Runs the command of a check, and returns its exit code and output.
+    async fn run_command_of(&self, check: &Check) -> anyhow::Result<(u16, String)> {
+        let topology = self.cluster.topology();
+        let first = NodeId(1);
+
+        // The path of a node's directory, `RUN/nodes/n1`, has no character that needs quoting.
+        let run = topology.nodes[&first].folder.ancestors().nth(2).context("no run directory")?;
+        let addresses: Vec<String> = NodeId::first(self.target.nodes())
+            .map(|node| topology.nodes[&node].client.to_string())
+            .collect();
+        let nodes = addresses.join(",");
+
+        // The user's command may contain `{run}` too.
+        let command = &check.command;
+        let template = format!("env SPLITBRAIN_RUN={{run}} SPLITBRAIN_NODES={nodes} {command}");
+        let line = template.replace("{run}", &run.display().to_string());
+        let argv = self.target.argv(&line, first, &topology)?;
+
+        let commands = topology.commands.as_ref().context("no command can be run")?;
+        commands.run(&argv, check.timeout.duration()).await
+    }
+}
+
+/// Returns the end of a command's output, without characters that would control a terminal.
+fn last_lines(output: &str) -> Vec<String> {
+    let printable = |c: char| if c.is_control() { ' ' } else { c };
+    let line = |line: &str| line.chars().take(LINE_LENGTH_MAX).map(printable).collect();
+    let mut lines: Vec<String> = output.lines().rev().take(LINES_MAX).map(line).collect();
+    lines.reverse();
+    lines
+}

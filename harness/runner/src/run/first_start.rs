@@ -1,0 +1,220 @@
+//! Starts a cluster whose first start is observed: faults hit it, or its file operations are traced.
+//!
+//! These faults have their own injector, which ends before the load. A cluster that does not become ready
+//! after one of them counts against the store, not against the environment.
+
+use std::time::Duration;
+
+use splitbrain_record::{Event, FaultRecord, TargetFailure};
+use splitbrain_testbed::Testbed as _;
+use splitbrain_testbed::config::units::Time;
+use splitbrain_testbed::results::secret;
+use tokio::sync::{oneshot, watch};
+
+use super::{ActiveRun, CleanupState};
+use crate::faults::Injection;
+use crate::faults::schedule::{FaultPlan, Start};
+use crate::suite::plan::PlannedRun;
+
+/// How long a ready cluster may take to reach the call that a trigger still waits for.
+const GRACE: Duration = Duration::from_secs(2);
+
+/// Returns whether the nodes must not start before [`ActiveRun::start_observed`].
+pub(super) fn is_observed(plan: &PlannedRun) -> bool {
+    !plan.traced_calls.is_empty() || plan.faults.iter().any(|fault| fault.start.is_in_first_start())
+}
+
+/// What the launch of the cluster knows about the faults that run beside it.
+#[derive(Default)]
+struct FaultProgress {
+    /// Becomes true when all faults are over.
+    have_ended: watch::Sender<bool>,
+    /// Becomes true at the same time, if the store has failed in one of them or the heal has failed.
+    have_failed: watch::Sender<bool>,
+}
+
+/// How the launch of the cluster and the faults beside it have ended.
+struct Launch {
+    /// An error if a fault could not be injected or healed.
+    healed: anyhow::Result<()>,
+    /// Whether the cluster became ready after the last of these faults, or why it did not start.
+    readiness: anyhow::Result<bool>,
+}
+
+impl ActiveRun<'_> {
+    /// Starts the nodes while faults hit their first start or their file operations are traced, and waits
+    /// until they serve. Returns `false` if there can be no load, because of an interrupt or a failure of
+    /// the store; both are recorded. The faults stay in `unfinished` until they are recorded, because this
+    /// future may be dropped at any `await`.
+    pub(super) async fn start_observed(
+        &self,
+        unfinished: &mut CleanupState,
+    ) -> anyhow::Result<bool> {
+        self.trace_files();
+        self.cluster.start_polling().await;
+        let Launch { healed, readiness } = self.launch_under_faults(unfinished).await;
+        healed?;
+        let faults = &mut unfinished.ended_faults;
+
+        let serve = async {
+            // False if the launch has not seen the cluster ready since the last fault ended.
+            let is_ready = readiness?;
+            if !is_ready {
+                self.await_ready().await?;
+            }
+            self.preflight().await
+        };
+        let mut is_serving =
+            if has_failure(faults) { Ok(false) } else { self.unless_interrupted(serve).await };
+
+        // A cluster that does not serve is normally an error of the environment. If a fault has hit it, the
+        // store has failed to recover, which is recorded with the last such fault.
+        if let Err(error) = &is_serving
+            && let Some(fault) = faults.iter_mut().rfind(|fault| fault.in_force.is_some())
+        {
+            fault.failure = Some(never_served(error));
+            is_serving = Ok(false);
+        }
+
+        // Without a load, the faults of the load never begin, so they are recorded as pending.
+        if !matches!(is_serving, Ok(true)) {
+            let of_load = self.plan.faults.iter().filter(|fault| !fault.start.is_in_first_start());
+            faults.extend(of_load.map(|fault| FaultRecord::pending(fault.id, fault.fault.kind())));
+        }
+        self.record_ended_faults(std::mem::take(faults));
+        is_serving
+    }
+
+    /// Launches the cluster, and at the same time runs the faults that are planned for its first start.
+    /// Leaves their records in `unfinished`.
+    async fn launch_under_faults(&self, unfinished: &mut CleanupState) -> Launch {
+        let injection = self.arm_faults(&mut unfinished.injection).await;
+        let ended_faults = &mut unfinished.ended_faults;
+        let progress = FaultProgress::default();
+        let (launch_guard, launch_ended) = oneshot::channel::<()>();
+
+        let launch = async {
+            // Dropping the guard completes `launch_ended`, however the launch ends.
+            let _guard = launch_guard;
+            self.launch_until_ready(&progress).await
+        };
+        // The faults are healed when they are over, or at the latest when the launch ends. `progress` tells
+        // a launch that is still running about that, so that it can give up after a failure.
+        let end_faults = async {
+            tokio::select! {
+                () = injection.ended() => {}
+                _ = launch_ended => {}
+            }
+            let (faults, healed) = injection.heal_all().await;
+            progress.have_ended.send_replace(true);
+            progress.have_failed.send_replace(healed.is_err() || has_failure(&faults));
+            ended_faults.extend(faults);
+            healed
+        };
+
+        let (readiness, healed) = tokio::join!(launch, end_faults);
+        unfinished.injection = None;
+        Launch { healed, readiness }
+    }
+
+    /// Starts the injector of the first start, and waits until each fault has set its breakpoint, so that
+    /// it misses no system call of a node. The injection is kept in `slot`.
+    async fn arm_faults<'s>(&self, slot: &'s mut Option<Injection>) -> &'s mut Injection {
+        let plan = self.first_start_plan();
+        let breakpoints = self.cluster.breakpoints();
+        let expected = breakpoints.map_or(0, |set| set.count() + plan.faults.len());
+
+        let injection = slot.insert(self.inject_plan(&plan));
+        while breakpoints.is_some_and(|set| set.count() < expected) {
+            tokio::time::sleep(Duration::from_millis(1)).await;
+        }
+        injection
+    }
+
+    /// Launches the nodes, and waits until they are ready. Returns whether that was after the end of all
+    /// faults, so that it still holds.
+    async fn launch_until_ready(&self, progress: &FaultProgress) -> anyhow::Result<bool> {
+        self.cluster.launch(self.given_up(progress)).await?;
+        tokio::select! {
+            ready = self.await_ready() => ready?,
+            () = self.given_up(progress) => return Ok(false),
+        }
+
+        let have_faults_ended = *progress.have_ended.borrow();
+        if !have_faults_ended {
+            self.provoke_remaining_faults(progress).await;
+        }
+        Ok(have_faults_ended)
+    }
+
+    /// Gives the faults that still wait for their system call a last chance, by writing to the store.
+    /// Some stores create their files at the first write.
+    async fn provoke_remaining_faults(&self, progress: &FaultProgress) {
+        let mut have_ended = progress.have_ended.subscribe();
+        let last_chance = async {
+            // A fault may make this preflight fail.
+            self.preflight().await.ok();
+            tokio::time::sleep(GRACE).await;
+        };
+
+        tokio::select! {
+            _ = have_ended.wait_for(|have_ended| *have_ended) => {}
+            () = last_chance => {}
+            () = self.given_up(progress) => {}
+        }
+    }
+
+    /// Waits until the launch is pointless, because of an interrupt or a failure in a fault.
+    async fn given_up(&self, progress: &FaultProgress) {
+        let mut have_failed = progress.have_failed.subscribe();
+        tokio::select! {
+            () = self.interrupted() => {}
+            _ = have_failed.wait_for(|have_failed| *have_failed) => {}
+        }
+    }
+
+    fn first_start_plan(&self) -> FaultPlan {
+        let mut plan = self.plan.fault_plan();
+        plan.faults.retain(|fault| fault.start.is_in_first_start());
+        for fault in &mut plan.faults {
+            // The wait ends with the start, whose length has its own limits.
+            if let Start::When { at_most, .. } = &mut fault.start {
+                *at_most = Time::MAX;
+            }
+        }
+        plan
+    }
+
+    /// Makes every traced system call on a node's data an event. A call waits for its event, so the
+    /// calls of one thread keep their order.
+    fn trace_files(&self) {
+        let Some(breakpoints) = self.cluster.breakpoints() else { return };
+        for &family in &self.plan.traced_calls {
+            let mut calls = breakpoints.set(family, None, |_| true);
+            let events = self.events.clone();
+            tokio::spawn(async move {
+                while let Some(held) = calls.recv().await {
+                    let files = held.files.iter().map(|file| file.display().to_string()).collect();
+                    let call = family.name().to_string();
+                    events.emit(Event::FileCall { node: held.node, call, files });
+                }
+            });
+        }
+    }
+}
+
+/// Returns whether the store has failed in one of these faults.
+fn has_failure(faults: &[FaultRecord]) -> bool {
+    faults.iter().any(|fault| fault.failure.is_some())
+}
+
+/// Turns the error of a start into a failure of the store. Its first line becomes the summary.
+fn never_served(error: &anyhow::Error) -> TargetFailure {
+    let text = secret::masked(&format!("{error:#}"));
+    let (first, details) = text.split_at(text.find('\n').unwrap_or(text.len()));
+    TargetFailure {
+        summary: format!("the cluster never served: {first}"),
+        log_line: None,
+        details: details.to_string(),
+    }
+}

@@ -1,0 +1,85 @@
+//! Keeps two runs on one machine from using the same fixed port at localhost. The nodes of one would
+//! fail to bind it, or join the cluster of the other.
+
+use std::io::ErrorKind;
+use std::os::linux::net::SocketAddrExt as _;
+use std::os::unix::net::{SocketAddr, UnixDatagram};
+use std::time::Duration;
+
+use anyhow::{Context as _, ensure};
+use splitbrain_testbed::Placement;
+use splitbrain_testbed::ssh::HostName;
+use splitbrain_testbed::target::description::Description;
+use tokio::sync::watch;
+
+const RETRY_INTERVAL: Duration = Duration::from_millis(200);
+
+/// Waits until no other run uses a fixed port of the description. The ascending order prevents a deadlock.
+///
+/// # Errors
+///
+/// If the run is interrupted first, or no socket can be created.
+pub(super) async fn lock(
+    description: &Description,
+    hosts: &[HostName],
+    interrupt: &watch::Receiver<bool>,
+) -> anyhow::Result<Vec<PortLock>> {
+    let mut locks = Vec::new();
+    if Placement::choose(description, hosts).shares_localhost() {
+        for port in description.fixed_local_ports() {
+            locks.push(PortLock::acquire(port, interrupt).await?);
+        }
+    }
+    Ok(locks)
+}
+
+/// A lock on one port, across all users. It is a name in the abstract namespace of unix(7), which has
+/// the same scope as the port, and which the kernel frees however the process ends.
+pub(super) struct PortLock {
+    _socket: UnixDatagram,
+}
+
+impl PortLock {
+    async fn acquire(port: u16, interrupt: &watch::Receiver<bool>) -> anyhow::Result<PortLock> {
+        if let Some(lock) = PortLock::try_acquire(port)? {
+            return Ok(lock);
+        }
+
+        tracing::warn!("waiting for another run that names the same port at localhost");
+        loop {
+            tokio::time::sleep(RETRY_INTERVAL).await;
+            ensure!(!*interrupt.borrow(), "interrupted");
+            if let Some(lock) = PortLock::try_acquire(port)? {
+                return Ok(lock);
+            }
+        }
+    }
+
+    fn try_acquire(port: u16) -> anyhow::Result<Option<PortLock>> {
+        let name = SocketAddr::from_abstract_name(format!("splitbrain-port-{port}"))?;
+        match UnixDatagram::bind_addr(&name) {
+            Ok(socket) => Ok(Some(PortLock { _socket: socket })),
+            Err(error) if error.kind() == ErrorKind::AddrInUse => Ok(None),
+            Err(error) => Err(error).with_context(|| format!("cannot lock port {port}")),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test]
+    async fn a_port_has_one_holder_at_a_time() {
+        let listener = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
+        let port = listener.local_addr().unwrap().port();
+        let (_, running) = watch::channel(false);
+        let (_, interrupted) = watch::channel(true);
+
+        let first = PortLock::acquire(port, &running).await.unwrap();
+        assert!(PortLock::acquire(port, &interrupted).await.is_err());
+
+        drop(first);
+        PortLock::acquire(port, &running).await.unwrap();
+    }
+}

@@ -1,0 +1,353 @@
+//! The clients of a run. Each sends its requests to one node, and has one operation open at a time.
+//!
+//! A client never retries. After an operation with an unknown outcome it continues under a new id and
+//! on a new connection, like a process in Jepsen. So does a client that moves to another node.
+//! Following a redirect is no retry, because the first node has definitely done nothing.
+
+use std::collections::btree_map::Entry;
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU32, Ordering};
+use std::time::Duration;
+
+use parking_lot::Mutex;
+use splitbrain_history::Origin;
+use splitbrain_history::operation::{ClientId, NodeId, Op, Outcome, Reason};
+use splitbrain_record::Bypass;
+use splitbrain_testbed::cluster::Cluster;
+use splitbrain_testbed::network::ClientProxy;
+use splitbrain_testbed::status::Owners;
+use splitbrain_testbed::target::description::Routing;
+use splitbrain_testbed::target::{Client, Target, Topology};
+use tokio::time::Instant;
+
+use super::direct_client::DirectClient;
+use super::recorder::{Recorder, Route};
+use crate::faults::Acknowledgements;
+
+/// The shortest timeout of the harness's own operations. A suite may test a shorter one with the load.
+const OWN_TIMEOUT_MIN: Duration = Duration::from_secs(1);
+
+/// The state that all clients of a workload share.
+pub(crate) struct ClientPool {
+    target: Arc<Target>,
+    cluster: Arc<Cluster>,
+    topology: Arc<Topology>,
+    pub recorder: Arc<Recorder>,
+    /// Holds a client whose write triggers a fault.
+    pub acknowledgements: Arc<Acknowledgements>,
+    /// The owners of the keys, if the store is sharded.
+    pub owners: Option<Arc<Owners>>,
+    /// The timeout of an operation.
+    timeout: Duration,
+    /// The id of the next logical client.
+    next: AtomicU32,
+    /// The proxies of all clients so far.
+    proxies: Mutex<Vec<ClientProxy>>,
+    /// The nodes at which an operation succeeded although its proxy carried no byte.
+    bypassed: Mutex<BTreeSet<NodeId>>,
+}
+
+impl ClientPool {
+    pub(crate) fn new(
+        target: Arc<Target>,
+        cluster: Arc<Cluster>,
+        recorder: Arc<Recorder>,
+        timeout: Duration,
+    ) -> ClientPool {
+        let owners = cluster.status().borrow().owners();
+        ClientPool {
+            target,
+            topology: cluster.topology(),
+            owners,
+            cluster,
+            recorder,
+            acknowledgements: Arc::default(),
+            timeout,
+            next: AtomicU32::new(0),
+            proxies: Mutex::default(),
+            bypassed: Mutex::default(),
+        }
+    }
+
+    /// Returns the nodes that the driver reached without using the proxies.
+    pub(crate) fn bypasses(&self) -> Vec<Bypass> {
+        let bypassed = self.bypassed.lock();
+        bypassed.iter().map(|node| Bypass::Driver { to: *node }).collect()
+    }
+
+    /// Resets the connections of all clients, so that no held request can arrive later.
+    pub(crate) async fn close_connections(&self) -> anyhow::Result<()> {
+        let proxies = self.proxies.lock().clone();
+        for proxy in proxies {
+            proxy.abandon().await?;
+        }
+        Ok(())
+    }
+
+    pub(crate) fn open_proxy(&self, node: NodeId) -> anyhow::Result<ClientProxy> {
+        let proxy = self.cluster.client_proxy(node)?;
+        self.proxies.lock().push(proxy.clone());
+        Ok(proxy)
+    }
+
+    /// Creates a client of the load.
+    pub(crate) async fn worker(self: &Arc<Self>, node: NodeId) -> anyhow::Result<Worker> {
+        self.worker_with(node, self.timeout).await
+    }
+
+    /// Creates a client of the final audit.
+    pub(crate) async fn auditor(self: &Arc<Self>, node: NodeId) -> anyhow::Result<Worker> {
+        self.worker_with(node, self.timeout.max(OWN_TIMEOUT_MIN)).await
+    }
+
+    /// Creates a client of a node, with proxies to the other nodes if the target redirects.
+    async fn worker_with(
+        self: &Arc<Self>,
+        node: NodeId,
+        timeout: Duration,
+    ) -> anyhow::Result<Worker> {
+        let mut proxies = BTreeMap::new();
+        for node in self.reachable_from(node) {
+            proxies.insert(node, self.open_proxy(node)?);
+        }
+        let client = self.connect(node, &proxies, timeout);
+        Ok(Worker { pool: self.clone(), node, proxies, id: self.next_id(), client, timeout })
+    }
+
+    /// Creates a client that connects directly, without a proxy. Its operations are recorded as probes.
+    pub(crate) fn direct(&self, node: NodeId) -> Box<dyn Client> {
+        let address = |node: NodeId| self.topology.nodes[&node].client;
+        let routes = self.reachable_from(node).map(|node| (node, address(node))).collect();
+        let timeout = self.timeout.max(OWN_TIMEOUT_MIN);
+        let client = self.target.client(&self.topology, address(node), &routes, timeout);
+        Box::new(DirectClient { client, node, recorder: self.recorder.clone() })
+    }
+
+    /// Returns a node, and the nodes to which it can redirect a client.
+    fn reachable_from(&self, node: NodeId) -> impl Iterator<Item = NodeId> + use<> {
+        let mut nodes = BTreeSet::from([node]);
+        if self.target.description().client.redirect.is_some() {
+            let members = NodeId::first(self.target.nodes() + self.target.spares());
+            let spares = members.skip(self.target.nodes().into());
+            nodes.extend(self.target.client_nodes().into_iter().chain(spares));
+        }
+        nodes.into_iter()
+    }
+
+    fn connect(
+        &self,
+        node: NodeId,
+        proxies: &BTreeMap<NodeId, ClientProxy>,
+        timeout: Duration,
+    ) -> Box<dyn Client> {
+        let routes = proxies.iter().map(|(node, proxy)| (*node, proxy.addr())).collect();
+        self.target.client(&self.topology, proxies[&node].addr(), &routes, timeout)
+    }
+
+    /// Allocates a client id.
+    pub(crate) fn next_id(&self) -> ClientId {
+        ClientId(self.next.fetch_add(1, Ordering::Relaxed))
+    }
+}
+
+/// A sequence of logical clients, one at a time.
+pub(crate) struct Worker {
+    pub(super) pool: Arc<ClientPool>,
+    /// The node to which requests go first.
+    node: NodeId,
+    /// The proxies to that node, to earlier ones, and to those that a redirect can name.
+    proxies: BTreeMap<NodeId, ClientProxy>,
+    id: ClientId,
+    client: Box<dyn Client>,
+    timeout: Duration,
+}
+
+impl Worker {
+    /// Returns the id of the current logical client.
+    pub(crate) fn id(&self) -> ClientId {
+        self.id
+    }
+
+    /// Returns the node to which requests go first.
+    pub(crate) fn node(&self) -> NodeId {
+        self.node
+    }
+
+    /// Returns the other nodes that this client may use.
+    pub(super) fn other_nodes(&self) -> Vec<NodeId> {
+        let target = &self.pool.target;
+        if target.description().client.routing == Routing::Stay {
+            return Vec::new();
+        }
+        target.client_nodes().into_iter().filter(|node| *node != self.node).collect()
+    }
+
+    /// Executes one operation of the current session at `node`. A session without a token is tied to its
+    /// own node, and stays there.
+    pub(super) async fn visit(&mut self, node: NodeId, op: &Op, origin: Origin) -> Outcome {
+        let Some(token) = self.client.session_position() else {
+            return self.call(op, origin).await;
+        };
+        if let Err(error) = self.open_proxy(node) {
+            tracing::warn!("a session cannot move to {node}: {error:#}");
+            return self.call(op, origin).await;
+        }
+
+        let mut visitor = self.pool.connect(node, &self.proxies, self.timeout);
+        visitor.resume_session(Some(token));
+        let home = std::mem::replace(&mut self.node, node);
+        let mut home_client = std::mem::replace(&mut self.client, visitor);
+        let outcome = self.call(op, origin).await;
+
+        home_client.resume_session(self.client.session_position());
+        self.client = home_client;
+        self.node = home;
+        outcome
+    }
+
+    fn open_proxy(&mut self, node: NodeId) -> anyhow::Result<()> {
+        if let Entry::Vacant(entry) = self.proxies.entry(node) {
+            entry.insert(self.pool.open_proxy(node)?);
+        }
+        Ok(())
+    }
+
+    /// Continues at `node`. If that is another one, a new logical client begins, because a session
+    /// ends with its connection.
+    pub(super) async fn move_to(&mut self, node: NodeId) -> anyhow::Result<()> {
+        if node == self.node {
+            return Ok(());
+        }
+
+        self.open_proxy(node)?;
+        self.client = self.pool.connect(node, &self.proxies, self.timeout);
+        self.id = self.pool.next_id();
+        self.node = node;
+        Ok(())
+    }
+
+    /// Executes and records one of the final reads. A watch or a poll is continued until it returns
+    /// nothing new, and the result is the last outcome.
+    pub(crate) async fn final_read(&mut self, op: &Op) -> Outcome {
+        // Each step returns a message, so a stream with far more steps than writes has no end.
+        let mut steps_left = 2 * self.pool.recorder.writes_sent();
+        let mut op = op.clone();
+        loop {
+            let outcome = self.call(&op, Origin::Final).await;
+            let Outcome::Ok(reply) = &outcome else { return outcome };
+            let Some(next) = op.continuation(reply).filter(|_| steps_left > 0) else {
+                return outcome;
+            };
+            steps_left -= 1;
+            op = next;
+        }
+    }
+
+    /// Records a final local read without sending it, because the status of the node shows that it
+    /// has no replica of the key.
+    pub(crate) fn skip_final_read(&self, op: &Op) -> Outcome {
+        let outcome = Outcome::Fail(Reason::new(Reason::NO_REPLICA));
+        self.pool.recorder.invoke(self.id, self.node, Origin::Final, op);
+        self.pool.recorder.complete(self.id, Route::to(self.node), &outcome);
+        outcome
+    }
+
+    /// Returns whether another node than its own answered the last operation.
+    pub(crate) fn was_redirected(&self) -> bool {
+        self.client.redirected_to().is_some_and(|other| other != self.node)
+    }
+
+    /// Sends one operation to the store, records its invocation and its completion in the history, and
+    /// returns its outcome.
+    pub(crate) async fn call(&mut self, op: &Op, origin: Origin) -> Outcome {
+        // In a sharded store, keep the known owners of the load's keys up to date.
+        let is_load = matches!(origin, Origin::Load(_));
+        if is_load && let Some(owners) = &self.pool.owners {
+            op.keys().into_iter().for_each(|key| owners.request(key));
+        }
+
+        self.pool.recorder.invoke(self.id, self.node, origin, op);
+        // The client reaches each node through a proxy, whose byte count shows whether a request went
+        // there.
+        let bytes_before = self.forwarded_bytes();
+        let began = Instant::now();
+        let mut outcome = match origin {
+            // A final read asks for the newest value, even if the target is configured for stale reads.
+            Origin::Final => self.client.call_final(op).await,
+            Origin::Load(_) | Origin::Probe => self.client.call(op).await,
+        };
+
+        // `route.node` is where the request went in the end, after any redirect. After an unknown outcome
+        // (`Info`) the connection is replaced. If closing it shows that the request never reached that
+        // node, the outcome becomes a definite failure.
+        let route = self.route(&bytes_before, &outcome);
+        let must_reconnect = matches!(outcome, Outcome::Info(_));
+        if must_reconnect {
+            let may_have_arrived =
+                self.disconnect(route.node, bytes_before[&route.node], began).await;
+            if !may_have_arrived {
+                outcome = Outcome::Fail(Reason::new(Reason::NOT_SENT));
+            }
+        }
+        self.pool.recorder.complete(self.id, route, &outcome);
+
+        if must_reconnect {
+            self.reconnect(&outcome);
+        }
+        if is_load {
+            self.pool.recorder.count(route.node, op, &outcome);
+            if op.is_acknowledged_write(&outcome) {
+                // A fault that is triggered by this write holds the client here until it is injected.
+                self.pool.acknowledgements.report(route.node).await;
+            }
+        }
+        outcome
+    }
+
+    /// Returns the number of bytes that the proxy to each node has forwarded so far.
+    fn forwarded_bytes(&self) -> BTreeMap<NodeId, u64> {
+        self.proxies.iter().map(|(node, proxy)| (*node, proxy.forwarded())).collect()
+    }
+
+    /// Returns the route of the last operation, and notes if it bypassed the proxies. `forwarded` has
+    /// their byte counts before it.
+    fn route(&self, forwarded: &BTreeMap<NodeId, u64>, outcome: &Outcome) -> Route {
+        let node = self.client.redirected_to().unwrap_or(self.node);
+        let was_sent_to = |node: &NodeId| self.proxies[node].forwarded() > forwarded[node];
+        if matches!(outcome, Outcome::Ok(_)) && !was_sent_to(&node) {
+            self.pool.bypassed.lock().insert(node);
+        }
+
+        // A driver that knows the right node may skip its own.
+        let was_redirected = self.node != node && was_sent_to(&self.node);
+        let via = was_redirected.then_some(self.node);
+        Route { invoked_at: self.node, node, via }
+    }
+
+    /// Closes the connection of an unanswered operation, and returns whether it may have reached `node`.
+    async fn disconnect(&mut self, node: NodeId, forwarded: u64, began: Instant) -> bool {
+        let proxy = &self.proxies[&node];
+        if self.pool.topology.driver.is_none() {
+            // The proxy closes its connections first, so its byte count is final.
+            return !matches!(proxy.settle(forwarded).await, Ok(0));
+        }
+
+        // A driver's library may buffer a request and send it later, so no count is final. Its connection
+        // is reset only after a timeout, when a late response could be mistaken for the next one.
+        if began.elapsed() >= self.timeout {
+            proxy.settle(forwarded).await.ok();
+        }
+        true
+    }
+
+    /// Continues on a new connection. Only an unknown outcome ends the logical client and its session.
+    fn reconnect(&mut self, outcome: &Outcome) {
+        let seen = self.client.session_position();
+        self.client = self.pool.connect(self.node, &self.proxies, self.timeout);
+        match outcome {
+            Outcome::Info(_) => self.id = self.pool.next_id(),
+            Outcome::Ok(_) | Outcome::Fail(_) => self.client.resume_session(seen),
+        }
+    }
+}

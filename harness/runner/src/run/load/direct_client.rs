@@ -1,0 +1,59 @@
+//! A client that connects directly, without a proxy, and records its operations as probes.
+
+use std::sync::Arc;
+
+use async_trait::async_trait;
+use splitbrain_history::Origin;
+use splitbrain_history::operation::{ClientId, NodeId, Op, Outcome};
+use splitbrain_testbed::target::Client;
+
+use super::recorder::{Recorder, Route};
+
+/// A client of one node, for the preflight and for samples of the replicas.
+pub(super) struct DirectClient {
+    pub client: Box<dyn Client>,
+    pub node: NodeId,
+    pub recorder: Arc<Recorder>,
+}
+
+impl DirectClient {
+    fn complete(&self, id: ClientId, outcome: Outcome) -> Outcome {
+        let node = self.client.redirected_to().unwrap_or(self.node);
+        self.recorder.complete(id, Route { node, ..Route::to(self.node) }, &outcome);
+        outcome
+    }
+
+    /// Each call has its own id, because a cancelled call stays open in the history.
+    fn invoke(&self, op: &Op) -> ClientId {
+        let id = self.recorder.next_probe_id();
+        self.recorder.invoke(id, self.node, Origin::Probe, op);
+        id
+    }
+}
+
+#[async_trait]
+impl Client for DirectClient {
+    async fn call(&mut self, op: &Op) -> Outcome {
+        let id = self.invoke(op);
+        let outcome = self.client.call(op).await;
+        self.complete(id, outcome)
+    }
+
+    async fn call_final(&mut self, op: &Op) -> Outcome {
+        let id = self.invoke(op);
+        let outcome = self.client.call_final(op).await;
+        self.complete(id, outcome)
+    }
+
+    fn redirected_to(&self) -> Option<NodeId> {
+        self.client.redirected_to()
+    }
+
+    fn last_answer(&self) -> String {
+        self.client.last_answer()
+    }
+
+    fn as_curl(&self, op: &Op) -> Option<String> {
+        self.client.as_curl(op)
+    }
+}

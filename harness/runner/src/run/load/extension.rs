@@ -1,0 +1,85 @@
+//! Keeps the load running after the heal until the run has enough evidence. `duration` is only a minimum.
+
+use std::time::Duration;
+
+use splitbrain_history::{History, Operations};
+use splitbrain_judge::lacks_load;
+use splitbrain_judge::measure::serving::{self, Service};
+use splitbrain_record::{Event, EventRecord};
+use tokio::time::{Instant, sleep};
+
+use crate::run::ActiveRun;
+
+/// The shortest pause between two looks at the history.
+const PAUSE: Duration = Duration::from_millis(250);
+
+/// The load goes on this long after a proven failure, because starvation is reported with a delay.
+const OVERTIME: Duration = Duration::from_secs(1);
+
+/// What the load has shown so far.
+struct Evidence {
+    service: Service,
+    /// Whether the checkers or the measures would gain from more operations.
+    is_thin: bool,
+}
+
+impl Evidence {
+    fn collect(events: &[EventRecord], history: History) -> Evidence {
+        let service = serving::of_nodes(events, &history);
+        let history = ended_now(history);
+        let is_thin = lacks_load(events, &history) || serving::lacks_writes(events, &history);
+        Evidence { service, is_thin }
+    }
+}
+
+/// Ends the open operations of a running load, which would otherwise look like an outage without end.
+fn ended_now(history: History) -> History {
+    let mut operations = history.operations.into_vec();
+    let now = operations.last().map(|last| last.invoked);
+    for operation in &mut operations {
+        operation.completed = operation.completed.or(now);
+    }
+    History { operations: Operations::in_order(operations), ..history }
+}
+
+impl ActiveRun<'_> {
+    /// Waits until more load would not change the result, or the load has had its time.
+    pub(in crate::run) async fn await_evidence(&self) -> anyhow::Result<()> {
+        let from = self.clock.now();
+        let began = Instant::now();
+        // To prove that a node does not serve, several operations must time out after its deadline.
+        let liveness = self.plan.liveness.unwrap_or_default().duration();
+        let proof_limit =
+            2 * self.settle_timeout().max(liveness) + 10 * self.plan.timeout.duration();
+
+        while self.may_write() && self.cluster.exited_nodes().await.is_empty() {
+            let look = Instant::now();
+            let events = self.events.records();
+            let evidence =
+                self.with_history(move |history| Evidence::collect(&events, history)).await?;
+
+            let limit = match evidence.service {
+                Service::Failed(_) => {
+                    sleep(OVERTIME).await;
+                    break;
+                }
+                Service::Unproven(_) if !self.has_new_violation() => {
+                    self.extended(proof_limit, from).min(4 * proof_limit)
+                }
+                _ if evidence.is_thin => self.settle_timeout(),
+                _ => break,
+            };
+            if began.elapsed() >= limit || self.clients.recorder.is_exhausted() {
+                break;
+            }
+            sleep(PAUSE.max(4 * look.elapsed())).await;
+        }
+        Ok(())
+    }
+
+    /// Returns whether the live check has found a violation that cannot be a known bug.
+    fn has_new_violation(&self) -> bool {
+        self.plan.known.is_empty()
+            && self.events.any(|event| matches!(event, Event::ViolationFound(_)))
+    }
+}

@@ -1,0 +1,74 @@
+//! Tells the workloads when data is most likely to be damaged, so that the load does not repair it.
+
+use std::convert::Infallible;
+use std::sync::Arc;
+
+use splitbrain_record::{Event, FaultStep, Phase, ProcessChange, Role};
+use splitbrain_workloads::{Generator, Preserve};
+
+use super::routing::Router;
+use crate::run::ActiveRun;
+
+/// A moment around which writes are at risk.
+#[derive(Clone, Copy)]
+enum Moment {
+    /// A fault has taken effect, or its heal begins.
+    Fault,
+    /// A node's process has started.
+    Restart,
+    /// A node has rejoined, caught up or become the leader.
+    Recovery,
+}
+
+impl Moment {
+    fn of(event: &Event) -> Option<Moment> {
+        match event {
+            Event::Fault { step: FaultStep::InForce | FaultStep::HealRequested, .. } => {
+                Some(Moment::Fault)
+            }
+            Event::Process { change: ProcessChange::Started, .. } => Some(Moment::Restart),
+            Event::Fault { step: FaultStep::Healed, .. }
+            | Event::CaughtUp { .. }
+            | Event::Role { role: Role::Leader | Role::Follower, .. }
+            | Event::Replicas { .. } => Some(Moment::Recovery),
+            _ => None,
+        }
+    }
+
+    fn protect_writes(self, generator: &mut dyn Generator, has_one_leader: bool) {
+        match self {
+            Moment::Fault => generator.retire_keys(),
+            // Such a node accepts writes before it has caught up. They must also hit keys that it had before.
+            _ if !has_one_leader => generator.preserve_next_writes(Preserve::Half),
+            Moment::Restart => generator.preserve_next_writes(Preserve::All),
+            Moment::Recovery => {
+                generator.retire_keys();
+                generator.preserve_next_writes(Preserve::All);
+            }
+        }
+    }
+}
+
+impl ActiveRun<'_> {
+    /// Makes the workloads keep the writes around each fault and each recovery, and makes sure that no
+    /// client sleeps through one.
+    pub(in crate::run) async fn adjust_load_to_faults(
+        &self,
+        routers: &[Arc<Router>],
+    ) -> Infallible {
+        let has_one_leader = self.target.description().general.leaders.is_one();
+
+        // The first start of the cluster is not a recovery.
+        let mut events = self.events.subscribe();
+        while events.recv().await.is_some_and(|record| record.event != Event::Phase(Phase::Load)) {}
+
+        while let Some(record) = events.recv().await {
+            let Some(moment) = Moment::of(&record.event) else { continue };
+            for (workload, router) in self.workloads().zip(routers) {
+                moment.protect_writes(&mut **workload.generator.lock(), has_one_leader);
+                router.wake_clients();
+            }
+        }
+        std::future::pending().await
+    }
+}

@@ -1,0 +1,295 @@
+//! Executes runs: one cluster and one plan of faults each, and usually one workload.
+//!
+//! ```text
+//! start -> ready -> load (clients, faults, live check) -> heal -> final audit -> user's checks
+//! ```
+//!
+//! [`execute`] goes through the phases and writes the history and the events; it decides nothing.
+//! [`evaluate`] then hands these files to the judge, so a run that ended early is judged like any other.
+//! Each further workload has its own clients, history, events and audit.
+
+mod audit;
+pub(crate) mod backup;
+pub mod batch;
+pub mod by_hand;
+mod checks;
+pub mod evaluate;
+mod first_start;
+mod fixed_ports;
+mod load;
+mod observers;
+mod owners;
+mod phases;
+pub mod pool;
+mod preflight;
+pub mod probe;
+pub mod recording;
+mod setup;
+
+use std::sync::Arc;
+
+use anyhow::Context as _;
+use parking_lot::Mutex;
+use splitbrain_history::Header;
+use splitbrain_history::operation::Op;
+use splitbrain_record::{Event, FaultRecord, Phase, RunSetup};
+use tokio::sync::watch;
+
+use self::by_hand::{ByHand, Prompt};
+use self::fixed_ports::PortLock;
+use self::load::SharedGenerator;
+use self::load::clients::ClientPool;
+use self::pool::panics;
+use self::recording::{Listener, Recording};
+pub use self::setup::{not_applicable, setup};
+use splitbrain_testbed::Replacement;
+use splitbrain_testbed::clock::Clock;
+use splitbrain_testbed::cluster::Cluster;
+use splitbrain_testbed::events::EventLog;
+use splitbrain_testbed::local::process::Processes;
+use splitbrain_testbed::results::directory::RunDirectory;
+use splitbrain_testbed::results::{secret, space};
+use splitbrain_testbed::target::Target;
+
+use crate::faults::Injection;
+use crate::suite::plan::PlannedRun;
+
+/// The resources of a run.
+pub struct RunContext {
+    /// The system under test.
+    pub target: Arc<Target>,
+    /// The supervisor of its processes.
+    pub processes: Arc<Processes>,
+    /// The directory for its files.
+    pub directory: RunDirectory,
+    /// The progress callback.
+    pub listener: Listener,
+    /// Becomes true when the run must end early.
+    pub interrupt: watch::Receiver<bool>,
+    /// The commands that take the place of the load, with `cluster up`.
+    pub prompt: Option<Prompt>,
+}
+
+/// Executes a run. All its processes are gone when this returns.
+///
+/// # Errors
+///
+/// Only if the files of the run cannot be written. Any other error is recorded as [`Event::Aborted`].
+pub async fn execute(
+    plan: &PlannedRun,
+    setup: RunSetup,
+    context: RunContext,
+) -> anyhow::Result<()> {
+    let interrupt = context.interrupt.clone();
+    // Only the panics from now on are recorded in this run.
+    let earlier_panics = panics::count();
+    let plans = plan.by_workload();
+
+    let (recording, started) = begin(&plans, Some(setup), context).await?;
+    let result = match started {
+        Ok(run) => run.run_and_stop().await,
+        // An interrupt makes the start fail, which is no error of the cluster.
+        Err(_) if *interrupt.borrow() => {
+            recording.events.emit(Event::Interrupted);
+            Ok(())
+        }
+        Err(error) => Err(error),
+    };
+
+    if let Err(error) = result {
+        recording.events.emit(Event::Aborted(secret::masked(&format!("{error:#}"))));
+    }
+    if let Some(message) = panics::first_after(earlier_panics) {
+        recording.events.emit(Event::Panicked(secret::masked(&message)));
+    }
+    recording.finish().await
+}
+
+/// Creates the files of a run, then starts its cluster. `plans` has one plan for each workload, and `setup`
+/// is `None` if the run is not to be judged.
+///
+/// Fails if the files cannot be created. An error of the cluster is returned beside the recording instead,
+/// so that the caller can record it.
+async fn begin<'a>(
+    plans: &'a [PlannedRun],
+    setup: Option<RunSetup>,
+    context: RunContext,
+) -> anyhow::Result<(Recording, anyhow::Result<ActiveRun<'a>>)> {
+    let RunContext { target, processes, directory, listener, interrupt, prompt } = context;
+    let (plan, further_plans) = plans.split_first().expect("a run has a workload");
+    // If faults hit the first start, or its system calls are traced, the nodes are launched only later.
+    let is_observed = setup.is_some() && first_start::is_observed(plan);
+    let clock = Clock::start();
+
+    prepare_directory(&directory, plan, &target)?;
+    let mut recording = Recording::start(&directory, &header(plan, &target), clock, listener)?;
+    if let Some(setup) = setup {
+        record_setups(&mut recording, setup, further_plans, &target, clock)?;
+    }
+
+    recording.events.emit(Event::Phase(Phase::Start));
+    let starting = start_cluster(plan, &target, processes, &recording, &interrupt, is_observed);
+    let (cluster, ports) = match starting.await {
+        Ok(started) => started,
+        Err(error) => return Ok((recording, Err(error))),
+    };
+
+    // Each workload has its own `ActiveRun` on the same cluster, and the first one owns the others.
+    let mut alongside = Vec::new();
+    for (plan, recording) in further_plans.iter().zip(&recording.alongside) {
+        alongside.push(ActiveRun::new(plan, recording, &target, &cluster, clock, &interrupt));
+    }
+    let first = ActiveRun::new(plan, &recording, &target, &cluster, clock, &interrupt);
+    let run = ActiveRun { alongside, by_hand: prompt.map(ByHand::new), _ports: ports, ..first };
+    Ok((recording, Ok(run)))
+}
+
+/// Creates the directory of a run, with a copy of the target's program if a fault needs one.
+fn prepare_directory(
+    directory: &RunDirectory,
+    plan: &PlannedRun,
+    target: &Target,
+) -> anyhow::Result<()> {
+    space::require_for_start(directory.path(), target.nodes())?;
+
+    let cannot_create = || format!("cannot create {}", directory.path().display());
+    directory.create(target.processes()).with_context(cannot_create)?;
+    for (process, sidecar) in target.sidecars() {
+        directory.link_name(process, &sidecar.to_string()).with_context(cannot_create)?;
+    }
+
+    if plan.faults.iter().any(|planned| planned.fault.needs().program == Some(Replacement::Copy)) {
+        let program = target.program();
+        directory
+            .copy_program(program)
+            .with_context(|| format!("cannot copy {}", program.display()))?;
+    }
+    Ok(())
+}
+
+/// Adds the files of the further workloads to `recording`, and emits the setup of each workload.
+/// `first_setup` is that of the first one.
+fn record_setups(
+    recording: &mut Recording,
+    first_setup: RunSetup,
+    further_plans: &[PlannedRun],
+    target: &Target,
+    clock: Clock,
+) -> anyhow::Result<()> {
+    for plan in further_plans {
+        let directory = recording.directory.inner(&setup::subdirectory(&plan.workload));
+        let further_setup = setup(plan, target, first_setup.target.clone());
+        recording.add_workload(&directory, &header(plan, target), further_setup, clock)?;
+    }
+
+    recording.events.emit_own(Event::Setup(Box::new(first_setup)));
+    Ok(())
+}
+
+/// Locks the fixed ports, and starts the cluster. If its first start `is_observed`, the cluster is only
+/// created, and [`ActiveRun::start_observed`] launches the nodes.
+async fn start_cluster(
+    plan: &PlannedRun,
+    target: &Arc<Target>,
+    processes: Arc<Processes>,
+    recording: &Recording,
+    interrupt: &watch::Receiver<bool>,
+    is_observed: bool,
+) -> anyhow::Result<(Arc<Cluster>, Vec<PortLock>)> {
+    let spec = plan.cluster_spec();
+    // The time makes the token unique, because process ids are reused.
+    let now = chrono::Utc::now().timestamp_micros();
+    let token = format!("splitbrain-{}-{now}", std::process::id());
+
+    let ports = fixed_ports::lock(target.description(), &spec.hosts, interrupt).await?;
+
+    let target = target.clone();
+    let directory = recording.directory.clone();
+    let events = recording.events.clone();
+    let cluster = if is_observed {
+        Cluster::create(target, spec, processes, directory, events, token).await?
+    } else {
+        Cluster::start(target, spec, processes, directory, events, token, interrupt.clone()).await?
+    };
+    Ok((Arc::new(cluster), ports))
+}
+
+/// Returns the first line of a workload's history.
+fn header(plan: &PlannedRun, target: &Target) -> Header {
+    let without_clients = target.kinds().filter(|(_, kind)| !kind.clients);
+    Header {
+        consistency: plan.consistency,
+        without_clients: without_clients.map(|(node, _)| node).collect(),
+        ..Header::new(plan.workload.kind(), target.nodes())
+    }
+}
+
+/// A run whose cluster has been started, with the state of one workload.
+struct ActiveRun<'a> {
+    plan: &'a PlannedRun,
+    target: Arc<Target>,
+    clock: Clock,
+    events: Arc<EventLog>,
+    directory: RunDirectory,
+    interrupt: watch::Receiver<bool>,
+    cluster: Arc<Cluster>,
+    clients: Arc<ClientPool>,
+    generator: SharedGenerator,
+    /// A write of the preflight, to a key outside the workload.
+    scratch_write: Mutex<Option<Op>>,
+    /// The other workloads on the same cluster. Empty except in the run that drives the phases.
+    alongside: Vec<ActiveRun<'a>>,
+    /// `Some` if the user's commands take the place of the load.
+    by_hand: Option<ByHand>,
+    /// Keeps other runs from using the fixed ports of the cluster.
+    _ports: Vec<PortLock>,
+}
+
+/// The state that must be wound up if an error cancels the phases.
+#[derive(Default)]
+struct CleanupState {
+    /// The faults of the first start or of the load, until they are healed.
+    injection: Option<Injection>,
+    /// The faults of the first start that have ended. They are recorded only once it is known whether the
+    /// cluster serves after them.
+    ended_faults: Vec<FaultRecord>,
+    /// Whether the load has begun, and its end is not yet recorded.
+    is_under_load: bool,
+}
+
+impl<'a> ActiveRun<'a> {
+    /// Creates the state of the workload of `plan`, which writes to `recording`.
+    fn new(
+        plan: &'a PlannedRun,
+        recording: &Recording,
+        target: &Arc<Target>,
+        cluster: &Arc<Cluster>,
+        clock: Clock,
+        interrupt: &watch::Receiver<bool>,
+    ) -> Self {
+        let recorder = recording.recorder.clone();
+        let timeout = plan.timeout.duration();
+        let clients = ClientPool::new(target.clone(), cluster.clone(), recorder, timeout);
+
+        ActiveRun {
+            plan,
+            target: target.clone(),
+            clock,
+            events: recording.events.clone(),
+            directory: recording.directory.clone(),
+            interrupt: interrupt.clone(),
+            cluster: cluster.clone(),
+            clients: Arc::new(clients),
+            generator: Arc::new(Mutex::new(plan.workload.generator(plan.seed))),
+            scratch_write: Mutex::default(),
+            alongside: Vec::new(),
+            by_hand: None,
+            _ports: Vec::new(),
+        }
+    }
+
+    /// Returns this workload, and then those that run alongside it.
+    fn workloads(&self) -> impl Iterator<Item = &ActiveRun<'a>> {
+        std::iter::once(self).chain(&self.alongside)
+    }
+}

@@ -1,0 +1,116 @@
+//! A job executes one planned run in its own directory, judges it, and cleans up.
+
+use std::sync::Arc;
+
+use anyhow::Context as _;
+use splitbrain_record::{RunRecord, RunResult, RunSetup, TargetRecord};
+use splitbrain_testbed::local::process::Processes;
+use splitbrain_testbed::results::compressed;
+use splitbrain_testbed::results::directory::{RunDirectory, write};
+use splitbrain_testbed::target::Target;
+use tokio::sync::watch;
+
+use crate::run::by_hand::Prompt;
+use crate::run::evaluate::evaluate;
+use crate::run::recording::Listener;
+use crate::run::{RunContext, execute, setup};
+use crate::suite;
+use crate::suite::plan::PlannedRun;
+
+/// A run that is ready for a worker of the pool.
+pub struct Job {
+    /// What to run.
+    pub plan: PlannedRun,
+    /// The store under test.
+    pub target: Arc<Target>,
+    pub(crate) target_record: TargetRecord,
+    /// Where the run's files go.
+    pub directory: RunDirectory,
+    /// The comment lines at the top of `plan.yaml`.
+    pub header: Vec<String>,
+    pub(crate) listener: Listener,
+    /// Whether to keep the nodes' data even if the run passes.
+    pub keep_data: bool,
+    /// See [`RunContext::prompt`].
+    pub prompt: Option<Prompt>,
+}
+
+impl Job {
+    /// Executes and judges the run. Trouble with the cluster goes into the record; an error means
+    /// that the directory could not be written.
+    pub async fn execute(
+        self,
+        processes: Arc<Processes>,
+        interrupt: watch::Receiver<bool>,
+    ) -> anyhow::Result<RunRecord> {
+        let Job { plan, target, target_record, directory, header, listener, keep_data, prompt } =
+            self;
+
+        let path = directory.path().display();
+        // No subdirectories for nodes yet: the run creates them when it starts.
+        directory.create(0).with_context(|| format!("cannot create {path}"))?;
+        write(&directory.plan(), suite::write(&plan.to_suite(&plan.name), &header))?;
+
+        let setup = RunSetup { by_hand: prompt.is_some(), ..setup(&plan, &target, target_record) };
+        let context = RunContext {
+            target,
+            processes,
+            directory: directory.clone(),
+            listener,
+            interrupt,
+            prompt,
+        };
+        let executed = execute(&plan, setup.clone(), context).await;
+
+        // The checkers are CPU-bound and would stall the clients of other runs.
+        let judged = directory.clone();
+        let mut record = tokio::task::spawn_blocking(move || evaluate(&setup, &judged, executed))
+            .await
+            .with_context(|| format!("the judgement of {path} crashed"))?;
+
+        clean_up_data(&directory, &mut record, keep_data)?;
+        if !keep_data {
+            compress_histories(&directory, &record)?;
+        }
+        Ok(record)
+    }
+}
+
+/// Removes the nodes' data of a run that passed, unless it is to be kept. Data that stays is shrunk.
+fn clean_up_data(
+    directory: &RunDirectory,
+    record: &mut RunRecord,
+    keep_data: bool,
+) -> anyhow::Result<()> {
+    if keep_data || record.result != RunResult::Pass {
+        // This only saves space, and fails for a run without nodes.
+        directory.shrink_data().ok();
+        return Ok(());
+    }
+
+    directory.remove_data().context("cannot remove the nodes' data")?;
+    directory.trim_logs().context("cannot trim the nodes' logs")?;
+    if let Some(stop) = &mut record.live_check.stopped {
+        // The frozen copies were removed with the data.
+        stop.frozen.clear();
+    }
+    Ok(())
+}
+
+/// Compresses the history of each workload.
+fn compress_histories(directory: &RunDirectory, record: &RunRecord) -> anyhow::Result<()> {
+    for workload in record.workloads() {
+        let history = directory.of_workload(workload).history();
+        // A run without nodes has no history.
+        if !history.is_file() {
+            continue;
+        }
+
+        let compressed = compressed::compress(&history);
+        // A full disk must not turn a proven violation into an error of the environment.
+        if record.result != RunResult::Fail {
+            compressed.context("cannot compress the history")?;
+        }
+    }
+    Ok(())
+}

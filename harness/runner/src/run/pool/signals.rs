@@ -1,0 +1,94 @@
+//! Handles SIGINT, SIGTERM and SIGHUP for a command that starts clusters.
+//!
+//! While the command is still being prepared, a signal ends the process at once. Later the first
+//! signal *interrupts*: runs heal their faults and are judged, and a report is printed. The second
+//! one *aborts*: runs are dropped and their processes are killed.
+
+use std::sync::Arc;
+
+use nix::sys::signal::{Signal, kill};
+use nix::unistd::Pid;
+use parking_lot::Mutex;
+use splitbrain_judge::ExitCode;
+use splitbrain_testbed::local::process_table::ProcessTable;
+use tokio::signal::unix::{SignalKind, signal};
+use tokio::sync::watch;
+
+/// The signals that the process has received.
+#[derive(Clone, Default)]
+pub struct Signals {
+    /// Becomes true at the first signal.
+    pub(crate) interrupt: watch::Sender<bool>,
+    /// Becomes true at the second signal.
+    pub(super) abort: watch::Sender<bool>,
+    state: Arc<Mutex<SignalState>>,
+}
+
+#[derive(Default)]
+struct SignalState {
+    /// Whether there may be faults to heal and results to report.
+    is_graceful: bool,
+    /// The exit code for the latest signal.
+    code: Option<ExitCode>,
+}
+
+impl Signals {
+    /// Installs the handlers on the current runtime. `notify` shows a line to the user.
+    pub(super) fn listen(notify: fn(&str)) -> std::io::Result<Signals> {
+        let mut interrupt = signal(SignalKind::interrupt())?;
+        let mut terminate = signal(SignalKind::terminate())?;
+        let mut hang_up = signal(SignalKind::hangup())?;
+
+        let signals = Signals::default();
+        let handler = signals.clone();
+        tokio::spawn(async move {
+            loop {
+                let code = tokio::select! {
+                    _ = interrupt.recv() => ExitCode::Interrupted,
+                    _ = terminate.recv() => ExitCode::Terminated,
+                    _ = hang_up.recv() => ExitCode::Terminated,
+                };
+                handler.handle(code, notify);
+            }
+        });
+        Ok(signals)
+    }
+
+    fn handle(&self, code: ExitCode, notify: fn(&str)) {
+        let mut state = self.state.lock();
+        if !state.is_graceful {
+            // The only children so far are idle reapers and the version checks of targets.
+            for child in ProcessTable::read().children(std::process::id()) {
+                kill(Pid::from_raw(child.pid as i32), Signal::SIGKILL).ok();
+            }
+            notify("stopped before anything was started");
+            std::process::exit(code as i32);
+        }
+
+        let is_first_signal = state.code.replace(code).is_none();
+        if is_first_signal {
+            notify("stopping: healing and checking what was recorded; Ctrl-C again stops at once");
+            self.interrupt.send_replace(true);
+        } else {
+            self.abort.send_replace(true);
+        }
+    }
+
+    /// Ends the preparation: from now on a signal no longer ends the process at once.
+    pub fn make_graceful(&self) {
+        self.state.lock().is_graceful = true;
+    }
+
+    /// Returns whether a signal has arrived.
+    pub fn is_interrupted(&self) -> bool {
+        *self.interrupt.borrow()
+    }
+
+    /// Returns the exit code of the signal if one arrived, else `code`. A signal never masks a failure.
+    pub fn exit_code(&self, code: ExitCode) -> ExitCode {
+        match self.state.lock().code {
+            Some(of_signal) if code != ExitCode::Fail => of_signal,
+            _ => code,
+        }
+    }
+}

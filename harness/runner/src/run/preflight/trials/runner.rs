@@ -1,0 +1,257 @@
+//! Sends the probes of trials, and repeats them until they succeed or time is up.
+
+use std::collections::{BTreeMap, VecDeque};
+use std::time::Duration;
+
+use splitbrain_history::operation::{NodeId, Op, Outcome, Reply};
+use splitbrain_testbed::target::Client;
+use tokio::time::{Instant, sleep};
+
+use super::{Expect, Probe, Scratch, Trial, Usage};
+
+/// The pause before a probe or a trial is repeated.
+const RETRY_PAUSE: Duration = Duration::from_millis(50);
+
+/// How long the first attempt waits for a write to become visible. The write may also be lost, so
+/// a new attempt follows, which waits twice as long.
+const FIRST_PATIENCE: Duration = Duration::from_secs(1);
+
+/// An answer that did not meet its expectation.
+#[derive(Debug)]
+pub(in crate::run) struct Rejection {
+    pub node: NodeId,
+    pub op: Op,
+    expected: Expect,
+    outcome: Outcome,
+    /// The answer as the store or the driver sent it.
+    answer: String,
+}
+
+impl Rejection {
+    /// Returns whether the store reported an error, instead of a success with the wrong content.
+    pub(in crate::run) fn is_error(&self) -> bool {
+        Expect::Error.is_met_by(&self.outcome) && !self.outcome.is_unmet_condition()
+    }
+
+    /// Returns whether the answer was taken to say that the condition of the operation did not hold.
+    pub(in crate::run) fn is_unmet_condition(&self) -> bool {
+        self.outcome.is_unmet_condition()
+    }
+
+    /// Returns a sentence about `subject`, which is the node or the driver.
+    pub(in crate::run) fn describe(&self, subject: &str) -> String {
+        let Rejection { op, expected, outcome, answer, .. } = self;
+        let got = serde_json::to_string(outcome).expect("plain data");
+        format!("{subject} answered `{op}` with {answer}; expected {expected}, got {got}")
+    }
+}
+
+type Connect<'a> = &'a (dyn Fn(NodeId) -> Box<dyn Client> + Sync);
+
+/// The clients with which trials reach one cluster.
+pub(in crate::run) struct Runner<'a> {
+    connect: Connect<'a>,
+    clients: BTreeMap<NodeId, Box<dyn Client>>,
+    /// The nodes for ordinary operations. The first is the next to be asked.
+    servers: VecDeque<NodeId>,
+    /// The same for local reads.
+    replicas: VecDeque<NodeId>,
+    scratch: Scratch<'a>,
+    /// The first write that met its expectation.
+    pub(in crate::run) first_write: Option<Op>,
+    /// The local reads that met their expectation, each with the node that answered.
+    pub(in crate::run) local_reads: Vec<(NodeId, Op)>,
+}
+
+impl<'a> Runner<'a> {
+    /// Creates a runner. Neither list of nodes may be empty. The names of keys are numbered from
+    /// `first_attempt`.
+    pub(in crate::run) fn new(
+        connect: Connect<'a>,
+        servers: Vec<NodeId>,
+        replicas: Vec<NodeId>,
+        usage: &'a Usage,
+        first_attempt: u32,
+    ) -> Runner<'a> {
+        Runner {
+            connect,
+            clients: BTreeMap::new(),
+            servers: servers.into(),
+            replicas: replicas.into(),
+            scratch: Scratch { usage, attempt: first_attempt },
+            first_write: None,
+            local_reads: Vec::new(),
+        }
+    }
+
+    /// Repeats a trial with new keys until it succeeds.
+    ///
+    /// # Errors
+    ///
+    /// The most informative rejection, once `limit` has passed and there was an attempt for each
+    /// node. One hanging node can use up the time.
+    pub(in crate::run) async fn run(
+        &mut self,
+        trial: &Trial,
+        limit: Duration,
+    ) -> Result<(), Box<Rejection>> {
+        let deadline = Instant::now() + limit;
+        let mut patience = FIRST_PATIENCE;
+        let mut rejections = Vec::new();
+
+        loop {
+            let Err(rejection) = self.attempt(trial, patience).await else { return Ok(()) };
+
+            let remaining = deadline.saturating_duration_since(Instant::now());
+            if rejection.op.is_read() {
+                patience *= 2;
+            }
+            patience = patience.min(remaining);
+            rejections.push(rejection);
+
+            if remaining.is_zero() && rejections.len() >= self.servers.len() {
+                return Err(most_informative(rejections));
+            }
+            sleep(RETRY_PAUSE).await;
+        }
+    }
+
+    /// Runs the script of a trial once with new keys, and its fallback if the store reports an error.
+    async fn attempt(&mut self, trial: &Trial, patience: Duration) -> Result<(), Box<Rejection>> {
+        let probes = (trial.script)(&self.scratch);
+        self.scratch.attempt += 1;
+        let Err(rejection) = self.send_all(probes, patience).await else { return Ok(()) };
+
+        match trial.fallback {
+            Some(fallback) if rejection.is_error() => {
+                let probes = fallback(&self.scratch);
+                self.send_all(probes, Duration::ZERO).await.map_err(|_| rejection)
+            }
+            _ => Err(rejection),
+        }
+    }
+
+    /// Sends probes in order. Each read may take `patience` to meet its expectation.
+    pub(in crate::run) async fn send_all(
+        &mut self,
+        probes: Vec<Probe>,
+        patience: Duration,
+    ) -> Result<(), Box<Rejection>> {
+        let mut earlier = Vec::new();
+        for (mut op, expected) in probes {
+            for outcome in &earlier {
+                fill_in(&mut op, outcome);
+            }
+            earlier.push(self.send_to_any(op, &expected, patience).await?);
+        }
+        Ok(())
+    }
+
+    /// Sends an operation to one node after the other, because perhaps only the leader serves it, and
+    /// returns the first outcome that is as `expected`. Any other outcome is a rejection.
+    ///
+    /// A write goes to each node at most once. A read goes round the nodes until `patience` is over.
+    async fn send_to_any(
+        &mut self,
+        mut op: Op,
+        expected: &Expect,
+        patience: Duration,
+    ) -> Result<Outcome, Box<Rejection>> {
+        let deadline = Instant::now() + patience;
+        let mut rejections = Vec::new();
+
+        loop {
+            for _ in 0..self.nodes_for(&op).len() {
+                let rejection = match self.send(&op, expected).await {
+                    Ok(outcome) => return Ok(outcome),
+                    Err(rejection) => rejection,
+                };
+                // Move on to the next node: `send` asks the first of this list.
+                self.nodes_for(&op).rotate_left(1);
+
+                // A write that may have taken effect must not be sent again.
+                let has_certainly_failed = matches!(rejection.outcome, Outcome::Fail(_));
+                if !op.is_read() && !has_certainly_failed {
+                    return Err(rejection);
+                }
+                // Some expectations accept every error, so this rejection is a wrong answer. Asking the
+                // next node would hide it, because a mere refusal there would count as success.
+                if expected.accepts_errors() {
+                    return Err(rejection);
+                }
+
+                // A watch may have asked for revisions that the store no longer has.
+                skip_compacted(&mut op, &rejection.outcome);
+                rejections.push(rejection);
+            }
+
+            if !op.is_read() || Instant::now() >= deadline {
+                return Err(most_informative(rejections));
+            }
+            sleep(RETRY_PAUSE).await;
+        }
+    }
+
+    /// Sends an operation once, to the node whose turn it is.
+    async fn send(&mut self, op: &Op, expected: &Expect) -> Result<Outcome, Box<Rejection>> {
+        let node = self.nodes_for(op)[0];
+        let client = self.clients.entry(node).or_insert_with(|| (self.connect)(node));
+        let outcome = client.call(op).await;
+        let answer = client.last_answer();
+
+        // The operation may still be open, and a client has only one at a time.
+        if matches!(outcome, Outcome::Info(_)) {
+            self.clients.remove(&node);
+        }
+
+        if !expected.is_met_by(&outcome) {
+            let rejection =
+                Rejection { node, op: op.clone(), expected: expected.clone(), outcome, answer };
+            return Err(Box::new(rejection));
+        }
+
+        if op.is_acknowledged_write(&outcome) {
+            self.first_write.get_or_insert_with(|| op.clone());
+        }
+        if op.is_local() {
+            self.local_reads.push((node, op.clone()));
+        }
+        Ok(outcome)
+    }
+
+    fn nodes_for(&mut self, op: &Op) -> &mut VecDeque<NodeId> {
+        if op.is_local() { &mut self.replicas } else { &mut self.servers }
+    }
+}
+
+/// Copies the token or the siblings of an earlier outcome into an operation that needs them.
+fn fill_in(op: &mut Op, earlier: &Outcome) {
+    match (op, earlier) {
+        (
+            Op::Renew { token, .. } | Op::Release { token, .. } | Op::WriteGuarded { token, .. },
+            Outcome::Ok(Reply::Granted { token: granted }),
+        ) => *token = *granted,
+        (Op::WriteSiblings { seen, .. }, Outcome::Ok(Reply::Siblings(read))) => {
+            *seen = read.clone()
+        }
+        _ => {}
+    }
+}
+
+/// Moves a watch to the oldest revision that the store still has.
+fn skip_compacted(op: &mut Op, outcome: &Outcome) {
+    if let Op::Watch { from, .. } = op
+        && let Outcome::Ok(Reply::Watched(watched)) = outcome
+    {
+        *from = watched.compacted.unwrap_or(*from);
+    }
+}
+
+/// Prefers a wrong answer to an error, and any other error to a refusal, which is what a healthy
+/// follower sends. Among equals it takes the last.
+fn most_informative(rejections: impl IntoIterator<Item = Box<Rejection>>) -> Box<Rejection> {
+    rejections
+        .into_iter()
+        .max_by_key(|rejection| (!rejection.is_error(), !rejection.outcome.is_refusal()))
+        .expect("a node was asked")
+}

@@ -1,0 +1,60 @@
+//! Starts a cluster in a temporary directory for a short look at it, as `init` and `install` do.
+
+use std::sync::Arc;
+
+use anyhow::Context as _;
+use splitbrain_testbed::results::directory::SuiteDirectory;
+use splitbrain_testbed::target::Target;
+use tokio::sync::{oneshot, watch};
+
+use crate::run::RunContext;
+use crate::run::batch::{Targets, listener};
+use crate::run::by_hand::interactive::{Endpoint, serve};
+use crate::run::pool::Pool;
+use crate::suite::plan::PlannedRun;
+
+/// Starts the cluster of `plan`, calls `inspect` once it is ready, and stops it.
+///
+/// # Errors
+///
+/// If the cluster does not become ready, a signal arrives before that, or `inspect` fails.
+pub fn with_running<T>(
+    pool: &Pool,
+    plan: &PlannedRun,
+    inspect: impl AsyncFnOnce(&Target, &[Endpoint]) -> anyhow::Result<T>,
+) -> anyhow::Result<T> {
+    let targets = Targets::open(std::slice::from_ref(plan), 1)?;
+    let target = &targets.get(plan).target;
+    let mut directory = tempfile::TempDir::with_prefix("splitbrain-probe-")
+        .context("cannot create a temporary directory")?;
+
+    let (stop, interrupt) = watch::channel(false);
+    let context = RunContext {
+        target: target.clone(),
+        processes: pool.worker().clone(),
+        directory: SuiteDirectory::at(directory.path()).run("probe"),
+        listener: listener(Arc::new(())),
+        interrupt,
+        prompt: None,
+    };
+
+    // The two futures run side by side. `cluster` sends its endpoints when it is ready, and serves until
+    // `inspection` stops it, which that does even after an error.
+    let (ready, endpoints) = oneshot::channel();
+    let cluster = serve(plan, context, Box::new(|nodes| drop(ready.send(nodes.to_vec()))));
+    let mut signal = pool.signals.interrupt.subscribe();
+    let inspection = async {
+        let result = tokio::select! {
+            result = async { inspect(target, &endpoints.await?).await } => result,
+            _ = signal.wait_for(|has_arrived| *has_arrived) => Err(anyhow::anyhow!("interrupted")),
+        };
+        stop.send_replace(true);
+        result
+    };
+    let (served, result) = pool.block_on(async { tokio::join!(cluster, inspection) })?;
+
+    // Keep the directory if the store did not start, because the error refers to the logs in it.
+    directory.disable_cleanup(served.is_err());
+    served.context("the store did not start")?;
+    result
+}

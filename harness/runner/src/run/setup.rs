@@ -1,0 +1,80 @@
+//! Builds the first event of a run from its plan and its target.
+
+use chrono::{SecondsFormat, Utc};
+use splitbrain_history::operation::Capability;
+use splitbrain_judge as judge;
+use splitbrain_record::{Check, Day, RunSetup, TargetRecord};
+use splitbrain_testbed::Placement;
+use splitbrain_testbed::clock::micros;
+use splitbrain_testbed::target::Target;
+use splitbrain_testbed::target::description::Description;
+use splitbrain_workloads::WorkloadSpec;
+
+use super::audit;
+use crate::suite::plan::PlannedRun;
+
+/// Returns the name of the directory for the files of a further workload.
+pub(super) fn subdirectory(workload: &WorkloadSpec) -> String {
+    format!("alongside-{}", workload.name())
+}
+
+/// Returns the content of the first event of a run that begins now: what is tested, and by which criteria.
+/// If the run has several workloads, the clients and the rate are the share of the first.
+pub fn setup(plan: &PlannedRun, target: &Target, record: TargetRecord) -> RunSetup {
+    RunSetup {
+        spares: target.spares(),
+        promises_progress: target.promises_progress(),
+        invariants: target.invariants(),
+        ..described_setup(plan, target.description(), record)
+    }
+}
+
+/// Returns the checks that a plan and a description rule out. The store need not be installed.
+pub fn not_applicable(plan: &PlannedRun, description: &Description) -> Vec<Check> {
+    let record = TargetRecord { nodes: plan.target.nodes, ..TargetRecord::default() };
+    judge::not_applicable(&described_setup(plan, description, record))
+}
+
+/// Returns the part of the setup that is known without opening the target.
+fn described_setup(plan: &PlannedRun, description: &Description, record: TargetRecord) -> RunSetup {
+    let now = chrono::Local::now();
+    let first_workload = plan.by_workload().remove(0);
+    let placement = Placement::choose(description, &plan.hosts);
+
+    RunSetup {
+        name: plan.name.clone(),
+        purpose: plan.purpose.clone(),
+        began: now.to_rfc3339_opts(SecondsFormat::Millis, false),
+        day: Day(now.with_timezone(&Utc).date_naive()),
+        target: TargetRecord {
+            hosts: plan.hosts.iter().map(ToString::to_string).collect(),
+            network: placement.path(),
+            ..record
+        },
+        spares: 0,
+        is_external: !placement.owns_nodes(),
+        leaders: description.general.leaders,
+        reads_locally: description.capabilities().contains(&Capability::LocalRead),
+        promises_progress: description.admin.progress == Some(true),
+        invariants: Vec::new(),
+        workload: plan.workload.clone(),
+        alongside: plan.alongside.iter().map(subdirectory).collect(),
+        clients: first_workload.clients,
+        rate: first_workload.rate.per_second(),
+        by_hand: false,
+        timeout: micros(plan.timeout.duration()),
+        settle_bound: micros(description.timeouts().settle),
+        convergence_timeout: audit::convergence_timeout(plan, description),
+        restart: audit::planned_restart(plan, description),
+        needs_operator: description.admin.final_write == Some(false),
+        faults: plan.faults.len(),
+        has_backup: plan.backup.is_some(),
+        expectation: plan.expect.clone(),
+        may_break: plan.may_break.clone(),
+        gates: plan.gates.iter().copied().collect(),
+        liveness: plan.liveness.map(|bound| micros(bound.duration())),
+        checks: plan.checks.keys().cloned().collect(),
+        require: plan.require.clone(),
+        known: plan.known.clone(),
+    }
+}

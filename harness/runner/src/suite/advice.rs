@@ -1,0 +1,229 @@
+//! Advice on the errors that are typical of suites. It refines the general advice of `config`.
+
+use splitbrain_history::verdict::AnomalyKind;
+use splitbrain_record::Metric;
+use splitbrain_testbed::config::{Advice, ErrorKind, Expected, Failure, Path, Repair, Step};
+
+use crate::faults::KINDS;
+
+/// Help for a missing key, by that key.
+#[rustfmt::skip]
+const MISSING: [(&str, &str); 5] = [
+    ("node", "add for example `node: leader`; there are `leader`, `follower`, `random`, `minority`, \
+              `majority`, `all`, and nodes such as `n1`"),
+    ("workload", "add for example `workload: register`; `splitbrain list workloads` prints all"),
+    ("name", "add for example `name: leader-killed`"),
+    ("suite", "begin the file with the name of the suite, such as `suite: failover`"),
+    ("runs", "add `runs:` and below it `- name: first`, `workload: register`, and its `faults`"),
+];
+
+/// Help for a value of the wrong type, by its key.
+#[rustfmt::skip]
+const WRONG_TYPE: [(&str, &str); 5] = [
+    ("", "begin with `suite: failover`; `splitbrain init` writes a first suite"),
+    ("node", "name one node or a role; another node needs a fault of its own"),
+    ("workload", "name one workload here, and any others in `alongside`"),
+    ("gates", "write for example `gates: { recovery: \"<= 3s\" }`"),
+    ("known", "say which bug it is: `known: { anomaly: lost-write, issue: https://example.org/1 }`"),
+];
+
+/// Help for a key that a fault does not have: the key that it has instead, the wrong key, the help.
+#[rustfmt::skip]
+const WRONG_KEY: [(&str, &str, &str); 2] = [
+    ("isolate", "node", "say how it is cut off: `isolate: leader` separates it from all others"),
+    ("halves", "nodes", "name the nodes on one side: `halves: [n1, n2]` separates them from the others"),
+];
+
+/// Replaces the general advice on an error in a suite by more specific advice, if there is any for this kind
+/// of error at this path.
+pub(super) fn refine(failure: &Failure<'_>, advice: &mut Advice) {
+    let key = failure.key();
+    // `None` keeps the general help.
+    let help = match (failure.kind, &failure.path[..]) {
+        (ErrorKind::UnknownKey(word, known) | ErrorKind::UnknownVariant(word, known), _) => {
+            unknown(failure, word, known, advice)
+        }
+        (ErrorKind::MissingKey(missing), _) => missing_key(failure, missing),
+        // One item of a list has two names, as when the `- ` before the second fault is missing.
+        (ErrorKind::SecondKey(second), _) => {
+            is_fault(second).then(|| format!("write `- {second}` for another fault"))
+        }
+        // As in `expect: fail`. Only names under `expect` and `stop` need a value, which is an anomaly.
+        (ErrorKind::MissingValue(name), _) => Some(missing_anomaly(key, name, advice)),
+        // The pattern leaves out the empty path, the whole suite, for which `WRONG_TYPE` has the help.
+        (ErrorKind::WrongType(Expected::Map), [_, ..]) => not_a_map(failure, advice),
+        (ErrorKind::WrongType(Expected::List), _) => None,
+        (ErrorKind::WrongType(_), [.., Step::Index(_)]) if key == "faults" => {
+            Some("write for example `- kill: { node: leader, at: 2s, for: 1s }`".to_string())
+        }
+        (ErrorKind::WrongType(_), _) => lookup(&WRONG_TYPE, key),
+        (ErrorKind::Invalid(_), [.., Step::Key(gates), _]) if gates == "gates" => {
+            // Parse on with an example in place of the invalid rule, so that the gate is still validated.
+            let example = key.parse().map(Metric::example);
+            advice.repair = example.ok().map(|rule| Repair::Replace(rule.to_string()));
+            None
+        }
+        (ErrorKind::Invalid(_), _) => None,
+    };
+
+    if let Some(help) = help {
+        advice.help(help);
+    }
+}
+
+fn lookup(table: &[(&str, &str)], key: &str) -> Option<String> {
+    table.iter().find(|(known, _)| *known == key).map(|(_, help)| help.to_string())
+}
+
+/// Returns help for a key that is missing.
+fn missing_key(failure: &Failure<'_>, missing: &str) -> Option<String> {
+    if let Some(help) = lookup(&MISSING, missing) {
+        return Some(help);
+    }
+    let kind = fault_at(failure.path)?;
+    Some(format!("`splitbrain explain {kind}` shows an example"))
+}
+
+/// Rewords the error that the value `name` of `key` names no anomaly, and returns help for it.
+fn missing_anomaly(key: &str, name: &str, advice: &mut Advice) -> String {
+    advice.problem.message = format!("`{name}` needs an anomaly");
+    advice.problem.label(format!("expected a map such as `{{ {name}: stale-read }}`"));
+    format!(
+        "say which one must be found; `splitbrain list anomalies` prints all. A run that \
+         must pass needs no `{key}`"
+    )
+}
+
+fn is_fault(name: &str) -> bool {
+    KINDS.iter().any(|kind| kind.name == name)
+}
+
+/// Returns the kind of the fault that a path leads into.
+fn fault_at(path: &Path) -> Option<&str> {
+    path.windows(3).find_map(|steps| match steps {
+        [Step::Key(list), Step::Index(_), Step::Key(kind)] if list == "faults" => Some(&**kind),
+        _ => None,
+    })
+}
+
+/// Returns help for a value that should be a map: the parameters of a fault, a workload or a target. It may
+/// also change the label in `advice`. Returns `None` for any other map.
+fn not_a_map(failure: &Failure<'_>, advice: &mut Advice) -> Option<String> {
+    let key = failure.key();
+    let parent = failure.path.keys().rev().nth(1).unwrap_or_default();
+
+    // As in `- kill: leader`. The example uses the key with which this fault names its victim.
+    let valid_keys = failure.schema.at(failure.path).keys();
+    let victim_key = ["node", "isolate"].into_iter().find(|name| valid_keys.contains(name));
+    if parent == "faults"
+        && let Some(victim_key) = victim_key
+    {
+        advice.problem.label("expected a map with the parameters of the fault");
+        return Some(format!(
+            "write for example `{key}: {{ {victim_key}: leader, at: 2s, for: 1s }}`"
+        ));
+    }
+
+    // As in `target: { nodes: 3 }`: a setting stands where the name of a target belongs, so the schema does
+    // not know the path.
+    let holds_target = |key: &str| key == "target" || key == "control";
+    if let Some(value) = failure.node().text()
+        && holds_target(parent)
+        && failure.schema.at(failure.path).is_unknown()
+    {
+        advice.problem.label("expected settings such as `{ nodes: 3 }`");
+        return Some(format!("name the target first: `{{ store: {{ {key}: {value} }} }}`"));
+    }
+
+    // Only a workload or a fault of a run gets the hint to `splitbrain explain`.
+    let is_inside_target = failure.path.keys().any(holds_target);
+    let is_workload_or_fault = ["workload", "faults"].contains(&parent) && !is_inside_target;
+    is_workload_or_fault.then(|| format!("`splitbrain explain {key}` shows its keys"))
+}
+
+/// Returns help for the unknown key or name `word`; `None` to keep the general help that `advice` already
+/// has. `known` are the names that are valid in its place. For a fault or a gate, it also rewords the
+/// message in `advice`.
+fn unknown(
+    failure: &Failure<'_>,
+    word: &str,
+    known: &[&str],
+    advice: &mut Advice,
+) -> Option<String> {
+    let is_anomaly = || AnomalyKind::ALL.iter().any(|kind| kind.name() == word);
+    match &failure.path[..] {
+        [.., Step::Key(key), Step::Index(_), Step::Name(_)] if key == "faults" => {
+            advice.problem.message = format!("unknown fault `{word}`");
+        }
+        [.., Step::Key(key), Step::Name(_)] if key == "gates" => {
+            advice.problem.message = format!("unknown gate `{word}`");
+        }
+        [.., Step::Key(key)] if key == "expect" && is_anomaly() => {
+            return Some(format!("write `expect: {{ fail: {word} }}`"));
+        }
+        _ => {}
+    }
+
+    // The general help corrects a likely typo. It stays, except at the top of a suite, where a key that is
+    // valid elsewhere is more likely misplaced than misspelled.
+    let is_likely_typo = advice.repair.is_some();
+    if is_likely_typo {
+        let is_at_top = failure.path.len() == 1;
+        return if is_at_top { proper_place(failure, word) } else { None };
+    }
+
+    // Some keys are often confused, such as `node` with `isolate`.
+    for (right_key, wrong_key, help) in WRONG_KEY {
+        if word == wrong_key && known.contains(&right_key) {
+            return Some(help.to_string());
+        }
+    }
+    if let Some(help) = proper_place(failure, word) {
+        return Some(help);
+    }
+    let kind = fault_at(failure.path)?;
+    Some(format!("`splitbrain explain {kind}` shows its keys"))
+}
+
+/// Returns help that names the first place in a suite at which a misplaced key would be valid; `None` if it
+/// finds none.
+fn proper_place(failure: &Failure<'_>, key: &str) -> Option<String> {
+    // The paths are looked up in the schema. There, index 0 stands for any item of a list, and the target
+    // `store` and the fault `kill` serve as typical ones.
+    let allows_key = |path: &Path| failure.schema.at(path).keys().contains(&key);
+    let run = Path::from_keys(&["runs"]).index(0);
+    let fault = run.key("faults").index(0);
+
+    let workload = workload_at(failure).unwrap_or_default();
+    let in_workload =
+        format!("to the workload, as in `workload: {{ {workload}: {{ {key}: ... }} }}`");
+    let places = [
+        (Path::from_keys(&["defaults"]), "in a run, or in `defaults` for all runs"),
+        (
+            Path::from_keys(&["target", "store"]),
+            "to the target, as in `target: { store: { nodes: 3 } }`",
+        ),
+        (run.clone(), "in a run, which begins with `- name: ` under `runs`"),
+        (fault.clone(), "under `faults` of a run, after `- `"),
+        (run.key("gates"), "under `gates` of a run"),
+        (fault.key("kill"), "in a fault, as in `kill: { node: leader, at: 2s, for: 1s }`"),
+        (Path::root(), "at the top of the suite, without indentation"),
+        (run.key("workload").key(workload), &in_workload),
+    ];
+    if let Some((_, place)) = places.iter().find(|(path, _)| allows_key(path)) {
+        return Some(format!("`{key}` belongs {place}"));
+    }
+
+    // Last, look for any fault that has the key. That is no help if the error is inside another fault.
+    if fault_at(failure.path).is_some() {
+        return None;
+    }
+    let kind = KINDS.iter().map(|kind| kind.name).find(|kind| allows_key(&fault.key(kind)))?;
+    Some(format!("`{key}` is a key of the fault `{kind}`: `{kind}: {{ {key}: ... }}`"))
+}
+
+/// Returns the workload of the run that has the error, if it is written as a plain name.
+fn workload_at<'a>(failure: &Failure<'a>) -> Option<&'a str> {
+    let run = failure.root.follow(failure.path.get(..2)?);
+    run.get("workload")?.text()
+}

@@ -1,0 +1,123 @@
+//! Generates the conformance test of a driver: an ordinary suite without faults, with a run for
+//! each configuration of the store and each load of `conformance.yaml` that the driver supports.
+//!
+//! One healthy node is rarely wrong, so an anomaly in this suite points to the driver.
+
+use splitbrain_testbed::config;
+use splitbrain_testbed::target::KnownTargets;
+use splitbrain_testbed::target::description::Description;
+use splitbrain_testbed::target::description::conformance::Configuration;
+use splitbrain_testbed::target::loading::spec::TargetSpec;
+
+use super::validate::validate;
+use super::{Run, Suite};
+
+/// Returns the suite that tests the driver of `target`. Its description lists *configurations*, which are
+/// sizes and settings of the store, and the runs of `conformance.yaml` are the *loads*. The suite has a run
+/// for each configuration and each load that is selected for it, with a name such as `2-LOAD`.
+///
+/// # Errors
+///
+/// If a configuration names an unknown or unsupported load, or has invalid settings.
+pub fn suite(target: &TargetSpec, kinds: &KnownTargets) -> Result<Suite, String> {
+    let (mut suite, _) =
+        config::parse::<Suite>("conformance.yaml", include_str!("conformance.yaml"))
+            .expect("the embedded suite is well-formed");
+    let loads = std::mem::take(&mut suite.runs);
+    let kind = target.kind_in(kinds).ok_or_else(|| format!("unknown target `{}`", target.kind))?;
+
+    for (number, configuration) in (1..).zip(kind.configurations()) {
+        // One node is enough by default, but the size of an external cluster is fixed.
+        let smallest = if kind.has_own_processes() { 1 } else { target.nodes };
+        let nodes = configuration.nodes.unwrap_or(smallest);
+        // A spec without a name only overrides the size and the settings of another.
+        let change = TargetSpec { nodes, set: configuration.set.clone(), ..TargetSpec::named("") };
+        let configured = change.over(target, kinds);
+        let description = kind.with(&configured.with_defaults(kinds).all_settings())?;
+
+        for load in select(&loads, &configuration, &description)? {
+            suite.runs.push(Run {
+                name: format!("{number}-{}", load.name),
+                target: Some(configured.clone()),
+                consistency: load.consistency.or(configuration.consistency),
+                duration: configuration.duration.or(load.duration),
+                ..load.clone()
+            });
+        }
+    }
+
+    match validate(&suite, kinds).into_iter().next() {
+        Some(problem) => Err(problem.message),
+        None => Ok(suite),
+    }
+}
+
+/// Returns the loads that a configuration names, or else all that are possible.
+fn select<'l>(
+    loads: &'l [Run],
+    configuration: &Configuration,
+    description: &Description,
+) -> Result<Vec<&'l Run>, String> {
+    if configuration.loads.is_empty() {
+        let capabilities = description.capabilities();
+        let is_possible = |load: &&Run| {
+            load.workload.needs().iter().all(|needed| capabilities.contains(needed))
+                && configuration.consistency.is_none_or(|level| load.workload.supports(level))
+        };
+        return Ok(loads.iter().filter(is_possible).collect());
+    }
+
+    let mut selected = Vec::new();
+    for name in &configuration.loads {
+        let Some(load) = loads.iter().find(|load| load.name == *name) else {
+            let names: Vec<&str> = loads.iter().map(|load| load.name.as_str()).collect();
+            return Err(format!("expected one of the loads {}, got `{name}`", names.join(", ")));
+        };
+        selected.push(load);
+    }
+    Ok(selected)
+}
+
+#[cfg(test)]
+mod tests {
+    use splitbrain_history::operation::Capability;
+
+    use super::*;
+
+    fn runs(description: &str) -> Result<Vec<Run>, String> {
+        let description = Description::parse(&format!("run: kv\n{description}")).unwrap();
+        let kinds = KnownTargets::default();
+        let target = TargetSpec::named("").with_description(description, &kinds);
+        suite(&target, &kinds).map(|suite| suite.runs)
+    }
+
+    #[test]
+    fn every_capability_of_a_driver_has_a_load() {
+        use Capability::{AtomicList, IdempotencyKey, LocalRead};
+        let all = Capability::ALL.map(Capability::name).join(", ");
+        let runs = runs(&format!("driver: d\ncan: [{all}]")).unwrap();
+
+        // The first two are used wherever they exist, and the protocol lacks the third.
+        let mut covered = vec![AtomicList, LocalRead, IdempotencyKey];
+        covered.extend(runs.iter().flat_map(|run| run.workload.needs()));
+        for capability in Capability::ALL {
+            assert!(covered.contains(&capability), "{capability:?}");
+        }
+    }
+
+    #[test]
+    fn every_value_of_a_setting_of_the_driver_is_tested() {
+        let description = "driver: d {reads}\nset: { reads: { default: a, values: [a, b, c] } }\n\
+                           conformance: [{ loads: [set] }, { set: { reads: c }, loads: [register] }]";
+        let title = |run: Run| format!("{}: {}", run.name, run.target.unwrap());
+        let titles: Vec<String> = runs(description).unwrap().into_iter().map(title).collect();
+
+        assert_eq!(
+            titles,
+            ["1-set: kv, 1 node", "2-register: kv, 1 node, reads c", "3-set: kv, 1 node, reads b"]
+        );
+        assert!(
+            runs("driver: d\nconformance: [{ loads: [sett] }]").unwrap_err().contains("`sett`")
+        );
+    }
+}

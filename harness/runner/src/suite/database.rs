@@ -1,0 +1,169 @@
+//! The suite of `run STORE --url URL`, for a database that the user already runs.
+//!
+//! The file `url.yaml` in the directory of a store has the part of the description that differs between
+//! stores.
+
+use serde_json::{Value as Json, json};
+use splitbrain_testbed::config::units::Time;
+use splitbrain_testbed::config::{self, embedded};
+use splitbrain_testbed::target::KnownTargets;
+use splitbrain_testbed::target::description::{Description, to_json};
+
+use super::Suite;
+
+const FILE: &str = "url.yaml";
+
+/// The time that a run has besides `--observe`: for `--inject`, for `--heal`, and for the recovery.
+const COMMANDS_AND_RECOVERY: Time = Time::from_secs(25 * 60);
+
+/// What the user has asked for. The URLs and commands are names in braces, such as `{env.NAME}`.
+pub struct Test {
+    /// One of [`stores`].
+    pub store: String,
+    /// What the names of the test's tables or keys begin with.
+    pub name: String,
+    /// One connection string for each node.
+    pub urls: Vec<String>,
+    /// `None` for a test without a fault.
+    pub failover: Option<Failover>,
+}
+
+/// The user's own failover.
+pub struct Failover {
+    /// The script that causes it.
+    pub inject: String,
+    /// The script that undoes it.
+    pub heal: Option<String>,
+    /// The time between the two.
+    pub observe: Time,
+}
+
+/// Returns the names of the stores that can be tested by URL.
+pub fn stores() -> Vec<&'static str> {
+    let stores = embedded::descriptions().map(|(store, _)| store);
+    stores.filter(|store| embedded::file(store, FILE).is_some()).collect()
+}
+
+/// Parses the value of `--observe`.
+///
+/// # Errors
+///
+/// If it is not a time, or does not fit into a run.
+pub fn parse_observe(text: &str) -> Result<Time, String> {
+    let time: Time = text.parse()?;
+    let longest = super::limits::DURATION_MAX.minus(COMMANDS_AND_RECOVERY);
+    if time.is_zero() || time > longest {
+        return Err(format!("expected 1ms to {}m", longest.duration().as_secs() / 60));
+    }
+    Ok(time)
+}
+
+/// Returns a suite of one run.
+///
+/// # Errors
+///
+/// If the store cannot be tested by URL, or the test is invalid.
+pub fn suite(test: &Test, kinds: &KnownTargets) -> Result<Suite, String> {
+    let run = match &test.failover {
+        None => isolation_run(),
+        Some(failover) => failover_run(failover),
+    };
+    let suite = json!({ "suite": test.store, "target": target(test)?, "runs": [run] });
+
+    super::parse("--url", &super::write(&suite, &[]), kinds).map_err(|error| error.to_string())
+}
+
+/// Returns a store's part of the description; `None` if the store cannot be tested by URL.
+pub fn description(store: &str) -> Option<Description> {
+    let (own, _) =
+        config::parse(FILE, embedded::file(store, FILE)?).expect("an embedded file is well-formed");
+    Some(own)
+}
+
+fn target(test: &Test) -> Result<Json, String> {
+    let own = description(&test.store).ok_or_else(|| {
+        format!("--url: expected one of {} before it, got \"{}\"", stores().join(", "), test.store)
+    })?;
+    let driver = own.client.driver.as_deref().expect("a database has a driver");
+
+    let mut target = to_json(&own);
+    target["driver"] = json!(format!("{driver} --name {}", test.name));
+    target["urls"] = json!(test.urls);
+    target["status"] = json!({ "driver": "status" });
+    target["can"] = json!(["compare-and-set", "delete", "list-append", "transaction"]);
+    // The harness knows nothing about the replication, and the database may be far away.
+    target["invariants"] = json!([]);
+    target["timeouts"] =
+        json!({ "status": "5s", "start": "30s", "settle": "60s", "command": "10m" });
+    Ok(target)
+}
+
+/// Transactions that meet often. The run passes at the weakest level that is in common use, and the
+/// answer names the strongest that held.
+fn isolation_run() -> Json {
+    json!({
+        "name": "no-faults",
+        "workload": { "append": { "open": 3, "steps": 4, "elements": 30 } },
+        "consistency": "read-committed",
+        "clients": 8,
+        "rate": 100,
+        "duration": "10s",
+        "timeout": "10s",
+    })
+}
+
+/// Single appends and reads of lists, in which every lost write shows. The load ends when the database has
+/// served again for a while.
+fn failover_run(failover: &Failover) -> Json {
+    let script = |script: &String| format!(r#"env script={script} sh -c 'eval "$script"'"#);
+    let mut fault = json!({
+        "node": "n1",
+        "inject": script(&failover.inject),
+        "at": "3s",
+        "for": failover.observe,
+    });
+    if let Some(heal) = &failover.heal {
+        fault["heal"] = json!(script(heal));
+    }
+
+    json!({
+        "name": "failover",
+        "workload": "append",
+        "clients": 8,
+        "rate": 50,
+        "duration": failover.observe.plus(COMMANDS_AND_RECOVERY),
+        "timeout": "2s",
+        "stop": "after-faults",
+        "faults": [{ "command": fault }],
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn every_store_has_a_valid_suite_with_and_without_a_failover() {
+        assert_eq!(stores().len(), 5);
+        for store in stores() {
+            let script = "{env.SCRIPT}".to_string();
+            let observe = parse_observe("35m").unwrap();
+            let failover = Failover { inject: script.clone(), heal: Some(script), observe };
+
+            for failover in [None, Some(failover)] {
+                let urls = vec!["{env.FIRST}".to_string(), "{env.SECOND}".to_string()];
+                let test =
+                    Test { store: store.to_string(), name: "own".to_string(), urls, failover };
+                suite(&test, &KnownTargets::default())
+                    .unwrap_or_else(|why| panic!("{store}: {why}"));
+            }
+        }
+    }
+
+    #[test]
+    fn an_observation_that_does_not_fit_into_a_run_is_rejected() {
+        for time in ["0s", "40m"] {
+            assert_eq!(parse_observe(time).unwrap_err(), "expected 1ms to 35m");
+        }
+    }
+}

@@ -1,0 +1,438 @@
+//! Suites: their types, their validation, and their plans.
+//!
+//! ```text
+//! text --config--> Suite --validate--> valid Suite --plan(seed)--> [PlannedRun]
+//!  ^                                                                   |
+//!  +----------------------------- plan.yaml ---------------------------+
+//! ```
+//!
+//! docs/reference/suites.md describes every key. The doc comments of the fields are the descriptions
+//! in the JSON Schema, so they address users. A planned run can be written as a suite of its own,
+//! which is how a run is repeated.
+
+mod advice;
+pub mod alternatives;
+pub mod checks;
+pub mod conformance;
+pub mod database;
+pub mod fault;
+pub mod gates;
+mod hosts;
+mod known;
+pub mod limits;
+pub mod manual;
+pub mod mix;
+pub mod plan;
+pub mod regions;
+pub mod scenarios;
+pub mod schema;
+pub mod settings;
+pub mod stop;
+#[doc(hidden)]
+pub mod testing;
+#[cfg(test)]
+mod tests;
+pub mod validate;
+
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+use serde_with::skip_serializing_none;
+use splitbrain_history::level::{Conflicts, Level};
+use splitbrain_history::operation::Capability;
+use splitbrain_history::seed::Seed;
+use splitbrain_record::{Expect, KnownBug, Requirement, Symptom};
+use splitbrain_testbed::config::units::{Rate, Time};
+use splitbrain_testbed::config::{
+    Document, DocumentError, Either, Format, Node, Path, Step, embedded, is_default,
+};
+use splitbrain_testbed::ssh::HostName;
+use splitbrain_testbed::target::KnownTargets;
+use splitbrain_testbed::target::description::Description;
+use splitbrain_testbed::target::loading::like;
+use splitbrain_testbed::target::loading::spec::{DEFAULT_NODES, TargetSpec};
+use splitbrain_workloads::WorkloadSpec;
+
+use checks::Checks;
+use fault::FaultSpec;
+use gates::Gates;
+use mix::Mix;
+use regions::Regions;
+use stop::Stop;
+
+pub use splitbrain_testbed::config::write;
+
+/// The version of the suite format that this build reads and writes.
+pub const FORMAT_VERSION: u32 = 1;
+
+/// A Splitbrain suite: a store to test, and the runs that test it.
+#[skip_serializing_none]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+#[schemars(extend("x-docs" = "docs/reference/suites.md"))]
+pub struct Suite {
+    /// The version of the suite format. Splitbrain writes it into plans; you can leave it out.
+    #[serde(default = "format_version")]
+    pub version: u32,
+    /// The name of the suite: up to 64 letters, digits, `-`, `_` and `.`.
+    pub suite: String,
+    /// The seed of all random choices, such as `42` or `0x5eed`; random by default. `--seed` overrides
+    /// it.
+    pub seed: Option<Seed>,
+    /// The store to test in every run that names no target of its own.
+    pub target: Option<TargetSpec>,
+    /// The consistency level that the target promises, unless a run says otherwise. By default the
+    /// strongest.
+    pub consistency: Option<Level>,
+    /// Which of several writes of a key the target may keep under `eventual` and `regular`, unless a
+    /// run says otherwise. By default `any-concurrent` and `last-writer-wins`, respectively.
+    pub conflicts: Option<Conflicts>,
+    /// The regions of every run that has none of its own.
+    pub regions: Option<Regions>,
+    /// The machines on which the nodes run, as `ssh` names them. By default the nodes run on this one.
+    /// `--hosts` overrides it.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub hosts: Vec<HostName>,
+    /// The load of every run that does not set its own, and the checks of every run.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub defaults: Defaults,
+    /// The runs, at most 200, in the order of execution.
+    pub runs: Vec<Run>,
+}
+
+fn format_version() -> u32 {
+    FORMAT_VERSION
+}
+
+/// The load and the checks of a run.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields, default)]
+pub struct Defaults {
+    /// The number of clients, from 1 to 1000.
+    pub clients: u16,
+    /// The operations per second of all clients together, from 1 to 100000, or `max`.
+    pub rate: Rate,
+    /// The length of the load, from 1s to 1h. Faults happen during this time.
+    pub duration: Time,
+    /// The time after which a client gives up an operation, whose outcome is then unknown. It is from
+    /// 10ms to 60s, and at most `duration`.
+    pub timeout: Time,
+    /// Your own checks, by name: commands that run after the final reads of every run.
+    #[serde(skip_serializing_if = "Checks::is_empty")]
+    pub checks: Checks,
+}
+
+impl Default for Defaults {
+    fn default() -> Self {
+        Defaults {
+            clients: limits::CLIENTS,
+            rate: limits::RATE,
+            duration: limits::DURATION,
+            timeout: limits::TIMEOUT,
+            checks: Checks::new(),
+        }
+    }
+}
+
+/// One run: a new cluster, a workload, and faults.
+#[skip_serializing_none]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub struct Run {
+    /// The name of the run and of its directory, unique in the suite: up to 64 letters, digits, `-`,
+    /// `_` and `.`.
+    pub name: String,
+    /// The store to test. By default that of the suite.
+    pub target: Option<TargetSpec>,
+    /// The operations of the clients, and the checkers that judge them.
+    #[schemars(schema_with = "schema::workload")]
+    pub workload: WorkloadSpec,
+    /// Further workloads that run at the same time. All share the clients and the rate, and each is judged.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    #[schemars(schema_with = "schema::workloads")]
+    pub alongside: Vec<WorkloadSpec>,
+    /// The consistency level that the target promises. By default that of the suite.
+    pub consistency: Option<Level>,
+    /// Which of several writes of a key the target may keep under `eventual` and `regular`. By default
+    /// the rule of the suite, or else `any-concurrent` and `last-writer-wins`, respectively.
+    pub conflicts: Option<Conflicts>,
+    /// Simulated distances between groups of nodes. By default those of the suite.
+    pub regions: Option<Regions>,
+    /// The number of clients, from 1 to 1000. They are distributed over the nodes in turn. By default
+    /// that of `defaults`.
+    pub clients: Option<u16>,
+    /// The operations per second of all clients together, from 1 to 100000, whether or not the target
+    /// keeps up. With `max`, each client sends its next operation as soon as the last one has ended. By
+    /// default that of `defaults`.
+    pub rate: Option<Rate>,
+    /// The length of the load, from 1s to 1h. Faults happen during this time. By default that of
+    /// `defaults`.
+    pub duration: Option<Time>,
+    /// The time after which a client gives up an operation, whose outcome is then unknown. It is from
+    /// 10ms to 60s, and at most `duration`. By default that of `defaults`.
+    pub timeout: Option<Time>,
+    /// The seed of this run. By default derived from the seed of the suite and the name of the run.
+    pub seed: Option<Seed>,
+    /// The faults to inject, each with its schedule.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub faults: Vec<FaultSpec>,
+    /// Further faults, drawn at random.
+    pub mix: Option<Mix>,
+    /// Whether a fault waits until all faults with an earlier time have begun or were skipped; `false`
+    /// by default. `replay` writes this key into its plan.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub in_order: bool,
+    /// Whether all files are synced before the load, so that no power cut loses what the first start
+    /// wrote; `true` by default.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub sync_before_load: Option<bool>,
+    /// Thresholds on measured values, such as `recovery: "<= 3s"`.
+    #[serde(default, skip_serializing_if = "Gates::is_empty")]
+    pub gates: Gates,
+    /// Your own checks, by name: commands that run after the final reads, besides those of `defaults`.
+    #[serde(default, skip_serializing_if = "Checks::is_empty")]
+    pub checks: Checks,
+    /// The longest time that a connected majority may leave writes unanswered; it must be shorter than
+    /// the load. For a target that promises progress, the default is half of the load, but at least 5s
+    /// and at most `timeouts.settle`. With `leaders: many` it is 3s, or twice the `timeout` if that is
+    /// longer.
+    pub liveness: Option<Time>,
+    /// The time at which the store is backed up, counted from the start of the load. A restored copy is
+    /// compared with the history.
+    pub backup: Option<Time>,
+    /// The situations that the faults must hit, or else the run is undecided.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub require: Vec<Requirement>,
+    /// Known bugs of the target, whose anomalies do not fail the run.
+    #[serde(
+        default,
+        deserialize_with = "known::one_or_several",
+        skip_serializing_if = "Vec::is_empty"
+    )]
+    #[schemars(with = "Either<KnownBug, Vec<KnownBug>>")]
+    pub known: Vec<KnownBug>,
+    /// The condition that ends the run; `at-end` by default.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub stop: Stop,
+    /// The expected verdict; `pass` by default. Anything else makes the run a canary.
+    #[serde(default = "pass", skip_serializing_if = "is_pass")]
+    pub expect: Expect,
+    /// Anomalies and gates that a canary may show besides its anomaly and that anomaly's usual
+    /// consequences, such as `[no-crash]`.
+    #[serde(default, rename = "may-break", skip_serializing_if = "Vec::is_empty")]
+    pub may_break: Vec<Symptom>,
+    /// The target of a canary's control run, which differs in one setting and must pass. It is required
+    /// in a canary, and allowed only there.
+    pub control: Option<TargetSpec>,
+}
+
+impl Run {
+    /// Returns the level that the target promises in this run, with its conflict rule.
+    pub fn level(&self, suite: &Suite) -> Option<Level> {
+        let level = self.consistency.or(suite.consistency)?;
+
+        // A rule in the run's level, as in `eventual=siblings`, takes precedence over the suite's.
+        let has_own_rule = self.consistency.is_some_and(|own| own.names_conflicts());
+        let inherited = if has_own_rule { None } else { suite.conflicts };
+        let rule = self.conflicts.or(inherited);
+        Some(rule.and_then(|rule| level.with_conflicts(rule)).unwrap_or(level))
+    }
+
+    /// Returns the load of this run, with the defaults of the suite filled in.
+    fn load(&self, suite: &Suite) -> Defaults {
+        let Defaults { clients, rate, duration, timeout, ref checks } = suite.defaults;
+        Defaults {
+            clients: self.clients.unwrap_or(clients),
+            rate: self.rate.unwrap_or(rate),
+            duration: self.duration.unwrap_or(duration),
+            timeout: self.timeout.unwrap_or(timeout),
+            checks: checks.clone().into_iter().chain(self.checks.clone()).collect(),
+        }
+    }
+
+    /// Returns the run with its workloads as they run on `target`, one of the `kinds`.
+    fn adapted_to(&self, target: &TargetSpec, kinds: &KnownTargets) -> Run {
+        let mut run = self.clone();
+
+        // A canary and its control have the same workload.
+        for target in std::iter::once(target).chain(&self.control) {
+            let Some(capabilities) = self.usable_capabilities(target, kinds) else { continue };
+            run.workload = run.workload.adapted(&capabilities);
+            for workload in &mut run.alongside {
+                *workload = workload.adapted(&capabilities);
+            }
+        }
+        run
+    }
+
+    /// Returns the capabilities of `target` that the workloads of this run may use; `None` for an unknown target.
+    fn usable_capabilities(
+        &self,
+        target: &TargetSpec,
+        kinds: &KnownTargets,
+    ) -> Option<Vec<Capability>> {
+        let kind = target.kind_in(kinds)?;
+        let description = kind.with(&target.with_defaults(kinds).all_settings());
+        let mut capabilities = description.as_ref().unwrap_or(kind).capabilities();
+
+        // A list returns only values, so it would not show that one has moved to another key.
+        if self.possible_faults().any(|spec| spec.fault.needs().alters_keys) {
+            capabilities.retain(|capability| *capability != Capability::AtomicList);
+        }
+        Some(capabilities)
+    }
+
+    /// Returns whether the run has neither faults nor a mix.
+    pub fn is_fault_free(&self) -> bool {
+        self.faults.is_empty() && self.mix.is_none()
+    }
+
+    /// Returns the scheduled faults, followed by those of the mix.
+    pub fn possible_faults(&self) -> impl Iterator<Item = &FaultSpec> {
+        self.faults.iter().chain(self.mix.iter().flat_map(|mix| &mix.faults))
+    }
+}
+
+fn pass() -> Expect {
+    Expect::Pass
+}
+
+fn is_pass(expectation: &Expect) -> bool {
+    *expectation == Expect::Pass
+}
+
+/// Reads a suite and validates it for these kinds of target. `file` names the text in messages, and
+/// the files of target descriptions are relative to it.
+///
+/// The error lists every problem, except that a syntax error hides all after it.
+pub fn parse(file: &str, text: &str, kinds: &KnownTargets) -> Result<Suite, DocumentError> {
+    let mut document = Document::parse(file, text)?;
+    let format = Format { schema: &|| schema::schema(kinds), refine: advice::refine };
+    let mut suite = document.read::<Suite>(&format);
+
+    if let Some(suite) = &mut suite {
+        let written = suite.target.clone();
+        match complete_targets(suite, &document, kinds) {
+            Ok(()) => report_problems(&mut document, suite, written.as_ref(), kinds),
+            Err(error) if !document.has_problems() => return Err(error),
+            Err(_) => {}
+        }
+    }
+    document.finish(suite)
+}
+
+/// Validates a suite, and adds the problems to its document. `written` is its target before `like` was resolved.
+fn report_problems(
+    document: &mut Document,
+    suite: &Suite,
+    written: Option<&TargetSpec>,
+    kinds: &KnownTargets,
+) {
+    let mut problems = validate::validate(suite, kinds);
+    problems.extend(validate::unused::of_declared(written, suite));
+    problems.retain(|problem| is_certain(&document.root, &problem.path));
+
+    for problem in problems {
+        document.report(problem);
+    }
+}
+
+/// Returns whether a validation problem at `path` is independent of the invalid values that the
+/// reader has removed from the suite.
+///
+/// A problem of a fault depends on that fault, the load and the target. A problem of another key of a
+/// run, such as `gates`, also depends on all faults of the run.
+fn is_certain(suite: &Node, path: &[Step]) -> bool {
+    let is_whole = |node: &Node, key: &str| node.get(key).is_none_or(|child| !child.is_partial);
+    let [_, Step::Index(_), rest @ ..] = path else { return !suite.follow(path).is_partial };
+
+    let run = suite.follow(&path[..2]);
+    let subject = match rest {
+        [Step::Key(faults), Step::Index(_), ..] if faults == "faults" => suite.follow(&path[..4]),
+        [Step::Key(_), ..] if is_whole(run, "faults") => suite.follow(&path[..3]),
+        _ => run,
+    };
+
+    let affects_nothing = |key: &String| ["clients", "rate", "seed"].contains(&key.as_str());
+    suite.removed_keys.iter().chain(&run.removed_keys).all(affects_nothing)
+        && is_whole(suite, "target")
+        && is_whole(suite, "defaults")
+        && !subject.is_partial
+}
+
+/// Resolves the targets of a suite: reads description files, follows `like`, and applies a run's
+/// changes to the suite's target.
+fn complete_targets(
+    suite: &mut Suite,
+    document: &Document,
+    kinds: &KnownTargets,
+) -> Result<(), DocumentError> {
+    complete_target(&mut suite.target, Path::from_keys(&["target"]), document, kinds)?;
+
+    for (index, run) in suite.runs.iter_mut().enumerate() {
+        let path = Path::from_keys(&["runs"]).index(index);
+        complete_target(&mut run.target, path.key("target"), document, kinds)?;
+        complete_target(&mut run.control, path.key("control"), document, kinds)?;
+
+        let over = |target: TargetSpec, base: Option<&TargetSpec>| match base {
+            Some(base) => target.over(base, kinds),
+            None => target,
+        };
+        run.target = run.target.take().map(|target| over(target, suite.target.as_ref()));
+        let base = run.target.as_ref().or(suite.target.as_ref());
+        run.control = run.control.take().map(|control| over(control, base));
+    }
+    Ok(())
+}
+
+/// Completes the target at the path `at` of a suite: loads its description if that is the user's own, and
+/// gives it a size if it has none.
+fn complete_target(
+    target: &mut Option<TargetSpec>,
+    at: Path,
+    document: &Document,
+    kinds: &KnownTargets,
+) -> Result<(), DocumentError> {
+    let Some(spec) = target else { return Ok(()) };
+
+    // The user's description is written in the suite (`own`), or in a file beside it whose name is `kind`.
+    // It is `None` if `kind` names no such file, but for example a known target.
+    let users_description = match &spec.own {
+        Some(own) => Some(like::Source { document, at, own }.resolve(kinds, &[])?),
+        None => {
+            let file = std::path::Path::new(&document.file).with_file_name(&spec.kind);
+            like::in_file(&file, kinds, &[])?
+        }
+    };
+
+    // A target without a name only overrides settings of another, from which it later gets its size.
+    let is_override = spec.kind.is_empty();
+    let lacks_size = spec.nodes == 0;
+    if lacks_size && !is_override {
+        let description = users_description.as_ref().or_else(|| spec.kind_in(kinds));
+        spec.nodes = description.and_then(Description::size).unwrap_or(DEFAULT_NODES);
+    }
+
+    if let Some(description) = users_description {
+        *spec = spec.clone().with_description(description, kinds);
+    } else if let Some(known) = kinds.get(&spec.kind) {
+        // A setting can be written directly or under `set`. This makes both spellings equal.
+        spec.sort_settings(known);
+    }
+    Ok(())
+}
+
+/// Returns the file name and the text of the shipped suite with this name.
+pub fn named(name: &str) -> Option<(&'static str, &'static str)> {
+    shipped().find(|(file, _)| file.strip_suffix(".yaml") == Some(name))
+}
+
+/// Returns the file names and texts of the suites that can be run by name: the built-in store's, such as
+/// `shards.yaml` and `faults/kill.yaml`, and then the real stores'.
+pub fn shipped() -> impl Iterator<Item = (&'static str, &'static str)> {
+    embedded::below("suites").chain(embedded::suites())
+}
+
+/// Returns the file name and the text of the default suite.
+pub fn builtin() -> (&'static str, &'static str) {
+    named("release").expect("the default suite is embedded")
+}

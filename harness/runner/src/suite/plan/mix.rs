@@ -1,0 +1,92 @@
+//! Draws the faults of a mix from the seed, and keeps them out of its quiet windows.
+
+use rand::RngExt;
+use splitbrain_history::seed::Stream;
+use splitbrain_testbed::config::units::Time;
+
+use super::{PlannedFault, Start, longest};
+use crate::suite::fault::FaultSpec;
+use crate::suite::limits;
+use crate::suite::mix::{Mix, Quiet, weight};
+
+/// Returns the faults of a mix in the order of their times. The pause before each is uniform
+/// between zero and twice the mean. The first fault that does not end before the tail of the run
+/// ends the mix.
+pub(super) fn draw(mix: &Mix, nodes: u16, duration: Time, rng: &mut Stream) -> Vec<PlannedFault> {
+    let last = duration.minus(limits::TAIL);
+    let mut faults = Vec::new();
+    let mut previous_end = limits::LEAD_IN;
+
+    for _ in 0..mix.at_most {
+        let pause = rng.random_range(0..=mix.pause.as_millis().saturating_mul(2));
+        let Some(FaultSpec { fault, schedule }) = weighted_choice(mix, rng) else { break };
+        let fault = fault.randomized(nodes, rng);
+
+        let earliest = previous_end.plus(Time::from_millis(pause));
+        let (at, before) = place(earliest, longest(schedule), mix.quiet);
+        previous_end = at.plus(longest(schedule));
+        if previous_end > last {
+            break;
+        }
+
+        let planned = PlannedFault::new(fault, Start::At(at), schedule);
+        faults.push(PlannedFault { before, drawn: true, ..planned });
+    }
+    faults
+}
+
+fn weighted_choice<'m>(mix: &'m Mix, rng: &mut Stream) -> Option<&'m FaultSpec> {
+    let all: u32 = mix.faults.iter().map(weight).sum();
+    if all == 0 {
+        return None;
+    }
+
+    let mut drawn = rng.random_range(0..all);
+    for spec in &mix.faults {
+        if drawn < weight(spec) {
+            return Some(spec);
+        }
+        drawn -= weight(spec);
+    }
+    None
+}
+
+/// Returns the earliest start, from `from` on, at which a fault of length `span` overlaps no quiet
+/// window, and the time by which its heal must begin because of the next window.
+fn place(from: Time, span: Time, quiet: Option<Quiet>) -> (Time, Option<Time>) {
+    let Some(Quiet { every, lasts }) = quiet else { return (from, None) };
+    let begins = |number: u32| Time::from_millis(every.as_millis().saturating_mul(number));
+
+    // Wait for the end of the last window that has begun. There is no window 0 at the start of the load.
+    let number = from.as_millis() / every.as_millis().max(1);
+    let ends = begins(number).plus(lasts);
+    let at = if number > 0 && from < ends { ends } else { from };
+    let before = begins(number + 1).minus(limits::QUIET_HEAL);
+    if at.plus(span) <= before {
+        return (at, Some(before));
+    }
+
+    // Validation ensures that the fault fits between two windows.
+    let at = begins(number + 1).plus(lasts);
+    (at, Some(begins(number + 2).minus(limits::QUIET_HEAL)))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_fault_that_would_touch_a_quiet_window_waits_for_its_end() {
+        let quiet = Some(Quiet { every: Time::from_secs(10), lasts: Time::from_secs(3) });
+        let place = |from, span| {
+            let (at, before) = place(Time::from_secs(from), Time::from_secs(span), quiet);
+            (at.as_millis() / 1000, before.unwrap().as_millis() / 1000)
+        };
+        assert_eq!(place(2, 3), (2, 9), "long before the first window");
+        assert_eq!(place(6, 3), (6, 9), "healed just in time");
+        assert_eq!(place(7, 3), (13, 19), "its heal would reach into the window");
+        assert_eq!(place(11, 3), (13, 19), "in the window");
+        assert_eq!(place(13, 3), (13, 19));
+        assert_eq!(place(17, 3), (23, 29));
+    }
+}

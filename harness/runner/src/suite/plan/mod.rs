@@ -1,0 +1,503 @@
+//! Plans the runs of a suite: fills in defaults and makes all random choices. Only roles such as
+//! `leader`, and conditions, are resolved later, during the run.
+//!
+//! An ordinary run becomes one planned run. A canary becomes up to three: itself, its control (the
+//! same faults, seed and workload on the protected target), and a fault-free run, which canaries
+//! with the same target and workload share. [`PlannedRun::to_suite`] gives a suite that plans to
+//! the same run again.
+
+mod mix;
+mod text;
+mod workloads;
+
+use std::collections::BTreeSet;
+
+use glob::Pattern;
+use rand::RngExt;
+use splitbrain_history::level::Level;
+use splitbrain_history::seed::{Seed, Stream};
+use splitbrain_record::{Diagnostic, Expect, FaultId, KnownBug, Purpose, Requirement, Symptom};
+use splitbrain_testbed::cluster::ClusterSpec;
+use splitbrain_testbed::config::nearest;
+use splitbrain_testbed::config::units::{Rate, Time};
+use splitbrain_testbed::ssh::HostName;
+use splitbrain_testbed::status::Polling;
+use splitbrain_testbed::target::KnownTargets;
+use splitbrain_testbed::target::loading::spec::TargetSpec;
+use splitbrain_testbed::{FileCall, Instrument};
+use splitbrain_workloads::WorkloadSpec;
+use thiserror::Error;
+
+use super::checks::Checks;
+use super::fault::FaultSpec;
+use super::gates::Gates;
+use super::regions::Regions;
+use super::stop::Stop;
+use super::{Defaults, FORMAT_VERSION, Run, Suite, limits};
+use crate::faults::AnyFault;
+use crate::faults::schedule::{Condition, FaultPlan, Schedule};
+use crate::faults::trigger::During;
+
+pub use crate::faults::schedule::{End, PlannedFault, Start};
+pub use text::render;
+
+/// A run with all defaults filled in and all random choices made.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct PlannedRun {
+    /// The name, unique among the planned runs of a suite. Also the name of the run directory.
+    pub name: String,
+    /// Whether it is a test, a canary, or a run that supports a canary.
+    pub purpose: Purpose,
+    /// The store under test, with every setting given.
+    pub target: TargetSpec,
+    /// The operations of the clients.
+    pub workload: WorkloadSpec,
+    /// The further workloads that run at the same time.
+    pub alongside: Vec<WorkloadSpec>,
+    /// The consistency level that the target promises; `None` is the strongest.
+    pub consistency: Option<Level>,
+    /// The simulated distances between nodes.
+    pub regions: Option<Regions>,
+    /// The machines on which the nodes run; none for this one.
+    pub hosts: Vec<HostName>,
+    /// The number of clients.
+    pub clients: u16,
+    /// The operations per second of all clients together.
+    pub rate: Rate,
+    /// The length of the load.
+    pub duration: Time,
+    /// The time after which a client gives up an operation.
+    pub timeout: Time,
+    /// The seed of all randomness in the run. A control has that of its canary.
+    pub seed: Seed,
+    /// The faults, numbered in the order of their earliest start.
+    pub faults: Vec<PlannedFault>,
+    /// Whether a fault waits until all earlier ones have begun or were skipped.
+    pub in_order: bool,
+    /// Whether all files are synced before the load.
+    pub sync_before_load: bool,
+    /// The system calls on a node's files that become events. No suite sets this.
+    pub traced_calls: BTreeSet<FileCall>,
+    /// Whether the functions that the nodes enter under load become events, after which the load ends. No suite
+    /// sets this.
+    pub records_functions: bool,
+    /// The thresholds on measures.
+    pub gates: Gates,
+    /// The user's checks.
+    pub checks: Checks,
+    /// The longest time that a connected majority may leave writes unanswered.
+    pub liveness: Option<Time>,
+    /// The time of the backup, whose restored copy is compared with the history.
+    pub backup: Option<Time>,
+    /// The situations that the faults must hit.
+    pub require: Vec<Requirement>,
+    /// The condition that ends the run.
+    pub stop: Stop,
+    /// The known bugs of the target.
+    pub known: Vec<KnownBug>,
+    /// The expected verdict.
+    pub expect: Expect,
+    /// The further symptoms that a canary may show.
+    pub may_break: Vec<Symptom>,
+    /// The target of the control, if the run is a canary.
+    pub control: Option<TargetSpec>,
+}
+
+impl PlannedRun {
+    fn polling(&self) -> Polling {
+        if self.faults.iter().any(PlannedFault::awaits_role) {
+            return Polling::Fast;
+        }
+
+        let needs_times = self.stop != Stop::AfterFaults
+            || !self.gates.is_empty()
+            || self.faults.iter().any(PlannedFault::ends_on_role);
+        if needs_times { Polling::Normal } else { Polling::Slow }
+    }
+
+    /// Returns the parts of the plan that the testbed needs.
+    pub fn cluster_spec(&self) -> ClusterSpec {
+        let of_faults = self.faults.iter().filter_map(|planned| planned.fault.needs().instrument());
+        let tracer = self.records_functions.then_some(Instrument::Tracer);
+        let awaited = self.faults.iter().flat_map(|planned| planned.start.calls());
+        let of_calls = awaited.chain(self.traced_calls.iter().copied()).map(Instrument::Calls);
+
+        ClusterSpec {
+            polling: self.polling(),
+            instruments: of_faults.chain(tracer).chain(of_calls).collect(),
+            distances: self.regions.iter().flat_map(Regions::distances).collect(),
+            hosts: self.hosts.clone(),
+        }
+    }
+}
+
+/// The error that no run of a suite matches a pattern.
+#[derive(Clone, Debug, PartialEq, Eq, Error)]
+#[error(transparent)]
+pub struct NoMatchingRun(Diagnostic);
+
+/// Plans the runs of a suite, in the order of execution. `only` is a glob pattern on their names. A
+/// selected *canary*, a run that is expected to fail, brings its supporting runs along: its control, which
+/// has safe settings, and if needed a run without faults.
+///
+/// The suite must come from [`parse`](super::parse) with the same kinds of target.
+pub fn expand(
+    suite: &Suite,
+    kinds: &KnownTargets,
+    seed: Seed,
+    only: Option<&str>,
+) -> Result<Vec<PlannedRun>, NoMatchingRun> {
+    // A malformed pattern matches nothing.
+    let pattern = Pattern::new(only.unwrap_or("*")).unwrap_or_default();
+
+    let mut planned: Vec<PlannedRun> = Vec::new();
+    for run in suite.runs.iter().filter(|run| pattern.matches(&run.name)) {
+        // Validation ensures that every run has a target.
+        let Some(target) = run.target.as_ref().or(suite.target.as_ref()) else { continue };
+        let main = plan(suite, run, target.with_defaults(kinds), kinds, seed);
+        // Canaries can share a run without faults, so this looks for one among those already planned.
+        let supporting = supporting_runs(&main, &mut planned);
+        planned.push(main);
+        planned.extend(supporting);
+    }
+
+    if planned.is_empty()
+        && let Some(pattern) = only
+    {
+        return Err(no_match(suite, pattern));
+    }
+    Ok(planned)
+}
+
+/// Returns the control of a canary, and its fault-free run unless an `earlier` one serves it too. That one
+/// then records the name of the canary, for the judge. An ordinary run has neither.
+fn supporting_runs(canary: &PlannedRun, earlier: &mut [PlannedRun]) -> Vec<PlannedRun> {
+    let Some(protected) = &canary.control else { return Vec::new() };
+    let control = plan_control(canary, protected);
+    if !needs_fault_free_run(canary) {
+        return vec![control];
+    }
+
+    for run in earlier {
+        if is_same_without_faults(run, canary)
+            && let Purpose::FaultFree { shared_with: others, .. } = &mut run.purpose
+        {
+            others.push(canary.name.clone());
+            return vec![control];
+        }
+    }
+
+    let fault_free = PlannedRun {
+        name: fault_free_name(&canary.name),
+        purpose: Purpose::FaultFree { of: canary.name.clone(), shared_with: Vec::new() },
+        duration: canary.duration.min(limits::FAULT_FREE),
+        backup: None,
+        faults: Vec::new(),
+        target: canary.target.clone(),
+        ..control.clone()
+    };
+    vec![control, fault_free]
+}
+
+/// Returns whether two runs test the same if their faults are left out.
+fn is_same_without_faults(run: &PlannedRun, other: &PlannedRun) -> bool {
+    run.target == other.target
+        && run.workload == other.workload
+        && run.checks == other.checks
+        && run.consistency == other.consistency
+        && run.regions == other.regions
+}
+
+/// Returns the same run as a canary on the `protected` target, where it must pass.
+fn plan_control(canary: &PlannedRun, protected: &TargetSpec) -> PlannedRun {
+    PlannedRun {
+        name: control_name(&canary.name),
+        purpose: Purpose::Control { of: canary.name.clone() },
+        target: protected.clone(),
+        gates: Gates::default(),
+        liveness: None,
+        require: Vec::new(),
+        known: Vec::new(),
+        // A control proves something only if it passes the whole run.
+        stop: Stop::AtEnd,
+        expect: Expect::Pass,
+        may_break: Vec::new(),
+        control: None,
+        ..canary.clone()
+    }
+}
+
+/// A canary that fails without faults could fail its fault-free run too, and therefore has none.
+fn needs_fault_free_run(canary: &PlannedRun) -> bool {
+    match canary.expect {
+        Expect::FailWithoutFaults(_) => false,
+        Expect::FailCheck(_) => !canary.faults.is_empty(),
+        Expect::Pass | Expect::Fail(_) => true,
+    }
+}
+
+/// Returns the name of a canary's control.
+pub fn control_name(canary: &str) -> String {
+    format!("{canary}-control")
+}
+
+/// Returns the name of a canary's fault-free run.
+pub fn fault_free_name(canary: &str) -> String {
+    format!("{canary}-fault-free")
+}
+
+fn no_match(suite: &Suite, pattern: &str) -> NoMatchingRun {
+    let names: Vec<&str> = suite.runs.iter().map(|run| run.name.as_str()).collect();
+    let is_its_canary =
+        |name: &&&str| [control_name(name), fault_free_name(name)].contains(&pattern.to_string());
+    let help = match (names.iter().find(is_its_canary), nearest(pattern, names.iter().copied())) {
+        (Some(canary), _) => format!("`{pattern}` runs with its canary: choose `{canary}`"),
+        (None, Some(name)) => format!("did you mean `{name}`?"),
+        (None, None) => "`*` matches anything, as in `leader-*`".to_string(),
+    };
+
+    let message = format!(
+        "no run of the suite `{}` matches `{pattern}`\n  = note: its runs are {}",
+        suite.suite,
+        names.join(", ")
+    );
+    NoMatchingRun(Diagnostic::new(message, help))
+}
+
+/// Plans one run on `target`. Unless the run has a seed, it derives one from `seed`.
+fn plan(
+    suite: &Suite,
+    run: &Run,
+    target: TargetSpec,
+    kinds: &KnownTargets,
+    seed: Seed,
+) -> PlannedRun {
+    let Defaults { clients, rate, duration, timeout, checks } = run.load(suite);
+    let seed = run.seed.unwrap_or_else(|| seed.child(&run.name));
+    let Run { workload, alongside, .. } = run.adapted_to(&target, kinds);
+
+    PlannedRun {
+        name: run.name.clone(),
+        purpose: match run.expect {
+            Expect::Pass => Purpose::Test,
+            _ => Purpose::Canary,
+        },
+        faults: plan_faults(run, target.nodes, duration, &mut seed.stream("plan")),
+        in_order: run.in_order,
+        sync_before_load: run.sync_before_load.unwrap_or(true),
+        traced_calls: BTreeSet::new(),
+        records_functions: false,
+        target,
+        consistency: run.level(suite),
+        workload,
+        alongside,
+        regions: run.regions.clone().or_else(|| suite.regions.clone()),
+        hosts: suite.hosts.clone(),
+        clients,
+        rate,
+        duration,
+        timeout,
+        seed,
+        gates: run.gates.clone(),
+        checks,
+        liveness: run.liveness,
+        backup: run.backup,
+        require: run.require.clone(),
+        known: run.known.clone(),
+        stop: run.stop,
+        expect: run.expect.clone(),
+        may_break: run.may_break.clone(),
+        control: run.control.as_ref().map(|control| control.with_defaults(kinds)),
+    }
+}
+
+/// Returns the scheduled faults of a run and those of its mix, numbered in the order of their starts.
+fn plan_faults(run: &Run, nodes: u16, duration: Time, rng: &mut Stream) -> Vec<PlannedFault> {
+    let mut faults = Vec::new();
+    for FaultSpec { fault, schedule } in &run.faults {
+        for start in starts(schedule, duration, rng) {
+            faults.push(PlannedFault::new(fault.randomized(nodes, rng), start, schedule));
+        }
+    }
+    if let Some(mix) = &run.mix {
+        faults.extend(mix::draw(mix, nodes, duration, rng));
+    }
+
+    // The sort is stable, so faults with the same start keep the order of the suite.
+    faults.sort_by_key(|fault| fault.start.earliest());
+    for (number, fault) in (1..).zip(&mut faults) {
+        fault.id = FaultId(number);
+    }
+    faults
+}
+
+/// Returns the start of each fault that a schedule yields.
+fn starts(schedule: &Schedule, duration: Time, rng: &mut Stream) -> Vec<Start> {
+    let first = schedule.at.unwrap_or(limits::LEAD_IN);
+    let at_most = schedule.at_most.unwrap_or(duration);
+
+    if let Some(condition) = schedule.when.clone() {
+        return vec![Start::When { condition, from: first, at_most }];
+    }
+    if let Some(trigger) = schedule.trigger.clone() {
+        let from = if trigger.during == During::FirstStart { Time::ZERO } else { first };
+        let condition = Condition { trigger: Some(trigger), ..Condition::default() };
+        return vec![Start::When { condition, from, at_most }];
+    }
+    let Some(every) = schedule.every else { return vec![Start::At(first)] };
+
+    let last = latest_repetition(schedule, duration);
+    let jitter = schedule.jitter.unwrap_or(Time::ZERO).as_millis();
+    let mut starts = Vec::new();
+    for number in 0..repetitions(schedule, duration) {
+        let millis = u64::from(first.as_millis()) + number as u64 * u64::from(every.as_millis());
+        let regular = Time::from_millis(u32::try_from(millis).unwrap_or(u32::MAX));
+        let delay = Time::from_millis(rng.random_range(0..=jitter));
+        starts.push(Start::At(regular.plus(delay).min(last)));
+    }
+    starts
+}
+
+fn end(schedule: &Schedule) -> End {
+    match &schedule.until {
+        Some(condition) => End::Until { condition: condition.clone(), at_most: longest(schedule) },
+        None => End::After(longest(schedule)),
+    }
+}
+
+/// Returns the longest time that a fault can be active.
+pub(super) fn longest(schedule: &Schedule) -> Time {
+    let limit = if schedule.until.is_some() { schedule.at_most } else { schedule.lasts };
+    limit.unwrap_or(Time::ZERO)
+}
+
+/// Returns the latest start at which a repeated fault is still healed before the tail of the run.
+fn latest_repetition(schedule: &Schedule, duration: Time) -> Time {
+    duration.minus(limits::TAIL).minus(longest(schedule))
+}
+
+/// Returns the number of faults that a schedule yields: one, unless it has `every`.
+pub(super) fn repetitions(schedule: &Schedule, duration: Time) -> usize {
+    let Some(every) = schedule.every.filter(|every| !every.is_zero()) else { return 1 };
+    let first = schedule.at.unwrap_or(limits::LEAD_IN);
+    let last = latest_repetition(schedule, duration);
+    if last < first {
+        return 0;
+    }
+    (last.minus(first).as_millis() / every.as_millis()) as usize + 1
+}
+
+impl PlannedRun {
+    /// Returns a suite that plans to this same run; it is the content of `plan.yaml`. A canary keeps its
+    /// control. A control or a fault-free run becomes an ordinary run.
+    ///
+    /// The keys that are `None` lose nothing: the plan has merged the suite's defaults into the run,
+    /// `conflicts` into `consistency`, and the faults drawn from `mix` into `faults`.
+    pub fn to_suite(&self, suite: &str) -> Suite {
+        Suite {
+            version: FORMAT_VERSION,
+            suite: suite.to_string(),
+            seed: None,
+            target: None,
+            consistency: None,
+            conflicts: None,
+            regions: None,
+            hosts: self.hosts.clone(),
+            defaults: Defaults::default(),
+            runs: vec![Run {
+                name: self.name.clone(),
+                target: Some(self.target.clone()),
+                workload: self.workload.clone(),
+                alongside: self.alongside.clone(),
+                consistency: self.consistency,
+                conflicts: None,
+                regions: self.regions.clone(),
+                clients: Some(self.clients),
+                rate: Some(self.rate),
+                duration: Some(self.duration),
+                timeout: Some(self.timeout),
+                seed: Some(self.seed),
+                faults: self.faults.iter().map(PlannedFault::to_spec).collect(),
+                mix: None,
+                in_order: self.in_order,
+                sync_before_load: if self.sync_before_load { None } else { Some(false) },
+                gates: self.gates.clone(),
+                checks: self.checks.clone(),
+                liveness: self.liveness,
+                backup: self.backup,
+                require: self.require.clone(),
+                known: self.known.clone(),
+                stop: self.stop,
+                expect: self.expect.clone(),
+                may_break: self.may_break.clone(),
+                control: self.control.clone(),
+            }],
+        }
+    }
+
+    /// Returns the part of the plan that the injector executes.
+    pub fn fault_plan(&self) -> FaultPlan {
+        FaultPlan {
+            faults: self.faults.clone(),
+            in_order: self.in_order,
+            regions: self.regions.as_ref().map(|regions| regions.nodes.clone()).unwrap_or_default(),
+            seed: self.seed,
+        }
+    }
+}
+
+impl PlannedFault {
+    /// Creates a fault; the caller numbers it after sorting.
+    fn new(fault: AnyFault, start: Start, schedule: &Schedule) -> PlannedFault {
+        let Schedule { before, keep, follow, otherwise, drawn, .. } = *schedule;
+        PlannedFault {
+            id: FaultId(0),
+            fault,
+            start,
+            end: end(schedule),
+            before,
+            keep,
+            follow,
+            otherwise,
+            drawn,
+            label: schedule.label.clone(),
+        }
+    }
+
+    /// Converts the fault back to its form in a suite. A suite has one time limit, `at_most`, for the
+    /// conditions of both start and end; if the plan has two, that of the end wins.
+    fn to_spec(&self) -> FaultSpec {
+        let PlannedFault { before, keep, follow, otherwise, drawn, .. } = *self;
+        let mut schedule = Schedule {
+            before,
+            keep,
+            follow,
+            otherwise,
+            drawn,
+            label: self.label.clone(),
+            ..Schedule::default()
+        };
+
+        match &self.start {
+            Start::At(at) => schedule.at = Some(*at),
+            Start::When { condition, from, at_most } => {
+                schedule.at = Some(*from);
+                // The plan keeps a suite's `trigger` as a condition that has nothing else.
+                match &condition.trigger {
+                    Some(trigger) => schedule.trigger = Some(trigger.clone()),
+                    None => schedule.when = Some(condition.clone()),
+                }
+                schedule.at_most = Some(*at_most);
+            }
+        }
+
+        match &self.end {
+            End::After(time) => schedule.lasts = Some(*time),
+            End::Until { condition, at_most } => {
+                schedule.until = Some(condition.clone());
+                schedule.at_most = Some(*at_most);
+            }
+        }
+        FaultSpec { fault: self.fault.clone(), schedule }
+    }
+}

@@ -1,0 +1,46 @@
+//! Divides a run with several workloads into one plan for each.
+
+use splitbrain_testbed::config::units::Rate;
+
+use super::PlannedRun;
+use crate::suite::checks::Checks;
+use crate::suite::gates::Gates;
+
+impl PlannedRun {
+    /// Returns the part of this plan for each workload, with its share of the clients and of the rate. The
+    /// first is that of `workload`, and only it has the gates, checks, backup, requirements and known bugs.
+    pub fn by_workload(&self) -> Vec<PlannedRun> {
+        let count = 1 + self.alongside.len() as u16;
+        let first = PlannedRun {
+            alongside: Vec::new(),
+            clients: self.clients.div_ceil(count),
+            rate: match self.rate {
+                Rate::PerSecond(rate) => Rate::PerSecond(rate.div_ceil(count.into())),
+                Rate::Max => Rate::Max,
+            },
+            ..self.clone()
+        };
+
+        let mut plans = Vec::new();
+        for workload in &self.alongside {
+            plans.push(PlannedRun {
+                workload: workload.clone(),
+                seed: self.seed.child(workload.name()),
+                gates: Gates::default(),
+                checks: Checks::new(),
+                backup: None,
+                require: Vec::new(),
+                known: Vec::new(),
+                ..first.clone()
+            });
+        }
+        plans.insert(0, first);
+        plans
+    }
+
+    /// Describes all workloads, as in `set and register, 8 keys`.
+    pub fn describe_workloads(&self) -> String {
+        let workloads = std::iter::once(&self.workload).chain(&self.alongside);
+        Vec::from_iter(workloads.map(|workload| workload.describe())).join(" and ")
+    }
+}

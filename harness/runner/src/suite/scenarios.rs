@@ -1,0 +1,58 @@
+//! Lists the runs of all suites that ship with a store, so that the answer to `--set` can say which
+//! it left out, and which of them break a setting.
+
+use splitbrain_record::{Scenario, Weakness};
+use splitbrain_testbed::config::{self, embedded};
+use splitbrain_testbed::target::KnownTargets;
+
+use super::{Run, Suite, complete_targets};
+
+/// Returns the shipped scenarios of the store that `selected` tests; none for a user's own store.
+/// `selected` has only the runs that will be executed.
+pub fn list(selected: &Suite, kinds: &KnownTargets) -> Vec<Scenario> {
+    let of_runs = selected.runs.iter().flat_map(|run| &run.target);
+    let Some(target) = selected.target.iter().chain(of_runs).next() else { return Vec::new() };
+
+    let mut scenarios = Vec::new();
+    for (file, text) in embedded::suites_beside(&target.kind) {
+        let suite = read(file, text, kinds);
+        let is_selected = |run: &Run| {
+            suite.suite == selected.suite && selected.runs.iter().any(|own| is_same(own, run))
+        };
+        scenarios.extend(suite.runs.iter().map(|run| Scenario {
+            suite: suite.suite.clone(),
+            run: run.name.clone(),
+            is_left_out: !is_selected(run),
+            weakness: weakness(run, &suite, kinds),
+        }));
+    }
+    scenarios
+}
+
+/// Reads a shipped suite without validating it, which could need programs that are not installed.
+fn read(file: &str, text: &str, kinds: &KnownTargets) -> Suite {
+    let (mut suite, document) = config::parse(file, text).expect("shipped suites are valid");
+    complete_targets(&mut suite, &document, kinds).expect("shipped suites are valid");
+    suite
+}
+
+/// `--set` renames and merges runs, so they are compared by what happens in them.
+fn is_same(first: &Run, second: &Run) -> bool {
+    first.workload == second.workload
+        && first.faults == second.faults
+        && first.mix == second.mix
+        && first.backup == second.backup
+        && first.consistency == second.consistency
+}
+
+/// Returns what a canary shows, with the setting in which it differs from its control.
+fn weakness(run: &Run, suite: &Suite, kinds: &KnownTargets) -> Option<Weakness> {
+    let anomaly = run.expect.anomaly()?;
+    let weak = run.target.as_ref().or(suite.target.as_ref())?.with_defaults(kinds).all_settings();
+    let protected = run.control.as_ref()?.with_defaults(kinds).all_settings();
+
+    let setting =
+        weak.keys().chain(protected.keys()).find(|name| weak.get(*name) != protected.get(*name))?;
+    let value = weak.get(setting).cloned().unwrap_or_default();
+    Some(Weakness { anomaly, setting: setting.clone(), value })
+}

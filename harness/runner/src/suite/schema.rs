@@ -1,0 +1,74 @@
+//! The JSON Schema of a suite, which `splitbrain schema` prints for editors. The descriptions of the
+//! keys are the doc comments of the types. Errors that need the whole suite, such as a node that does
+//! not exist, are left to `splitbrain validate`.
+
+use std::sync::LazyLock;
+
+use schemars::{JsonSchema, SchemaGenerator, json_schema};
+use serde_json::{Value as Json, json};
+use splitbrain_testbed::config::Schema;
+use splitbrain_testbed::target::KnownTargets;
+use splitbrain_testbed::target::description::Description;
+use splitbrain_testbed::target::loading::spec::TargetSpec;
+use splitbrain_workloads::{WORKLOADS, WorkloadSpec};
+
+use super::Suite;
+
+/// Returns the schema of suites that may name these kinds of target.
+pub fn schema(kinds: &KnownTargets) -> Schema {
+    static DERIVED: LazyLock<Schema> = LazyLock::new(Schema::generate::<Suite>);
+    let mut schema = DERIVED.0.clone();
+
+    let named = json!({
+        "type": "object",
+        "properties": Json::from_iter(kinds.iter().map(|kind| (kind.name(), settings(kind)))),
+        "patternProperties": { "[.]yaml$": { "type": ["object", "null"] } },
+        "additionalProperties": false,
+    });
+
+    let forms = schema["definitions"][&*TargetSpec::schema_name()]["anyOf"].as_array_mut();
+    forms.expect("a target has several forms").push(named);
+    Schema(schema)
+}
+
+/// Returns the JSON Schema of the settings of a named target, as in `store: { nodes: 3 }`.
+fn settings(kind: &Description) -> Json {
+    let mut keys = json!({ "nodes": { "type": "integer", "description": "The number of nodes." } });
+    for (name, setting) in &kind.general.set {
+        keys[name] = json!({ "description": setting.about });
+        if !setting.values.is_empty() {
+            // The allowed values are stored as strings, but a suite may write `1` as well as `"1"`.
+            let numbers = setting.values.iter().filter_map(|value| value.parse::<u64>().ok());
+            let strings = setting.values.iter().map(|value| json!(value));
+            keys[name]["enum"] = strings.chain(numbers.map(Json::from)).collect();
+        }
+    }
+
+    if let Some(switches) = &kind.general.switches {
+        let switch = json!({ "description": "A switch; `splitbrain list switches` explains it." });
+        keys["set"] = json!({
+            "type": "object",
+            "description": "Single switches that differ from the profile.",
+            "properties": Json::from_iter(switches.iter().map(|name| (name, switch.clone()))),
+            "additionalProperties": false,
+        });
+    }
+
+    json!({
+        "type": ["object", "null"],
+        "description": kind.general.about.clone().unwrap_or_else(|| kind.name()),
+        "properties": keys,
+        "additionalProperties": false,
+    })
+}
+
+/// Returns the schema of a workload: its name alone, or a map from its name to its parameters.
+pub(super) fn workload(generator: &mut SchemaGenerator) -> schemars::Schema {
+    let names: Vec<&str> = WORKLOADS.iter().map(|(name, _)| *name).collect();
+    json_schema!({ "anyOf": [{ "enum": names }, generator.subschema_for::<WorkloadSpec>()] })
+}
+
+/// Returns the schema of a list of workloads.
+pub(super) fn workloads(generator: &mut SchemaGenerator) -> schemars::Schema {
+    json_schema!({ "type": "array", "items": workload(generator) })
+}

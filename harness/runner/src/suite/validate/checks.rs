@@ -1,0 +1,61 @@
+//! Validates the user's checks, and a canary's reference to one.
+
+use splitbrain_record::Expect;
+use splitbrain_testbed::config::{Path, Problems};
+use splitbrain_testbed::target::description::keys;
+use splitbrain_testbed::target::loading::problems::NameChecker;
+use splitbrain_testbed::target::template::operators;
+
+use super::check_name;
+use crate::suite::checks::{Check, CheckSpec};
+use crate::suite::{Run, Suite, limits};
+
+/// Checks the run at `path`. `known` has the names of its target.
+pub(super) fn check(
+    problems: &mut Problems,
+    path: &Path,
+    suite: &Suite,
+    run: &Run,
+    known: &NameChecker<'_>,
+) {
+    let checks = run.load(suite).checks;
+    for (name, CheckSpec(check)) in &checks {
+        let parent =
+            if run.checks.contains_key(name) { path.clone() } else { Path::root().key("defaults") };
+        check_definition(problems, &parent.key("checks").key(name), name, check, known);
+    }
+
+    if let Expect::FailCheck(name) = &run.expect
+        && !checks.contains_key(name)
+    {
+        problems
+            .add(path.key("expect"), format!("the run has no check `{name}`"))
+            .help("name one of `checks` in the run or in `defaults`");
+    }
+}
+
+/// Checks the name, the command line and the timeout of the user's check at `path`.
+fn check_definition(
+    problems: &mut Problems,
+    path: &Path,
+    name: &str,
+    check: &Check,
+    known: &NameChecker<'_>,
+) {
+    check_name(problems, path.clone(), "check", name);
+
+    if shlex::split(&check.command).is_none_or(|words| words.is_empty()) {
+        problems
+            .add(path.clone(), format!("the check `{name}` has no valid command line"))
+            .label("expected a program and its arguments, with every quote closed")
+            .help("write for example `python3 check.py {run} {all.client}`");
+    }
+    problems.add_under(path, Vec::from_iter(operators::problem(&check.command)));
+    for problem in known.unknown_in(&check.command, keys::CHECK) {
+        problems.add(path.clone(), problem).help("docs/reference/targets.md lists the names");
+    }
+
+    let message = format!("a timeout of {} is out of range", check.timeout);
+    let range = limits::TIMEOUT_MIN..=limits::DURATION_MAX;
+    problems.range(path.key("timeout"), message, check.timeout, range);
+}

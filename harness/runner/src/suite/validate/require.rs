@@ -1,0 +1,172 @@
+//! Validates `require`. A requirement that the faults can never meet would leave every run
+//! undecided.
+
+use std::collections::BTreeSet;
+
+use splitbrain_record::{ClusterState, Expect, Leaders, Requirement, VictimRole, units};
+use splitbrain_testbed::config::units::Time;
+use splitbrain_testbed::config::{Path, Problems, one_of, similar};
+
+use super::schedule;
+use crate::faults::{AnyFault, Selector};
+use crate::suite::{Run, limits, plan};
+
+/// Checks that the faults of a run can meet each entry of its `require`.
+pub(super) fn check(
+    problems: &mut Problems,
+    run_path: &Path,
+    run: &Run,
+    leaders: Leaders,
+    duration: Time,
+) {
+    if !run.require.is_empty() && run.expect != Expect::Pass {
+        problems
+            .add(run_path.name("require"), "a canary cannot have `require`")
+            .label("expected only in a run that must pass")
+            .help("remove it: the expected anomaly already proves that the faults took effect");
+    }
+
+    for (index, required) in run.require.iter().enumerate() {
+        let path = run_path.key("require").index(index);
+        let message = "`at_least` is out of range";
+        let range = 1..=limits::FAULTS_MAX as u64;
+        let is_out_of_range =
+            problems.range(path.key("at_least"), message, required.at_least, range).is_some();
+        if is_out_of_range {
+            continue;
+        }
+
+        // Each check returns whether it passed, so that only the first of these problems is reported.
+        if check_kind(problems, &path, run, required)
+            && check_form(problems, &path, run, required)
+            && check_roles(problems, &path, required, leaders)
+        {
+            check_counts(problems, &path, run, required, duration);
+        }
+    }
+}
+
+/// Checks that the run has a fault of the required kind, and returns whether it has.
+fn check_kind(problems: &mut Problems, path: &Path, run: &Run, required: &Requirement) -> bool {
+    let kinds: BTreeSet<&str> = run.possible_faults().map(|spec| spec.fault.kind()).collect();
+    if kinds.contains(required.fault.as_str()) {
+        return true;
+    }
+
+    let kinds = Vec::from_iter(kinds);
+    let label = if kinds.is_empty() { "it has no faults".to_string() } else { one_of(&kinds) };
+    let message = format!("this run has no fault `{}`", required.fault);
+    let problem = problems.add(path.key("fault"), message).label(label);
+    problem.help = similar(&required.fault, kinds, "plan such a fault, or remove the requirement");
+    false
+}
+
+/// Checks that a fault of the required kind has the required form, if one is named. Returns whether that holds.
+fn check_form(problems: &mut Problems, path: &Path, run: &Run, required: &Requirement) -> bool {
+    let Some(form) = &required.form else { return true };
+    let of_kind = run.possible_faults().filter(|spec| spec.fault.kind() == required.fault);
+    let forms: BTreeSet<&str> = of_kind.filter_map(|spec| spec.fault.form()).collect();
+    if forms.contains(form.as_str()) {
+        return true;
+    }
+
+    let forms = Vec::from_iter(forms);
+    let label = if forms.is_empty() {
+        "this fault has only one form, so remove `form`".to_string()
+    } else {
+        one_of(&forms)
+    };
+    let message = format!("no {} of this run has the form `{form}`", required.fault);
+    let problem = problems.add(path.key("form"), message).label(label);
+    problem.help = similar(form, forms, "plan a fault of this form, or remove `form`");
+    false
+}
+
+/// Checks that the target has roles and elections if the requirement names them. Returns whether that holds.
+fn check_roles(
+    problems: &mut Problems,
+    path: &Path,
+    required: &Requirement,
+    leaders: Leaders,
+) -> bool {
+    let needs_roles = required.cluster == Some(ClusterState::Electing)
+        || !matches!(required.hits, None | Some(VictimRole::Node | VictimRole::Silent));
+    if !needs_roles || leaders.is_one() {
+        return true;
+    }
+
+    problems
+        .add(path.clone(), format!("`{required}` can never be reached"))
+        .label(format!("with `leaders: {}` there are no roles and no elections", leaders.name()))
+        .help("remove `hits` or `while`");
+    false
+}
+
+/// Checks that the run has enough faults to meet a requirement, which demands that `at_least` so many
+/// faults hit a certain kind of node, possibly `while` the cluster is in a certain state.
+fn check_counts(
+    problems: &mut Problems,
+    path: &Path,
+    run: &Run,
+    required: &Requirement,
+    duration: Time,
+) {
+    let message = format!("`{required}` can never be reached");
+
+    // An upper bound: all repetitions and draws of the faults that could hit such a node.
+    let fitting = count_fitting_faults(run, required, duration);
+    if fitting < required.at_least {
+        let problem = problems.add(path.key("at_least"), message.as_str());
+        if fitting == 0 {
+            problem
+                .label("no fault of this run can hit such a node")
+                .help("plan a fault that hits such a node, or remove the requirement");
+        } else {
+            problem
+                .label(format!("only {} of this run can count", units::counted(fitting, "fault")))
+                .help("plan more faults of this kind, or require fewer");
+        }
+    }
+
+    // In these two states, another fault is active, or the cluster still recovers from one.
+    let needs_another =
+        matches!(required.cluster, Some(ClusterState::OtherFault | ClusterState::Recovering));
+    if needs_another && schedule::count_faults(run, duration) < 2 {
+        problems
+            .add(path.key("while"), message)
+            .label("the run has only one fault, but this needs a second one")
+            .help("plan a second fault, or remove `while`");
+    }
+}
+
+/// Returns the most faults of a run that can count towards a requirement.
+fn count_fitting_faults(run: &Run, required: &Requirement, duration: Time) -> u64 {
+    let fitting = run.faults.iter().filter(|spec| may_hit(&spec.fault, required));
+    let scheduled: u64 =
+        fitting.map(|spec| plan::repetitions(&spec.schedule, duration) as u64).sum();
+
+    // Every draw of a mix may be any of its faults.
+    match &run.mix {
+        Some(mix) if mix.faults.iter().any(|spec| may_hit(&spec.fault, required)) => {
+            scheduled + u64::from(mix.at_most)
+        }
+        _ => scheduled,
+    }
+}
+
+/// Returns whether a fault may count towards a requirement. A named or random node may have any
+/// role.
+fn may_hit(fault: &AnyFault, required: &Requirement) -> bool {
+    let is_meant = fault.kind() == required.fault
+        && required.form.as_deref().is_none_or(|form| Some(form) == fault.form());
+    if !is_meant {
+        return false;
+    }
+
+    let Some(role) = required.hits else { return true };
+    match fault.selector() {
+        Some(Selector::Leader | Selector::LeaderOf(_)) => role == VictimRole::Leader,
+        Some(Selector::Follower | Selector::FollowerOf(_)) => role != VictimRole::Leader,
+        _ => true,
+    }
+}

@@ -1,0 +1,486 @@
+//! Validates the faults of a run: their parameters, and that each begins and ends within the run.
+
+use splitbrain_history::operation::NodeId;
+use splitbrain_history::seed::Seed;
+use splitbrain_testbed::config::units::Time;
+use splitbrain_testbed::config::{Path, Problems};
+use splitbrain_testbed::target::description::Description;
+use splitbrain_testbed::target::loading::spec::TargetSpec;
+
+use crate::faults::schedule::{Condition, KeepRule, Schedule};
+use crate::faults::trigger::During;
+use crate::faults::{ClusterView, Selector, VictimKinds};
+use crate::suite::fault::FaultSpec;
+use crate::suite::{Run, limits, plan};
+
+/// Checks the scheduled faults of the run at `run_path`.
+pub(super) fn check(
+    problems: &mut Problems,
+    run_path: &Path,
+    run: &Run,
+    target: &TargetSpec,
+    description: &Description,
+    duration: Time,
+) {
+    for (index, spec) in run.faults.iter().enumerate() {
+        let path = run_path.key("faults").index(index).key(spec.fault.kind());
+        // Some faults may also name a sidecar or a service, whose numbers follow those of the nodes.
+        check_parameters(problems, &path, spec, last_selectable(spec, target, description));
+        check_before(problems, &path, spec);
+        check_labels(problems, &path, spec, run);
+        if spec.schedule.weight.is_some() {
+            problems
+                .add(path.name("weight"), "`weight` has no meaning here")
+                .label("expected only in the faults of a `mix`")
+                .help("remove it, or move the fault into the `mix`");
+        }
+
+        check_start(problems, &path, spec, duration);
+        check_repetition(problems, &path, spec, duration);
+        check_end(problems, &path, spec, duration);
+        check_length(problems, &path, spec, target.nodes);
+        check_conditions(problems, &path, spec, target.nodes);
+    }
+
+    let sidecars = description.numbered_sidecars(target.nodes + target.spares());
+    super::overlap::check(problems, run_path, run, &sidecars);
+    check_count(problems, run_path, run, duration);
+}
+
+/// Returns the highest number of a node that a fault may name.
+fn last_selectable(spec: &FaultSpec, target: &TargetSpec, description: &Description) -> u16 {
+    let members = target.nodes + target.spares();
+    let victims = spec.fault.needs().victims;
+
+    // Sidecars and services are numbered after the nodes. A sidecar has no links of its own.
+    if let Some(Selector::Node(node)) = spec.fault.selector()
+        && let Some(process) = description.numbered_sidecars(members).get(&node)
+        && (process.parent.is_none() || victims == VictimKinds::Processes)
+    {
+        return node.0;
+    }
+    if victims == VictimKinds::LinkEnds {
+        return members + description.service_names().count() as u16;
+    }
+    target.nodes
+}
+
+/// Returns the number of faults of a run, with all repetitions and the most that its mix can draw.
+pub(super) fn count_faults(run: &Run, duration: Time) -> usize {
+    let repetitions = run.faults.iter().map(|spec| plan::repetitions(&spec.schedule, duration));
+    let scheduled = repetitions.fold(0, usize::saturating_add);
+    scheduled + run.mix.as_ref().map_or(0, |mix| usize::from(mix.at_most))
+}
+
+fn check_count(problems: &mut Problems, run_path: &Path, run: &Run, duration: Time) {
+    let planned = count_faults(run, duration);
+    if planned > limits::FAULTS_MAX {
+        problems
+            .add(run_path.key("faults"), format!("{planned} faults are planned"))
+            .label(format!("expected at most {} faults in one run", limits::FAULTS_MAX))
+            .help("make `every` longer");
+    }
+}
+
+pub(super) fn check_parameters(problems: &mut Problems, path: &Path, spec: &FaultSpec, nodes: u16) {
+    check_needed_trigger(problems, path, spec);
+    check_trigger(problems, path, spec, nodes);
+    check_follow(problems, path, spec);
+    check_keep(problems, path, spec, nodes);
+    check_otherwise(problems, path, spec, nodes);
+    problems.add_under(path, spec.fault.problems(nodes));
+}
+
+/// Checks that a fault which refers to its trigger has one.
+fn check_needed_trigger(problems: &mut Problems, path: &Path, spec: &FaultSpec) {
+    let kind = spec.fault.kind();
+    let schedule = &spec.schedule;
+
+    let is_on_call =
+        schedule.trigger.as_ref().is_some_and(|trigger| trigger.event.call().is_some());
+    if spec.fault.needs().held_call && !is_on_call {
+        problems
+            .add(path.clone(), format!("this {kind} does not say which system call it hits"))
+            .label("expected `trigger` with an event that begins with `file-`")
+            .help("for example `trigger: { event: file-sync, nth: 10 }`");
+    } else if spec.fault.role() == Some(Selector::Source) && schedule.trigger.is_none() {
+        problems
+            .add(path.clone(), format!("this {kind} selects `source`, but has no trigger"))
+            .label("`source` is the node at which the event of its `trigger` happened")
+            .help("add for example `trigger: { event: became-leader }`, or select another node");
+    }
+}
+
+/// Checks `trigger`, and the keys beside it.
+fn check_trigger(problems: &mut Problems, path: &Path, spec: &FaultSpec, nodes: u16) {
+    let kind = spec.fault.kind();
+    let schedule = &spec.schedule;
+    let Some(trigger) = &schedule.trigger else { return };
+    problems.add_under(&path.key("trigger"), trigger.problems(nodes));
+
+    let is_plain = spec.fault.selector() == Some(Selector::Source)
+        && schedule.at.is_none_or(Time::is_zero)
+        && schedule.until.is_none()
+        && schedule.before.is_none();
+    if trigger.during == During::FirstStart && !is_plain {
+        problems
+            .add(path.key("trigger").key("during"), format!("this {kind} cannot hit a first start"))
+            .label("other nodes may not exist yet, and the load has not begun")
+            .help("select `source`, end the fault with `for`, and remove `at` and `before`");
+    }
+
+    let others = [("when", schedule.when.is_some()), ("every", schedule.every.is_some())];
+    for (key, _) in others.iter().filter(|(_, given)| *given) {
+        problems
+            .add(path.name(key), format!("`{key}` and `trigger` cannot be combined"))
+            .label("a trigger fires once")
+            .help("write the fault several times, each with its own `at`");
+    }
+}
+
+/// Checks that each label to which the fault refers names one injection.
+fn check_labels(problems: &mut Problems, path: &Path, spec: &FaultSpec, run: &Run) {
+    let awaited = spec.schedule.triggers().flat_map(|trigger| trigger.sequence());
+    for label in awaited.filter_map(|awaited| awaited.label) {
+        let schedules = run.faults.iter().map(|other| &other.schedule);
+        let named: Vec<_> =
+            schedules.filter(|other| other.label.as_ref() == Some(&label)).collect();
+
+        if !matches!(named[..], [only] if only.every.is_none()) {
+            problems
+                .add(path.clone(), format!("the label `{label}` does not name one fault"))
+                .label("a trigger of this fault refers to it")
+                .help(format!("write `label: {label}` in exactly one fault, which has no `every`"));
+        }
+    }
+}
+
+/// Checks that a fault with `follow` targets the leader.
+fn check_follow(problems: &mut Problems, path: &Path, spec: &FaultSpec) {
+    if spec.schedule.follow.is_some() && !spec.fault.targets_leader() {
+        let kind = spec.fault.kind();
+        let message =
+            format!("`follow` needs a fault on the leader, but this {kind} selects other nodes");
+        problems
+            .add(path.name("follow"), message)
+            .label("expected `follow` only if the fault selects `leader`")
+            .help("select `leader`, or remove `follow`");
+    }
+}
+
+/// Checks that a fault with `otherwise` selects a role, and that the fallback node exists.
+fn check_otherwise(problems: &mut Problems, path: &Path, spec: &FaultSpec, nodes: u16) {
+    let Some(node) = spec.schedule.otherwise else { return };
+    if !spec.fault.selector().is_some_and(|selector| selector.is_role()) {
+        let kind = spec.fault.kind();
+        let message = format!("`otherwise` needs a fault on a role, but this {kind} selects none");
+        problems
+            .add(path.name("otherwise"), message)
+            .label("expected `otherwise` only if the fault selects `leader` or `follower`")
+            .help("select `leader` or `follower`, or remove `otherwise`");
+    } else {
+        check_node(problems, path.key("otherwise"), node, nodes);
+    }
+}
+
+fn check_node(problems: &mut Problems, path: Path, node: NodeId, nodes: u16) {
+    if node.0 > nodes {
+        problems
+            .add(path, format!("the cluster has no node `{node}`"))
+            .label(format!("expected a node from `n1` to `n{nodes}`"))
+            .help("name one of them, or raise `nodes` of the target");
+    }
+}
+
+/// The number of trial resolutions in [`check_keep`]. One decides a fixed selector; 16 miss a 50 %
+/// case once in 65,536.
+const TRIALS: u64 = 16;
+
+/// Checks that a fault with `keep: majority` can leave a majority when no other fault is active.
+fn check_keep(problems: &mut Problems, path: &Path, spec: &FaultSpec, nodes: u16) {
+    if spec.schedule.keep == Some(KeepRule::Majority) && !may_leave_majority(spec, nodes) {
+        let kind = spec.fault.kind();
+        let message = format!("this {kind} can never leave a majority of {nodes} nodes");
+        problems
+            .add(path.name("keep"), message)
+            .label("because of `keep: majority` it would always be skipped")
+            .help("select fewer nodes, or remove `keep`");
+    }
+}
+
+/// Returns whether some choice of victims leaves a majority of a healthy cluster.
+fn may_leave_majority(spec: &FaultSpec, nodes: u16) -> bool {
+    let whole = ClusterView::healthy(nodes);
+    (0..TRIALS).any(|trial| {
+        let mut rng = Seed(trial).stream("validate");
+        let action = spec.fault.randomized(nodes, &mut rng).resolve(&whole, &mut rng);
+        action.is_ok_and(|action| KeepRule::Majority.allows(&whole, &action))
+    })
+}
+
+fn check_before(problems: &mut Problems, path: &Path, spec: &FaultSpec) {
+    let Some(before) = spec.schedule.before else { return };
+
+    if spec.schedule.every.is_some() {
+        problems
+            .add(path.name("before"), "`before` and `every` cannot be combined")
+            .label("expected only beside `at` or `when`")
+            .help("remove one of them");
+    } else if spec.schedule.at.unwrap_or(limits::LEAD_IN) >= before {
+        let kind = spec.fault.kind();
+        let label =
+            "expected a `before` later than `at`, or later than the first seconds of the run";
+        problems
+            .add(path.key("before"), format!("this {kind} must begin before it is allowed to"))
+            .label(label)
+            .help("make `before` later, or `at` earlier");
+    }
+}
+
+/// Checks that a fault has a beginning, and that it is within the run.
+fn check_start(problems: &mut Problems, path: &Path, spec: &FaultSpec, duration: Time) {
+    let kind = spec.fault.kind();
+    let schedule = &spec.schedule;
+
+    if schedule.at.is_none()
+        && schedule.every.is_none()
+        && schedule.when.is_none()
+        && schedule.trigger.is_none()
+    {
+        problems
+            .add(path.clone(), format!("this {kind} has no beginning"))
+            .label("expected one of `at`, `every`, `when`, `trigger`")
+            .help("for example `at: 2s`");
+    }
+
+    // The time from `at` until the fault is active. It is zero except for a rollback, which copies the data
+    // at `at`, and puts that copy back later.
+    let delay = spec.fault.needs().preparation;
+    if let Some(at) = schedule.at
+        && at.plus(delay) >= duration
+    {
+        let message = match delay {
+            Time::ZERO => format!("this {kind} would begin at {at}, after the end of the run"),
+            _ => format!(
+                "this {kind} copies the data at {at} and would put it back {delay} later, after \
+                 the end of the run"
+            ),
+        };
+        problems
+            .add(path.key("at"), message)
+            .label(format!("expected less than the duration of the run, {duration}"))
+            .help("begin it earlier, or make the `duration` of the run longer");
+    }
+}
+
+/// Checks `every` and `jitter`.
+fn check_repetition(problems: &mut Problems, path: &Path, spec: &FaultSpec, duration: Time) {
+    let schedule = &spec.schedule;
+    if schedule.every.is_some() && schedule.when.is_some() {
+        problems
+            .add(path.name("when"), "`when` and `every` cannot be combined")
+            .label("`every` repeats a fault at fixed times, `when` waits for a condition")
+            .help("write the fault several times, each with its own `when`");
+    }
+    if schedule.jitter.is_some() && schedule.every.is_none() {
+        problems
+            .add(path.name("jitter"), "`jitter` has no effect without `every`")
+            .label("expected only beside `every`")
+            .help("remove it, or write `every` in place of `at`");
+    }
+
+    match schedule.every {
+        Some(Time::ZERO) => report_zero(problems, path, "every"),
+        Some(every) => check_interval(problems, path, spec, every, duration),
+        None => {}
+    }
+}
+
+/// Checks that a fault that is repeated at the interval `every` ends before it begins again, and fits into
+/// the run at least once. The latter is not checked beside `when`, which is already an error with `every`.
+fn check_interval(
+    problems: &mut Problems,
+    path: &Path,
+    spec: &FaultSpec,
+    every: Time,
+    duration: Time,
+) {
+    let kind = spec.fault.kind();
+    let schedule = &spec.schedule;
+    let length = plan::longest(schedule);
+    let with_jitter = length.plus(schedule.jitter.unwrap_or(Time::ZERO));
+
+    if every <= with_jitter {
+        problems
+            .add(path.key("every"), format!("this {kind} would begin again before it has ended"))
+            .label(format!(
+                "expected more than {with_jitter}, the length of the fault and its jitter"
+            ))
+            .help("make `every` longer, or the fault shorter");
+    } else if plan::repetitions(schedule, duration) == 0 && schedule.when.is_none() {
+        let first = schedule.at.unwrap_or(limits::LEAD_IN);
+        problems
+            .add(path.key("every"), format!("this {kind} does not fit into the run even once"))
+            .label(format!(
+                "the first one begins at {first} and takes {length}; it must end {} before the end \
+                 at {duration}",
+                limits::TAIL
+            ))
+            .help(
+                "make the run longer or the fault shorter, or replace `every` with a single `at`",
+            );
+    }
+}
+
+/// Checks that the fault lasts long enough to take effect.
+pub(super) fn check_length(problems: &mut Problems, path: &Path, spec: &FaultSpec, nodes: u16) {
+    let longest = plan::longest(&spec.schedule);
+    let shortest = spec.fault.min_duration(nodes);
+    if !longest.is_zero() && longest < shortest {
+        let key = if spec.schedule.lasts.is_some() { "for" } else { "at_most" };
+        let kind = spec.fault.kind();
+        problems
+            .add(path.key(key), format!("{longest} is too short for this {kind} to take effect"))
+            .label(format!("expected {shortest} or more, enough for all its phases"))
+            .help("make the fault longer, or its phases shorter");
+    }
+}
+
+/// Checks `for`, `until` and `at_most`.
+pub(super) fn check_end(problems: &mut Problems, path: &Path, spec: &FaultSpec, duration: Time) {
+    let kind = spec.fault.kind();
+    let schedule = &spec.schedule;
+    match (schedule.lasts, &schedule.until) {
+        (None, None) => {
+            problems
+                .add(path.clone(), format!("this {kind} has no end"))
+                .label("expected `for`, or `until` with `at_most`")
+                .help("add for example `for: 1s`");
+        }
+        (Some(_), Some(_)) => {
+            problems
+                .add(path.name("until"), "`for` and `until` cannot be combined")
+                .label("expected only one of them")
+                .help("to limit the time of `until`, use `at_most`");
+        }
+        _ => {}
+    }
+
+    check_time_limit(problems, path, schedule);
+
+    for (key, time) in [("for", schedule.lasts), ("at_most", schedule.at_most)] {
+        match time {
+            Some(Time::ZERO) => report_zero(problems, path, key),
+            Some(time) if time > duration => {
+                problems
+                    .add(path.key(key), format!("`{key}` of {time} is longer than the run"))
+                    .label(format!("expected at most the duration of the run, {duration}"))
+                    .help("make it shorter, or make the `duration` of the run longer");
+            }
+            _ => {}
+        }
+    }
+}
+
+/// Checks that a condition has `at_most`, and that `at_most` has something to limit.
+fn check_time_limit(problems: &mut Problems, path: &Path, schedule: &Schedule) {
+    let has_condition = schedule.when.is_some() || schedule.until.is_some();
+
+    if has_condition && schedule.at_most.is_none() {
+        let key = if schedule.until.is_some() { "until" } else { "when" };
+        problems
+            .add(path.name(key), format!("`{key}` needs a time limit"))
+            .label("expected `at_most` beside it")
+            .help("the condition may never become true; add for example `at_most: 10s`");
+    }
+
+    if schedule.at_most.is_some() && !has_condition && schedule.trigger.is_none() {
+        problems
+            .add(path.name("at_most"), "`at_most` has no effect here")
+            .label("expected only beside `when` or `until`")
+            .help("remove it; `for` says how long the fault lasts");
+    }
+}
+
+/// Checks the conditions on which a fault begins (`when`) and ends (`until`).
+pub(super) fn check_conditions(problems: &mut Problems, path: &Path, spec: &FaultSpec, nodes: u16) {
+    if let Some(when) = &spec.schedule.when {
+        let path = path.key("when");
+        check_condition(problems, &path, when, nodes);
+
+        // These refer to the fault's victims, or to the time since it began. A `trigger` that begins a
+        // fault is written beside `when`, as a key of the fault itself.
+        let only_for_until = [
+            ("acknowledged_by_victim", when.acknowledged_by_victim.is_some()),
+            ("other_leader", when.other_leader),
+            ("trigger", when.trigger.is_some()),
+        ];
+        for (name, _) in only_for_until.iter().filter(|(_, given)| *given) {
+            problems
+                .add(path.name(name), format!("`{name}` cannot be used in `when`"))
+                .label("the fault has no victim before it begins")
+                .help("use it with `until`");
+        }
+    }
+
+    if let Some(until) = &spec.schedule.until {
+        let path = path.key("until");
+        check_condition(problems, &path, until, nodes);
+
+        if until.acknowledged_by_victim.is_some() && spec.fault.needs().blocks_clients {
+            let kind = spec.fault.kind();
+            let message = format!("no client gets answers from the victim of this {kind}");
+            problems
+                .add(path.name("acknowledged_by_victim"), message)
+                .label("this condition can never become true")
+                .help("use a partition with `scope: peers`, where clients still reach the victim");
+        }
+    }
+}
+
+/// Checks the content of one `when` or `until`, for a cluster of `nodes` nodes.
+fn check_condition(problems: &mut Problems, path: &Path, condition: &Condition, nodes: u16) {
+    if condition.is_empty() {
+        problems
+            .add(path.clone(), "the condition is empty")
+            .label("expected for example `{ other_leader: true }`")
+            .help("say what must become true, or remove the condition");
+    }
+
+    // Only `until` may have a trigger. The caller reports one in `when`.
+    if let Some(trigger) = &condition.trigger {
+        problems.add_under(&path.key("trigger"), trigger.problems(nodes));
+        // An event such as `file-sync` stands for a system call, and can only begin a fault.
+        if trigger.event.call().is_some() {
+            problems
+                .add(path.key("trigger"), "a system call cannot end a fault")
+                .help("choose an event that does not begin with `file-`");
+        }
+    }
+
+    if let Some(node) = condition.leader_is {
+        check_node(problems, path.key("leader_is"), node, nodes);
+    }
+    if condition.other_leader && nodes == 1 {
+        problems
+            .add(path.name("other_leader"), "a cluster of one node has no other leader")
+            .help("raise `nodes` of the target");
+    }
+
+    let counts = [
+        ("acknowledged", condition.acknowledged),
+        ("acknowledged_by_victim", condition.acknowledged_by_victim),
+    ];
+    for (key, count) in counts {
+        let Some(count) = count else { continue };
+        let message = format!("`{key}` is out of range");
+        problems.range(path.key(key), message, count, 1..=limits::ACKNOWLEDGED_MAX);
+    }
+}
+
+fn report_zero(problems: &mut Problems, path: &Path, key: &str) {
+    problems
+        .add(path.key(key), format!("`{key}` is zero"))
+        .label("expected more than 0s")
+        .help(format!("write for example `{key}: 1s`"));
+}

@@ -1,0 +1,359 @@
+//! Validates a target and its settings, its support for the faults of a run, and the control of a
+//! canary.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use splitbrain_testbed::config::{Path, Problems, one_of, similar};
+use splitbrain_testbed::target::description::keys::{self, Scope};
+use splitbrain_testbed::target::description::{Description, Quantity, Setting};
+use splitbrain_testbed::target::loading::like;
+use splitbrain_testbed::target::loading::problems::{self, NameChecker};
+use splitbrain_testbed::target::loading::spec::{SPARES, TargetSpec};
+use splitbrain_testbed::target::template::operators;
+use splitbrain_testbed::target::{KnownTargets, resolved};
+
+use crate::faults::Feature;
+use crate::suite::fault::FaultSpec;
+use crate::suite::{Run, limits};
+
+/// Checks the target at `path`: its name, its size and its settings.
+pub(super) fn check(problems: &mut Problems, path: &Path, spec: &TargetSpec, kinds: &KnownTargets) {
+    let Some(description) = spec.kind_in(kinds) else {
+        report_unknown_target(problems, path.name(&spec.kind), &spec.kind, kinds);
+        return;
+    };
+    // The user's own description has its keys at `path`. A known target has them below its name, as in
+    // `target: { store: { nodes: 3 } }`.
+    let has_own_description = spec.own.is_some();
+    let keys_path = if has_own_description { path.clone() } else { path.key(&spec.kind) };
+    let problems_before = problems.0.len();
+
+    let message = format!("a cluster of {} nodes is out of range", spec.nodes);
+    let range = 1..=limits::NODES_MAX;
+    if let Some(problem) = problems.range(keys_path.key("nodes"), message, spec.nodes, range) {
+        problem.help("each node is a process on this machine");
+    }
+
+    let switches = description.general.switches.as_deref().unwrap_or_default();
+    let has_valid_size = problems.0.len() == problems_before;
+    if has_own_description && has_valid_size {
+        let in_description = problems::problems(&spec.with_defaults(kinds), description, switches);
+        problems.add_under(path, in_description);
+    }
+
+    // The value of a setting can contain placeholders.
+    let placeholders = NameChecker { description, spec, switches };
+    for (name, value) in spec.all_settings() {
+        for problem in placeholders.unknown_in(&value, Scope::Setting) {
+            problems
+                .add(keys_path.key(&name), problem)
+                .help("docs/reference/targets.md explains settings");
+        }
+    }
+    check_settings(problems, &keys_path, spec, description);
+    check_switches(problems, &keys_path, spec, description);
+
+    // A description can name a `check` command that validates the settings. A suite may be untrusted, so
+    // run only a command that ships with the program.
+    let has_trusted_check = description.general.check.is_some()
+        && kinds.iter().any(|shipped| shipped.general.check == description.general.check);
+    let is_valid_so_far = problems.0.len() == problems_before;
+    if is_valid_so_far && has_trusted_check {
+        run_check_command(problems, &keys_path, &spec.with_defaults(kinds), description);
+    }
+}
+
+/// Reports that `name` is neither a known target nor the file of a description.
+fn report_unknown_target(problems: &mut Problems, path: Path, name: &str, kinds: &KnownTargets) {
+    if name.is_empty() {
+        problems
+            .add(path, "the target has no name")
+            .help("write for example `target: { store: { nodes: 3 } }`");
+        return;
+    }
+    if like::is_yaml(name.as_ref()) {
+        problems.add(path, format!("there is no file `{name}`")).help(
+            "its path is relative to the directory of the suite; `splitbrain init` writes one",
+        );
+        return;
+    }
+
+    let is_address = name.rsplit_once(':').is_some_and(|(_, port)| port.parse::<u16>().is_ok());
+    let fallback = if is_address {
+        "docs/reference/targets.md says how to test a cluster that you start yourself"
+    } else {
+        "describe your own store in a file and name that: `splitbrain init` writes one"
+    };
+
+    let names: Vec<String> = kinds.iter().map(Description::name).collect();
+    let known: Vec<&str> = names.iter().map(String::as_str).collect();
+    let problem = problems.add(path, format!("unknown target `{name}`")).label(one_of(&known));
+    problem.help = similar(name, known, fallback);
+}
+
+/// Checks that the target has each of the given settings, and that their values are valid.
+fn check_settings(problems: &mut Problems, path: &Path, spec: &TargetSpec, kind: &Description) {
+    for (name, value) in &spec.settings {
+        let Some(setting) = kind.general.set.get(name) else {
+            add_unknown_setting(problems, path.name(name), name, kind);
+            continue;
+        };
+
+        let path = path.key(name);
+        check_value(problems, &path, name, value, setting);
+        check_nodes(problems, &path, name, value, setting, spec);
+    }
+}
+
+/// Checks that a value is among those that its setting lists, or a number if the setting takes numbers.
+fn check_value(problems: &mut Problems, path: &Path, name: &str, value: &str, setting: &Setting) {
+    let values: Vec<&str> = setting.values.iter().map(String::as_str).collect();
+    if !values.is_empty() && !value.is_empty() && !values.contains(&value) {
+        let problem = problems.add(path.clone(), format!("unknown {name} `{value}`"));
+        problem.label(one_of(&values));
+        problem.help =
+            similar(value, values.iter().copied(), "`splitbrain list targets` explains each");
+    }
+
+    // A setting whose default is a number takes only numbers.
+    let is_number = |text: &str| text.parse::<u64>().is_ok();
+    if values.is_empty() && is_number(&setting.default) && !is_number(value) {
+        problems
+            .add(path.clone(), format!("`{name}` is not a number: `{value}`"))
+            .label(format!("expected a whole number, such as {}", setting.default))
+            .help(meaning(name, setting));
+    }
+}
+
+fn meaning(name: &str, setting: &Setting) -> String {
+    match &*setting.about {
+        "" => "`splitbrain list targets` explains each".to_string(),
+        about => format!("`{name}` says {about}"),
+    }
+}
+
+/// Checks that the cluster has the nodes that the `value` of a setting counts or names. Three nodes, for
+/// example, are too few for a quorum of `4`, and for the value `n1,n4`.
+fn check_nodes(
+    problems: &mut Problems,
+    path: &Path,
+    name: &str,
+    value: &str,
+    setting: &Setting,
+    spec: &TargetSpec,
+) {
+    let nodes = u64::from(spec.nodes);
+    let most = match setting.counts {
+        Some(Quantity::Nodes) => nodes,
+        Some(Quantity::Others) => nodes.saturating_sub(1),
+        None => u64::MAX,
+    };
+    if value.parse::<u64>().is_ok_and(|number| number > most) {
+        problems
+            .add(
+                path.clone(),
+                format!("a cluster of {nodes} nodes is too small for `{name}: {value}`"),
+            )
+            .label(format!("expected at most {most}"))
+            .help(meaning(name, setting));
+    }
+
+    // A value can name nodes anywhere in its text, as words such as `n4`.
+    let last = nodes + u64::from(spec.spares());
+    let is_missing = |word: &&str| {
+        let number = word.strip_prefix('n').and_then(|number| number.parse::<u64>().ok());
+        number.is_some_and(|number| number > last)
+    };
+    let mut words = value.split([' ', ',', ';', '(', ')', '"']);
+    if let Some(node) = words.find(is_missing) {
+        problems
+            .add(path.clone(), format!("`{name}` names the node {node}, which does not exist"))
+            .label(format!("expected `n1` to `n{last}`"))
+            .help("name another node, or add `nodes`");
+    }
+}
+
+/// Runs the target's own `check` command, which knows the valid values and their combinations.
+fn run_check_command(problems: &mut Problems, path: &Path, spec: &TargetSpec, kind: &Description) {
+    let Err(why) = resolved::check(spec, kind) else { return };
+    let (why, help) = match why.split_once("; help: ") {
+        Some((why, help)) => (why, help),
+        None => (why.as_str(), "`splitbrain list switches` explains each"),
+    };
+
+    let at = if spec.set.is_empty() { path.clone() } else { path.key("set") };
+    let problem = problems.add(at, format!("the target `{}` refuses these settings", kind.name()));
+    problem.label(why.to_string()).help(help);
+}
+
+fn add_unknown_setting(problems: &mut Problems, path: Path, name: &str, kind: &Description) {
+    let mut known = vec!["nodes"];
+    known.extend(kind.general.set.keys().map(String::as_str));
+    if kind.general.switches.is_some() {
+        known.push("set");
+    }
+
+    let message = format!("the target `{}` has no setting `{name}`", kind.name());
+    let problem = problems.add(path, message).label(one_of(&known));
+    problem.help = similar(name, known, "`splitbrain list targets` explains each");
+}
+
+fn check_switches(problems: &mut Problems, path: &Path, spec: &TargetSpec, kind: &Description) {
+    let Some(switches) = &kind.general.switches else {
+        // The `set` of a run also changes settings.
+        for name in spec.set.keys() {
+            add_unknown_setting(problems, path.key("set").name(name), name, kind);
+        }
+        return;
+    };
+
+    let known: Vec<&str> = switches.iter().map(String::as_str).collect();
+    for name in spec.set.keys().filter(|name| !known.contains(&name.as_str())) {
+        let problem = problems.add(
+            path.key("set").name(name),
+            format!("the target `{}` has no switch `{name}`", kind.name()),
+        );
+        if !known.is_empty() {
+            problem.label(one_of(&known));
+        }
+        let names = known.iter().copied().chain(kind.general.set.keys().map(String::as_str));
+        problem.help = similar(name, names, "`splitbrain list switches` explains each");
+    }
+}
+
+/// Returns every fault of a run, including those of its mix, with its path.
+pub(super) fn all_faults<'r>(path: &Path, run: &'r Run) -> Vec<(Path, &'r FaultSpec)> {
+    let mut all = Vec::new();
+    for (index, spec) in run.faults.iter().enumerate() {
+        all.push((path.key("faults").index(index).key(spec.fault.kind()), spec));
+    }
+    for (index, spec) in run.mix.iter().flat_map(|mix| &mix.faults).enumerate() {
+        all.push((path.key("mix").key("faults").index(index).key(spec.fault.kind()), spec));
+    }
+    all
+}
+
+/// Checks that the target supports the faults of a run.
+pub(super) fn check_faults(problems: &mut Problems, path: &Path, run: &Run, kind: &Description) {
+    for (path, spec) in all_faults(path, run) {
+        if let Some(refusal) = spec.fault.refusal(&spec.schedule, kind) {
+            let message =
+                format!("the target `{}` does not support this {}", kind.name(), spec.fault.kind());
+            let help = refusal.help(kind);
+            problems.add(path, message).label(refusal.reason).help(help);
+        }
+    }
+}
+
+/// Checks the template names in the command lines of faults.
+pub(super) fn check_commands(
+    problems: &mut Problems,
+    path: &Path,
+    run: &Run,
+    known: &NameChecker<'_>,
+) {
+    for (path, spec) in all_faults(path, run) {
+        for (key, line) in &spec.fault.needs().commands {
+            problems.add_under(&path.key(key), Vec::from_iter(operators::problem(line)));
+            for problem in known.unknown_in(line, keys::FAULT) {
+                problems
+                    .add(path.key(key), problem)
+                    .help("docs/reference/targets.md lists the names");
+            }
+        }
+    }
+}
+
+/// Checks that the description names the files that faults damage by their role.
+pub(super) fn check_files(
+    problems: &mut Problems,
+    path: &Path,
+    run: &Run,
+    description: &Description,
+) {
+    for (path, spec) in all_faults(path, run) {
+        let Some(role) = spec.fault.needs().files else { continue };
+        if description.launch.on_disk.contains_key(&role) {
+            continue;
+        }
+
+        let name = role.name();
+        let known: Vec<&str> = description.launch.on_disk.keys().map(|role| role.name()).collect();
+        let message = format!(
+            "the target `{}` does not say which files its {name} is in",
+            description.name()
+        );
+        problems
+            .add(path.key("files"), message)
+            .label(one_of(&known))
+            .help("give a pattern of their names, such as `\"wal/*\"`, or add `on-disk` to the description");
+    }
+}
+
+/// Checks that the target has a spare node if a fault needs one.
+pub(super) fn check_spares(problems: &mut Problems, path: &Path, run: &Run, spec: &TargetSpec) {
+    // If the target cannot start a spare, `check_faults` has refused the fault.
+    let can_have = spec.own.as_ref().is_none_or(|own| own.launch.spare.is_some());
+    if spec.spares() > 0 || spec.settings.contains_key(SPARES) || !can_have {
+        return;
+    }
+
+    for (path, FaultSpec { fault, .. }) in all_faults(path, run) {
+        if !fault.needs().has(Feature::SpareNode) {
+            continue;
+        }
+        problems
+            .add(path, format!("`{}: {}` needs a spare node", fault.kind(), fault.describe()))
+            .label("expected a target with a spare")
+            .help(format!(
+                "add one, for example `{}: {{ nodes: {}, spares: 1 }}`",
+                spec.kind, spec.nodes
+            ));
+    }
+}
+
+/// Checks that a control differs from its canary in exactly one setting or switch.
+pub(super) fn check_control(
+    problems: &mut Problems,
+    path: &Path,
+    canary: &TargetSpec,
+    control: &TargetSpec,
+    kinds: &KnownTargets,
+) {
+    let canary = canary.with_defaults(kinds);
+    let control = control.with_defaults(kinds);
+    let label = format!("expected exactly one setting different from {canary}");
+    if canary.kind != control.kind {
+        problems
+            .add(path.clone(), format!("the control differs too much from its canary: {control}"))
+            .label(label);
+        return;
+    }
+
+    let mut different = differing_keys(&canary.settings, &control.settings);
+    different.extend(differing_keys(&canary.set, &control.set));
+    if canary.nodes != control.nodes {
+        different.push("`nodes`".to_string());
+    }
+
+    if different.is_empty() {
+        problems
+            .add(path.clone(), "the control has the same settings as its canary")
+            .label(label)
+            .help("turn on the protection that the canary lacks");
+    } else if different.len() > 1 {
+        let count = different.len();
+        let names = different.join(", ");
+        problems
+            .add(path.clone(), format!("the control differs in {count} settings: {names}"))
+            .label(label)
+            .help("with several differences, the run cannot show which protection was missing");
+    }
+}
+
+/// Returns the keys whose values differ between two maps, each in backquotes.
+fn differing_keys(a: &BTreeMap<String, String>, b: &BTreeMap<String, String>) -> Vec<String> {
+    let names: BTreeSet<&String> = a.keys().chain(b.keys()).collect();
+    let different = names.into_iter().filter(|name| a.get(*name) != b.get(*name));
+    different.map(|name| format!("`{name}`")).collect()
+}

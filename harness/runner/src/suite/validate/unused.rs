@@ -1,0 +1,96 @@
+//! Finds settings that have no effect. A report would name them as tested.
+//!
+//! A description may inherit settings that it does not use, so only those count that the user has
+//! written or changed.
+
+use splitbrain_testbed::config::{Path, Problem, Problems};
+use splitbrain_testbed::target::description::Description;
+use splitbrain_testbed::target::loading::spec::{SPARES, TargetSpec};
+use splitbrain_testbed::target::{KnownTargets, template};
+
+use crate::suite::Suite;
+
+/// Checks the settings to which the suite or one of its runs gives another value than the default.
+pub(super) fn check_changed(problems: &mut Problems, suite: &Suite, kinds: &KnownTargets) {
+    let mut targets = vec![(Path::from_keys(&["target"]), &suite.target)];
+    for (index, run) in suite.runs.iter().enumerate() {
+        let path = Path::from_keys(&["runs"]).index(index);
+        targets.extend([(path.key("target"), &run.target), (path.key("control"), &run.control)]);
+    }
+
+    for (path, spec) in targets {
+        let Some(spec) = spec else { continue };
+        let Some(kind) = spec.kind_in(kinds) else { continue };
+        for (name, value) in &spec.settings {
+            let is_changed =
+                kind.general.set.get(name).is_some_and(|setting| setting.default != *value);
+            if is_changed && !is_used(name, kind, suite) {
+                problems.0.push(problem(&path, name));
+            }
+        }
+    }
+}
+
+/// Returns the problems of the settings that the suite's target declares with a value. `written` is
+/// that target before `like` was resolved.
+pub(in crate::suite) fn of_declared(written: Option<&TargetSpec>, suite: &Suite) -> Vec<Problem> {
+    let Some(written) = written.and_then(|spec| spec.own.as_ref()) else { return Vec::new() };
+    let Some(kind) = suite.target.as_ref().and_then(|spec| spec.own.as_ref()) else {
+        return Vec::new();
+    };
+
+    let has_value =
+        |name| kind.general.set.get(name).is_some_and(|setting| !setting.default.is_empty());
+    let unused =
+        written.general.set.keys().filter(|name| has_value(*name) && !is_used(name, kind, suite));
+    unused.map(|name| problem(&Path::from_keys(&["target"]), name)).collect()
+}
+
+fn is_used(name: &str, kind: &Description, suite: &Suite) -> bool {
+    // The check of a description with `compose` reports every unused setting, with its own advice.
+    if name == SPARES || kind.containers.compose.is_some() || kind.uses_setting(name) {
+        return true;
+    }
+
+    suite.runs.iter().any(|run| {
+        let of_faults = run.possible_faults().flat_map(|spec| spec.fault.needs().commands);
+        let of_checks = run.load(suite).checks.into_values().map(|check| check.0.command);
+        let mut lines = of_faults.map(|(_, line)| line).chain(of_checks);
+        lines.any(|line| template::names(&line).contains(&name))
+    })
+}
+
+fn problem(target: &Path, name: &str) -> Problem {
+    let message = format!("the setting `{name}` would have no effect");
+    let mut problem = Problem::new(target.key("set").name(name), message);
+    problem.help(format!("use `{{{name}}}` in a command, a file or a request, or remove it"));
+    problem
+}
+
+#[cfg(test)]
+mod tests {
+    use crate::suite::parse;
+    use crate::suite::testing::kinds;
+
+    #[test]
+    fn a_written_or_changed_setting_must_be_used_but_an_inherited_one_need_not() {
+        for (target, run, is_valid) in [
+            ("run: kv, driver: d, set: { sync: a }", "", false),
+            ("run: 'kv {sync}', driver: d, set: { sync: a }", "", true),
+            ("run: kv, driver: d, set: { sync: a }", "checks: { c: 'audit {sync}' }", true),
+            ("like: cache, set: { copeis: 1 }", "", false),
+            ("like: cache, run: kv", "", true),
+            ("like: cache, run: kv", "target: { set: { copies: 1 } }", false),
+        ] {
+            let text = format!(
+                "suite: s\ntarget: {{ {target} }}\nruns: [{{ name: r, workload: set, {run} }}]"
+            );
+            match parse("s.yaml", &text, &kinds()) {
+                Ok(_) => assert!(is_valid, "{text}"),
+                Err(error) => {
+                    assert!(!is_valid && error.to_string().contains("no effect"), "{error}")
+                }
+            }
+        }
+    }
+}

@@ -1,0 +1,143 @@
+//! Validates the workloads of a run: each on its own, and that several do not disturb each other.
+
+use std::collections::BTreeSet;
+
+use splitbrain_history::level::Level;
+use splitbrain_history::operation::Op;
+use splitbrain_record::Expect;
+use splitbrain_testbed::config::{Path, Problems};
+use splitbrain_testbed::target::client::omissions::{self, Omission};
+use splitbrain_testbed::target::description::Description;
+use splitbrain_testbed::target::loading::spec::TargetSpec;
+use splitbrain_workloads::WorkloadSpec;
+
+use crate::suite::Run;
+
+/// Checks that the parameters are in their ranges.
+pub(super) fn check_parameters(problems: &mut Problems, path: &Path, workload: &WorkloadSpec) {
+    let Err(error) = workload.validate() else { return };
+    // The error begins with the name of the parameter.
+    let (key, expected) = error.split_once(": ").unwrap_or(("a parameter", &error));
+    problems
+        .add(path.key(workload.name()).key(key), format!("the value of {key} is out of range"))
+        .label(expected)
+        .help(format!("`splitbrain explain {}` explains its keys", workload.name()));
+}
+
+/// Checks that the history can be checked for the promised level.
+pub(super) fn check_level(
+    problems: &mut Problems,
+    path: Path,
+    workload: &WorkloadSpec,
+    level: Option<Level>,
+) {
+    let Some(level) = level.filter(|level| !workload.supports(*level)) else { return };
+
+    let message = format!("a history of `{}` cannot be checked for `{level}`", workload.name());
+    problems.add(path, message).help(if level.is_convergent() {
+        "choose register, set, deletes, append with `steps: 1`, counter with `sums: false`, \
+         or for `eventual` siblings"
+    } else {
+        "choose one of the workloads register, deletes and append"
+    });
+}
+
+/// Checks that the target has the operations of the workload, and sends all their arguments.
+pub(super) fn check_needs(
+    problems: &mut Problems,
+    path: &Path,
+    workload: &WorkloadSpec,
+    target: &TargetSpec,
+    description: &Description,
+) {
+    let capabilities = description.capabilities();
+    for lacking in workload.needs().into_iter().filter(|need| !capabilities.contains(need)) {
+        let message = format!(
+            "the workload `{}` needs {lacking}, which the target `{}` does not support",
+            workload.name(),
+            target.kind
+        );
+        problems.add(path.clone(), message).help(match (workload, &target.own) {
+            (WorkloadSpec::Register(_), Some(_)) => {
+                "describe it in the target, or set `register: { compare-and-sets: 0 }`"
+            }
+            (_, Some(_)) => "describe it in the target, or choose another workload",
+            _ => "choose another workload; `splitbrain list workloads` prints all of them",
+        });
+    }
+
+    // The generator needs valid parameters.
+    if workload.validate().is_err() {
+        return;
+    }
+    for Omission { kind, placeholder } in omissions::find(description, workload, target.nodes) {
+        problems
+            .add(
+                path.clone(),
+                format!("the target's request for `{kind}` lacks `{{{placeholder}}}`"),
+            )
+            .label(format!("the workload `{}` needs it", workload.name()))
+            .help(format!(
+                "add `{{{placeholder}}}` to the path, the body or a header of `http.{kind}`"
+            ));
+    }
+}
+
+/// Checks the workloads in `alongside`.
+pub(super) fn check_alongside(
+    problems: &mut Problems,
+    run_path: &Path,
+    run: &Run,
+    target: &TargetSpec,
+    description: &Description,
+    level: Option<Level>,
+) {
+    if run.expect != Expect::Pass && !run.alongside.is_empty() {
+        problems
+            .add(run_path.key("alongside"), "a canary can have only one workload")
+            .help("remove `alongside`, or `expect` and `control`");
+    }
+
+    for (index, workload) in run.alongside.iter().enumerate() {
+        let path = run_path.key("alongside").index(index);
+        check_parameters(problems, &path, workload);
+        check_level(problems, path.clone(), workload, level);
+        check_needs(problems, &path, workload, target, description);
+
+        for earlier in std::iter::once(&run.workload).chain(&run.alongside[..index]) {
+            if let Some(why) = interference(earlier, workload, description) {
+                let names = format!("`{}` and `{}`", earlier.name(), workload.name());
+                problems
+                    .add(path.clone(), format!("{names} would see each other's data"))
+                    .label(why)
+                    .help("choose another workload, or give this one a run of its own");
+            }
+        }
+    }
+}
+
+/// Returns why one of two workloads could see the data of the other.
+fn interference(
+    first: &WorkloadSpec,
+    second: &WorkloadSpec,
+    description: &Description,
+) -> Option<String> {
+    // Their generators need valid parameters.
+    first.validate().and(second.validate()).ok()?;
+    let operations = [first.first_operations(), second.first_operations()];
+
+    if let Some(op) = operations.iter().flatten().find(|op| omissions::ignores_key(description, op))
+    {
+        return Some(format!("the request for `{}` does not have the key", op.kind()));
+    }
+
+    let [of_first, of_second] = operations.map(|operations| first_letters(&operations));
+    let letter = of_first.intersection(&of_second).next()?;
+    Some(format!("the keys of both begin with `{letter}`"))
+}
+
+/// A workload names each kind of its keys with one letter, and a number or a prefix after it.
+fn first_letters(operations: &[Op]) -> BTreeSet<char> {
+    let keys = operations.iter().flat_map(|op| op.keys().into_iter().chain([op.key()]));
+    keys.filter_map(|key| key.as_str().chars().next()).collect()
+}

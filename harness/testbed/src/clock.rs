@@ -1,0 +1,33 @@
+//! The monotonic clock that timestamps the history and the events of a run.
+
+use std::time::{Duration, Instant};
+
+use splitbrain_history::Micros;
+
+/// A monotonic clock whose zero is the start of the run.
+#[derive(Clone, Copy, Debug)]
+pub struct Clock {
+    zero: Instant,
+}
+
+impl Clock {
+    /// Starts a clock at zero.
+    pub fn start() -> Clock {
+        Clock { zero: Instant::now() }
+    }
+
+    /// Returns the time since the start of the run.
+    pub fn now(&self) -> Micros {
+        micros(self.zero.elapsed())
+    }
+
+    /// Converts a time of this clock to an instant.
+    pub fn instant(&self, at: Micros) -> Instant {
+        self.zero + Duration::from_micros(at.0)
+    }
+}
+
+/// Converts a duration to the unit of the records, saturating.
+pub fn micros(duration: Duration) -> Micros {
+    Micros(u64::try_from(duration.as_micros()).unwrap_or(u64::MAX))
+}

@@ -1,0 +1,217 @@
+//! Assigns the addresses of a cluster: where each process listens, and where it connects to the others.
+//!
+//! On a switch, nodes connect to each other's real addresses. Otherwise they are given those of proxies.
+
+use std::collections::BTreeMap;
+use std::fs::Permissions;
+use std::net::SocketAddr;
+use std::os::unix::fs::{PermissionsExt as _, symlink};
+use std::path::{Path, PathBuf};
+
+use anyhow::Context as _;
+use rand::TryRng as _;
+use rand::rngs::SysRng;
+use splitbrain_history::operation::NodeId;
+use tempfile::TempDir;
+use tokio::task::spawn_blocking;
+
+use crate::local::namespace::Namespace;
+use crate::network::Proxies;
+use crate::placement::{Kind, Placement};
+use crate::results::directory::RunDirectory;
+use crate::target::{Endpoints, Port, Target, Topology, template};
+
+/// Allocates the ports of every process, and opens the proxies between them. Returns the topology, which
+/// has the addresses and the folder of each process. `token` is the unique name of this cluster.
+pub(super) async fn assign(
+    target: &Target,
+    proxies: &Proxies,
+    directory: &RunDirectory,
+    token: String,
+    placement: &Placement,
+) -> anyhow::Result<Topology> {
+    // `root` leads to the run directory and needs no quoting. It may be a link in `link_directory`.
+    let (root, link_directory) = plain_path(std::path::absolute(directory.path())?)?;
+    let has_password = target.description().mentions(|name| name == "cluster.password");
+    let password = if has_password { Some(password()?) } else { None };
+    let sidecars = target.sidecars();
+    let kinds = target.kinds().map(|(node, kind)| (node, kind.name.clone())).collect();
+    let mut topology =
+        Topology { token, password, link_directory, sidecars, kinds, ..Topology::default() };
+
+    if placement.0 == Kind::Namespaces {
+        make_namespaces(target, &topology, proxies).await?;
+    }
+
+    let mut nodes = BTreeMap::new();
+    for node in NodeId::first(target.processes()) {
+        nodes.insert(node, allocate_endpoints(target, &topology, proxies, node)?);
+    }
+
+    let mut peer_ports = BTreeMap::new();
+    for (&node, endpoints) in &mut nodes {
+        endpoints.folder = root.join(directory.node(node).strip_prefix(directory.path())?);
+        peer_ports.insert(node, open_ports(target, &topology, proxies, node, endpoints)?);
+    }
+
+    // Each peer port lists the address that each caller uses for it. Invert that, so that each process has
+    // the addresses at which it reaches the others.
+    for (caller, endpoints) in &mut nodes {
+        for (&acceptor, port) in &peer_ports {
+            if let Some(&address) = port.dialled_by.get(caller) {
+                endpoints.dial.insert(acceptor, address);
+            }
+        }
+    }
+
+    topology.nodes = nodes;
+    Ok(topology)
+}
+
+/// Creates the network namespaces concurrently. A sidecar gets none, because it runs in that of its node.
+async fn make_namespaces(
+    target: &Target,
+    topology: &Topology,
+    proxies: &Proxies,
+) -> anyhow::Result<()> {
+    let mut pending = Vec::new();
+    for node in NodeId::first(target.processes()) {
+        if topology.parent(node) == node {
+            pending.push((node, spawn_blocking(Namespace::make)));
+        }
+    }
+
+    for (node, namespace) in pending {
+        proxies.set_namespace(node, namespace.await??);
+    }
+    Ok(())
+}
+
+/// Allocates the client port and the peer port of the process `node`, and announces it to the proxies
+/// unless it is a sidecar. A sidecar shares the network of its parent; any other process is its own parent.
+fn allocate_endpoints(
+    target: &Target,
+    topology: &Topology,
+    proxies: &Proxies,
+    node: NodeId,
+) -> anyhow::Result<Endpoints> {
+    let description = target.description();
+    let parent = topology.parent(node);
+    let namespaces = proxies.namespaces();
+    let allocator = namespaces.get(&parent).map_or(proxies.address(), Namespace::address);
+
+    // The nodes of an external cluster have given addresses, of which the first is that of `n1`.
+    let client = match description.external.addresses.get(usize::from(node.0) - 1) {
+        Some(given) => *given,
+        None => allocator.port_at(description.launch.host, format!("{node} client"))?,
+    };
+    // Sidecars and services are numbered after the nodes and spares. They have no separate peer port.
+    let is_member = node.0 <= target.nodes() + target.spares();
+    let peer = if is_member && description.has_peer_port() {
+        allocator.port_at(description.launch.host, format!("{node} peer"))?
+    } else {
+        client
+    };
+
+    let is_sidecar = parent != node;
+    if !is_sidecar {
+        proxies.add_node(node, peer, client);
+    }
+    Ok(Endpoints::at(client, peer))
+}
+
+/// Opens the proxies in front of the process `node`, allocates the further ports that the description
+/// names, and enters them in `endpoints`. Returns its peer port, with the address that each caller dials.
+fn open_ports(
+    target: &Target,
+    topology: &Topology,
+    proxies: &Proxies,
+    node: NodeId,
+    endpoints: &mut Endpoints,
+) -> anyhow::Result<Port> {
+    let launch = &target.description().launch;
+    // A sidecar shares the links of its parent, and any other process is its own parent. So only processes
+    // with another parent call over a link. Each is listed with its parent.
+    let parent = topology.parent(node);
+    let callers: Vec<(NodeId, NodeId)> = NodeId::first(target.processes())
+        .map(|caller| (caller, topology.parent(caller)))
+        .filter(|(_, callers_parent)| *callers_parent != parent)
+        .collect();
+
+    let peer = open_port(proxies, parent, endpoints.peer, &callers)?;
+    endpoints.advertised = Some(peer.advertised);
+
+    let namespaces = proxies.namespaces();
+    let namespace = namespaces.get(&parent);
+    // Make the client port inside the namespace reachable for the harness's own requests.
+    if namespace.is_some() {
+        open_port(proxies, parent, endpoints.client, &callers)?;
+    }
+
+    let allocator = namespace.map_or(proxies.address(), Namespace::address);
+    for name in &launch.ports {
+        let listen = allocator.port_at(launch.host, format!("{node} {name}"))?;
+        endpoints.ports.insert(name.clone(), open_port(proxies, parent, listen, &callers)?);
+    }
+    Ok(peer)
+}
+
+/// Opens the proxies in front of the port `listen` of the node `acceptor`. `callers` are the
+/// processes that may connect, each with the node that it belongs to.
+fn open_port(
+    proxies: &Proxies,
+    acceptor: NodeId,
+    listen: SocketAddr,
+    callers: &[(NodeId, NodeId)],
+) -> anyhow::Result<Port> {
+    let mut port = Port { listen, advertised: listen, dialled_by: BTreeMap::new() };
+    let has_namespace = proxies.namespaces().contains_key(&acceptor);
+    if has_namespace {
+        proxies.open_admin_port(acceptor, listen)?;
+    } else {
+        port.advertised = proxies.advertised_port_to(acceptor, listen)?;
+    }
+
+    for &(process, dialler) in callers {
+        let dial =
+            if has_namespace { listen } else { proxies.port_to(dialler, acceptor, listen)? };
+        port.dialled_by.insert(process, dial);
+    }
+    Ok(port)
+}
+
+/// Returns 128 random bits in hexadecimal. They do not come from the seed, which reports publish.
+pub(super) fn password() -> anyhow::Result<String> {
+    let mut bytes = [0; 16];
+    SysRng.try_fill_bytes(&mut bytes).context("the kernel gives no random bytes")?;
+    Ok(format!("{:032x}", u128::from_le_bytes(bytes)))
+}
+
+/// Returns a path to `directory` that needs no quoting: its own, or a link in a temporary directory.
+///
+/// Descriptions put `{folder}` into configuration files of any syntax, into `LD_PRELOAD` and into shell
+/// variables, and the scripts of stores pass it on. No quoting would be right in all of these places.
+fn plain_path(directory: PathBuf) -> anyhow::Result<(PathBuf, Option<TempDir>)> {
+    if template::is_plain(&directory) {
+        return Ok((directory, None));
+    }
+
+    let (link, holder) = link_temporarily(&directory)
+        .with_context(|| format!("cannot make a temporary link to {}", directory.display()))?;
+    Ok((link, Some(holder)))
+}
+
+/// Returns a link to `directory` whose path needs no quoting, and the temporary directory that holds it.
+fn link_temporarily(directory: &Path) -> std::io::Result<(PathBuf, TempDir)> {
+    let temporary = std::env::temp_dir();
+    let is_usable = temporary.is_absolute() && template::is_plain(&temporary);
+    let parent = if is_usable { temporary.as_path() } else { Path::new("/tmp") };
+
+    let holder = tempfile::Builder::new().prefix("splitbrain-").tempdir_in(parent)?;
+    // Some stores run as a user of their own.
+    std::fs::set_permissions(holder.path(), Permissions::from_mode(0o755))?;
+
+    let link = holder.path().join("run");
+    symlink(directory, &link)?;
+    Ok((link, holder))
+}

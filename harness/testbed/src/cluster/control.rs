@@ -1,0 +1,456 @@
+//! The cluster's implementation of [`Testbed`].
+
+use std::time::{Duration, Instant};
+
+use anyhow::{Context as _, anyhow, bail, ensure};
+use async_trait::async_trait;
+use futures_util::future::join_all;
+use splitbrain_history::operation::NodeId;
+use splitbrain_record::{Diagnostic, Event, Leaders, TargetFailure};
+use splitbrain_tracer::{ClocksRead, Stall, TraceCall};
+
+use super::Cluster;
+use super::launch::append;
+use super::replication::ReplicationWait;
+use crate::host::breakpoints::Breakpoints;
+use crate::host::files::{DataChange, DataDir, FileName, Listing, LogPosition, NodeFile};
+use crate::host::{ExitStatus, ProcessInfo, Program, Replacement, Signal, run_line, with_pid};
+use crate::interface::{NodeChange, Testbed};
+use crate::network::Links;
+use crate::results::secret;
+use crate::status::ClusterStatus;
+use crate::target::description::files::{FilePattern, FileRole};
+use crate::target::description::request::{Request, ResponseCheck};
+use crate::target::description::task::Task;
+use crate::target::disk::{DiskControl, DiskReport};
+use crate::target::{MemberChange, Members, RequestError, Timeouts};
+
+/// How long to wait for an exit that a fault has already set in motion.
+pub(super) const EXIT_GRACE: Duration = Duration::from_millis(200);
+
+#[async_trait]
+impl Testbed for Cluster {
+    async fn change(&self, node: NodeId, change: NodeChange) -> anyhow::Result<()> {
+        let result = self.apply(node, change).await;
+        // A node that cannot start on our full disk is not a failure of the store.
+        result.map_err(|error| self.exits.space.check().err().unwrap_or(error))
+    }
+
+    fn links(&self) -> &dyn Links {
+        &self.links
+    }
+
+    fn begin_fault(&self) {
+        self.exits.expected().begin_fault();
+    }
+
+    fn end_fault(&self, backoff: Duration) {
+        self.exits.expected().end_fault(Instant::now() + backoff);
+    }
+
+    async fn promote(&self, node: NodeId) -> anyhow::Result<Option<String>> {
+        let result = self.target.promote(&self.topology, node, self.timeouts().command).await;
+        refusal("promote", self.target.description().admin.promote.as_ref(), node, result)
+    }
+
+    async fn change_members(
+        &self,
+        via: NodeId,
+        change: MemberChange,
+    ) -> anyhow::Result<Option<String>> {
+        let description = self.target.description();
+        if let MemberChange::Remove(node) = change {
+            self.exits.expected().removes(node, &description.admin.exits_when_removed);
+        }
+
+        let (key, request) = change.request(description);
+        let limit = self.members_timeout(request);
+        let result = self.target.change_members(&self.topology, via, change, limit).await;
+        refusal(key, request, via, result)
+    }
+
+    async fn members(&self, node: NodeId) -> Result<Members, String> {
+        let limit = self.members_timeout(self.target.description().status.members.as_ref());
+        self.target.members(&self.topology, node, limit).await
+    }
+
+    async fn run(&self, node: NodeId, line: &str) -> anyhow::Result<(u16, String)> {
+        // The command may kill a node.
+        let _shutdown = self.exits.begin_shutdown();
+        run_line(&*self.host, &self.target, &self.topology, node, line).await
+    }
+
+    async fn set_cleanup(&self, node: NodeId, line: Option<&str>) -> anyhow::Result<()> {
+        let expanded = match line {
+            Some(line) => Some(with_pid(&*self.host, node, line).await),
+            None => None,
+        };
+        self.host.set_cleanup(node, expanded.as_deref()).await
+    }
+
+    async fn try_request(&self, node: NodeId, request: &Request) -> Result<String, RequestError> {
+        // A task proves its success by `observe`, and its answers often lack what those to clients have.
+        let ok = ResponseCheck::default();
+        let answer =
+            self.target.try_step(&self.topology, request, &ok, node, self.timeouts().command).await;
+
+        let result = match &answer {
+            Ok(text) => format!("succeeded: {text}"),
+            Err(why) => format!("failed: {}", String::from(why.clone())),
+        };
+        let line = format!("`{}` for {node} {result}", request.title());
+        append(&self.directory.path().join("tasks.log"), &line)
+            .map_err(|error| RequestError::Permanent(format!("{error:#}")))?;
+
+        answer.map(|text| secret::masked(&text))
+    }
+
+    async fn probe(&self, node: NodeId, line: &str) -> anyhow::Result<u16> {
+        Ok(run_line(&*self.host, &self.target, &self.topology, node, line).await?.0)
+    }
+
+    async fn fresh_status(&self) -> ClusterStatus {
+        self.poller.fresh().await
+    }
+
+    /// Waits until the other nodes have applied all committed entries, so that `node` can lose its data.
+    /// Only a store with a single leader has such entries.
+    async fn replicated_without(&self, node: NodeId) -> anyhow::Result<()> {
+        if !self.target.description().general.leaders.is_one() {
+            return Ok(());
+        }
+
+        let began = Instant::now();
+        let timeout = self.timeouts().settle;
+        let mut statuses = self.status();
+        let mut wait = ReplicationWait::new(began);
+        let settled = statuses.wait_for(|status| {
+            // Only the answers of the other nodes count, and only those to polls sent after `began`.
+            let others = status.since(began).without(node);
+            wait.observe(&others)
+        });
+        if tokio::time::timeout(timeout, settled).await.is_ok() {
+            return Ok(());
+        }
+
+        let message = format!(
+            "the other nodes did not apply all committed entries within {} s, so {node} cannot \
+             be started without its data",
+            timeout.as_secs()
+        );
+        // The store is to blame only if it promises progress. Otherwise it may rightly wait for an
+        // operator, or for `node` as its leader.
+        if self.target.promises_progress() {
+            Err(TargetFailure::new(message).into())
+        } else {
+            Err(anyhow!(message))
+        }
+    }
+
+    async fn is_ready(&self, node: NodeId) -> bool {
+        self.target.ready(&self.topology, node, self.timeouts().status).await.is_ok()
+    }
+
+    async fn clocks_read(&self, node: NodeId) -> anyhow::Result<ClocksRead> {
+        self.trace(node, TraceCall::ClocksRead).await
+    }
+
+    async fn stall(&self, node: NodeId) -> anyhow::Result<Option<Stall>> {
+        self.trace(node, TraceCall::CurrentStall).await
+    }
+
+    async fn process(&self, node: NodeId) -> Option<ProcessInfo> {
+        self.host.main_process(node).await
+    }
+
+    async fn processes(&self, node: NodeId) -> Vec<ProcessInfo> {
+        join_all(self.with_sidecars(node).into_iter().map(|id| self.host.processes(id)))
+            .await
+            .concat()
+    }
+
+    async fn exit(&self, node: NodeId) -> Option<ExitStatus> {
+        self.host.exit_status(node, Duration::ZERO).await
+    }
+
+    async fn program(&self, node: NodeId) -> Option<Program> {
+        self.host.program(node).await
+    }
+
+    async fn list_data(&self, node: NodeId, dir: DataDir) -> anyhow::Result<Option<Listing>> {
+        self.host.files().list_data(node, dir).await
+    }
+
+    async fn read_data(
+        &self,
+        node: NodeId,
+        dir: DataDir,
+        file: &FileName,
+    ) -> anyhow::Result<Option<Vec<u8>>> {
+        self.host.files().read(node, NodeFile::Data(dir, file)).await
+    }
+
+    async fn disk_report(&self, node: NodeId) -> Option<DiskReport> {
+        if !self.host.has_file_layer() {
+            return None;
+        }
+        // The layer writes its first report only when it has something to count.
+        let report = self.host.files().read(node, NodeFile::DiskReport).await.ok().flatten();
+        Some(report.and_then(|json| serde_json::from_slice(&json).ok()).unwrap_or_default())
+    }
+
+    async fn new_log_lines(&self, node: NodeId, position: &mut LogPosition) -> String {
+        self.host.files().new_log_lines(node, position).await
+    }
+
+    fn breakpoints(&self) -> Option<&Breakpoints> {
+        self.host.breakpoints()
+    }
+
+    fn timeouts(&self) -> Timeouts {
+        self.target.description().timeouts()
+    }
+
+    fn leaders(&self) -> Leaders {
+        self.target.description().general.leaders
+    }
+
+    fn spares(&self) -> Vec<NodeId> {
+        let all = NodeId::first(self.target.nodes() + self.target.spares());
+        all.skip(usize::from(self.target.nodes())).collect()
+    }
+
+    fn services(&self) -> Vec<NodeId> {
+        let shared =
+            self.target.sidecars().into_iter().filter(|(_, process)| process.parent.is_none());
+        shared.map(|(service, _)| service).collect()
+    }
+
+    fn parent(&self, process: NodeId) -> NodeId {
+        self.topology.parent(process)
+    }
+
+    fn task(&self, name: &str) -> Option<Task> {
+        self.target.description().admin.tasks.get(name).cloned()
+    }
+
+    fn files_with(&self, role: FileRole) -> Option<FilePattern> {
+        self.target.description().launch.on_disk.get(&role).cloned()
+    }
+}
+
+impl Cluster {
+    /// Applies a change to a node.
+    ///
+    /// A *freeze* pauses all nodes to copy their data, and holds the lock `activity` for writing meanwhile.
+    /// A change that must not overlap with a freeze holds it for reading.
+    async fn apply(&self, node: NodeId, change: NodeChange) -> anyhow::Result<()> {
+        match change {
+            NodeChange::Kill => self.signal(node, Signal::Kill).await?,
+            NodeChange::Terminate => self.terminate(node).await?,
+            NodeChange::Pause => self.signal(node, Signal::Pause).await?,
+            NodeChange::PauseSome(sample) => self.signal(node, Signal::PauseSome(sample)).await?,
+            NodeChange::Resume => {
+                let _guard = self.activity.read().await;
+                self.signal(node, Signal::Resume).await?;
+            }
+            // `Start` does not wait until the node is ready. `Restart` is `Start` and then `AwaitReady`.
+            NodeChange::Start => self.start_node(node).await?,
+            NodeChange::AwaitReady => self.await_restart(node).await?,
+            NodeChange::Restart => self.restart(node).await?,
+            // Get a spare or a removed member ready to be added to the cluster.
+            NodeChange::Join => self.join(node).await?,
+            // Until `Revive`, an exit of the node is blamed on the fault, and does not count as a crash.
+            NodeChange::ExpectExit => {
+                let pid = self.process(node).await.map(|process| process.pid);
+                self.exits.expected().begin(node, pid);
+            }
+            // Start the node if it has exited, and wait until it is ready.
+            NodeChange::Revive => self.revive(node).await?,
+            NodeChange::Install(program) => self.install(node, program),
+            NodeChange::Data(change) => self.change_data(node, change).await?,
+            NodeChange::Disk(orders) => self.send_disk_orders(node, orders).await?,
+            NodeChange::ForbidWrites(forbid) => self.host.forbid_writes(node, forbid).await?,
+            NodeChange::Clocks(skew) => self.trace(node, TraceCall::Skew(skew)).await?,
+            // While a stall begins or ends, one thread is stopped and the others still or already run. A
+            // freeze could not pause such a process.
+            NodeChange::Stall(function, within) => {
+                let _guard = self.activity.read().await;
+                self.trace::<()>(node, TraceCall::Stall(function, within)).await?;
+            }
+            NodeChange::EndStall(late) => {
+                let _guard = self.activity.read().await;
+                self.trace::<()>(node, TraceCall::EndStall(late)).await?;
+            }
+        }
+        Ok(())
+    }
+
+    /// Sets the program for the next start of a node; `None` restores the target's own.
+    fn install(&self, node: NodeId, program: Option<Replacement>) {
+        let mut replacements = self.replacements.lock();
+        match program {
+            Some(program) => replacements.insert(node, program),
+            None => replacements.remove(&node),
+        };
+    }
+
+    async fn change_data(&self, node: NodeId, change: DataChange) -> anyhow::Result<()> {
+        let _guard = self.activity.read().await;
+        if change.needs_node_down() && self.process(node).await.is_some() {
+            bail!("{node} still runs, but its data can only be changed while it is down");
+        }
+        self.host.files().change_data(node, change).await
+    }
+
+    async fn send_disk_orders(&self, node: NodeId, mut orders: DiskControl) -> anyhow::Result<()> {
+        // The layer carries out these two orders only once, and may not have seen them yet.
+        let previous = self.disk_orders.lock().get(&node).cloned().unwrap_or_default();
+        orders.power_cut = orders.power_cut.or(previous.power_cut);
+        orders.sync_all |= previous.sync_all;
+        self.disk_orders.lock().insert(node, orders.clone());
+
+        self.host.files().write(node, NodeFile::DiskControl, &serde_json::to_vec(&orders)?).await
+    }
+
+    /// Returns the limit for listing or changing the members. A request is repeated until the list is
+    /// right, so it can be abandoned early. A command must not be killed halfway.
+    fn members_timeout(&self, request: Option<&Request>) -> Duration {
+        let is_command = request.is_some_and(|request| request.command.is_some());
+        if is_command { self.timeouts().command } else { self.timeouts().status }
+    }
+
+    /// Signals a node and its sidecars concurrently.
+    async fn signal(&self, node: NodeId, signal: Signal) -> anyhow::Result<()> {
+        // Wait for a start that is in progress.
+        drop(self.starting.lock().await);
+
+        if !matches!(signal, Signal::Kill | Signal::Terminate) {
+            return self.send_signal(node, signal).await;
+        }
+
+        let _shutdown = self.exits.begin_shutdown();
+        for process in self.with_sidecars(node) {
+            self.exits.expected().keep_down(process);
+        }
+        self.send_signal(node, signal).await?;
+        self.proxies.refresh(self.parent(node)).await?;
+        Ok(())
+    }
+
+    async fn send_signal(&self, node: NodeId, signal: Signal) -> anyhow::Result<()> {
+        let send = |process| async move {
+            let sent = self.host.signal(process, signal).await;
+            // A declared exit may come just before a pause, or before a resume is confirmed.
+            if self.exits.expected().needs_restart(process) { Ok(()) } else { sent }
+        };
+        join_all(self.with_sidecars(node).into_iter().map(send)).await.into_iter().collect()
+    }
+
+    /// Sends the stop signal to a node and its sidecars, and waits at most the stop timeout for their exit.
+    /// A node that keeps running is only recorded. It is an error if the node exits, but leaves a sidecar
+    /// or a process that still serves.
+    async fn terminate(&self, node: NodeId) -> anyhow::Result<()> {
+        // This also waits for the exits, at most for the stop timeout.
+        self.signal(node, Signal::Terminate).await?;
+        let has_exited = self.exit(node).await.is_some();
+        if !has_exited {
+            // A kill could lose data that an orderly shutdown keeps, so the node is left alone.
+            self.events.emit(Event::StopOverdue { node });
+            return Ok(());
+        }
+
+        let signal = self.target.description().launch.stop.as_deref().unwrap_or("SIGTERM");
+        // The list begins with the node itself, which has exited and so passes.
+        for sidecar in self.with_sidecars(node) {
+            ensure!(
+                self.exit(sidecar).await.is_some(),
+                "{node} was only partly stopped: its sidecar {sidecar} did not end within {} s of {signal}",
+                self.timeouts().stop.as_secs()
+            );
+        }
+
+        // If a child of the node still serves, the next start would fail, through no fault of the store.
+        if let Some(survivor) = self.processes(node).await.first()
+            && self.is_ready(node).await
+        {
+            self.signal(node, Signal::Kill).await?;
+            let message = format!(
+                "{node} still answers after {signal} ended its first process; process {} had to be killed",
+                survivor.pid
+            );
+            let help = "run the server in the foreground, with `exec` in a script";
+            bail!(Diagnostic::new(message, help));
+        }
+        Ok(())
+    }
+
+    async fn restart(&self, node: NodeId) -> anyhow::Result<()> {
+        self.start_node(node).await?;
+        self.await_restart(node).await
+    }
+
+    async fn await_restart(&self, node: NodeId) -> anyhow::Result<()> {
+        if self.wait_until_ready(node).await? {
+            return Ok(());
+        }
+        let status = self.host.exit_status(node, self.timeouts().stop).await;
+        let status =
+            status.with_context(|| format!("{node} has no process after it was started again"))?;
+        bail!(self.describe_exit(node, status, "when it was started again").await)
+    }
+
+    /// Implements [`NodeChange::Join`].
+    async fn join(&self, node: NodeId) -> anyhow::Result<()> {
+        if !self.target.description().admin.rejoin_empty {
+            let has_left = self.exits.expected().may_have_left(node);
+            let is_down = self.process(node).await.is_none();
+            let must_start = is_down && (has_left || self.spares().contains(&node));
+            return if must_start { self.restart(node).await } else { Ok(()) };
+        }
+
+        if self.process(node).await.is_some() {
+            self.signal(node, Signal::Kill).await?;
+        }
+        self.change_data(node, DataChange::Delete(DataDir::Live)).await?;
+        self.topology.rejoined.lock().insert(node);
+
+        // Such a node may not become ready before it has been added.
+        self.start_node(node).await
+    }
+
+    /// Implements [`NodeChange::Revive`].
+    async fn revive(&self, node: NodeId) -> anyhow::Result<()> {
+        if self.host.exit_status(node, EXIT_GRACE).await.is_some() {
+            self.start_node(node).await?;
+        }
+
+        // The fault may still end the node once more.
+        if !self.wait_until_ready(node).await? {
+            self.start_node(node).await?;
+            if !self.wait_until_ready(node).await? {
+                let tail = self.latest_output(node).await;
+                bail!(tail.failure(format!("{node} ends again every time it is started"), ""));
+            }
+        }
+
+        self.exits.expected().end(node);
+        Ok(())
+    }
+}
+
+/// Returns the store's refusal of an operator's request, if any. A failing command is an error instead,
+/// because a refusal by the store cannot be told from a mistake in the command.
+fn refusal(
+    key: &str,
+    request: Option<&Request>,
+    node: NodeId,
+    result: Result<(), String>,
+) -> anyhow::Result<Option<String>> {
+    match (result, request.and_then(|request| request.command.as_ref())) {
+        (Err(output), Some(_)) => {
+            bail!("the command of `{key}` failed for {node}: {}", output.trim())
+        }
+        (result, _) => Ok(result.err()),
+    }
+}

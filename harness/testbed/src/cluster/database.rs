@@ -1,0 +1,119 @@
+//! The start and the end of a run on a database at `urls`: the driver creates its own tables or keys, and
+//! removes them again.
+
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::Duration;
+
+use anyhow::bail;
+use splitbrain_history::operation::NodeId;
+use splitbrain_record::Diagnostic;
+use tokio::time::{Instant, sleep};
+
+use super::Cluster;
+use crate::interface::Testbed as _;
+use crate::target::client::driver::Driver;
+
+const RETRY_PAUSE: Duration = Duration::from_millis(250);
+
+/// Whether the test's own tables or keys may exist. Warns if a run is dropped without removing them.
+#[derive(Default)]
+pub(super) struct OwnTables(AtomicBool);
+
+impl Drop for OwnTables {
+    fn drop(&mut self) {
+        if *self.0.get_mut() {
+            tracing::warn!("the test's own tables or keys were not removed");
+        }
+    }
+}
+
+impl Cluster {
+    /// Connects to every node before anything is written, and then waits until all have the tables.
+    pub(super) async fn prepare_database(&self) -> anyhow::Result<()> {
+        for node in NodeId::first(self.target.nodes()) {
+            if let Err(why) = self.ask_driver(node, "status").await {
+                bail!(Diagnostic::new(
+                    format!("{why}\n  = note: nothing was written"),
+                    "check the address, the login and the certificate",
+                ));
+            }
+        }
+
+        self.own_tables.0.store(true, Ordering::Relaxed);
+        if let Err(why) = self.ask_any_node("prepare").await {
+            bail!(Diagnostic::new(
+                format!("the test's own tables or keys cannot be created: {why}"),
+                "one URL must be that of the primary, with a user who may create them",
+            ));
+        }
+
+        self.await_own_tables().await
+    }
+
+    /// Waits until every node has the tables or keys. A standby that is promoted without them could answer
+    /// no read.
+    async fn await_own_tables(&self) -> anyhow::Result<()> {
+        let timeout = self.timeouts().start;
+        let deadline = Instant::now() + timeout;
+        for node in NodeId::first(self.target.nodes()) {
+            while let Err(why) = self.ask_driver(node, "prepare").await {
+                if Instant::now() >= deadline {
+                    let message = format!(
+                        "the test's own tables or keys did not arrive within {} s: {why}",
+                        timeout.as_secs()
+                    );
+                    let help = "all URLs must belong to one cluster whose replication works";
+                    bail!(Diagnostic::new(message, help));
+                }
+                sleep(RETRY_PAUSE).await;
+            }
+        }
+        Ok(())
+    }
+
+    /// Removes the tables or keys at every node that accepts writes. A failure changes no verdict, so it
+    /// is only a warning.
+    pub(super) async fn clean_database(&self) {
+        if !self.own_tables.0.load(Ordering::Relaxed) {
+            return;
+        }
+
+        let deadline = Instant::now() + self.timeouts().start;
+        while let Err(why) = self.ask_any_node("cleanup").await {
+            if Instant::now() >= deadline {
+                return tracing::warn!("no server carries out the cleanup: {why}");
+            }
+            sleep(RETRY_PAUSE).await;
+        }
+        self.own_tables.0.store(false, Ordering::Relaxed);
+
+        for node in NodeId::first(self.target.nodes()) {
+            if self.ask_driver(node, "status").await.is_err() {
+                tracing::warn!(
+                    "URL {} does not answer; that server keeps the test's own tables or keys until \
+                     it follows the primary again",
+                    node.0
+                );
+            }
+        }
+    }
+
+    /// Asks every node, and succeeds if one of them does.
+    async fn ask_any_node(&self, request: &str) -> Result<(), String> {
+        let mut refusals = Vec::new();
+        for node in NodeId::first(self.target.nodes()) {
+            refusals.extend(self.ask_driver(node, request).await.err());
+        }
+
+        let all_refuse = refusals.len() == usize::from(self.target.nodes());
+        if all_refuse { Err(refusals.join("; ")) } else { Ok(()) }
+    }
+
+    async fn ask_driver(&self, node: NodeId, request: &str) -> Result<(), String> {
+        let driver: &Driver = self.topology.driver.as_ref().expect("`urls` needs a driver");
+        let address = self.topology.nodes[&node].client;
+
+        let done = driver.carry_out(address, request, self.timeouts().status).await;
+        done.map_err(|why| format!("URL {}: {why}", node.0))
+    }
+}

@@ -1,0 +1,207 @@
+//! Records the exits of nodes as events, and notices unexpected ones.
+
+use std::path::Path;
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use async_trait::async_trait;
+use parking_lot::{Mutex, MutexGuard};
+use splitbrain_history::operation::NodeId;
+use splitbrain_record::{Event, ExitCause, ProcessChange, TargetFailure, WorkerExit};
+use tokio::sync::watch;
+
+use super::Cluster;
+use super::expected_exits::ExpectedExits;
+use super::free_space::FreeSpace;
+use crate::events::EventLog;
+use crate::host::exit_kind::ExitKind;
+use crate::host::log_tail::LogTail;
+use crate::host::{ExitStatus, Replacement};
+use crate::local::process::{Exit, Purpose};
+use crate::target::{ExitWatch, ExitsByDesign};
+
+/// A note for the exit of a node whose start the tracer has changed.
+const TRACER_NOTE: &str = "\n  = note: the nodes are traced for clock faults or stalls; if they start without \
+    those, please report that as a bug of splitbrain";
+
+/// How long after a process has closed its sockets its exit may be reported.
+const REPORT_DELAY: Duration = Duration::from_millis(50);
+
+/// The exits of one cluster's nodes.
+pub(super) struct ExitLog {
+    events: Arc<EventLog>,
+    expected: Mutex<ExpectedExits>,
+    /// The first exit that neither a signal from the harness nor a fault explains.
+    unexpected: watch::Sender<Option<(NodeId, ExitStatus)>>,
+    shutdowns: Mutex<Shutdowns>,
+    pub(super) space: FreeSpace,
+}
+
+/// When processes have ended, for any reason.
+#[derive(Default)]
+struct Shutdowns {
+    in_progress: u32,
+    latest: Option<Instant>,
+}
+
+/// A kill or a stop by the harness, which is in progress until this is dropped.
+pub(super) struct Shutdown<'a>(&'a ExitLog);
+
+impl Drop for Shutdown<'_> {
+    fn drop(&mut self) {
+        self.0.expected().end_fault(Instant::now());
+
+        let mut shutdowns = self.0.shutdowns.lock();
+        shutdowns.in_progress -= 1;
+        shutdowns.latest = Some(Instant::now());
+    }
+}
+
+#[async_trait]
+impl ExitWatch for ExitLog {
+    async fn has_exit_since(&self, since: Instant) -> bool {
+        // Our own kills are known beforehand, but a node's own exit only afterwards.
+        if self.expected().allows_any() {
+            tokio::time::sleep(REPORT_DELAY).await;
+        }
+
+        let shutdowns = self.shutdowns.lock();
+        shutdowns.in_progress > 0 || shutdowns.latest.is_some_and(|latest| latest >= since)
+    }
+}
+
+impl ExitLog {
+    pub(super) fn new(
+        events: Arc<EventLog>,
+        by_design: ExitsByDesign,
+        directory: &Path,
+    ) -> ExitLog {
+        let expected = Mutex::new(ExpectedExits::new(by_design));
+        let space = FreeSpace::new(directory, events.clone());
+        ExitLog {
+            events,
+            expected,
+            unexpected: watch::Sender::default(),
+            shutdowns: Mutex::default(),
+            space,
+        }
+    }
+
+    /// Notes that the harness is about to end a process. To the other nodes that is a fault, even in the
+    /// audit.
+    pub(super) fn begin_shutdown(&self) -> Shutdown<'_> {
+        self.expected().begin_fault();
+        self.shutdowns.lock().in_progress += 1;
+        Shutdown(self)
+    }
+
+    pub(super) fn expected(&self) -> MutexGuard<'_, ExpectedExits> {
+        self.expected.lock()
+    }
+
+    /// Classifies an exit and emits its event. The exit of a command concerns only its caller.
+    pub(super) fn record(&self, exit: Exit) {
+        if exit.purpose == Purpose::Command {
+            return;
+        }
+        self.shutdowns.lock().latest = Some(Instant::now());
+
+        let mut exit = self.expected().classify(exit);
+        if exit.cause == ExitCause::Crash && self.space.check().is_err() {
+            exit.cause = ExitCause::Environment;
+        }
+
+        match exit.purpose {
+            Purpose::Node(node) => self.record_main(node, &exit),
+            Purpose::Worker(node) if exit.cause == ExitCause::Crash => {
+                self.record_worker(node, &exit)
+            }
+            Purpose::Worker(_) | Purpose::Command => {}
+        }
+    }
+
+    fn record_worker(&self, node: NodeId, &Exit { pid, status, .. }: &Exit) {
+        let exit = match status.kind() {
+            ExitKind::Clean => return,
+            ExitKind::Crash => WorkerExit::Crashed(status.to_string()),
+            ExitKind::Error | ExitKind::Signaled(_) => WorkerExit::Failed(status.to_string()),
+        };
+        self.events.emit(Event::WorkerExited { node, pid, exit });
+    }
+
+    fn record_main(&self, node: NodeId, exit: &Exit) {
+        let change = ProcessChange::Exited { status: exit.status.to_string(), cause: exit.cause };
+        self.events.emit(Event::Process { node, pid: exit.pid, change });
+        if !matches!(exit.cause, ExitCause::Requested | ExitCause::Fault) {
+            self.unexpected.send_modify(|first| *first = first.or(Some((node, exit.status))));
+        }
+    }
+}
+
+impl Cluster {
+    /// Returns the end of what the latest process of a node has logged.
+    pub(super) async fn latest_output(&self, node: NodeId) -> LogTail {
+        self.host.files().log_tail(node, self.topology.nodes[&node].log_offsets()).await
+    }
+
+    /// Returns the members that are known to be down. After the last heal, nothing starts them again.
+    pub async fn exited_nodes(&self) -> Vec<NodeId> {
+        let mut exited = Vec::new();
+        for node in NodeId::first(self.target.nodes()) {
+            if self.host.owns_nodes()
+                && self.host.main_process(node).await.is_none()
+                && !self.restart_if_declared(node).await.unwrap_or(false)
+            {
+                exited.push(node);
+            }
+        }
+        exited
+    }
+
+    /// Waits for an unexpected exit during the start of the cluster, and returns an error message for it.
+    pub async fn exit_before_ready(&self) -> String {
+        let (node, status) = self.unexpected_exit().await;
+        self.describe_exit(node, status, "before it was ready").await.to_string()
+    }
+
+    /// Waits for the first exit that neither the harness nor a fault explains.
+    pub(super) async fn unexpected_exit(&self) -> (NodeId, ExitStatus) {
+        let mut exits = self.exits.unexpected.subscribe();
+        let first = exits.wait_for(Option::is_some).await.ok().and_then(|first| *first);
+        first.expect("the cluster owns the sender")
+    }
+
+    /// Describes an unexpected exit, with the node's program and the end of its logs.
+    pub(super) async fn describe_exit(
+        &self,
+        node: NodeId,
+        status: ExitStatus,
+        when: &str,
+    ) -> TargetFailure {
+        let program = self.describe_program(node);
+        let summary = format!("{node} ended by itself ({status}) {when}; it was {program}");
+        let note = if self.is_traced { TRACER_NOTE } else { "" };
+        self.latest_output(node).await.failure(summary, note)
+    }
+
+    /// Says what a process runs: a service of a Compose file, a sidecar, or the path of a program.
+    fn describe_program(&self, node: NodeId) -> String {
+        let description = self.target.description();
+        if let Some(service) = description.launch.services.nodes().get(usize::from(node.0) - 1) {
+            return format!("the service {service}");
+        }
+        if description.containers.compose.is_some() {
+            return "a dependency".to_string();
+        }
+        if let Some(sidecar) = self.topology.sidecars.get(&node) {
+            return format!("`{sidecar}`");
+        }
+
+        let program = match self.replacements.lock().get(&node) {
+            None => self.target.program().to_path_buf(),
+            Some(Replacement::Copy) => self.directory.copy_of_program(),
+            Some(Replacement::File(path)) => path.clone(),
+        };
+        program.display().to_string()
+    }
+}

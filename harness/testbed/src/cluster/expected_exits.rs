@@ -1,0 +1,303 @@
+//! Tracks which exits a fault explains.
+//!
+//! A node whose disk fails, or whose data was damaged, is right to exit with an error, and in some stores a
+//! removed member exits too. An exit that the description declares is allowed under any fault. Any other
+//! exit is a crash. Expectations are kept per process, because exits are reported after they happen.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::{Duration, Instant};
+
+use splitbrain_history::operation::NodeId;
+use splitbrain_record::ExitCause;
+
+use crate::host::ExitStatus;
+use crate::host::exit_kind::ExitKind;
+use crate::local::process::{Exit, Purpose};
+use crate::target::ExitsByDesign;
+
+/// The C library's messages for the errors of a failing disk (strerror(3)).
+const DISK_ERRORS: [&str; 3] = ["No space left on device", "Input/output error", "File too large"];
+
+/// How long declared exits stay allowed after a heal. A paused node, for example, notices that its lease
+/// has expired only once it runs again.
+const AFTER_HEAL: Duration = Duration::from_secs(3);
+
+/// The nodes and processes that may exit with an error.
+#[derive(Debug, Default)]
+pub(super) struct ExpectedExits {
+    nodes: BTreeSet<NodeId>,
+    /// With the node, because processes in different containers or on different hosts can have the same ID.
+    pids: BTreeSet<(NodeId, u32)>,
+    /// The nodes that were under a disk fault at any time.
+    ever: BTreeSet<NodeId>,
+    /// The latest main process of each node.
+    latest: BTreeMap<NodeId, u32>,
+    /// The processes whose removal from the cluster was requested, with each exit code that they may have.
+    removed: BTreeSet<(NodeId, u32, i32)>,
+    /// The number of active faults, on any node: a follower also loses its lease if the leader is hit.
+    active_faults: u32,
+    /// The time until which healed faults still allow declared exits.
+    allowed_until: Option<Instant>,
+    /// The nodes that are down after a declared exit.
+    to_restart: BTreeSet<NodeId>,
+    /// The nodes that the harness has killed or stopped. Whoever did that also restarts them.
+    kept_down: BTreeSet<NodeId>,
+    by_design: ExitsByDesign,
+}
+
+impl ExpectedExits {
+    pub(super) fn new(by_design: ExitsByDesign) -> ExpectedExits {
+        ExpectedExits { by_design, ..ExpectedExits::default() }
+    }
+
+    /// Allows a node's live process to exit, and all that are started until [`ExpectedExits::end`].
+    pub(super) fn begin(&mut self, node: NodeId, pid: Option<u32>) {
+        self.nodes.insert(node);
+        self.ever.insert(node);
+        self.pids.extend(pid.map(|pid| (node, pid)));
+    }
+
+    /// Allows a node's latest process to exit with one of `codes`.
+    pub(super) fn removes(&mut self, node: NodeId, codes: &[i32]) {
+        if let Some(pid) = self.latest.get(&node) {
+            self.removed.extend(codes.iter().map(|code| (node, *pid, *code)));
+        }
+    }
+
+    /// Returns whether a node's latest process may exit because it was removed.
+    pub(super) fn may_have_left(&self, node: NodeId) -> bool {
+        self.removed.iter().any(|(of, pid, _)| *of == node && self.latest.get(&node) == Some(pid))
+    }
+
+    /// Notes the start of a node's main process.
+    pub(super) fn started(&mut self, node: NodeId, pid: u32) {
+        self.latest.insert(node, pid);
+        self.to_restart.remove(&node);
+        self.kept_down.remove(&node);
+        if self.nodes.contains(&node) {
+            self.pids.insert((node, pid));
+        }
+    }
+
+    /// Withdraws the permission from a node and its latest process, which has survived the fault.
+    pub(super) fn end(&mut self, node: NodeId) {
+        self.nodes.remove(&node);
+        self.pids.retain(|(of, pid)| *of != node || self.latest.get(&node) != Some(pid));
+    }
+
+    /// Returns the text that shows a crash in a node's log if a disk fault excuses its exit code. A Go
+    /// program exits with 2 both after a nil dereference and after a deliberate panic.
+    pub(super) fn hidden_crash_marker(&self, node: NodeId) -> Option<&'static str> {
+        let is_allowed = ExitStatus::Code(2).is_among(&self.by_design.disk_error);
+        (self.ever.contains(&node) && !is_allowed).then_some("panic: runtime error")
+    }
+
+    /// Returns whether a log line reports a disk error that a fault explains.
+    pub(super) fn excuses(&self, node: NodeId, line: &str) -> bool {
+        self.ever.contains(&node) && DISK_ERRORS.iter().any(|error| line.contains(error))
+    }
+
+    /// Allows the declared exits, until shortly after the matching [`ExpectedExits::end_fault`].
+    pub(super) fn begin_fault(&mut self) {
+        self.active_faults += 1;
+    }
+
+    /// Notes that the nodes can feel a fault until `end`.
+    pub(super) fn end_fault(&mut self, end: Instant) {
+        self.active_faults -= 1;
+        self.allowed_until = self.allowed_until.max(Some(end + AFTER_HEAL));
+    }
+
+    fn is_under_fault(&self) -> bool {
+        self.active_faults > 0 || self.allowed_until.is_some_and(|until| Instant::now() < until)
+    }
+
+    /// Returns whether any node is allowed to exit by itself now.
+    pub(super) fn allows_any(&self) -> bool {
+        let is_leaving = self.latest.keys().any(|node| self.may_have_left(*node));
+        let has_reason = is_leaving || !self.by_design.is_empty();
+        !self.nodes.is_empty() || (has_reason && self.is_under_fault())
+    }
+
+    /// Prevents the automatic restart of a node that the harness is about to kill or stop.
+    pub(super) fn keep_down(&mut self, node: NodeId) {
+        self.kept_down.insert(node);
+    }
+
+    /// Returns whether a node is down after a declared exit, and no fault will restart it.
+    pub(super) fn needs_restart(&self, node: NodeId) -> bool {
+        self.to_restart.contains(&node) && !self.kept_down.contains(&node)
+    }
+
+    /// Attributes an expected exit to the fault.
+    pub(super) fn classify(&mut self, exit: Exit) -> Exit {
+        let (node, has_disk_fault) = match exit.purpose {
+            Purpose::Node(node) => (node, self.pids.contains(&(node, exit.pid))),
+            Purpose::Worker(node) => (node, self.nodes.contains(&node)),
+            Purpose::Command => return exit,
+        };
+        if exit.cause == ExitCause::Requested {
+            return exit;
+        }
+
+        let status = exit.status;
+        let reports_error =
+            status.kind() == ExitKind::Error || status.is_among(&self.by_design.disk_error);
+        if (has_disk_fault && reports_error) || self.has_left(node, &exit) {
+            // The heal of that fault restarts the node.
+            return Exit { cause: ExitCause::Fault, ..exit };
+        }
+
+        if !self.is_under_fault() || !self.is_declared(status) {
+            return exit;
+        }
+        if exit.purpose == Purpose::Node(node) {
+            self.to_restart.insert(node);
+        }
+        Exit { cause: ExitCause::Fault, ..exit }
+    }
+
+    /// Returns whether the description allows an exit on a healthy disk. A store that aborts after a disk
+    /// error also aborts after a failed assertion, which must remain a crash.
+    fn is_declared(&self, status: ExitStatus) -> bool {
+        let ExitsByDesign { disk_error, cut_off } = &self.by_design;
+        status.is_among(cut_off)
+            || (status.is_among(disk_error) && status.kind() != ExitKind::Crash)
+    }
+
+    /// Returns whether this is an allowed exit of a node whose removal was requested.
+    fn has_left(&self, node: NodeId, exit: &Exit) -> bool {
+        let ExitStatus::Code(code) = exit.status else { return false };
+        let main = match exit.purpose {
+            Purpose::Worker(_) => self.latest.get(&node),
+            Purpose::Node(_) | Purpose::Command => Some(&exit.pid),
+        };
+        main.is_some_and(|pid| self.removed.contains(&(node, *pid, code)))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use nix::sys::signal::Signal;
+
+    use super::*;
+
+    fn cause(expected: &mut ExpectedExits, pid: u32, status: ExitStatus) -> ExitCause {
+        let exit = Exit { purpose: Purpose::Node(NodeId(1)), pid, status, cause: ExitCause::Crash };
+        expected.classify(exit).cause
+    }
+
+    #[test]
+    fn a_node_may_exit_with_an_error_only_during_a_disk_fault() {
+        let mut expected = ExpectedExits::default();
+        let refused = ExitStatus::Code(74);
+        expected.started(NodeId(1), 6);
+        expected.begin(NodeId(1), Some(7));
+        expected.started(NodeId(1), 8);
+        expected.started(NodeId(2), 9);
+        assert_eq!(
+            cause(&mut expected, 6, refused),
+            ExitCause::Crash,
+            "it exited before the fault"
+        );
+        assert_eq!(cause(&mut expected, 9, refused), ExitCause::Crash, "another node");
+        expected.begin(NodeId(2), Some(6));
+        assert_eq!(
+            cause(&mut expected, 6, refused),
+            ExitCause::Crash,
+            "the same ID at another node"
+        );
+        expected.end(NodeId(1));
+        assert_eq!(cause(&mut expected, 7, refused), ExitCause::Fault, "reported late");
+        assert_eq!(cause(&mut expected, 8, refused), ExitCause::Crash, "it had survived the fault");
+    }
+
+    #[test]
+    fn a_removed_member_may_exit_only_with_a_listed_code() {
+        let mut expected = ExpectedExits::default();
+        expected.started(NodeId(1), 7);
+        expected.removes(NodeId(1), &[0]);
+        expected.started(NodeId(1), 8);
+        assert_eq!(cause(&mut expected, 7, ExitStatus::Code(0)), ExitCause::Fault);
+        assert_eq!(cause(&mut expected, 7, ExitStatus::Code(2)), ExitCause::Crash);
+        assert_eq!(
+            cause(&mut expected, 8, ExitStatus::Code(0)),
+            ExitCause::Crash,
+            "it has rejoined"
+        );
+    }
+
+    #[test]
+    fn only_disk_errors_of_a_victim_are_excused_in_logs() {
+        let mut expected = ExpectedExits::default();
+        expected.begin(NodeId(1), Some(7));
+        expected.end(NodeId(1));
+        let full = "PANIC: could not write to log file: No space left on device";
+        assert!(expected.excuses(NodeId(1), full));
+        assert!(!expected.excuses(NodeId(2), full), "it had no disk fault");
+        assert!(!expected.excuses(NodeId(1), "TRAP: FailedAssertion"));
+    }
+
+    #[test]
+    fn a_panic_a_clean_exit_and_a_signal_remain_crashes() {
+        let mut expected = ExpectedExits::default();
+        expected.begin(NodeId(1), Some(7));
+        let abort = ExitStatus::Signal(Signal::SIGABRT as i32);
+        for status in [ExitStatus::Code(0), ExitStatus::Code(101), ExitStatus::Code(139), abort] {
+            assert_eq!(cause(&mut expected, 7, status), ExitCause::Crash);
+        }
+        let too_large = ExitStatus::Signal(Signal::SIGXFSZ as i32);
+        assert_eq!(cause(&mut expected, 7, too_large), ExitCause::Fault);
+    }
+
+    fn by_design(exits: &str) -> ExpectedExits {
+        let text = format!("exits-by-design: {exits}");
+        let description = crate::target::description::Description::parse(&text).unwrap();
+        ExpectedExits::new(description.launch.exits_by_design)
+    }
+
+    #[test]
+    fn an_abort_by_design_is_allowed_under_a_disk_fault_also_behind_a_shell() {
+        let mut expected = by_design("{ disk-error: [SIGABRT] }");
+        expected.begin_fault();
+        assert_eq!(cause(&mut expected, 7, ExitStatus::Signal(6)), ExitCause::Crash);
+
+        expected.begin(NodeId(1), Some(7));
+        assert_eq!(cause(&mut expected, 7, ExitStatus::Signal(6)), ExitCause::Fault);
+        assert_eq!(cause(&mut expected, 7, ExitStatus::Code(134)), ExitCause::Fault);
+        assert_eq!(cause(&mut expected, 7, ExitStatus::Code(139)), ExitCause::Crash);
+    }
+
+    #[test]
+    fn a_declared_exit_is_allowed_from_the_start_of_any_fault_until_shortly_after_its_heal() {
+        for exits in ["{ cut-off: [3] }", "{ disk-error: [3] }"] {
+            let mut expected = by_design(exits);
+            assert_eq!(cause(&mut expected, 7, ExitStatus::Code(3)), ExitCause::Crash);
+
+            expected.begin_fault();
+            assert_eq!(cause(&mut expected, 7, ExitStatus::Code(1)), ExitCause::Crash);
+            assert_eq!(cause(&mut expected, 7, ExitStatus::Code(3)), ExitCause::Fault);
+            expected.end_fault(Instant::now() - AFTER_HEAL);
+            assert_eq!(cause(&mut expected, 7, ExitStatus::Code(3)), ExitCause::Crash);
+
+            expected.begin_fault();
+            expected.end_fault(Instant::now());
+            assert_eq!(cause(&mut expected, 7, ExitStatus::Code(3)), ExitCause::Fault);
+        }
+    }
+
+    #[test]
+    fn a_node_is_restarted_after_a_declared_exit_unless_a_fault_keeps_it_down() {
+        let mut expected = by_design("{ cut-off: [3] }");
+        expected.begin_fault();
+
+        for pid in [7, 8] {
+            expected.started(NodeId(1), pid);
+            assert!(!expected.needs_restart(NodeId(1)));
+            cause(&mut expected, pid, ExitStatus::Code(3));
+            assert!(expected.needs_restart(NodeId(1)));
+            expected.keep_down(NodeId(1));
+            assert!(!expected.needs_restart(NodeId(1)));
+        }
+    }
+}

@@ -1,0 +1,44 @@
+//! Notices when the results disk, which also holds the nodes' data, is full.
+
+use std::path::{Path, PathBuf};
+use std::sync::{Arc, OnceLock};
+
+use anyhow::anyhow;
+use splitbrain_record::Event;
+
+use super::Cluster;
+use crate::events::EventLog;
+use crate::results::{secret, space};
+
+/// Remembers whether the disk has been full. A node may exit from that after the space is free again.
+pub(super) struct FreeSpace {
+    directory: PathBuf,
+    events: Arc<EventLog>,
+    first_error: OnceLock<String>,
+}
+
+impl FreeSpace {
+    pub(super) fn new(directory: &Path, events: Arc<EventLog>) -> FreeSpace {
+        FreeSpace { directory: directory.into(), events, first_error: OnceLock::new() }
+    }
+
+    /// Fails if the disk is full, or was at an earlier call. The first failure is recorded at once, so
+    /// that it precedes its consequences in the event log.
+    pub(super) fn check(&self) -> anyhow::Result<()> {
+        if let Err(error) = space::require_to_continue(&self.directory) {
+            self.first_error.get_or_init(|| {
+                let message = secret::masked(&format!("{error:#}"));
+                self.events.emit(Event::Aborted(message.clone()));
+                message
+            });
+        }
+        self.first_error.get().map_or(Ok(()), |message| Err(anyhow!("{message}")))
+    }
+}
+
+impl Cluster {
+    /// Waits until the results disk is nearly full, and returns the error to report.
+    pub async fn runs_out_of_space(&self) -> anyhow::Error {
+        space::poll(|| self.exits.space.check()).await
+    }
+}

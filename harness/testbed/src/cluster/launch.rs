@@ -1,0 +1,322 @@
+//! Starts the cluster: the description's `files` and `before` commands, the processes, and its `after` steps.
+
+use std::io::Write as _;
+use std::os::unix::fs::MetadataExt as _;
+use std::path::Path;
+use std::time::Duration;
+
+use anyhow::{Context as _, bail};
+use splitbrain_history::operation::NodeId;
+use splitbrain_record::Diagnostic;
+use tokio::time::Instant;
+
+use super::Cluster;
+use super::seed::SEED;
+use crate::host::POLL_INTERVAL;
+use crate::host::files::NodeFile;
+use crate::host::log_tail::log_tail;
+use crate::interface::Testbed as _;
+use crate::results::nofollow::{self, Access};
+use crate::results::secret;
+use crate::target::RequestError;
+use crate::target::description::Launch;
+use crate::target::description::request::Request;
+
+/// The time after which an unanswered request of `after` is first sent again. A cluster may hold a
+/// request for ever if it arrives during an election.
+const FIRST_RESEND: Duration = Duration::from_secs(5);
+
+/// The time after which the user is warned that a step still fails.
+const STEP_WARNING: Duration = Duration::from_secs(15);
+
+/// A request of `after` or `after-each`, for one node.
+struct Step<'a> {
+    /// Its name in logs and errors.
+    title: String,
+    request: &'a Request,
+    node: NodeId,
+}
+
+impl Cluster {
+    /// Starts the services, then the members, and then runs the steps that join them.
+    pub(super) async fn launch_all(&self) -> anyhow::Result<()> {
+        if !self.target.description().external.urls.is_empty() {
+            return self.prepare_database().await;
+        }
+
+        for service in self.services() {
+            self.launch_service(service).await?;
+        }
+        for node in NodeId::first(self.target.nodes()) {
+            let runs_already = !self.host.owns_nodes() && self.is_ready(node).await;
+            if !runs_already {
+                self.launch_member(node).await?;
+            }
+        }
+        for spare in self.spares() {
+            self.prepare(spare).await?;
+        }
+        self.fetch_logs().await?;
+
+        tokio::select! {
+            joined = self.run_after_steps() => joined,
+            // Nothing would restart that node, so the steps could only time out.
+            exit = self.exit_before_ready() => bail!(exit),
+        }
+    }
+
+    /// Starts a service, and waits until it is ready.
+    async fn launch_service(&self, service: NodeId) -> anyhow::Result<()> {
+        self.copy_inputs(service).await?;
+        self.start_node(service).await?;
+        if !self.wait_until_ready(service).await? {
+            bail!(self.exit_before_ready().await);
+        }
+        Ok(())
+    }
+
+    /// Starts a member for the first time, and waits until the next one may be started.
+    async fn launch_member(&self, node: NodeId) -> anyhow::Result<()> {
+        self.prepare(node).await?;
+        let starting = self.starting.lock().await;
+        self.start_node(node).await?;
+        drop(starting);
+
+        if self.target.description().launch.one_by_one {
+            // A fault that ends the node during its first start also starts it again.
+            while !self.wait_until_ready(node).await? {
+                let exit = tokio::time::timeout(POLL_INTERVAL, self.unexpected_exit()).await;
+                if exit.is_ok() {
+                    bail!(self.exit_before_ready().await);
+                }
+            }
+        }
+
+        if node == SEED {
+            self.await_seed().await;
+        }
+        Ok(())
+    }
+
+    /// Runs the steps one after the other. A step is repeated until it succeeds.
+    async fn run_after_steps(&self) -> anyhow::Result<()> {
+        let mut unready: Vec<NodeId> = NodeId::first(self.target.nodes()).collect();
+        for step in self.after_steps() {
+            self.repeat_step(&step, &mut unready).await?;
+        }
+        Ok(())
+    }
+
+    /// Returns the steps of `after` for the first node, and then each step of `after-each` for every node.
+    fn after_steps(&self) -> Vec<Step<'_>> {
+        let Launch { after, after_each, .. } = &self.target.description().launch;
+        let mut steps = Vec::new();
+
+        for (number, request) in (1..).zip(after) {
+            let title = format!("step {number} of `after` (`{}`)", request.title());
+            steps.push(Step { title, request, node: NodeId(1) });
+        }
+        for (number, request) in (1..).zip(after_each) {
+            for node in NodeId::first(self.target.nodes()) {
+                let title =
+                    format!("step {number} of `after-each` for {node} (`{}`)", request.title());
+                steps.push(Step { title, request, node });
+            }
+        }
+        steps
+    }
+
+    /// Repeats a step that sets up the started cluster, until it succeeds, fails permanently, or times out.
+    /// Each new result goes to `after.log`. `unready` has the members that are not yet known to be ready.
+    async fn repeat_step(&self, step: &Step<'_>, unready: &mut Vec<NodeId>) -> anyhow::Result<()> {
+        let title = &step.title;
+        let log = self.directory.path().join("after.log");
+        let help = format!("see {}", log.display());
+        let timeout = self.timeouts().start.max(self.timeouts().command);
+
+        let began = Instant::now();
+        let mut deadline = began + timeout;
+        let mut has_warned = false;
+        let mut last_logged = String::new();
+        loop {
+            let error = match self.attempt_step(step, began.elapsed()).await {
+                Ok(answer) => return append(&log, &format!("{title} succeeded: {answer}")),
+                Err(error) => error,
+            };
+
+            let is_permanent = matches!(error, RequestError::Permanent(_));
+            let why = String::from(error);
+            if why != last_logged {
+                append(&log, &format!("{title} failed: {why}"))?;
+            }
+            if is_permanent {
+                bail!(Diagnostic::new(format!("{title} failed: {why}"), help));
+            }
+
+            // A step can need ready nodes, and nodes can need a step to become ready. So steps begin
+            // at once, and their timeout restarts when all nodes are ready.
+            if !unready.is_empty() {
+                let are_all_ready = self.remove_ready(unready).await;
+                if are_all_ready {
+                    deadline = Instant::now() + timeout;
+                }
+            }
+            if Instant::now() >= deadline {
+                let message =
+                    format!("{title} did not succeed within {} s: {why}", timeout.as_secs());
+                // A node that is still not ready is the likely cause.
+                if let Some(&node) = unready.last() {
+                    let cause = self.why_not_ready(node).await;
+                    bail!("{message}\n  {cause}");
+                }
+                bail!(Diagnostic::new(message, help));
+            }
+
+            if !has_warned && began.elapsed() >= STEP_WARNING {
+                has_warned = true;
+                tracing::warn!("{title} still fails, and is tried again: {why}");
+            }
+            last_logged = why;
+            tokio::time::sleep(POLL_INTERVAL * 5).await;
+        }
+    }
+
+    /// Tries a step once. `spent` is the time since its first attempt.
+    async fn attempt_step(&self, step: &Step<'_>, spent: Duration) -> Result<String, RequestError> {
+        let limit = self.attempt_timeout(step.request, spent);
+        let ok = &self.target.description().client.ok;
+        self.target.try_step(&self.topology, step.request, ok, step.node, limit).await
+    }
+
+    /// Removes nodes from the end of `unready` as long as they are ready. Returns whether none is left.
+    async fn remove_ready(&self, unready: &mut Vec<NodeId>) -> bool {
+        while let Some(&node) = unready.last()
+            && self.is_ready(node).await
+        {
+            unready.pop();
+        }
+        unready.is_empty()
+    }
+
+    /// Returns the limit for the next attempt of a step. That of a request grows with the time already
+    /// spent. A command gets its whole time at once, because it must not be killed halfway.
+    fn attempt_timeout(&self, step: &Request, spent: Duration) -> Duration {
+        let whole = self.timeouts().command;
+        if step.command.is_some() { whole } else { whole.min(FIRST_RESEND + 2 * spent) }
+    }
+
+    /// Describes the result of a node's readiness check, with the end of its logs.
+    pub async fn why_not_ready(&self, node: NodeId) -> String {
+        let mut why = self.readiness(node).await + &self.latest_output(node).await.quoted;
+
+        let description = self.target.description();
+        let names_address = description.mentions(|name| name.split('.').next() == Some("client"));
+        if description.has_own_processes() && !names_address {
+            why.push_str(
+                "\n  = note: a node must listen at `{client}`, which the description never uses",
+            );
+        }
+        why
+    }
+
+    async fn readiness(&self, node: NodeId) -> String {
+        let answer = self.target.ready(&self.topology, node, self.timeouts().status).await;
+        match answer {
+            Ok(()) => format!("{node} is ready"),
+            Err(why) => format!("{node} failed {why}"),
+        }
+    }
+
+    /// Writes the description's `copies` into the directory of a node or service.
+    async fn copy_inputs(&self, node: NodeId) -> anyhow::Result<()> {
+        for (name, original) in &self.target.description().launch.copies {
+            let contents = std::fs::read(original)
+                .with_context(|| format!("cannot read {original}, of which {node} needs a copy"))?;
+
+            let is_public = std::fs::metadata(original)?.mode() & nix::libc::S_IROTH != 0;
+            let file =
+                if is_public { NodeFile::Config(name) } else { NodeFile::PrivateConfig(name) };
+            self.host.files().write(node, file, &contents).await?;
+        }
+        Ok(())
+    }
+
+    /// Writes a node's `files` and runs its `before` commands.
+    async fn prepare(&self, node: NodeId) -> anyhow::Result<()> {
+        let _guard = self.activity.read().await;
+        self.copy_inputs(node).await?;
+        self.write_files(node).await?;
+        for line in &self.target.description().launch.before {
+            self.run_before(node, line).await?;
+        }
+        Ok(())
+    }
+
+    /// Writes the description's `files` for a node. Those with a secret are private.
+    async fn write_files(&self, node: NodeId) -> anyhow::Result<()> {
+        for (name, text) in self.target.files(node, &self.topology)? {
+            let has_password =
+                self.topology.password.as_ref().is_some_and(|password| text.contains(password));
+            let has_secret = has_password || secret::masked(&text) != text;
+            let file =
+                if has_secret { NodeFile::PrivateConfig(&name) } else { NodeFile::Config(&name) };
+            self.host.files().write(node, file, text.as_bytes()).await?;
+        }
+        Ok(())
+    }
+
+    /// Runs one of the `before` commands for a node, and logs its output.
+    async fn run_before(&self, node: NodeId, line: &str) -> anyhow::Result<()> {
+        let failed = || format!("`before` of {node} failed: `{line}`");
+        let (code, output) =
+            self.run_for(node, line, self.timeouts().command).await.with_context(failed)?;
+
+        let log = self.directory.node(node).join("before.log");
+        append(&log, &output)?;
+        if code != 0 {
+            let message = format!("{} ended with exit code {code}{}", failed(), log_tail(&log));
+            bail!(Diagnostic::new(message, format!("see {}", log.display())));
+        }
+        Ok(())
+    }
+
+    /// Starts a node and its sidecars, without waiting for them.
+    pub(super) async fn start_node(&self, node: NodeId) -> anyhow::Result<()> {
+        let _guard = self.activity.read().await;
+        for process in self.with_sidecars(node) {
+            let program = self.replacements.lock().get(&process).cloned();
+            self.host.start(process, program.as_ref()).await?;
+        }
+        Ok(())
+    }
+
+    /// Waits until a node is ready. Returns `false` if its process exits instead, unless that exit
+    /// is declared.
+    pub(super) async fn wait_until_ready(&self, node: NodeId) -> anyhow::Result<bool> {
+        let timeout = self.timeouts().start;
+        let deadline = Instant::now() + timeout;
+        while !self.is_ready(node).await {
+            if self.host.main_process(node).await.is_none()
+                && !self.restart_if_declared(node).await?
+            {
+                return Ok(false);
+            }
+            if Instant::now() >= deadline {
+                let summary = format!("{node} did not answer for {} s", timeout.as_secs());
+                let note = format!("\n  {}", self.readiness(node).await);
+                bail!(self.latest_output(node).await.failure(summary, &note));
+            }
+            tokio::time::sleep(POLL_INTERVAL).await;
+        }
+
+        self.proxies.refresh(self.parent(node)).await?;
+        Ok(true)
+    }
+}
+
+/// Appends the output of a step to a log.
+pub(super) fn append(log: &Path, output: &str) -> anyhow::Result<()> {
+    let file = nofollow::open(log, Access::Append);
+    file.and_then(|mut file| writeln!(file, "{}", secret::masked(output)))
+        .with_context(|| format!("cannot write {}", log.display()))
+}

@@ -1,0 +1,38 @@
+//! Searches the logs of a stopped cluster for crashes that no exit status has shown.
+
+use splitbrain_history::operation::NodeId;
+use tokio::task::spawn_blocking;
+
+use super::Cluster;
+use crate::results::{logs, secret};
+
+impl Cluster {
+    /// Returns each node's first log line that contains one of the description's `crash` strings. Errors
+    /// that a disk fault explains are skipped.
+    pub async fn crashes_in_logs(&self) -> Vec<(NodeId, String)> {
+        let mut crashes = Vec::new();
+        for &node in self.topology.nodes.keys() {
+            if let Some(line) = self.first_crash_line(node).await {
+                crashes.push((node, secret::masked(line.trim_end())));
+            }
+        }
+        crashes
+    }
+
+    async fn first_crash_line(&self, node: NodeId) -> Option<String> {
+        let mut markers = self.target.description().launch.crash.clone();
+        markers.extend(self.exits.expected().hidden_crash_marker(node).map(String::from));
+        if markers.is_empty() {
+            return None;
+        }
+
+        let exits = self.exits.clone();
+        let shows_crash = move |line: &String| {
+            markers.iter().any(|marker| line.contains(marker))
+                && !exits.expected().excuses(node, line)
+        };
+        let paths = logs::LOGS.map(|log| self.directory.node(node).join(log));
+        let search = move || paths.iter().flat_map(|log| logs::lines(log, 0)).find(shows_crash);
+        spawn_blocking(search).await.expect("the search does not panic")
+    }
+}

@@ -1,0 +1,284 @@
+//! The cluster of one run. It joins a target, a host, the network and the status poller.
+
+mod addresses;
+mod control;
+mod create;
+mod database;
+mod exits;
+mod expected_exits;
+mod free_space;
+mod freeze;
+mod launch;
+mod logged_crashes;
+mod preview;
+mod replication;
+mod restarts;
+mod seed;
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+use std::time::Duration;
+
+use anyhow::{anyhow, bail, ensure};
+use parking_lot::Mutex;
+use serde::de::DeserializeOwned;
+use splitbrain_history::Micros;
+use splitbrain_history::operation::NodeId;
+use splitbrain_record::{Event, Link};
+use tokio::sync::{RwLock, watch};
+
+use exits::ExitLog;
+pub use freeze::Frozen;
+pub use preview::preview;
+
+use splitbrain_tracer::TraceCall;
+
+use super::events::EventLog;
+use super::host::files::NodeFile;
+use super::host::log_tail::log_tail;
+use super::host::{Host, Instrument, Replacement, run_line, run_template};
+use super::local::process::Processes;
+use super::network::{AllLinks, ClientProxy, LinkProfile, Links as _, Proxies};
+use super::ssh::HostName;
+use super::status::{ClusterStatus, StatusPoller};
+use super::watchdog::{self, Watchdog};
+use crate::results::directory::RunDirectory;
+use crate::status::Polling;
+use crate::target::disk::DiskControl;
+use crate::target::{Target, Topology};
+
+/// The parts of a run's plan that decide how its cluster is set up.
+#[derive(Clone, Debug, Default)]
+pub struct ClusterSpec {
+    /// The instrumentation that the planned faults need.
+    pub instruments: BTreeSet<Instrument>,
+    /// How often the nodes are asked for their status.
+    pub polling: Polling,
+    /// The permanent latency and bandwidth of the links between regions.
+    pub distances: Vec<(Link, LinkProfile)>,
+    /// The machines on which the nodes run; none for this one.
+    pub hosts: Vec<HostName>,
+}
+
+/// A running cluster.
+pub struct Cluster {
+    target: Arc<Target>,
+    topology: Arc<Topology>,
+    host: Box<dyn Host>,
+    /// The proxies of this machine. They are also among `links`.
+    proxies: Proxies,
+    links: AllLinks,
+    poller: StatusPoller,
+    directory: RunDirectory,
+    events: Arc<EventLog>,
+    exits: Arc<ExitLog>,
+    /// Whether the nodes run under tracers.
+    is_traced: bool,
+    /// Whether the driver may have created tables or keys in a database at `urls`.
+    own_tables: database::OwnTables,
+    /// The nodes that run another program than the target's own.
+    replacements: Mutex<BTreeMap<NodeId, Replacement>>,
+    /// The latest orders for each node's file layer.
+    disk_orders: Mutex<BTreeMap<NodeId, DiskControl>>,
+    watchdog: Watchdog,
+    /// Held for reading to start or resume a node or to touch its data, and for writing to prevent that.
+    activity: RwLock<()>,
+    /// Held while a node is started outside any fault, so that a kill does not overtake the start.
+    starting: tokio::sync::Mutex<()>,
+}
+
+impl Cluster {
+    /// Opens the proxies, starts all processes, and begins polling. On failure, no process is left running.
+    pub async fn start(
+        target: Arc<Target>,
+        spec: ClusterSpec,
+        reaper: Arc<Processes>,
+        directory: RunDirectory,
+        events: Arc<EventLog>,
+        token: String,
+        mut interrupt: watch::Receiver<bool>,
+    ) -> anyhow::Result<Cluster> {
+        let cluster = Cluster::create(target, spec, reaper, directory, events, token).await?;
+
+        let interrupted = async { drop(interrupt.wait_for(|stop| *stop).await) };
+        if let Err(error) = cluster.launch(interrupted).await {
+            cluster.record_network_findings().ok();
+            cluster.stop().await.ok();
+            return Err(error);
+        }
+
+        cluster.start_polling().await;
+        Ok(cluster)
+    }
+
+    /// Starts all processes of a new cluster, unless `interrupted` ends first. The caller must stop the
+    /// cluster even after an error.
+    pub async fn launch(&self, interrupted: impl Future<Output = ()>) -> anyhow::Result<()> {
+        // Let a start in progress finish first: until then, the host could not kill that process.
+        let interrupted = async {
+            interrupted.await;
+            self.activity.write().await
+        };
+        tokio::select! {
+            biased;
+            lost = self.host.fails() => Err(lost),
+            launched = self.launch_all() => launched,
+            _guard = interrupted => Err(anyhow!("interrupted")),
+        }
+    }
+
+    /// Begins to ask the nodes for their status.
+    pub async fn start_polling(&self) {
+        self.poller.start(&self.target, &self.topology, &self.events).await;
+    }
+
+    /// Returns a receiver of the latest status, to read or to wait on.
+    pub fn status(&self) -> watch::Receiver<ClusterStatus> {
+        self.poller.watch()
+    }
+
+    /// Returns the addresses of all processes.
+    pub fn topology(&self) -> Arc<Topology> {
+        self.topology.clone()
+    }
+
+    /// Opens a proxy for one client of a node.
+    pub fn client_proxy(&self, node: NodeId) -> anyhow::Result<ClientProxy> {
+        let proxy = self.proxies.client_proxy(node)?;
+        if let Some(driver) = &self.topology.driver
+            && let Some(url) = driver.url_of(self.topology.nodes[&node].client)
+        {
+            driver.route(proxy.addr(), url);
+        }
+        Ok(proxy)
+    }
+
+    /// Lets programs other than the harness and its driver connect to the client proxies.
+    pub fn allow_unknown_clients(&self) {
+        self.proxies.allow_unknown_clients();
+    }
+
+    /// Records where the network has differed from a real one. The nodes must still run.
+    pub fn record_network_findings(&self) -> anyhow::Result<()> {
+        for finding in self.links.findings()? {
+            self.events.emit(Event::Network(finding));
+        }
+        Ok(())
+    }
+
+    /// Returns the mean delay that was measured for the distance on these links, or `None` if the
+    /// links carried nothing.
+    pub fn measured_delay(&self, links: &[Link]) -> Option<Micros> {
+        let mut chunks = 0;
+        let mut total_us: u64 = 0;
+        for traffic in links.iter().filter_map(|link| self.links.traffic(*link)) {
+            chunks += traffic.far;
+            total_us += traffic.far_took;
+        }
+        total_us.checked_div(chunks).map(Micros)
+    }
+
+    /// Runs a command of the description on the machine of a node, and returns its exit code and output.
+    pub async fn run_for(
+        &self,
+        node: NodeId,
+        line: &str,
+        timeout: Duration,
+    ) -> anyhow::Result<(u16, String)> {
+        run_template(&*self.host, &self.target, &self.topology, node, line, timeout).await
+    }
+
+    /// Returns whether the nodes run on a file layer.
+    pub fn has_file_layer(&self) -> bool {
+        self.host.has_file_layer()
+    }
+
+    /// Waits until a machine with nodes or an instrument is gone or unusable, and returns the error to report.
+    pub async fn fails(&self) -> anyhow::Error {
+        tokio::select! {
+            error = self.host.fails() => error,
+            error = watchdog::poll(|| self.check_instruments()) => error,
+        }
+    }
+
+    /// Fails if the driver or the network has failed. The host checks its own instruments.
+    fn check_instruments(&self) -> anyhow::Result<()> {
+        self.watchdog.check(&self.events, || {
+            if let Some(fault) = self.topology.driver.as_ref().and_then(|driver| driver.fault()) {
+                let tail = log_tail(&self.directory.path().join("driver.log"));
+                bail!("the driver is broken: {fault}{tail}");
+            }
+            self.links.check()
+        })
+    }
+
+    /// Stops polling, kills all processes and closes the proxies. All exits are events when it returns.
+    ///
+    /// # Errors
+    ///
+    /// If the host, the driver or the proxies failed during the run, which then says nothing about the store.
+    pub async fn stop(&self) -> anyhow::Result<()> {
+        self.poller.stop().await;
+        self.clean_database().await;
+
+        // Every step runs even after an error, and the first error is returned.
+        let mut result = self.host.shutdown().await.and(self.check_instruments());
+        if let Some(driver) = &self.topology.driver {
+            driver.stop().await;
+        }
+        self.proxies.shutdown().await;
+        self.host.disconnect().await;
+
+        if let Err(error) = self.directory.erase_secrets() {
+            tracing::warn!("a secret may be left in {}: {error}", self.directory.path().display());
+        }
+        if let Some(why) = self.proxies.exhausted() {
+            result = result.and(Err(anyhow!("a connection was not carried: {why}")));
+        }
+        result
+    }
+
+    /// Runs the description's `logs` command for each node, and saves the output that is new since the last
+    /// call as the node's log.
+    pub async fn fetch_logs(&self) -> anyhow::Result<()> {
+        let Some(line) = &self.target.description().external.logs else { return Ok(()) };
+        let files = self.host.files();
+        for &node in self.topology.nodes.keys() {
+            let (code, log) =
+                run_line(&*self.host, &self.target, &self.topology, node, line).await?;
+            ensure!(code == 0, "`{line}` failed for {node} ({code}): {log}");
+            let before = files.read(node, NodeFile::Stdout).await?.unwrap_or_default();
+            let new = log.as_bytes().strip_prefix(&before[..]).unwrap_or(log.as_bytes());
+            files.write(node, NodeFile::Stdout, new).await?;
+        }
+        Ok(())
+    }
+
+    /// Reads the names of the functions of all members, so that no stall has to wait for that.
+    pub async fn read_functions(&self) -> anyhow::Result<()> {
+        for node in NodeId::first(self.target.nodes()) {
+            self.trace::<()>(node, TraceCall::ReadFunctions).await?;
+        }
+        Ok(())
+    }
+
+    /// Returns the functions that the server of a node enters within `time`, apart from those of runtimes.
+    pub async fn record_functions(
+        &self,
+        node: NodeId,
+        time: Duration,
+    ) -> anyhow::Result<BTreeSet<String>> {
+        self.trace(node, TraceCall::RecordFunctions(time)).await
+    }
+
+    async fn trace<T: DeserializeOwned>(&self, node: NodeId, call: TraceCall) -> anyhow::Result<T> {
+        Ok(serde_json::from_value(self.host.trace(node, call).await?)?)
+    }
+
+    /// Returns a node followed by its sidecars.
+    fn with_sidecars(&self, node: NodeId) -> Vec<NodeId> {
+        let sidecars =
+            self.topology.sidecars.iter().filter(|(_, sidecar)| sidecar.parent == Some(node));
+        std::iter::once(node).chain(sidecars.map(|(id, _)| *id)).collect()
+    }
+}

@@ -1,0 +1,111 @@
+//! Expands the commands and files of a target without starting it, for `splitbrain cluster show`.
+
+use std::sync::Arc;
+
+use splitbrain_history::operation::NodeId;
+
+use super::addresses;
+use crate::Placement;
+use crate::local::RunAddress;
+use crate::network::Proxies;
+use crate::results::directory::RunDirectory;
+use crate::results::secret;
+use crate::target::description::request::Request;
+use crate::target::{Target, Topology};
+
+/// Returns the commands, variables and files of each process, then the steps and the driver. The
+/// addresses are assigned as in a run, whose own will differ. Nothing is written to `directory`.
+///
+/// # Errors
+///
+/// If a template cannot be expanded, or the addresses cannot be assigned.
+pub async fn preview(target: &Target, directory: &RunDirectory) -> anyhow::Result<String> {
+    let address = Arc::new(RunAddress::take()?);
+    let (proxies, _) = Proxies::new(address);
+    let token = "splitbrain-preview".to_string();
+    let placement = Placement::choose(target.description(), &[]);
+    let assigned = addresses::assign(target, &proxies, directory, token, &placement).await;
+    proxies.shutdown().await;
+    let topology = assigned?;
+
+    let mut text = String::new();
+    for &node in topology.nodes.keys() {
+        text += &describe_process(target, &topology, node)?;
+    }
+    text += &describe_cluster(target, &topology)?;
+    Ok(secret::masked(&text))
+}
+
+/// Returns the section with the commands, variables and files of one process.
+fn describe_process(target: &Target, topology: &Topology, node: NodeId) -> anyhow::Result<String> {
+    let description = target.description();
+    // Members and spares have the lowest numbers. Sidecars and services have no `before` and no `files`.
+    let is_member = node.0 <= target.nodes() + target.spares();
+    let sidecar = topology.sidecars.get(&node);
+    let name = sidecar.map_or(String::new(), |sidecar| format!(" ({sidecar})"));
+    let mut text = format!("==== {node}{name}\n");
+
+    if is_member {
+        for line in &description.launch.before {
+            text += &format!("before: {}\n", shell_line(&target.argv(line, node, topology)?)?);
+        }
+    }
+
+    // Containers and the nodes of an external cluster have no command line: the harness does not start them.
+    if description.has_own_processes() {
+        for (name, value) in target.environment(node, topology) {
+            text += &format!("env: {name}={value}\n");
+        }
+        let is_first_start = true;
+        let command = target.command(node, topology, is_first_start)?;
+        text += &format!("run: {}\n", shell_line(&command)?);
+    }
+
+    if is_member {
+        for (name, contents) in target.files(node, topology)? {
+            text += &format!("\n---- {node}: {name}\n{}\n", contents.trim_end());
+        }
+    }
+    text.push('\n');
+    Ok(text)
+}
+
+/// Returns the section with the steps and the driver.
+fn describe_cluster(target: &Target, topology: &Topology) -> anyhow::Result<String> {
+    let description = target.description();
+    let mut text = "==== the cluster\n".to_string();
+
+    for step in &description.launch.after {
+        text += &describe_step(target, topology, "after", step, NodeId(1))?;
+    }
+    for step in &description.launch.after_each {
+        for node in NodeId::first(target.nodes()) {
+            text += &describe_step(target, topology, "after-each", step, node)?;
+        }
+    }
+
+    if let Some(driver) = &description.client.driver {
+        text += &format!("driver: {}\n", shell_line(&target.argv(driver, NodeId(1), topology)?)?);
+    }
+    Ok(text)
+}
+
+/// Returns the line for a step that the description lists under `key`.
+fn describe_step(
+    target: &Target,
+    topology: &Topology,
+    key: &str,
+    step: &Request,
+    node: NodeId,
+) -> anyhow::Result<String> {
+    let line = match &step.command {
+        Some(command) => shell_line(&target.argv(command, node, topology)?)?,
+        None => step.title(),
+    };
+    Ok(format!("{key}, for {node}: {line}\n"))
+}
+
+/// Joins the words of a command, quoted for a shell.
+fn shell_line(words: &[String]) -> anyhow::Result<String> {
+    Ok(shlex::try_join(words.iter().map(String::as_str))?)
+}

@@ -1,0 +1,68 @@
+//! Restarts a node after an exit that its description declares, as a service manager would.
+
+use std::time::Duration;
+
+use futures_util::future::select_all;
+use splitbrain_history::operation::NodeId;
+use splitbrain_record::TargetFailure;
+use tokio::time::sleep;
+
+use super::Cluster;
+use super::control::EXIT_GRACE;
+use crate::host::POLL_INTERVAL;
+
+/// The pause before a restart. A node may exit again and again while the fault lasts.
+const RESTART_DELAY: Duration = Duration::from_millis(200);
+
+impl Cluster {
+    /// Restarts nodes after their declared exits. Returns only if the environment prevents that.
+    pub async fn supervise(&self) -> anyhow::Error {
+        if !self.has_declared_exits() {
+            return std::future::pending().await;
+        }
+
+        let supervisors =
+            self.topology.nodes.keys().map(|node| Box::pin(self.supervise_node(*node)));
+        let (error, ..) = select_all(supervisors.collect::<Vec<_>>()).await;
+        error
+    }
+
+    async fn supervise_node(&self, node: NodeId) -> anyhow::Error {
+        loop {
+            sleep(POLL_INTERVAL).await;
+            if !self.exits.expected().needs_restart(node) {
+                continue;
+            }
+
+            // This wait restarts the node. If it never becomes ready, the audit finds that it does not serve.
+            if let Err(error) = self.wait_until_ready(node).await
+                && !error.is::<TargetFailure>()
+            {
+                return error;
+            }
+        }
+    }
+
+    /// Restarts a node whose process is gone, if its exit was declared. Returns whether it runs again.
+    pub(super) async fn restart_if_declared(&self, node: NodeId) -> anyhow::Result<bool> {
+        if !self.has_declared_exits() {
+            return Ok(false);
+        }
+
+        // The exit is classified only when the host reports it.
+        self.host.exit_status(node, EXIT_GRACE).await;
+        sleep(RESTART_DELAY).await;
+
+        let _starting = self.starting.lock().await;
+        if !self.exits.expected().needs_restart(node) {
+            // Another caller may have restarted it.
+            return Ok(self.host.main_process(node).await.is_some());
+        }
+        self.start_node(node).await?;
+        Ok(true)
+    }
+
+    fn has_declared_exits(&self) -> bool {
+        !self.target.description().launch.exits_by_design.is_empty()
+    }
+}

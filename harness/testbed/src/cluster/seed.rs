@@ -1,0 +1,47 @@
+//! Lets the first node become the leader before the others start and join it.
+
+use splitbrain_history::operation::NodeId;
+use splitbrain_record::Role;
+use tokio::time::{sleep, timeout};
+
+use super::Cluster;
+use crate::host::POLL_INTERVAL;
+use crate::target::description::Description;
+use crate::target::template;
+
+/// The node that the others join.
+pub(super) const SEED: NodeId = NodeId(1);
+
+impl Cluster {
+    /// Waits until the seed leads, if the other nodes join it. Many stores try to join only once.
+    ///
+    /// A seed may also need the votes of the others, so the wait is short and its end is no error.
+    pub(super) async fn await_seed(&self) {
+        let description = self.target.description();
+        if self.target.nodes() == 1 || !joins_a_leading_seed(description) {
+            return;
+        }
+
+        let timeouts = description.timeouts();
+        let leads = async {
+            while let Some(status) = self.target.status(&self.topology, SEED, timeouts.status).await
+                && !status.replicas.iter().any(|replica| replica.role == Role::Leader)
+            {
+                sleep(POLL_INTERVAL).await;
+            }
+        };
+        timeout(timeouts.start / 3, leads).await.ok();
+    }
+}
+
+/// A description with `ready` says itself what the next node waits for.
+fn joins_a_leading_seed(description: &Description) -> bool {
+    let mut names = description.node_commands().flat_map(template::names);
+    let has_seed = description.launch.first.is_some()
+        || names.any(|name| name.starts_with("seed.") || name.starts_with("n1."));
+
+    has_seed
+        && description.launch.one_by_one
+        && description.reports_leader()
+        && description.status.ready.is_none()
+}

@@ -1,0 +1,485 @@
+//! Reads a Compose file, and derives the project that a run starts from it. The file is never changed.
+//!
+//! `docker compose config` resolves variables, includes and short forms, so this module sees only the
+//! canonical model of the Compose specification.
+
+use std::collections::BTreeMap;
+use std::net::SocketAddr;
+use std::process::Command;
+
+use anyhow::{Context as _, bail, ensure};
+use serde_json::{Map, Value as Json, json};
+use splitbrain_record::Diagnostic;
+
+use super::{agent, engine};
+
+/// The keys of a service that configure its network namespace, which belongs to its agent.
+const NETWORK_KEYS: [&str; 8] = [
+    "networks",
+    "hostname",
+    "domainname",
+    "dns",
+    "dns_opt",
+    "dns_search",
+    "extra_hosts",
+    "mac_address",
+];
+
+/// The name, in place of that of a node, for the agent that runs the switch. The services that faults do
+/// not hit are in its PID namespace.
+const SWITCH: &str = "switch";
+
+/// A Compose file in canonical form.
+pub struct Project(Json);
+
+/// A service that is a node or a dependency.
+pub(super) struct Member {
+    /// Its name in the run, such as `n1`.
+    pub(super) node: String,
+    pub(super) service: String,
+    /// The address on this machine at which clients reach a node.
+    pub(super) client: Option<SocketAddr>,
+}
+
+/// What distinguishes the project of one run.
+pub(super) struct RunProject<'a> {
+    pub(super) name: &'a str,
+    /// The value of [`engine::LABEL`].
+    pub(super) creator: &'a str,
+    /// The image of the agents, and the path of the program in it.
+    pub(super) image: &'a str,
+    pub(super) program: &'a str,
+    pub(super) members: &'a [Member],
+    pub(super) client_port: Option<u16>,
+}
+
+impl RunProject<'_> {
+    /// Returns the name of the container of a node's agent.
+    fn agent_of(&self, node: &str) -> String {
+        format!("{}-{node}-agent", self.name)
+    }
+
+    fn member(&self, service: &str) -> Option<&Member> {
+        self.members.iter().find(|member| member.service == service)
+    }
+}
+
+/// What the services that run the same program have in common.
+#[derive(PartialEq, Eq)]
+struct ProgramSignature<'a> {
+    /// The image without its tag or digest.
+    image: &'a str,
+    /// The first two words of the command, each up to any `=`.
+    words: Vec<&'a str>,
+    /// The ports, if the command may be a shell script.
+    ports: Option<Vec<u16>>,
+}
+
+/// The project that a run starts.
+pub(super) struct Derived {
+    /// The Compose file.
+    pub(super) model: Json,
+    /// The agents of the members.
+    pub(super) agents: Vec<AgentService>,
+    pub(super) switch: AgentService,
+    /// The services that are not members.
+    pub(super) others: Vec<String>,
+}
+
+/// An agent in [`Derived::model`].
+pub(super) struct AgentService {
+    pub(super) service: String,
+    pub(super) container: String,
+    pub(super) networks: Vec<String>,
+}
+
+impl Project {
+    /// Reads a Compose file, with `env` as further variables for its interpolation. This blocks.
+    ///
+    /// # Errors
+    ///
+    /// If Docker Compose is missing or rejects the file.
+    pub fn read(file: &str, env: &BTreeMap<String, String>) -> anyhow::Result<Project> {
+        let mut command = Command::new("docker");
+        command.args(["compose", "--file", file, "config", "--format", "json"]).envs(env);
+        let text = engine::output(&mut command, &format!("read {file}"))?;
+        Ok(Project(serde_json::from_str(&text).context("`docker compose config` printed no JSON")?))
+    }
+
+    /// Returns the names of the services, sorted.
+    pub fn services(&self) -> Vec<String> {
+        keys(&self.0["services"])
+    }
+
+    /// Returns the image of a service, or else the directory from which that is built.
+    pub fn image(&self, service: &str) -> &str {
+        let service = &self.0["services"][service];
+        service["image"].as_str().or(service["build"]["context"].as_str()).unwrap_or_default()
+    }
+
+    /// Returns whether two services look like members of one cluster: they have the same image in any
+    /// version, and their commands begin with the same two words.
+    pub fn are_alike(&self, first: &str, second: &str) -> bool {
+        self.signature(first) == self.signature(second)
+    }
+
+    fn signature(&self, name: &str) -> ProgramSignature<'_> {
+        // A colon before the last slash belongs to the port of a registry.
+        let versioned = self.image(name);
+        let last_part = versioned.rsplit('/').next().unwrap_or_default();
+        let version_length = last_part.find([':', '@']).map_or(0, |at| last_part.len() - at);
+        let image = &versioned[..versioned.len() - version_length];
+
+        let service = &self.0["services"][name];
+        let command = items(&service["entrypoint"]).chain(items(&service["command"]));
+        let words: Vec<&str> =
+            command.filter_map(|word| word.as_str()?.split('=').next()).take(2).collect();
+
+        // Any program can be behind `sh -c`.
+        let ports = if words.contains(&"-c") { Some(self.ports(name)) } else { None };
+        ProgramSignature { image, words, ports }
+    }
+
+    /// Returns the TCP ports in the container that a service publishes, or else those that it exposes.
+    pub fn ports(&self, service: &str) -> Vec<u16> {
+        let service = &self.0["services"][service];
+        let published = items(&service["ports"]).filter(|port| port["protocol"] != "udp");
+        let mut ports: Vec<u16> =
+            published.filter_map(|port| port["target"].as_u64()?.try_into().ok()).collect();
+        if ports.is_empty() {
+            let exposed = items(&service["expose"]).filter_map(Json::as_str);
+            ports.extend(
+                exposed.filter_map(|port| port.trim_end_matches("/tcp").parse::<u16>().ok()),
+            );
+        }
+        ports.dedup();
+        ports
+    }
+
+    /// Returns the Compose project of a run, which shares no name and no port with the user's own.
+    ///
+    /// It adds *agents*: containers that run this program, and whose PID namespaces the services join. Each
+    /// *member*, a service that faults can hit, gets one. One more runs the packet switch.
+    pub(super) fn derive(&self, run: &RunProject<'_>) -> anyhow::Result<Derived> {
+        for member in run.members {
+            self.check_member(&member.service, run)?;
+        }
+
+        let mut model = self.0.clone();
+        model["name"] = run.name.into();
+        isolate_resources(&mut model, run.creator)?;
+        for name in self.services() {
+            self.adapt_service(&name, &mut model["services"][&name], run);
+        }
+
+        // The agent of a member takes over its networks, and the switch joins all of these.
+        let mut agents = Vec::new();
+        let mut switch = agent_service(run);
+        for member in run.members {
+            let agent = self.member_agent(member, &mut model["services"][&member.service], run)?;
+            for network in keys(&agent["networks"]) {
+                switch["networks"][network] = json!({});
+            }
+            agents.push(add_agent(&mut model, &member.node, run.agent_of(&member.node), agent));
+        }
+        let switch = add_agent(&mut model, SWITCH, run.agent_of(SWITCH), switch);
+
+        let mut others = self.services();
+        others.retain(|service| run.member(service).is_none());
+        Ok(Derived { model, agents, switch, others })
+    }
+
+    /// Changes the run's copy of the service `name`, so that it does not collide with the user's project
+    /// and runs in the PID namespace of an agent. An agent is a container of ours that owns the namespaces
+    /// of one *member*, a service that faults can hit.
+    fn adapt_service(&self, name: &str, service: &mut Json, run: &RunProject<'_>) {
+        let original = &self.0["services"][name];
+
+        // `container_name` and `links` are removed below, so the host names that they gave it become aliases.
+        for network in keys(&service["networks"]) {
+            let aliases = items(&original["networks"][&network]["aliases"]).cloned();
+            let names = self.other_names(name).into_iter().map(Json::from);
+            service["networks"][&network]["aliases"] = aliases.chain(names).collect();
+        }
+        for key in ["container_name", "links", "ports", "expose", "profiles"] {
+            remove_key(service, key);
+        }
+
+        if service["image"].is_null() {
+            // The name that Compose gives it in the user's project, so that it is built only once.
+            let project = self.0["name"].as_str().unwrap_or_default();
+            service["image"] = format!("{project}-{name}").into();
+        }
+
+        // `network_mode: service:db` joins the network namespace of `db`. For a member, its agent has that.
+        if let Some(mode) = original["network_mode"].as_str()
+            && let Some(shared) = mode.strip_prefix("service:")
+            && let Some(member) = run.member(shared)
+        {
+            service["network_mode"] = format!("container:{}", run.agent_of(&member.node)).into();
+        }
+
+        // A service that is no member has no agent of its own, and uses that of the switch.
+        let node = run.member(name).map_or(SWITCH, |member| member.node.as_str());
+        service["pid"] = format!("container:{}", run.agent_of(node)).into();
+        service["labels"][engine::LABEL] = run.creator.into();
+    }
+
+    /// Returns the service for a member's agent, which takes over the network of the member's `service`
+    /// and publishes its client port.
+    fn member_agent(
+        &self,
+        member: &Member,
+        service: &mut Json,
+        run: &RunProject<'_>,
+    ) -> anyhow::Result<Json> {
+        let mut agent = agent_service(run);
+        hand_over_network(service, &mut agent, &run.agent_of(&member.node));
+        service["container_name"] = format!("{}-{}", run.name, member.node).into();
+
+        if let Some(client) = member.client {
+            agent["ports"] = json!([{
+                "host_ip": client.ip(),
+                "published": client.port().to_string(),
+                "target": self.client_port(&member.service, run.client_port)?,
+            }]);
+        }
+        Ok(agent)
+    }
+
+    /// Checks that the service `name` can be a *member*, a service that faults hit. It must be one
+    /// container with namespaces of its own, and all services that run the same program must be members.
+    fn check_member(&self, name: &str, run: &RunProject<'_>) -> anyhow::Result<()> {
+        let service = &self.0["services"][name];
+        if !service.is_object() {
+            let services = self.services().join(", ");
+            bail!(Diagnostic::new(
+                format!("the Compose file has no service `{name}`"),
+                format!("it has {services}; COMPOSE_PROFILES enables those with `profiles`"),
+            ));
+        }
+
+        for key in ["network_mode", "pid"] {
+            ensure!(
+                service[key].is_null(),
+                "the service `{name}` has `{key}`, but faults need it in namespaces of its own"
+            );
+        }
+        let replicas = service["scale"].as_u64().or(service["deploy"]["replicas"].as_u64());
+        ensure!(
+            replicas.is_none_or(|replicas| replicas == 1),
+            "the service `{name}` has replicas, but each node needs a service of its own"
+        );
+
+        let mut unlisted = self.services().into_iter().filter(|other| run.member(other).is_none());
+        if let Some(other) = unlisted.find(|other| self.are_alike(name, other)) {
+            let message = format!(
+                "the service `{other}` runs the same program as `{name}`, but no fault would cut its \
+                 links"
+            );
+            let help = "add it to `services`, or to `dependencies` if it serves no clients";
+            bail!(Diagnostic::new(message, help));
+        }
+        Ok(())
+    }
+
+    /// Returns the port in the container for clients: the `given` one, or else the only one of the service.
+    fn client_port(&self, service: &str, given: Option<u16>) -> anyhow::Result<u16> {
+        if let Some(port) = given {
+            return Ok(port);
+        }
+        let ports = self.ports(service);
+        if let [port] = ports[..] {
+            return Ok(port);
+        }
+
+        let count = ports.len();
+        let example = ports.first().map_or("PORT".to_string(), u16::to_string);
+        bail!(Diagnostic::new(
+            format!("the service `{service}` has {count} ports, so the one for clients is unknown"),
+            format!(
+                "add `client-port: {example}` to the target, with the port inside the container"
+            ),
+        ))
+    }
+
+    /// Returns the names under which the other containers of the user's project find a service.
+    fn other_names(&self, service: &str) -> Vec<String> {
+        let usual = format!("{}-{service}-1", self.0["name"].as_str().unwrap_or_default());
+        let container = self.0["services"][service]["container_name"].as_str();
+        let mut names = vec![service.to_string(), container.map_or(usual, String::from)];
+        for other in self.services() {
+            let links = items(&self.0["services"][&other]["links"]).filter_map(Json::as_str);
+            let aliases = links.filter_map(|link| link.strip_prefix(service)?.strip_prefix(':'));
+            names.extend(aliases.map(String::from));
+        }
+        names.sort();
+        names.dedup();
+        names
+    }
+}
+
+/// Makes the networks and volumes the run's own. With their given names, the run would join or delete
+/// those of the user. External volumes are kept, because they may hold files that the nodes need.
+fn isolate_resources(model: &mut Json, creator: &str) -> anyhow::Result<()> {
+    for kind in ["networks", "volumes"] {
+        for name in keys(&model[kind]) {
+            let resource = &mut model[kind][&name];
+            if kind == "volumes" && resource["external"] == true {
+                continue;
+            }
+
+            ensure!(
+                resource["driver_opts"]["device"].is_null(),
+                "the volume `{name}` names a `device`, so a run would write to your data; remove its \
+                 `driver_opts`, or declare it `external` to allow that"
+            );
+            let driver = resource["driver"].as_str().unwrap_or("bridge");
+            ensure!(
+                kind == "volumes" || driver == "bridge",
+                "the network `{name}` has the driver `{driver}`, but links can be cut only on a `bridge`"
+            );
+
+            remove_key(resource, "name");
+            remove_key(resource, "external");
+            // On an internal network, clients could not reach the published ports.
+            remove_key(resource, "internal");
+            resource["labels"][engine::LABEL] = creator.into();
+        }
+    }
+    Ok(())
+}
+
+fn add_agent(model: &mut Json, node: &str, container: String, agent: Json) -> AgentService {
+    let service = format!("splitbrain-{node}");
+    let networks = keys(&agent["networks"]);
+    model["services"][&service] = agent;
+    AgentService { service, container, networks }
+}
+
+fn agent_service(run: &RunProject<'_>) -> Json {
+    json!({
+        "image": run.image,
+        "pull_policy": "never",
+        "entrypoint": [run.program.replace('$', "$$"), agent::COMMAND],
+        // `docker compose up` leaves it out.
+        "profiles": ["splitbrain"],
+        "init": false,
+        "cap_add": ["NET_ADMIN", "NET_RAW", "KILL"],
+        // The default profile forbids signals to a container that has another one.
+        "security_opt": ["apparmor=unconfined"],
+        "logging": { "driver": "none" },
+        "labels": { engine::LABEL: run.creator },
+    })
+}
+
+/// Moves the network of a member to its agent, and leaves restarts and logs to the harness.
+fn hand_over_network(service: &mut Json, agent: &mut Json, container: &str) {
+    for key in NETWORK_KEYS {
+        if let Some(value) = remove_key(service, key) {
+            agent[key] = value;
+        }
+    }
+    for name in keys(&service["sysctls"]).iter().filter(|name| name.starts_with("net.")) {
+        agent["sysctls"][name] = remove_key(&mut service["sysctls"], name).into();
+    }
+    service["network_mode"] = format!("container:{container}").into();
+
+    service["restart"] = "no".into();
+    if let Some(deploy) = service.get_mut("deploy") {
+        remove_key(deploy, "restart_policy");
+    }
+    service["logging"] = json!({ "driver": "json-file" });
+}
+
+fn keys(map: &Json) -> Vec<String> {
+    map.as_object().into_iter().flat_map(Map::keys).cloned().collect()
+}
+
+fn items(list: &Json) -> impl Iterator<Item = &Json> {
+    list.as_array().into_iter().flatten()
+}
+
+fn remove_key(map: &mut Json, key: &str) -> Option<Json> {
+    map.as_object_mut()?.remove(key)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn derive(model: Json) -> anyhow::Result<Json> {
+        let client = Some(([127, 1, 2, 3], 4000).into());
+        let members = &[Member { node: "n1".into(), service: "kv".into(), client }];
+        let (name, creator, image, program) = ("run", "us", "agent", "/splitbrain");
+        let run = RunProject { name, creator, image, program, members, client_port: None };
+        Ok(Project(model).derive(&run)?.model)
+    }
+
+    #[test]
+    fn a_member_of_the_cluster_must_be_listed_but_a_client_need_not() {
+        let with = |other: Json| {
+            let kv =
+                json!({ "image": "host:5000/kv:1", "command": ["kv", "--id=1"], "expose": ["80"] });
+            derive(json!({ "services": { "kv": kv, "other": other } }))
+                .map_err(|error| error.to_string())
+        };
+        let refusal =
+            with(json!({ "image": "host:5000/kv:2", "command": ["kv", "--id=2"] })).unwrap_err();
+        assert!(refusal.contains("`other` runs the same program as `kv`"), "{refusal}");
+        with(json!({ "image": "host:5000/kv:1", "command": ["kv", "init"] })).unwrap();
+        with(json!({ "image": "host:5000/web", "command": ["kv", "--id=2"] })).unwrap();
+    }
+
+    #[test]
+    fn a_run_shares_no_name_and_no_port_with_the_project_of_the_user() {
+        let model = derive(json!({
+            "name": "shop",
+            "services": {
+                "kv": {
+                    "image": "kv", "container_name": "store", "hostname": "kv1", "restart": "always",
+                    "ports": [{ "target": 80, "published": "8080" }], "networks": { "back": null },
+                },
+                "web": { "build": {}, "links": ["kv:db"], "ports": [{ "target": 1, "published": "1" }] },
+            },
+            "networks": { "back": { "name": "production", "external": true } },
+            "volumes": { "data": { "name": "precious" }, "keys": { "name": "keys", "external": true } },
+        }));
+        let model = model.unwrap();
+        let ours = json!({ "labels": { engine::LABEL: "us" } });
+        assert_eq!((&model["networks"]["back"], &model["volumes"]["data"]), (&ours, &ours));
+        assert_eq!(model["volumes"]["keys"], json!({ "name": "keys", "external": true }));
+        let [node, agent, web] =
+            ["kv", "splitbrain-n1", "web"].map(|name| &model["services"][name]);
+        assert_eq!(agent["networks"]["back"]["aliases"], json!(["db", "kv", "store"]));
+        assert_eq!(
+            agent["ports"],
+            json!([{ "host_ip": "127.1.2.3", "published": "4000", "target": 80 }])
+        );
+        assert_eq!((&agent["hostname"], &node["restart"]), (&json!("kv1"), &json!("no")));
+        assert!(node["ports"].is_null() && web["ports"].is_null());
+        assert_eq!(web["pid"], "container:run-switch-agent");
+        assert_eq!(web["image"], "shop-web");
+    }
+
+    #[test]
+    fn a_volume_on_a_directory_of_the_user_is_refused() {
+        let volumes = json!({ "data": { "driver_opts": { "o": "bind", "device": "/srv/data" } } });
+        let model = json!({ "services": { "kv": { "expose": ["1"] } }, "volumes": volumes });
+        let error = derive(model).unwrap_err().to_string();
+        assert!(error.contains("the volume `data` names a `device`"), "{error}");
+    }
+
+    #[test]
+    fn a_service_that_cannot_be_a_node_is_refused() {
+        for (service, expected) in [
+            (json!({ "other": {} }), "has no service `kv`"),
+            (json!({ "kv": { "network_mode": "host" } }), "has `network_mode`"),
+            (json!({ "kv": { "deploy": { "replicas": 3 } } }), "has replicas"),
+            (json!({ "kv": { "expose": ["1", "2"] } }), "add `client-port: 1`"),
+        ] {
+            let error = derive(json!({ "services": service })).unwrap_err().to_string();
+            assert!(error.contains(expected), "{error}");
+        }
+    }
+}

@@ -1,0 +1,457 @@
+//! The serde deserializer of a tree. Its errors are typed and carry the path of the bad value.
+//!
+//! Besides the usual forms it reads two that suites need:
+//!
+//! - An enum is a word, or a map with one key: `set`, or `register: { keys: 8 }`. A word alone gives
+//!   every parameter its default.
+//! - A tuple of structs `(A, B, ...)` is one map with the keys of all. Unlike `#[serde(flatten)]`, this
+//!   keeps the paths of errors, and the last struct can refuse unknown keys. An element that is not a
+//!   struct sees the whole value and takes no keys, unless it is the last.
+
+use std::cell::RefCell;
+use std::fmt::{self, Display};
+
+use serde::de::value::StrDeserializer;
+use serde::de::{
+    self, DeserializeOwned, DeserializeSeed, EnumAccess, MapAccess, SeqAccess, Unexpected,
+    VariantAccess, Visitor,
+};
+use serde::{Deserializer, forward_to_deserialize_any};
+use serde_json::Value as Json;
+
+use super::tree::{Entry, Node, Scalar, Value};
+use super::{Path, Step, one_of};
+
+/// Reads a value from JSON by the rules for YAML files, which spares each type a second compiled
+/// deserializer.
+pub fn from_json<T: DeserializeOwned>(json: &Json) -> Result<T, String> {
+    from_tree(&Node::from(json)).map_err(|error| error.to_string())
+}
+
+pub(super) fn from_tree<T: DeserializeOwned>(node: &Node) -> Result<T, Error> {
+    T::deserialize(Reader::new(node))
+}
+
+/// The reason why a value cannot be read, and its path.
+#[derive(Debug, thiserror::Error)]
+#[error("{kind}")]
+pub(super) struct Error {
+    pub kind: ErrorKind,
+    pub path: Path,
+}
+
+/// The reason of an [`Error`].
+#[derive(Debug, thiserror::Error)]
+pub enum ErrorKind {
+    /// A key that the map cannot have, and the keys that it can have.
+    #[error("unknown key `{0}`, {expected}", expected = one_of(.1))]
+    UnknownKey(String, Vec<&'static str>),
+    /// A name that the enum does not have, and the names that it has.
+    #[error("unknown value `{0}`, {expected}", expected = one_of(.1))]
+    UnknownVariant(String, Vec<&'static str>),
+    /// A required key is absent.
+    #[error("missing key `{0}`")]
+    MissingKey(&'static str),
+    /// A further key in a map that must have only one.
+    #[error("this map has a second key, `{0}`")]
+    SecondKey(String),
+    /// A variant that needs a value, written as a word alone.
+    #[error("`{0}` needs a value")]
+    MissingValue(String),
+    /// The value has another type than this one.
+    #[error("expected {0}")]
+    WrongType(Expected),
+    /// The error of a type's own parser, such as that of a time.
+    #[error("{0}")]
+    Invalid(String),
+}
+
+/// The type of value that a field needs.
+#[derive(Debug, PartialEq, Eq)]
+pub enum Expected {
+    /// `true` or `false`.
+    Bool,
+    /// A whole number.
+    Integer,
+    /// Any single value.
+    Scalar,
+    /// A sequence.
+    List,
+    /// A mapping.
+    Map,
+    /// A type that describes itself, in `Visitor::expecting`.
+    Other(String),
+}
+
+impl Display for Expected {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(match self {
+            Expected::Bool => "`true` or `false`",
+            Expected::Integer => "a whole number",
+            Expected::Scalar => "a single value",
+            Expected::List => "a list",
+            Expected::Map => "a map",
+            Expected::Other(description) => description,
+        })
+    }
+}
+
+impl Error {
+    /// Prepends a step to the path.
+    fn under(mut self, step: Option<Step>) -> Error {
+        self.path.0.splice(..0, step);
+        self
+    }
+}
+
+impl From<ErrorKind> for Error {
+    fn from(kind: ErrorKind) -> Error {
+        Error { kind, path: Path::root() }
+    }
+}
+
+impl From<Expected> for Error {
+    fn from(expected: Expected) -> Error {
+        ErrorKind::WrongType(expected).into()
+    }
+}
+
+impl de::Error for Error {
+    fn custom<T: Display>(message: T) -> Error {
+        ErrorKind::Invalid(message.to_string()).into()
+    }
+
+    fn invalid_type(_: Unexpected<'_>, expected: &dyn de::Expected) -> Error {
+        Expected::Other(expected.to_string()).into()
+    }
+
+    fn invalid_value(got: Unexpected<'_>, expected: &dyn de::Expected) -> Error {
+        Error::invalid_type(got, expected)
+    }
+
+    fn unknown_variant(name: &str, expected: &'static [&'static str]) -> Error {
+        ErrorKind::UnknownVariant(name.to_string(), expected.to_vec()).into()
+    }
+
+    fn unknown_field(key: &str, expected: &'static [&'static str]) -> Error {
+        ErrorKind::UnknownKey(key.to_string(), expected.to_vec()).into()
+    }
+
+    fn missing_field(key: &'static str) -> Error {
+        ErrorKind::MissingKey(key).into()
+    }
+}
+
+/// The deserializer of one node.
+#[derive(Clone, Copy)]
+struct Reader<'t> {
+    node: &'t Node,
+    keys: KeySubset<'t>,
+}
+
+/// The keys of a map that a struct gets.
+#[derive(Clone, Copy)]
+enum KeySubset<'t> {
+    All,
+    /// An element of a tuple but the last. If it is a struct, it adds the names of its fields here.
+    OwnFields(&'t RefCell<Vec<&'static str>>),
+    /// Only these keys.
+    Only(&'static [&'static str]),
+    /// The last element of a tuple gets all keys but these.
+    Except(&'t [&'static str]),
+}
+
+impl KeySubset<'_> {
+    fn contains(self, key: &str) -> bool {
+        match self {
+            KeySubset::All | KeySubset::OwnFields(_) => true,
+            KeySubset::Only(fields) => fields.contains(&key),
+            KeySubset::Except(taken) => !taken.contains(&key),
+        }
+    }
+}
+
+impl<'t> Reader<'t> {
+    fn new(node: &'t Node) -> Reader<'t> {
+        Reader { node, keys: KeySubset::All }
+    }
+
+    /// Returns the entries to read. A key without a value counts as an empty map.
+    fn entries(self) -> Option<Entries<'t>> {
+        if !matches!(self.node.value, Value::Map(_) | Value::Scalar(Scalar::Null, _)) {
+            return None;
+        }
+
+        let all = self.node.entries().iter();
+        let selected: Vec<&Entry> = all.filter(|entry| self.keys.contains(&entry.key)).collect();
+        Some(Entries { rest: selected.into_iter(), current: None, step: None })
+    }
+}
+
+/// Implements methods that read a scalar, and name the expected type if that fails.
+macro_rules! deserialize_scalars {
+    ($expected:expr => $($method:ident)+) => {$(
+        fn $method<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, Error> {
+            self.deserialize_any(visitor).map_err(|_| $expected.into())
+        }
+    )+};
+}
+
+impl<'de> Deserializer<'de> for Reader<'_> {
+    type Error = Error;
+
+    fn deserialize_any<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, Error> {
+        match &self.node.value {
+            Value::Scalar(Scalar::Null, _) => visitor.visit_unit(),
+            Value::Scalar(Scalar::Bool(value), _) => visitor.visit_bool(*value),
+            Value::Scalar(Scalar::Unsigned(value), _) => visitor.visit_u64(*value),
+            Value::Scalar(Scalar::Signed(value), _) => visitor.visit_i64(*value),
+            Value::Scalar(Scalar::Float(value), _) => visitor.visit_f64(*value),
+            Value::Scalar(Scalar::String, text) => visitor.visit_str(text),
+            Value::List(_) => self.deserialize_seq(visitor),
+            Value::Map(_) => self.deserialize_map(visitor),
+        }
+    }
+
+    deserialize_scalars!(Expected::Bool => deserialize_bool);
+    deserialize_scalars!(Expected::Integer => deserialize_u8 deserialize_u16 deserialize_u32);
+    deserialize_scalars!(Expected::Integer => deserialize_u64 deserialize_i32 deserialize_i64);
+
+    fn deserialize_str<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, Error> {
+        visitor.visit_str(self.node.text().ok_or(Expected::Scalar)?)
+    }
+
+    fn deserialize_string<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, Error> {
+        self.deserialize_str(visitor)
+    }
+
+    fn deserialize_option<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, Error> {
+        match self.node.value {
+            Value::Scalar(Scalar::Null, _) => visitor.visit_none(),
+            _ => visitor.visit_some(self),
+        }
+    }
+
+    fn deserialize_newtype_struct<V: Visitor<'de>>(
+        self,
+        _name: &'static str,
+        visitor: V,
+    ) -> Result<V::Value, Error> {
+        visitor.visit_newtype_struct(self)
+    }
+
+    fn deserialize_seq<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, Error> {
+        let items = match &self.node.value {
+            Value::List(items) => items.as_slice(),
+            Value::Scalar(Scalar::Null, _) => &[],
+            _ => return Err(Expected::List.into()),
+        };
+        visitor.visit_seq(Items(items.iter().enumerate()))
+    }
+
+    fn deserialize_tuple<V: Visitor<'de>>(self, len: usize, visitor: V) -> Result<V::Value, Error> {
+        visitor.visit_seq(TupleElements {
+            node: self.node,
+            taken: RefCell::default(),
+            remaining: len,
+        })
+    }
+
+    fn deserialize_map<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, Error> {
+        let Some(mut entries) = self.entries() else {
+            return Err(de::Error::invalid_type(Unexpected::Map, &visitor));
+        };
+        let value = visitor.visit_map(&mut entries);
+        let value = value.map_err(|error| error.under(entries.step.take()))?;
+        entries.finish().map(|()| value)
+    }
+
+    fn deserialize_struct<V: Visitor<'de>>(
+        self,
+        _name: &'static str,
+        fields: &'static [&'static str],
+        visitor: V,
+    ) -> Result<V::Value, Error> {
+        self.entries().ok_or(Expected::Map)?;
+        let KeySubset::OwnFields(taken) = self.keys else {
+            return self.deserialize_map(visitor);
+        };
+
+        taken.borrow_mut().extend(fields);
+        Reader { node: self.node, keys: KeySubset::Only(fields) }.deserialize_map(visitor)
+    }
+
+    fn deserialize_enum<V: Visitor<'de>>(
+        self,
+        _name: &'static str,
+        variants: &'static [&'static str],
+        visitor: V,
+    ) -> Result<V::Value, Error> {
+        match (self.node.text(), self.node.entries()) {
+            (Some(name), _) if !name.is_empty() => {
+                visitor.visit_enum(Variant { name, value: None })
+            }
+            (_, [Entry { key, value, .. }]) => {
+                visitor.visit_enum(Variant { name: key, value: Some(value) })
+            }
+            (_, [_, second, ..]) => Err(second_key(second)),
+            _ => Err(Expected::Other(super::suggest::alternatives(variants)).into()),
+        }
+    }
+
+    forward_to_deserialize_any! {
+        i8 i16 i128 u128 f32 f64 char bytes byte_buf unit unit_struct tuple_struct identifier
+        ignored_any
+    }
+}
+
+fn second_key(entry: &Entry) -> Error {
+    Error { kind: ErrorKind::SecondKey(entry.key.clone()), path: Path::root().name(&entry.key) }
+}
+
+/// Access to the items of a list.
+struct Items<'t>(std::iter::Enumerate<std::slice::Iter<'t, Node>>);
+
+impl<'de> SeqAccess<'de> for Items<'_> {
+    type Error = Error;
+
+    fn next_element_seed<T: DeserializeSeed<'de>>(
+        &mut self,
+        seed: T,
+    ) -> Result<Option<T::Value>, Error> {
+        let Some((index, item)) = self.0.next() else { return Ok(None) };
+        let value = seed.deserialize(Reader::new(item));
+        value.map(Some).map_err(|error| error.under(Some(Step::Index(index))))
+    }
+}
+
+/// Access to the elements of a tuple, which share one map.
+struct TupleElements<'t> {
+    node: &'t Node,
+    /// The fields of the structs that were read.
+    taken: RefCell<Vec<&'static str>>,
+    /// The number of elements that are still to be read.
+    remaining: usize,
+}
+
+impl<'de> SeqAccess<'de> for TupleElements<'_> {
+    type Error = Error;
+
+    fn next_element_seed<T: DeserializeSeed<'de>>(
+        &mut self,
+        seed: T,
+    ) -> Result<Option<T::Value>, Error> {
+        self.remaining -= 1;
+        if self.remaining > 0 {
+            let reader = Reader { node: self.node, keys: KeySubset::OwnFields(&self.taken) };
+            return seed.deserialize(reader).map(Some);
+        }
+
+        let taken = self.taken.borrow();
+        let reader = Reader { node: self.node, keys: KeySubset::Except(&taken) };
+        seed.deserialize(reader).map(Some).map_err(|mut error| {
+            // The last struct knows only its own keys, but the message must offer all.
+            if let (ErrorKind::UnknownKey(_, known), [_]) = (&mut error.kind, &error.path[..]) {
+                known.extend(taken.iter());
+            }
+            error
+        })
+    }
+}
+
+/// Access to the entries of a map.
+struct Entries<'t> {
+    rest: std::vec::IntoIter<&'t Entry>,
+    current: Option<&'t Entry>,
+    /// The key or value that was read last. Any error of the visitor belongs there, also one that
+    /// it finds after reading. `None` after the last entry, when errors concern the whole map.
+    step: Option<Step>,
+}
+
+impl Entries<'_> {
+    /// Fails if the visitor has left an entry unread, as one for a map with a single key does.
+    fn finish(mut self) -> Result<(), Error> {
+        self.rest.next().map_or(Ok(()), |entry| Err(second_key(entry)))
+    }
+}
+
+impl<'de> MapAccess<'de> for Entries<'_> {
+    type Error = Error;
+
+    fn next_key_seed<K: DeserializeSeed<'de>>(
+        &mut self,
+        seed: K,
+    ) -> Result<Option<K::Value>, Error> {
+        self.current = self.rest.next();
+        self.step = self.current.map(|entry| Step::Name(entry.key.clone()));
+        self.current.map(|entry| seed.deserialize(StrDeserializer::new(&entry.key))).transpose()
+    }
+
+    fn next_value_seed<V: DeserializeSeed<'de>>(&mut self, seed: V) -> Result<V::Value, Error> {
+        let entry = self.current.expect("serde reads a key before its value");
+        self.step = Some(Step::Key(entry.key.clone()));
+        seed.deserialize(Reader::new(&entry.value))
+    }
+}
+
+/// Access to the variant of an enum.
+struct Variant<'t> {
+    name: &'t str,
+    /// `None` if the variant is written as a word alone.
+    value: Option<&'t Node>,
+}
+
+impl Variant<'_> {
+    fn read_value<T>(self, read: impl FnOnce(Reader<'_>) -> Result<T, Error>) -> Result<T, Error> {
+        let Variant { name, value } = self;
+        match value {
+            Some(value) => read(Reader::new(value))
+                .map_err(|error| error.under(Some(Step::Key(name.to_string())))),
+            None => {
+                let empty = Node::default();
+                read(Reader::new(&empty))
+                    .map_err(|_| ErrorKind::MissingValue(name.to_string()).into())
+            }
+        }
+    }
+}
+
+impl<'de> EnumAccess<'de> for Variant<'_> {
+    type Error = Error;
+    type Variant = Self;
+
+    fn variant_seed<V: DeserializeSeed<'de>>(self, seed: V) -> Result<(V::Value, Self), Error> {
+        match seed.deserialize(StrDeserializer::<Error>::new(self.name)) {
+            Ok(variant) => Ok((variant, self)),
+            Err(error) if self.value.is_none() => Err(error),
+            Err(error) => Err(error.under(Some(Step::Name(self.name.to_string())))),
+        }
+    }
+}
+
+impl<'de> VariantAccess<'de> for Variant<'_> {
+    type Error = Error;
+
+    fn unit_variant(self) -> Result<(), Error> {
+        match self.value {
+            None => Ok(()),
+            Some(_) => Err(Expected::Other(format!("only the word `{}`", self.name)).into()),
+        }
+    }
+
+    fn newtype_variant_seed<T: DeserializeSeed<'de>>(self, seed: T) -> Result<T::Value, Error> {
+        self.read_value(|reader| seed.deserialize(reader))
+    }
+
+    fn tuple_variant<V: Visitor<'de>>(self, _: usize, visitor: V) -> Result<V::Value, Error> {
+        self.read_value(|reader| reader.deserialize_seq(visitor))
+    }
+
+    fn struct_variant<V: Visitor<'de>>(
+        self,
+        fields: &'static [&'static str],
+        visitor: V,
+    ) -> Result<V::Value, Error> {
+        self.read_value(|reader| reader.deserialize_struct("", fields, visitor))
+    }
+}

@@ -1,0 +1,184 @@
+//! Reads a typed value from a YAML file, and finds all errors in it instead of only the first.
+
+use schemars::JsonSchema;
+use serde::de::DeserializeOwned;
+
+use super::advice::{Advice, Failure, Format};
+use super::de::{self, Error, ErrorKind};
+use super::error::{DocumentError, LocatedProblem};
+use super::schema::Schema;
+use super::tree::{Entry, Node};
+use super::{Problem, Step, yaml};
+
+/// The number of problems after which reading stops.
+const PROBLEMS_MAX: usize = 50;
+
+/// Reads a value from a YAML text. The error lists every problem; `file` names the text in it.
+pub fn parse<T: DeserializeOwned + JsonSchema>(
+    file: &str,
+    text: &str,
+) -> Result<(T, Document), DocumentError> {
+    let mut document = Document::parse(file, text)?;
+    let value = document.read(&Format { schema: &Schema::generate::<T>, refine: |_, _| () });
+    document.finish(value).map(|value| (value, document))
+}
+
+/// A YAML file, its tree, and the problems found in it so far.
+#[derive(Debug)]
+pub struct Document {
+    /// The name of the file, as errors show it.
+    pub file: String,
+    /// The top-level value.
+    pub root: Node,
+    text: String,
+    problems: Vec<LocatedProblem>,
+}
+
+impl Document {
+    /// Parses a text. Fails on a syntax error.
+    pub fn parse(file: &str, text: &str) -> Result<Document, DocumentError> {
+        // Some editors write a byte order mark.
+        let text = text.strip_prefix('\u{feff}').unwrap_or(text).to_string();
+        let file = file.to_string();
+        match yaml::parse(&text) {
+            Ok((root, mut problems)) => {
+                problems.truncate(PROBLEMS_MAX);
+                Ok(Document { file, root, text, problems })
+            }
+            Err(error) => {
+                Err(DocumentError { file, text, problems: vec![*error], is_incomplete: true })
+            }
+        }
+    }
+
+    /// Reads as much of a value as possible; returns `None` if too little is valid.
+    ///
+    /// serde stops at the first error. So each error is recorded and fixed in the tree, by a repair
+    /// if the intent is clear and otherwise by removing the bad value, and the tree is read again.
+    pub fn read<T: DeserializeOwned>(&mut self, format: &Format<'_>) -> Option<T> {
+        let mut schema = None;
+        loop {
+            let error = match de::from_tree(&self.root) {
+                Ok(value) => return Some(value),
+                Err(error) => error,
+            };
+            let schema = schema.get_or_insert_with(format.schema);
+            if self.problems.len() >= PROBLEMS_MAX || !self.recover(&error, schema, format) {
+                return None;
+            }
+        }
+    }
+
+    /// Records an error and edits the tree to get past it. Returns whether that was possible.
+    fn recover(&mut self, error: &Error, schema: &Schema, format: &Format<'_>) -> bool {
+        if self.fix_indentation(&error.path, schema) {
+            return true;
+        }
+
+        let mut repair = None;
+        if self.is_worth_reporting(error) {
+            let failure =
+                Failure { kind: &error.kind, path: &error.path, root: &self.root, schema };
+            let mut advice = Advice::for_failure(&failure);
+            (format.refine)(&failure, &mut advice);
+            repair = advice.repair;
+            self.report(advice.problem);
+        }
+
+        match repair {
+            Some(repair) => self.root.repair(&error.path, repair),
+            None if error.path.is_empty() => return false,
+            None => self.root.remove(&error.path),
+        }
+        true
+    }
+
+    /// Returns false for an error that our own removal or repair of a bad value has caused.
+    fn is_worth_reporting(&self, error: &Error) -> bool {
+        let node = self.root.follow(&error.path);
+        let follows_removal = match error.kind {
+            ErrorKind::MissingKey(key) => node.removed_keys.iter().any(|removed| removed == key),
+            _ => node.is_partial,
+        };
+
+        let span = self.root.span_of(&error.path);
+        !follows_removal && self.problems.iter().all(|reported| reported.span != span)
+    }
+
+    /// Fixes an error that comes from a key which is not indented below its parent. `path` leads to
+    /// the parent's empty value, or to the key. Returns whether the tree was changed.
+    fn fix_indentation(&mut self, path: &[Step], schema: &Schema) -> bool {
+        let Some((_, map)) = path.split_last() else { return false };
+        let Some(index) = self.find_intended_parent(path, schema) else { return false };
+
+        let entries = self.root.follow(map).entries();
+        let is_first_child = entries[index].value.entries().is_empty();
+        let parent = &entries[index].key;
+        let Entry { key, key_span, .. } = &entries[index + 1];
+        let located = LocatedProblem::new(
+            *key_span,
+            format!("`{key}` is at the same level as `{parent}`, not inside it"),
+            format!("indent the keys of `{parent}` further than `{parent}` itself"),
+        );
+
+        let is_moved = self.root.indent(map, index);
+        // One report covers all keys of the parent.
+        if is_moved && is_first_child {
+            self.problems.push(located);
+        }
+        is_moved
+    }
+
+    /// Looks in the map that has the error at `path` for an entry that may be meant to contain the next
+    /// one, and returns its index.
+    fn find_intended_parent(&self, path: &[Step], schema: &Schema) -> Option<usize> {
+        let (last, map) = path.split_last()?;
+        let entries = self.root.follow(map).entries();
+        let position = |key: &str| entries.iter().position(|entry| entry.key == key);
+
+        match last {
+            Step::Key(parent) => {
+                let index = position(parent)?;
+                let next = entries.get(index + 1)?;
+                // The key after an empty value may well be in its right place.
+                let fits_inside = schema.at(path).keys().contains(&next.key.as_str());
+                if fits_inside { Some(index) } else { None }
+            }
+            Step::Name(child) => position(child)?.checked_sub(1),
+            Step::Index(_) => None,
+        }
+    }
+
+    /// Records a problem.
+    pub fn report(&mut self, problem: Problem) {
+        self.problems.push(self.locate(problem));
+    }
+
+    /// Returns whether a problem was recorded.
+    pub fn has_problems(&self) -> bool {
+        !self.problems.is_empty()
+    }
+
+    /// Returns the value from [`Document::read`] if no problem was recorded.
+    pub fn finish<T>(&self, value: Option<T>) -> Result<T, DocumentError> {
+        let is_incomplete = value.is_none() || self.root.is_partial;
+        match value {
+            Some(value) if !self.has_problems() => Ok(value),
+            _ => Err(self.error_of(self.problems.clone(), is_incomplete)),
+        }
+    }
+
+    /// Returns an error that shows only this problem.
+    pub fn error(&self, problem: Problem) -> DocumentError {
+        self.error_of(vec![self.locate(problem)], false)
+    }
+
+    fn locate(&self, problem: Problem) -> LocatedProblem {
+        LocatedProblem { span: self.root.span_of(&problem.path), problem, first: None }
+    }
+
+    fn error_of(&self, mut problems: Vec<LocatedProblem>, is_incomplete: bool) -> DocumentError {
+        problems.sort_by_key(|located| located.span.start.index());
+        DocumentError { file: self.file.clone(), text: self.text.clone(), problems, is_incomplete }
+    }
+}

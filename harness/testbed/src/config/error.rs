@@ -1,0 +1,137 @@
+//! [`DocumentError`]: all problems of a file, each shown with its line as a compiler does.
+
+use std::fmt;
+use std::ops::Range;
+
+use annotate_snippets::{AnnotationKind, Level, Renderer, Snippet};
+use saphyr_parser::Span;
+use splitbrain_record::{page, units};
+
+use super::{Path, Problem};
+
+/// A longer label does not fit beside the underlined text, and becomes a note below it.
+const LABEL_MAX: usize = 64;
+
+/// The width of the margin and of the label in front of a help text.
+const NOTE_INDENT: &str = "             ";
+
+/// A problem and its position. The position is resolved at once, because removing an item from a
+/// list changes the paths of those after it.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(super) struct LocatedProblem {
+    pub problem: Problem,
+    pub span: Span,
+    /// The first occurrence of a duplicate key.
+    pub first: Option<Span>,
+}
+
+impl LocatedProblem {
+    /// Creates a problem that has no path, such as a syntax error.
+    pub(super) fn new(
+        span: Span,
+        message: impl Into<String>,
+        help: impl Into<String>,
+    ) -> LocatedProblem {
+        let problem = Problem { help: Some(help.into()), ..Problem::new(Path::root(), message) };
+        LocatedProblem { problem, span, first: None }
+    }
+
+    /// Renders the problem with its line of `text`, which is the contents of `file`.
+    fn render(&self, renderer: &Renderer, file: &str, text: &str) -> String {
+        let LocatedProblem { problem, span, first } = self;
+        let is_long = problem.label.chars().count() > LABEL_MAX;
+        let has_label = !problem.label.is_empty() && !is_long;
+        let label = if has_label { Some(problem.label.as_str()) } else { None };
+        let note = if is_long { Some(Level::NOTE.message(wrapped(&problem.label))) } else { None };
+        let help = problem.help.as_deref().map(|help| Level::HELP.message(wrapped(help)));
+
+        let underline = AnnotationKind::Primary.span(byte_range(text, *span)).label(label);
+        let first_occurrence = first.map(|first| {
+            AnnotationKind::Context.span(byte_range(text, first)).label("given here first")
+        });
+        let snippet =
+            Snippet::source(text).path(file).annotation(underline).annotations(first_occurrence);
+
+        let title = Level::ERROR.primary_title(problem.message.as_str());
+        let group = title.element(snippet).elements(note).elements(help);
+        renderer.render(&[group])
+    }
+}
+
+/// All problems that were found in a file.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct DocumentError {
+    pub(super) file: String,
+    pub(super) text: String,
+    /// In the order of the text; never empty.
+    pub(super) problems: Vec<LocatedProblem>,
+    /// Whether a part of the file was unreadable, and so may hide further problems.
+    pub(super) is_incomplete: bool,
+}
+
+impl DocumentError {
+    /// Returns the problems in the order of the text.
+    pub fn problems(&self) -> impl Iterator<Item = &Problem> {
+        self.problems.iter().map(|located| &located.problem)
+    }
+
+    /// Renders every problem with its file, line and column, and the line itself.
+    pub fn render(&self, color: bool) -> String {
+        let renderer = if color { Renderer::styled() } else { Renderer::plain() };
+        let mut out = String::new();
+        for problem in &self.problems {
+            out += &problem.render(&renderer, &self.file, &self.text);
+            out += "\n\n";
+        }
+
+        let count = units::counted(self.problems.len() as u64, "problem");
+        let more =
+            if self.is_incomplete { ", and perhaps more in what could not be read" } else { "" };
+        format!("{out}{}: {count}{more}; nothing was run\n", self.file)
+    }
+}
+
+impl fmt::Display for DocumentError {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(&self.render(false))
+    }
+}
+
+impl std::error::Error for DocumentError {}
+
+fn wrapped(note: &str) -> String {
+    let lines = page::wrapped(NOTE_INDENT, note);
+    lines.iter().map(|line| line.trim_start()).collect::<Vec<_>>().join("\n")
+}
+
+/// Returns the bytes to underline: the part of `span` in its first line. A span past the end of the
+/// text refers to the end of the last line.
+fn byte_range(text: &str, span: Span) -> Range<usize> {
+    let mut lines = text.split_inclusive('\n');
+    let lines_above = lines.by_ref().take(span.start.line().saturating_sub(1));
+    let line_offset: usize = lines_above.map(str::len).sum();
+    let Some(line) = lines.next().map(str::trim_end) else {
+        return text.trim_end().len()..text.trim_end().len();
+    };
+
+    // The parser counts characters.
+    let offset = |column| line.char_indices().nth(column).map_or(line.len(), |(offset, _)| offset);
+    let start = offset(span.start.col());
+    let end =
+        if span.end.line() == span.start.line() { offset(span.end.col()) } else { line.len() };
+
+    let token = without_comment(line[start..end.max(start)].trim_end());
+    line_offset + start..line_offset + start + token.len()
+}
+
+/// Cuts off the comment after a quoted scalar, which the parser includes in its span.
+fn without_comment(token: &str) -> &str {
+    if let Some(quote @ ('"' | '\'')) = token.chars().next()
+        && let Some(closing) = token.find(&format!("{quote} "))
+        && closing > 0
+        && token[closing + 1..].trim_start().starts_with('#')
+    {
+        return &token[..=closing];
+    }
+    token
+}

@@ -1,0 +1,46 @@
+//! Finds the name that a user probably meant, and lists names in messages.
+
+/// The Jaro-Winkler similarity, from 0 to 1, from which a name is suggested: one or two wrong
+/// letters, or a longer form of the same word.
+const SIMILARITY_MIN: f64 = 0.8;
+
+/// Returns the name that is most similar to `got`, if one is similar enough.
+pub fn nearest<'a>(got: &str, names: impl IntoIterator<Item = &'a str>) -> Option<&'a str> {
+    names
+        .into_iter()
+        .filter(|name| *name != got && !got.is_empty() && is_close(got, name))
+        .map(|name| (strsim::jaro_winkler(got, name), name))
+        .filter(|(similarity, _)| *similarity >= SIMILARITY_MIN)
+        .max_by(|(a, _), (b, _)| a.total_cmp(b))
+        .map(|(_, name)| name)
+}
+
+/// Returns whether one word begins with the other, or fewer than half of their letters differ.
+/// Jaro-Winkler alone would suggest names that merely have letters in common.
+fn is_close(got: &str, name: &str) -> bool {
+    let length = got.chars().count().max(name.chars().count());
+    name.starts_with(got) || got.starts_with(name) || strsim::levenshtein(got, name) * 2 < length
+}
+
+/// Returns a help text that suggests the [`nearest`] name, or `fallback` if there is none.
+pub fn similar<'a>(
+    got: &str,
+    names: impl IntoIterator<Item = &'a str>,
+    fallback: &str,
+) -> Option<String> {
+    Some(nearest(got, names).map_or(fallback.to_string(), |name| format!("did you mean `{name}`?")))
+}
+
+/// Returns a label such as "expected one of `a`, `b`, `c`".
+pub fn one_of(names: &[&str]) -> String {
+    format!("expected {}", alternatives(names))
+}
+
+pub(super) fn alternatives(names: &[&str]) -> String {
+    match names {
+        [] => "nothing, because there are none".to_string(),
+        [only] => format!("`{only}`"),
+        [first, second] => format!("`{first}` or `{second}`"),
+        _ => format!("one of `{}`", names.join("`, `")),
+    }
+}

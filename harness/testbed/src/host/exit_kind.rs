@@ -1,0 +1,79 @@
+//! The one classifier of exit statuses. It gives the same answer for a process and for a shell that
+//! passes its status on.
+
+use nix::sys::signal::Signal;
+
+use super::ExitStatus;
+use crate::target::AllowedExit;
+
+/// A shell reports a child that died of signal N as exit code 128 + N (POSIX, "Exit Status for
+/// Commands").
+const BY_SIGNAL: i32 = 128;
+
+/// The exit code of a Rust panic.
+const PANIC: i32 = 101;
+
+/// Signals that report a program error (glibc manual, "Program Error Signals").
+const PROGRAM_ERRORS: [Signal; 7] = [
+    Signal::SIGABRT,
+    Signal::SIGBUS,
+    Signal::SIGFPE,
+    Signal::SIGILL,
+    Signal::SIGSEGV,
+    Signal::SIGSYS,
+    Signal::SIGTRAP,
+];
+
+/// What an exit status says about a process.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum ExitKind {
+    /// It reported success.
+    Clean,
+    /// It reported an error, or met its file size limit.
+    Error,
+    /// It panicked, or died of a program error such as SIGSEGV.
+    Crash,
+    /// It died of another signal, with this number.
+    Signaled(i32),
+}
+
+impl ExitKind {
+    pub(crate) const KILLED: ExitKind = ExitKind::Signaled(Signal::SIGKILL as i32);
+}
+
+impl ExitStatus {
+    /// Returns the status of the child, if this can be a shell's report of a signal.
+    pub(crate) fn behind_shell(self) -> ExitStatus {
+        match self {
+            ExitStatus::Code(code) if Signal::try_from(code - BY_SIGNAL).is_ok() => {
+                ExitStatus::Signal(code - BY_SIGNAL)
+            }
+            status => status,
+        }
+    }
+
+    /// Classifies the exit.
+    pub fn kind(self) -> ExitKind {
+        match self.behind_shell() {
+            ExitStatus::Code(0) => ExitKind::Clean,
+            ExitStatus::Code(PANIC) => ExitKind::Crash,
+            ExitStatus::Code(_) => ExitKind::Error,
+            ExitStatus::Signal(number) => match Signal::try_from(number) {
+                Ok(Signal::SIGXFSZ) => ExitKind::Error,
+                Ok(signal) if PROGRAM_ERRORS.contains(&signal) => ExitKind::Crash,
+                _ => ExitKind::Signaled(number),
+            },
+        }
+    }
+
+    /// Returns whether a description lists this exit, as a signal or as a shell's code for it.
+    pub(crate) fn is_among(self, allowed: &[AllowedExit]) -> bool {
+        allowed.iter().any(|exit| {
+            let listed = match *exit {
+                AllowedExit::Code(code) => ExitStatus::Code(code.into()),
+                AllowedExit::Signal(signal) => ExitStatus::Signal(signal as i32),
+            };
+            listed.behind_shell() == self.behind_shell()
+        })
+    }
+}

@@ -1,0 +1,145 @@
+//! The file half of a host. Files are named by their purpose, and damage is described as data.
+
+use std::ffi::OsString;
+use std::fmt;
+use std::path::PathBuf;
+use std::time::SystemTime;
+
+use async_trait::async_trait;
+use serde::{Deserialize, Serialize};
+use splitbrain_history::operation::NodeId;
+
+use super::log_tail::LogTail;
+use crate::target::description::files::FilePattern;
+
+/// The logs, configuration and data of the nodes on a host.
+#[async_trait]
+pub trait NodeFiles: Send + Sync {
+    /// Reads a whole file; `None` if it does not exist.
+    async fn read(&self, node: NodeId, file: NodeFile<'_>) -> anyhow::Result<Option<Vec<u8>>>;
+
+    /// Replaces a file atomically.
+    async fn write(&self, node: NodeId, file: NodeFile<'_>, contents: &[u8]) -> anyhow::Result<()>;
+
+    /// Returns the end of a node's logs.
+    async fn log_tail(&self, node: NodeId, since: [u64; 2]) -> LogTail;
+
+    /// Returns the complete lines that a node has printed since `position`, and advances that. Secrets are
+    /// masked. One call returns at most a few megabytes.
+    async fn new_log_lines(&self, node: NodeId, position: &mut LogPosition) -> String;
+
+    /// Lists a data directory; `None` if it does not exist.
+    async fn list_data(&self, node: NodeId, dir: DataDir) -> anyhow::Result<Option<Listing>>;
+
+    /// Changes or copies a node's data. The caller checks [`DataChange::needs_node_down`].
+    async fn change_data(&self, node: NodeId, change: DataChange) -> anyhow::Result<()>;
+}
+
+/// How many bytes of a node's standard output and standard error have been read.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct LogPosition(pub(crate) [u64; 2]);
+
+/// A file of a node.
+#[derive(Clone, Copy, Debug)]
+pub enum NodeFile<'a> {
+    /// The log of standard output.
+    Stdout,
+    /// The log of standard error.
+    Stderr,
+    /// One of the description's `files`.
+    Config(&'a str),
+    /// The same with a secret in it, readable only by its owner.
+    PrivateConfig(&'a str),
+    /// The orders to the file layer.
+    DiskControl,
+    /// The counters of the file layer.
+    DiskReport,
+    /// A file in a data directory.
+    Data(DataDir, &'a FileName),
+}
+
+/// A node's data directory, or one of its copies.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum DataDir {
+    /// The directory that the node uses.
+    Live,
+    /// The copy from just before a fault damaged the data.
+    Undamaged,
+    /// The copy that a rollback restores.
+    Older,
+    /// The copy from the moment at which the run was stopped early.
+    Frozen,
+}
+
+/// The name of a file, relative to its data directory.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[serde(from = "OsString", into = "OsString")] // A `PathBuf` would have to be UTF-8.
+pub struct FileName(pub(crate) PathBuf);
+
+impl From<OsString> for FileName {
+    fn from(name: OsString) -> FileName {
+        FileName(name.into())
+    }
+}
+
+impl From<FileName> for OsString {
+    fn from(name: FileName) -> OsString {
+        name.0.into()
+    }
+}
+
+impl FileName {
+    /// Returns whether the name matches a pattern. `None` matches all names.
+    pub fn matches(&self, pattern: Option<&FilePattern>) -> bool {
+        pattern.is_none_or(|pattern| pattern.matches(&self.0))
+    }
+}
+
+impl fmt::Display for FileName {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        self.0.display().fmt(f)
+    }
+}
+
+/// The contents of a data directory.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Listing {
+    /// The inode and the creation time. They change if the directory is deleted and created again.
+    pub identity: (u64, Option<SystemTime>),
+    /// The total size of all files.
+    pub bytes: u64,
+    /// The latest modification time of `files`.
+    pub modified: Option<SystemTime>,
+    /// The store's regular files, sorted. The file layer's own files are left out.
+    pub files: Vec<FileName>,
+    /// The symbolic links to files or directories outside, each with its target for display.
+    pub outside_links: Vec<(FileName, String)>,
+}
+
+/// A change to a node's data directory or its copies. Symbolic links are never followed.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub enum DataChange {
+    /// Copy the live data to a copy that does not exist yet.
+    Copy(DataDir),
+    /// Delete a directory, if it exists.
+    Delete(DataDir),
+    /// Overwrite the byte at this offset of a live file.
+    WriteByte(FileName, u64, u8),
+    /// Truncate a live file to this length.
+    Truncate(FileName, u64),
+    /// Replace the matching live files by those of [`DataDir::Older`]; all files for `None`.
+    Rollback(Option<FilePattern>),
+    /// Replace the live data by [`DataDir::Undamaged`], if that exists.
+    RestoreUndamaged,
+}
+
+impl DataChange {
+    /// Returns whether the change is allowed only while the node has no process.
+    pub fn needs_node_down(&self) -> bool {
+        match self {
+            DataChange::Copy(to) => *to == DataDir::Undamaged,
+            DataChange::Delete(dir) => *dir == DataDir::Live,
+            _ => true,
+        }
+    }
+}

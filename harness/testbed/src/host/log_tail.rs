@@ -1,0 +1,205 @@
+//! Quotes the end of a log in an error message, so that the user need not open the file.
+
+use std::io::{Read, Seek, SeekFrom};
+use std::path::Path;
+
+use splitbrain_record::{Diagnostic, TargetFailure};
+
+use crate::results::nofollow::{self, Access};
+use crate::target::LOGS;
+
+/// The number of lines quoted. Most programs report an error in one line, and a panic takes three.
+const LINES: usize = 5;
+
+/// The number of bytes searched. Some programs print their whole usage text after the error.
+const BYTES: u64 = 16 * 1024;
+
+/// Substrings that mark a line as an error message.
+const ERROR_MARKERS: [&str; 11] = [
+    "error",
+    "fatal",
+    "panic",
+    "invalid",
+    "unknown",
+    "unrecognized",
+    "unexpected",
+    "not defined",
+    "cannot",
+    "failed",
+    "denied",
+];
+
+/// Substrings that mark the message with which a program ends. The frames of its stack have none of them.
+const FATAL_MARKERS: [&str; 7] =
+    ["panic: ", "fatal error: ", "panicked at ", "\"panic\"", "\"fatal\"", "[ftl]", "[fatal]"];
+
+/// Returns the last line of `text` with which a program has ended.
+pub fn fatal_line(text: &str) -> Option<String> {
+    let is_fatal =
+        |line: &&str| FATAL_MARKERS.iter().any(|marker| line.to_lowercase().contains(marker));
+    let lines: Vec<&str> = text.lines().collect();
+    let index = lines.iter().rposition(is_fatal)?;
+
+    // Rust prints the message on the line after its place.
+    let count = if lines[index].ends_with(':') { 2 } else { 1 };
+    Some(lines[index..].iter().take(count).copied().collect::<Vec<_>>().join(" "))
+}
+
+/// Returns whether a line looks like an error message.
+pub fn is_error(line: &str) -> bool {
+    let lowercase = line.to_lowercase();
+    is_exception(line) || ERROR_MARKERS.iter().any(|error| lowercase.contains(error))
+}
+
+/// Returns the last lines of a log, indented to continue an error message. If none of them looks like an
+/// error, the last earlier line that does is put in front.
+pub fn log_tail(log: &Path) -> String {
+    quote(&last_lines(&output_since(log, 0)))
+}
+
+fn quote(lines: &[String]) -> String {
+    match lines {
+        [] => "\n  it printed nothing".to_string(),
+        _ => lines.iter().map(|line| format!("\n  | {line}")).collect(),
+    }
+}
+
+/// Returns the end of what was written to a log from the offset `since` on.
+fn output_since(log: &Path, since: u64) -> String {
+    let added = log.metadata().map_or(0, |file| file.len().saturating_sub(since));
+    crate::results::secret::masked(&tail(log, added.min(BYTES)).unwrap_or_default())
+}
+
+/// Returns the lines that [`log_tail`] quotes.
+fn last_lines(text: &str) -> Vec<String> {
+    let lines: Vec<&str> = text.lines().map(str::trim_end).filter(|line| is_shown(line)).collect();
+    let (before, last) = lines.split_at(lines.len().saturating_sub(LINES));
+
+    let mut shown: Vec<&str> = Vec::new();
+    if !last.iter().any(|line| is_error(line))
+        && let Some(error) = before.iter().rfind(|line| is_error(line))
+    {
+        shown.extend([*error, "..."]);
+    }
+    shown.extend(last.iter().copied());
+    shown.into_iter().map(str::to_string).collect()
+}
+
+/// Returns whether a line is neither empty nor a frame of a stack trace.
+fn is_shown(line: &str) -> bool {
+    let line = line.trim_start();
+    !line.is_empty() && !line.starts_with("at ") && !line.starts_with("... ")
+}
+
+/// Returns the line that most likely explains a failure. After an exception, programs often log a general
+/// error that is the same for every cause.
+fn most_telling(lines: &[String]) -> Option<&String> {
+    let exception = lines.iter().rfind(|line| is_exception(line));
+    exception.or_else(|| lines.iter().rfind(|line| is_error(line))).or(lines.last())
+}
+
+/// Returns whether a line begins with the name of an exception, as Java and Python print it.
+fn is_exception(line: &str) -> bool {
+    let line = line.strip_prefix("Caused by: ").unwrap_or(line);
+    let name = line.split_once(": ").map_or(line, |(name, _)| name);
+    !name.contains(' ') && (name.ends_with("Exception") || name.ends_with("Error"))
+}
+
+/// The end of a node's logs.
+#[derive(Clone, Debug)]
+pub struct LogTail {
+    /// The line that most likely explains a failure.
+    pub error_line: Option<String>,
+    /// The last lines and a help line that names the files, formatted to end an error message.
+    pub quoted: String,
+}
+
+impl LogTail {
+    /// Reads the logs in a node's directory. Many programs log to standard output and only warn on
+    /// standard error, so neither is enough.
+    /// `since` has the offsets at which the latest process began.
+    pub fn read(directory: &Path, since: [u64; 2]) -> LogTail {
+        let texts = [0, 1].map(|index| output_since(&directory.join(LOGS[index]), since[index]));
+        let stdout = last_lines(&texts[0]);
+        let stderr = last_lines(&texts[1]);
+        let quoted = quote_logs(directory, &stdout, &stderr).to_string();
+
+        let lines = [stdout, stderr].concat();
+        let fatal = fatal_line(&texts.join("\n"));
+        let error_line = fatal.or_else(|| most_telling(&lines).cloned());
+        LogTail { error_line, quoted }
+    }
+
+    /// Describes a failure of the node. `note` goes between `summary` and the quoted lines.
+    pub fn failure(self, summary: String, note: &str) -> TargetFailure {
+        TargetFailure {
+            summary,
+            log_line: self.error_line,
+            details: format!("{note}{}", self.quoted),
+        }
+    }
+}
+
+/// Quotes the last lines of those logs of a node that are not empty. The help names their files.
+fn quote_logs(directory: &Path, stdout: &[String], stderr: &[String]) -> Diagnostic {
+    let [stdout_name, stderr_name] = LOGS;
+    let see = |path: &Path| format!("see {}", path.display());
+
+    match (stdout, stderr) {
+        ([], []) => Diagnostic::new(quote(&[]), see(directory)),
+        (_, []) => Diagnostic::new(quote(stdout), see(&directory.join(stdout_name))),
+        ([], _) => Diagnostic::new(quote(stderr), see(&directory.join(stderr_name))),
+        _ => Diagnostic::new(
+            format!("\n  {stdout_name}:{}\n  {stderr_name}:{}", quote(stdout), quote(stderr)),
+            format!("{} and {stderr_name}", see(&directory.join(stdout_name))),
+        ),
+    }
+}
+
+/// Returns the last `limit` bytes of a file.
+pub fn tail(log: &Path, limit: u64) -> std::io::Result<String> {
+    let mut file = nofollow::open(log, Access::Read)?;
+    let length = file.metadata()?.len();
+    file.seek(SeekFrom::Start(length.saturating_sub(limit)))?;
+    let mut bytes = Vec::new();
+    file.take(limit).read_to_end(&mut bytes)?;
+    Ok(String::from_utf8_lossy(&bytes).into_owned())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_cause_of_an_exception_explains_more_than_a_later_error() {
+        let lines = [
+            "java.lang.RuntimeException: Unable to run the server",
+            "Caused by: java.io.IOException: No snapshot found",
+            "[main] ERROR Exiting with code 1",
+        ];
+        let lines = lines.map(String::from);
+
+        assert_eq!(most_telling(&lines), Some(&lines[1]));
+        assert!(is_error(&lines[1]));
+        assert_eq!(most_telling(&lines[2..]), Some(&lines[2]));
+    }
+
+    #[test]
+    fn the_tail_has_the_last_lines_and_an_earlier_error() {
+        let directory = tempfile::tempdir().unwrap();
+        let log = directory.path().join("stderr.log");
+        assert_eq!(log_tail(&log), "\n  it printed nothing");
+        let lines: String = (1..=9).map(|number| format!("line {number}\n\n")).collect();
+        std::fs::write(&log, lines).unwrap();
+        let last = "\n  | line 5\n  | line 6\n  | line 7\n  | line 8\n  | line 9";
+        assert_eq!(log_tail(&log), last);
+        let options: String = (1..=9).map(|number| format!("  -{number}  an option\n")).collect();
+        std::fs::write(&log, format!("start\nkv: Unknown option -x\n{options}")).unwrap();
+        assert!(log_tail(&log).starts_with("\n  | kv: Unknown option -x\n  | ...\n  |   -5"));
+        std::fs::write(&log, "Error: no data\n\tat Main.main(Main.java:7)\n\t... 4 more\n")
+            .unwrap();
+        assert_eq!(log_tail(&log), "\n  | Error: no data");
+        std::fs::write(&log, "x".repeat(20_000)).unwrap();
+        assert_eq!(log_tail(&log).len(), "\n  | ".len() + BYTES as usize);
+    }
+}

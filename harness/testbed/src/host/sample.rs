@@ -1,0 +1,39 @@
+//! A random choice among the processes of a node, made without knowing them.
+
+use rand::RngExt as _;
+use serde::{Deserialize, Serialize};
+use splitbrain_history::seed::Seed;
+
+use crate::config::units::Percent;
+
+/// A set that has each process with the same probability, independently of the others.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct ProcessSample {
+    /// The chance of each process.
+    pub probability: Percent,
+    /// With the same seed, the same process IDs are chosen.
+    pub seed: Seed,
+}
+
+impl ProcessSample {
+    /// Returns whether the process with this ID on its host is chosen.
+    pub fn contains(self, pid: u32) -> bool {
+        self.seed.stream(&pid.to_string()).random_bool(self.probability.fraction())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn each_seed_chooses_its_own_share_of_the_processes() {
+        let chosen = |seed| {
+            let sample = ProcessSample { probability: "20%".parse().unwrap(), seed: Seed(seed) };
+            Vec::from_iter((1..=1_000).filter(|pid| sample.contains(*pid)))
+        };
+
+        assert!((150..250).contains(&chosen(1).len()));
+        assert_ne!(chosen(1), chosen(2));
+    }
+}

@@ -1,0 +1,136 @@
+//! The one interface through which faults change links and observe their traffic.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use async_trait::async_trait;
+use futures_util::future::{join_all, try_join_all};
+use serde::{Deserialize, Serialize};
+use splitbrain_record::{Bypass, Diagnostic, Link, NetworkFinding};
+
+use super::{CutAction, LinkEvidence, LinkProfile, PacketProfile};
+
+/// A change to a set of directed links.
+#[derive(Clone, Copy, Debug, Serialize, Deserialize)]
+pub enum LinkChange {
+    /// Cut the links. No byte passes once the change has returned.
+    Cut(CutAction),
+    /// Undo one cut with the same action.
+    Heal(CutAction),
+    /// Set the permanent latency and bandwidth, such as those between regions.
+    SetDistance(LinkProfile),
+    /// Slow down all traffic from now on. The profiles of several faults add up.
+    AddProfile(LinkProfile),
+    /// Undo one [`LinkChange::AddProfile`].
+    RemoveProfile(LinkProfile),
+    /// Drop, duplicate and reorder packets from now on. Only a switch can do that.
+    AddPacketProfile(PacketProfile),
+    /// Undo one [`LinkChange::AddPacketProfile`].
+    RemovePacketProfile(PacketProfile),
+    /// Reset both ends of every established connection.
+    Reset,
+    /// Reset every established connection at the sender of the link, and drop what its other end sends.
+    HalfOpen,
+    /// Reset the ends that have survived [`LinkChange::HalfOpen`] on the same links.
+    EndHalfOpen,
+}
+
+/// Something that carries the traffic of links, or a part of it.
+#[async_trait]
+pub trait Links: Send + Sync {
+    /// Changes links.
+    async fn change(&self, links: &[Link], change: LinkChange) -> anyhow::Result<()>;
+
+    /// Returns counters that are no older than the call; `None` if the link is unknown or they cannot be read.
+    fn traffic(&self, link: Link) -> Option<LinkEvidence>;
+
+    /// Returns the time until every connection that waits for a retransmission will have sent again. TCP
+    /// doubles that wait after each loss (RFC 6298, section 5.5), so a cut outlasts its heal.
+    fn backoff(&self) -> anyhow::Result<Duration>;
+
+    /// Returns the ways in which the traffic so far was not treated as on a real network.
+    fn findings(&self) -> anyhow::Result<Vec<NetworkFinding>>;
+
+    /// Fails if this can no longer carry the nodes' traffic. It is cheap enough to be polled.
+    fn check(&self) -> anyhow::Result<()> {
+        Ok(())
+    }
+
+    /// Notes that the nodes have opened their sockets.
+    fn nodes_started(&self) -> anyhow::Result<()> {
+        Ok(())
+    }
+
+    /// At the end of a run, describes a node's socket that the other nodes could not reach.
+    fn unreachable_socket(&self) -> Option<Diagnostic> {
+        None
+    }
+
+    /// Begins to look for traffic that no fault can affect.
+    fn watch_bypasses(&self) -> anyhow::Result<()> {
+        Ok(())
+    }
+
+    /// Ends [`Links::watch_bypasses`], and returns what it found.
+    async fn bypasses(&self) -> anyhow::Result<Vec<Bypass>> {
+        Ok(Vec::new())
+    }
+}
+
+/// All carriers of a run: the proxies of each machine, and the switch. Each gets every change.
+pub(crate) struct AllLinks(pub(crate) Vec<Arc<dyn Links>>);
+
+#[async_trait]
+impl Links for AllLinks {
+    async fn change(&self, links: &[Link], change: LinkChange) -> anyhow::Result<()> {
+        let results = join_all(self.0.iter().map(|part| part.change(links, change))).await;
+        results.into_iter().collect()
+    }
+
+    fn traffic(&self, link: Link) -> Option<LinkEvidence> {
+        let mut sum = LinkEvidence::default();
+        for part in &self.0 {
+            sum += part.traffic(link)?;
+        }
+        Some(sum)
+    }
+
+    fn backoff(&self) -> anyhow::Result<Duration> {
+        let mut longest = Duration::ZERO;
+        for part in &self.0 {
+            longest = longest.max(part.backoff()?);
+        }
+        Ok(longest)
+    }
+
+    fn findings(&self) -> anyhow::Result<Vec<NetworkFinding>> {
+        let mut all = Vec::new();
+        for part in &self.0 {
+            all.extend(part.findings()?);
+        }
+
+        all.sort();
+        all.dedup();
+        Ok(all)
+    }
+
+    fn check(&self) -> anyhow::Result<()> {
+        self.0.iter().try_for_each(|part| part.check())
+    }
+
+    fn nodes_started(&self) -> anyhow::Result<()> {
+        self.0.iter().try_for_each(|part| part.nodes_started())
+    }
+
+    fn unreachable_socket(&self) -> Option<Diagnostic> {
+        self.0.iter().find_map(|part| part.unreachable_socket())
+    }
+
+    fn watch_bypasses(&self) -> anyhow::Result<()> {
+        self.0.iter().try_for_each(|part| part.watch_bypasses())
+    }
+
+    async fn bypasses(&self) -> anyhow::Result<Vec<Bypass>> {
+        Ok(try_join_all(self.0.iter().map(|part| part.bypasses())).await?.concat())
+    }
+}

@@ -1,0 +1,268 @@
+//! One connection through a proxy: dials the node, runs a pump in each direction, and ends both sockets.
+
+use std::io;
+use std::net::{Ipv4Addr, SocketAddr};
+use std::pin::pin;
+use std::sync::atomic::AtomicU64;
+use std::sync::{Arc, OnceLock};
+use std::time::Duration;
+
+use futures_util::future::{Either, select};
+use splitbrain_history::operation::NodeId;
+use splitbrain_record::{Link, NetworkFinding, Party};
+use tokio::net::{TcpSocket, TcpStream};
+use tokio::time::timeout;
+
+use super::SharedState;
+use super::link_state::{Disconnect, LinkState};
+use super::pump::{FailedEnd, Pump};
+use super::socket_filter::Filtered;
+use crate::network::CutAction;
+
+/// How long the acceptor's kernel may take to accept a connection. On loopback that is immediate,
+/// unless the acceptor is paused and its backlog is full.
+const CONNECT_TIMEOUT: Duration = Duration::from_secs(10);
+
+/// The two links of a connection.
+pub(super) struct LinkPair {
+    /// From the dialler to the acceptor.
+    pub(super) outbound: Arc<LinkState>,
+    /// From the acceptor to the dialler.
+    pub(super) inbound: Arc<LinkState>,
+}
+
+impl LinkPair {
+    /// Returns links that no fault knows.
+    pub(super) fn exempt(acceptor: NodeId) -> LinkPair {
+        LinkPair {
+            outbound: Arc::new(LinkState::new(Link::to_node(acceptor))),
+            inbound: Arc::new(LinkState::new(Link::to_clients(acceptor))),
+        }
+    }
+
+    fn both(&self) -> [&Arc<LinkState>; 2] {
+        [&self.outbound, &self.inbound]
+    }
+
+    /// Returns the first link on which a handshake would be lost.
+    pub(super) fn dropping(&self) -> Option<&Arc<LinkState>> {
+        self.both().into_iter().find(|link| link.drops_packets())
+    }
+
+    pub(super) fn rejects(&self) -> bool {
+        self.outbound.action() == Some(CutAction::Reject)
+    }
+
+    async fn await_handshake_possible(&self) {
+        while let Some(link) = self.dropping() {
+            link.watch()
+                .wait_for(|action| matches!(action, None | Some(CutAction::Stall)))
+                .await
+                .ok();
+        }
+    }
+}
+
+/// The destination of a connection.
+pub(super) struct Upstream {
+    pub(super) shared: Arc<SharedState>,
+    /// `None` if no fault affects the connection.
+    pub(super) dialler: Option<Party>,
+    pub(super) acceptor: NodeId,
+    /// The real address of the acceptor.
+    pub(super) address: SocketAddr,
+}
+
+impl Upstream {
+    async fn connect(&self) -> io::Result<TcpStream> {
+        let Some(namespace) = self.shared.namespace(self.acceptor) else {
+            return self.shared.dial(self.dialler, self.address).await;
+        };
+
+        let socket = tokio::task::spawn_blocking(move || namespace.unconnected()).await??;
+        socket.set_nonblocking(true)?;
+        let socket = TcpSocket::from_std_stream(socket);
+        // Otherwise a client would seem to connect from the acceptor's own address.
+        socket.bind((Ipv4Addr::LOCALHOST, 0).into())?;
+        socket.connect(self.address).await
+    }
+}
+
+/// The socket that leads to one party of a connection.
+struct End {
+    stream: Arc<TcpStream>,
+    filtered: Filtered,
+}
+
+impl End {
+    /// `link` is the one on which that party sends.
+    fn new(stream: TcpStream, link: &LinkState) -> End {
+        let stream = Arc::new(stream);
+        End { filtered: link.filter.add(stream.clone()), stream }
+    }
+}
+
+/// Forwards one connection from the *dialler*, which has connected to the proxy, to the *acceptor*, the
+/// node behind it, until it ends or a fault ends it. Such a fault resets both ends, or only one to leave
+/// the connection half-open. Canceling the future resets both ends, and discards all pending bytes.
+///
+/// # Errors
+///
+/// If dialling the acceptor failed for a reason other than a refusal.
+pub(super) async fn forward(
+    dialler: TcpStream,
+    upstream: &Upstream,
+    links: LinkPair,
+    forwarded: &AtomicU64,
+) -> io::Result<()> {
+    let mut outbound_fault = links.outbound.disconnects();
+    let mut inbound_fault = links.inbound.disconnects();
+    let dialler = End::new(dialler, &links.outbound);
+    // The forwarding stores the acceptor's end here, so that it stays open when a fault cancels that future.
+    let acceptor = OnceLock::new();
+
+    let disconnect = tokio::select! {
+        biased;
+        ended = forward_until_closed(&dialler.stream, &acceptor, upstream, &links, forwarded) => return ended,
+        _ = outbound_fault.changed() => outbound_fault.borrow().clone(),
+        _ = inbound_fault.changed() => inbound_fault.borrow().clone(),
+    };
+
+    // From here on, dropping either end resets it.
+    let mut ends = [Some(dialler), acceptor.into_inner()];
+    for end in ends.iter().flatten() {
+        end.stream.set_zero_linger().ok();
+    }
+
+    // Dropping `outbound_fault` and `inbound_fault` tells the injector that the fault has taken effect. So
+    // the counters, which are its evidence, must be updated before that.
+    let Some(Disconnect::HalfOpen { by, mut healed }) = disconnect else {
+        // The fault is a reset, which happens when the return drops both ends.
+        for link in links.both() {
+            link.counters().connections_reset += 1;
+        }
+        return Ok(());
+    };
+    // Reset the end that leads to the party `by`, and make the other one ignore all packets.
+    leave_half_open(&mut ends, by, &links);
+    drop((outbound_fault, inbound_fault));
+
+    // The end that is left stays open until the heal.
+    healed.changed().await.ok();
+    Ok(())
+}
+
+/// Drops the end that leads to the party `by`, and makes the other one ignore all packets. `ends` are
+/// those of the dialler and of the acceptor.
+fn leave_half_open(ends: &mut [Option<End>; 2], by: Party, links: &LinkPair) {
+    let [dialler, acceptor] = ends;
+    let is_by_dialler = links.outbound.link().from == by;
+    let (reset, survivor) = if is_by_dialler { (dialler, acceptor) } else { (acceptor, dialler) };
+
+    *reset = None;
+    if let Some(survivor) = survivor {
+        survivor.filtered.drop_always();
+    }
+    for link in links.both() {
+        link.counters().connections_half_open += 1;
+    }
+}
+
+/// Dials the acceptor, stores its end in `acceptor`, and runs both pumps until they end.
+async fn forward_until_closed(
+    dialler: &TcpStream,
+    acceptor: &OnceLock<End>,
+    upstream: &Upstream,
+    links: &LinkPair,
+    forwarded: &AtomicU64,
+) -> io::Result<()> {
+    let Some(connected) = dial(upstream, links).await? else { return dialler.set_zero_linger() };
+    let acceptor = &*acceptor.get_or_init(|| End::new(connected, &links.inbound)).stream;
+    let mut ends = ResetOnDrop { dialler, acceptor, graceful: false };
+    acceptor.set_nodelay(true)?;
+
+    let outbound = pin!(Pump::new(dialler, acceptor, &links.outbound, Some(forwarded)).run());
+    let inbound = pin!(Pump::new(acceptor, dialler, &links.inbound, None).run());
+    let (Either::Left((ended, other)) | Either::Right((ended, other))) =
+        select(outbound, inbound).await;
+    ends.graceful = both_close_gracefully(ended, other).await;
+    Ok(())
+}
+
+/// Connects to the acceptor, the node behind the proxy, on behalf of a dialler whose connection the proxy
+/// has accepted. Waits as long as a cut drops packets. Returns `None` if a cut rejects the connection, or
+/// if the node does not accept it.
+async fn dial(upstream: &Upstream, links: &LinkPair) -> io::Result<Option<TcpStream>> {
+    // A listener that several nodes share stays open during a cut, so the connection is refused here.
+    if links.rejects() {
+        links.outbound.counters().refused += 1;
+        return Ok(None);
+    }
+    links.await_handshake_possible().await;
+
+    // The kernel has completed the dialler's handshake at once. Add the round trip that it would have taken.
+    let handshake: Duration = links.both().iter().map(|link| link.shaper().distance()).sum();
+    if !handshake.is_zero() {
+        tokio::time::sleep(handshake).await;
+    }
+
+    match timeout(CONNECT_TIMEOUT, upstream.connect()).await {
+        Ok(Ok(connected)) if !is_self_connected(&connected) => Ok(Some(connected)),
+        Ok(Err(error)) if error.kind() != io::ErrorKind::ConnectionRefused => Err(error),
+        // The node does not accept: it has refused, the time is up, or the socket has connected to itself,
+        // which can happen only at a closed port.
+        Ok(_) | Err(_) => {
+            // The proxy has already accepted this connection, which a real network would have refused.
+            if let Some(Party::Node(_)) = upstream.dialler {
+                upstream.shared.findings.lock().insert(NetworkFinding::LateRefusal);
+            }
+            // Check now which ports of nodes are closed, so that their proxies stop accepting.
+            upstream.shared.upstreams.refresh()?;
+            Ok(None)
+        }
+    }
+}
+
+/// Returns whether both directions closed gracefully. Does not wait for the other direction if this
+/// one's source failed, because that source is the other's sink.
+async fn both_close_gracefully(
+    ended: Result<(), FailedEnd>,
+    other: impl Future<Output = Result<(), FailedEnd>>,
+) -> bool {
+    match ended {
+        Ok(()) => other.await.is_ok(),
+        Err(FailedEnd::Source) => false,
+        Err(FailedEnd::Sink) => {
+            // The other direction reads from the failed socket, so it ends by itself.
+            let _ = other.await;
+            false
+        }
+    }
+}
+
+/// Detects a TCP self-connection: if nothing listens on a local port and the kernel picks that port
+/// as the source port, the socket connects to itself.
+fn is_self_connected(stream: &TcpStream) -> bool {
+    match (stream.local_addr(), stream.peer_addr()) {
+        (Ok(local), Ok(peer)) => local == peer,
+        _ => true,
+    }
+}
+
+/// Both sockets of a connection. Unless both directions closed gracefully, dropping this makes them
+/// reset, so that the kernel delivers no buffered bytes later.
+struct ResetOnDrop<'a> {
+    dialler: &'a TcpStream,
+    acceptor: &'a TcpStream,
+    graceful: bool,
+}
+
+impl Drop for ResetOnDrop<'_> {
+    fn drop(&mut self) {
+        if !self.graceful {
+            // This fails only if the socket is already dead.
+            let _ = self.dialler.set_zero_linger();
+            let _ = self.acceptor.set_zero_linger();
+        }
+    }
+}

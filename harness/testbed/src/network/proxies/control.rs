@@ -1,0 +1,154 @@
+//! [`Links`] for the proxies.
+
+use std::io;
+use std::net::SocketAddr;
+use std::sync::Arc;
+use std::time::Duration;
+
+use anyhow::Context as _;
+use async_trait::async_trait;
+use splitbrain_record::{Bypass, Link, NetworkFinding, Party};
+
+use super::link_state::{Disconnect, LinkState};
+use super::monitor::Monitor;
+use super::{CHANGE_TIMEOUT, NetworkError, Proxies};
+use crate::local::process_table;
+use crate::network::diag::{InetSocket, LISTENING, SockDiag};
+use crate::network::{LinkChange, LinkEvidence, Links};
+
+#[async_trait]
+impl Links for Proxies {
+    /// Applies a change to the links, and waits until it has taken effect.
+    async fn change(&self, links: &[Link], change: LinkChange) -> anyhow::Result<()> {
+        let states = self.link_states(links)?;
+
+        // The links whose connections were ordered to end, each with a channel that closes when all have.
+        let mut disconnects = Vec::new();
+        for state in &states {
+            match change {
+                LinkChange::Cut(action) => state.change_cuts(|cuts| cuts.add(action)),
+                LinkChange::Heal(action) => state.change_cuts(|cuts| cuts.remove(action)),
+                LinkChange::SetDistance(profile) => state.shaper().set_distance(profile),
+                LinkChange::AddProfile(profile) => state.shaper().add(profile),
+                LinkChange::RemoveProfile(profile) => _ = state.shaper().remove(profile),
+                // A proxy sees no packets. Only the packet switch applies these.
+                LinkChange::AddPacketProfile(_) | LinkChange::RemovePacketProfile(_) => {}
+                LinkChange::Reset => disconnects.push((state.link(), state.end(Disconnect::Reset))),
+                LinkChange::HalfOpen => {
+                    let healed = state.half_open_ends.subscribe();
+                    let half_open = Disconnect::HalfOpen { by: state.link().from, healed };
+                    disconnects.push((state.link(), state.end(half_open)));
+                }
+                LinkChange::EndHalfOpen => state.half_open_ends.send_replace(()),
+            }
+        }
+        // Record for the report where the proxies fall short of a real network with this change.
+        self.note_differences(&states, change);
+
+        // A fault that ends connections returns only when all of them have ended.
+        for (link, connections) in disconnects {
+            let ended = tokio::time::timeout(CHANGE_TIMEOUT, connections.closed()).await;
+            ended.map_err(|_| NetworkError::ResetTimeout { link })?;
+        }
+
+        // A cut also decides whether the proxies in front of both parties accept new connections.
+        if let LinkChange::Cut(_) | LinkChange::Heal(_) = change {
+            let ends: Vec<Party> = links.iter().flat_map(|link| [link.from, link.to]).collect();
+            self.update_listeners(&ends).await?;
+        }
+        Ok(())
+    }
+
+    fn traffic(&self, link: Link) -> Option<LinkEvidence> {
+        Some(self.shared.link_state(link)?.evidence())
+    }
+
+    fn backoff(&self) -> anyhow::Result<Duration> {
+        let mut ours = self.shared.upstreams.addresses();
+        ours.extend(self.shared.routes().proxies().map(|proxy| proxy.address));
+
+        let is_ours =
+            |socket: &InetSocket| ours.contains(&socket.local) || ours.contains(&socket.remote);
+        Ok(SockDiag::open()?.backoff(is_ours)?)
+    }
+
+    fn findings(&self) -> anyhow::Result<Vec<NetworkFinding>> {
+        let mut findings: Vec<_> = self.shared.findings.lock().iter().copied().collect();
+        if let Some(address) = self.unreachable_port()? {
+            findings.push(NetworkFinding::UnreachablePort { address });
+        }
+
+        for (dropped_udp, sink) in &self.shared.routes().sinks {
+            let has_datagram = sink.peek(&mut [0]).is_ok();
+            if has_datagram {
+                findings.push(*dropped_udp);
+            }
+        }
+        Ok(findings)
+    }
+
+    fn watch_bypasses(&self) -> anyhow::Result<()> {
+        let monitor = Monitor::start(self.shared.clone())?;
+        self.shared.routes().monitor = Some(monitor);
+        Ok(())
+    }
+
+    async fn bypasses(&self) -> anyhow::Result<Vec<Bypass>> {
+        let Some(monitor) = self.shared.routes().monitor.take() else { return Ok(Vec::new()) };
+        monitor.finish().await.context("cannot watch the connections of nodes")
+    }
+}
+
+impl Proxies {
+    /// Returns a port at the run's address that a node has opened, and to which no tunnel leads.
+    fn unreachable_port(&self) -> io::Result<Option<SocketAddr>> {
+        let has_other_hosts =
+            self.shared.tunnels.get().is_some_and(|tunnels| !tunnels.hosts.is_empty());
+        if !has_other_hosts || self.shared.peers.nodes().is_empty() {
+            return Ok(None);
+        }
+
+        let own: Vec<u32> = process_table::sockets(std::process::id()).collect();
+        let mut listeners = SockDiag::open()?.tcp(LISTENING)?;
+        listeners.retain(|socket| socket.inode.is_some_and(|inode| !own.contains(&inode)));
+
+        let declared = self.shared.upstreams.addresses();
+        let run_ip = self.address().ip();
+        let mut addresses = listeners.iter().map(|socket| socket.local);
+        Ok(addresses.find(|address| address.ip() == run_ip && !declared.contains(address)))
+    }
+
+    /// Returns whether the traffic of a link passes these proxies, and not a switch or those of another
+    /// machine.
+    fn carries(&self, state: &LinkState, reverse: &LinkState) -> bool {
+        if state.link().is_between_nodes() {
+            self.shared.routes().namespaces.is_empty() && !self.shared.peers.nodes().is_empty()
+        } else {
+            state.evidence().passed + reverse.evidence().passed > 0
+        }
+    }
+
+    /// Records where a change falls short of a real network, on the links that pass these proxies.
+    fn note_differences(&self, changed: &[Arc<LinkState>], change: LinkChange) {
+        for state in changed {
+            let Some(reverse) = self.shared.link_state(state.link().reverse()) else { continue };
+            if !self.carries(state, &reverse) {
+                continue;
+            }
+
+            let finding = match change {
+                LinkChange::Cut(_) if state.drops_packets() && !reverse.drops_packets() => {
+                    NetworkFinding::OneWayCut
+                }
+                LinkChange::HalfOpen if self.shared.tunnels.get().is_some() => {
+                    NetworkFinding::HalfOpenTunnel
+                }
+                LinkChange::AddProfile(_) if state.link().is_between_nodes() => {
+                    NetworkFinding::SlowLink
+                }
+                _ => continue,
+            };
+            self.shared.findings.lock().insert(finding);
+        }
+    }
+}

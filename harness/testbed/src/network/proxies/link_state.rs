@@ -1,0 +1,121 @@
+//! The state of one directed link at the proxies: whether bytes may pass, and its counters.
+
+use std::io;
+
+use parking_lot::{Mutex, MutexGuard, RwLock};
+use splitbrain_record::{Link, Party};
+use tokio::sync::watch;
+
+use super::socket_filter::SocketFilter;
+use crate::network::cuts::Cuts;
+use crate::network::link_profile::Shaper;
+use crate::network::{CutAction, LinkEvidence};
+
+/// The state of one directed link.
+pub(super) struct LinkState {
+    link: Link,
+    /// Every write holds this for reading, so a cut waits for the writes in progress.
+    cuts: RwLock<Cuts>,
+    /// The action of the cut, or `None` while the link is open.
+    action: watch::Sender<Option<CutAction>>,
+    /// The sockets that are connected to the link's sender.
+    pub(super) filter: SocketFilter,
+    shaper: Mutex<Shaper>,
+    counters: Mutex<LinkEvidence>,
+    /// Every connection over this link subscribes to this channel. Ending the connections replaces it.
+    disconnects: Mutex<watch::Sender<Option<Disconnect>>>,
+    /// Notifies the connections that were left half open of the heal.
+    pub(super) half_open_ends: watch::Sender<()>,
+}
+
+/// The way in which a fault ends connections.
+#[derive(Clone, Debug)]
+pub(super) enum Disconnect {
+    /// Both ends are reset.
+    Reset,
+    /// One end is reset. The other end receives nothing until the heal, and is then reset.
+    HalfOpen {
+        /// The party whose end is reset.
+        by: Party,
+        /// Changed by the heal.
+        healed: watch::Receiver<()>,
+    },
+}
+
+impl LinkState {
+    pub(super) fn new(link: Link) -> LinkState {
+        LinkState {
+            link,
+            cuts: RwLock::default(),
+            action: watch::Sender::new(None),
+            filter: SocketFilter::default(),
+            shaper: Mutex::default(),
+            counters: Mutex::default(),
+            disconnects: Mutex::default(),
+            half_open_ends: watch::Sender::new(()),
+        }
+    }
+
+    pub(super) fn link(&self) -> Link {
+        self.link
+    }
+
+    /// Runs one non-blocking write, or returns `None` if the link is cut.
+    pub(super) fn pass(
+        &self,
+        write: impl FnOnce() -> io::Result<usize>,
+    ) -> Option<io::Result<usize>> {
+        let cuts = self.cuts.read();
+        if cuts.action().is_some() {
+            return None;
+        }
+        Some(write().inspect(|bytes| self.counters().passed += *bytes as u64))
+    }
+
+    pub(super) fn action(&self) -> Option<CutAction> {
+        self.cuts.read().action()
+    }
+
+    pub(super) fn drops_packets(&self) -> bool {
+        self.cuts.read().drops_packets()
+    }
+
+    /// Subscribes to [`LinkState::action`].
+    pub(super) fn watch(&self) -> watch::Receiver<Option<CutAction>> {
+        self.action.subscribe()
+    }
+
+    /// Adds or removes a cut.
+    pub(super) fn change_cuts(&self, change: impl FnOnce(&mut Cuts)) {
+        let mut cuts = self.cuts.write();
+        change(&mut cuts);
+        self.filter.set_dropping(cuts.drops_packets());
+        self.action.send_replace(cuts.action());
+    }
+
+    pub(super) fn shaper(&self) -> MutexGuard<'_, Shaper> {
+        self.shaper.lock()
+    }
+
+    pub(super) fn counters(&self) -> MutexGuard<'_, LinkEvidence> {
+        self.counters.lock()
+    }
+
+    pub(super) fn evidence(&self) -> LinkEvidence {
+        LinkEvidence { dropped: self.filter.dropped(), ..*self.counters() }
+    }
+
+    /// Subscribes to faults that end this link's connections. A connection must keep the receiver
+    /// until it has ended or is half open.
+    pub(super) fn disconnects(&self) -> watch::Receiver<Option<Disconnect>> {
+        self.disconnects.lock().subscribe()
+    }
+
+    /// Orders every connection over this link to end. The returned sender closes when all have.
+    pub(super) fn end(&self, how: Disconnect) -> watch::Sender<Option<Disconnect>> {
+        let mut disconnects = self.disconnects.lock();
+        let old = std::mem::replace(&mut *disconnects, watch::Sender::new(None));
+        old.send_replace(Some(how));
+        old
+    }
+}

@@ -1,0 +1,588 @@
+//! Detects nodes that communicate without passing through the proxies.
+//!
+//! Without privileges the kernel reports no per-process socket events. A thread therefore samples
+//! the socket tables (`diag`), and finds the holders of sockets in `/proc/<pid>/fd`.
+//! A long-lived connection is always found. A short one is found if a sample catches it, or by the
+//! TIME_WAIT entry that it leaves at a node's peer address. Connections within one node, and those
+//! of the harness, its running commands and its driver, are ignored. Any other process that talks to a
+//! node is reported, because it may carry data between nodes.
+
+use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
+use std::io;
+use std::net::{IpAddr, SocketAddr, SocketAddrV4};
+use std::sync::Arc;
+use std::sync::mpsc::{self, RecvTimeoutError};
+use std::thread::{self, JoinHandle};
+use std::time::{Duration, Instant};
+
+use nix::time::ClockId;
+use nix::unistd::geteuid;
+use splitbrain_history::operation::NodeId;
+use splitbrain_record::{Bypass, NetworkFinding, Party};
+
+use super::SharedState;
+use super::peer_identity::{PeerIdentity, UnknownProcess};
+use crate::local::address::ephemeral_range;
+use crate::local::command::Commands;
+use crate::local::process_table::{self, ProcessTable};
+use crate::network::diag::{CONNECTED, InetSocket, LISTENING, SockDiag, TIME_WAIT, UnixSocket};
+
+/// The interval between surveys of all processes and listeners, which cost milliseconds each.
+const SURVEY_INTERVAL: Duration = Duration::from_millis(300);
+
+/// The shortest time between two samples of the connections.
+const SAMPLE_INTERVAL: Duration = Duration::from_millis(3);
+
+/// After a sample, the thread sleeps for this multiple of the CPU time that the sample took. That
+/// limits it to 10 % of a processor during [`EAGER`], and to 2 % afterwards.
+const EAGER_SLEEP_FACTOR: u32 = 9;
+const LATER_SLEEP_FACTOR: u32 = 49;
+
+/// The time at the start in which samples and surveys are more frequent.
+const EAGER: Duration = Duration::from_secs(10);
+
+/// The number of connections from unknown processes that is reported. Fewer may be a port scan.
+const UNIDENTIFIED_MIN: u32 = 3;
+
+/// The source and destination addresses of a TCP connection.
+pub(super) type Endpoints = (SocketAddr, SocketAddr);
+
+/// A handle to the monitor thread, which ends when the handle is dropped.
+pub(super) struct Monitor {
+    end: mpsc::Sender<()>,
+    thread: JoinHandle<io::Result<Vec<Bypass>>>,
+}
+
+impl Monitor {
+    pub(super) fn start(shared: Arc<SharedState>) -> io::Result<Monitor> {
+        let (end, ended) = mpsc::channel();
+        shared.unknown_callers().clear();
+        let commands = shared.peers.commands.get().map(Commands::started);
+        let watch = move || Sampler::new(shared, commands)?.run(&ended);
+        let thread = thread::Builder::new().name("monitor".into()).spawn(watch)?;
+        Ok(Monitor { end, thread })
+    }
+
+    /// Stops the monitor, and returns at most one finding for each pair of parties.
+    ///
+    /// # Errors
+    ///
+    /// If the socket tables could not be read, in which case nothing is known.
+    pub(super) async fn finish(self) -> io::Result<Vec<Bypass>> {
+        let Monitor { end, thread } = self;
+        drop(end);
+        let joined = tokio::task::spawn_blocking(move || thread.join()).await?;
+        joined.map_err(|_| io::Error::other("the thread panicked"))?
+    }
+}
+
+/// The state of the monitor thread. A *survey* finds the processes and listeners of the nodes, and a
+/// *sample*, which is cheaper, looks at their open connections.
+struct Sampler {
+    shared: Arc<SharedState>,
+    diag: SockDiag,
+    /// The network namespaces of nodes. Only Unix sockets with a path can cross them.
+    inside: Vec<SockDiag>,
+    /// The addresses of other hosts, each with a node there.
+    other_hosts: BTreeSet<(IpAddr, NodeId)>,
+    holders: SocketHolders,
+    /// The listening addresses of nodes, as of the last survey.
+    listeners: Listeners,
+    /// The names of the Unix sockets that nodes held at the last survey.
+    unix_names: HashSet<String>,
+    /// The byte counts of connections that were open at the first survey, by inode. A connection
+    /// that is left over from the set-up and stays idle does not count as traffic.
+    idle: HashMap<u32, u64>,
+    /// Connections to a peer address that are already explained or counted.
+    accounted: HashSet<Endpoints>,
+    /// The number of unexplained connections to each node.
+    unidentified: BTreeMap<NodeId, u32>,
+    /// Nodes that connect to their own peer address, which explains short connections to it.
+    self_callers: HashSet<NodeId>,
+    /// The number of commands that had been started when monitoring began.
+    commands_at_start: Option<u64>,
+    /// The connections to nodes that no node held at the last survey, by inode.
+    unattributed: HashSet<u32>,
+    /// The sockets of the harness, of its drivers and of nodes, by inode. Linux does not reuse these soon.
+    identified: HashSet<u32>,
+    /// The UDP listeners of nodes.
+    udp: BTreeMap<NodeId, SocketAddr>,
+    /// The first connection that was seen from one node to another.
+    found: BTreeMap<(NodeId, NodeId), Bypass>,
+}
+
+/// A TCP connection to a node, as the caller sees it.
+struct NodeConnection {
+    inode: u32,
+    local: SocketAddrV4,
+    remote: SocketAddrV4,
+    to: NodeId,
+}
+
+/// Maps sockets to the nodes that hold them.
+#[derive(Default)]
+struct SocketHolders {
+    processes: Vec<(NodeId, u32)>,
+    /// All processes under the reaper of the nodes, including the daemons of commands.
+    supervised: Vec<u32>,
+    /// By inode. `None` for a socket that no node held when it was last searched for.
+    sockets: HashMap<u32, Option<NodeId>>,
+}
+
+impl SocketHolders {
+    fn survey(&mut self, shared: &SharedState) {
+        let processes = ProcessTable::read();
+        let roots = shared.peers.known();
+        let started: Vec<u32> = roots.iter().map(|(_, root)| root.pid).collect();
+
+        self.processes.clear();
+        for (party, root) in &roots {
+            if let Party::Node(node) = *party {
+                let all = processes.node(root, &started);
+                self.processes.extend(all.iter().map(|process| (node, process.pid)));
+            }
+        }
+
+        let reaper = roots.iter().find_map(|(_, root)| root.reaper);
+        let supervised = reaper.into_iter().flat_map(|reaper| processes.family(reaper));
+        self.supervised = supervised.map(|process| process.pid).collect();
+
+        self.sockets.clear();
+        self.read_descriptors();
+    }
+
+    fn read_descriptors(&mut self) {
+        for &(node, pid) in &self.processes {
+            self.sockets.extend(process_table::sockets(pid).map(|inode| (inode, Some(node))));
+        }
+    }
+
+    /// Searches for the holders of any of `inodes` that are not yet known.
+    fn learn(&mut self, inodes: impl Iterator<Item = u32>) {
+        let known = self.sockets.len();
+        for inode in inodes {
+            self.sockets.entry(inode).or_default();
+        }
+        if self.sockets.len() > known {
+            self.read_descriptors();
+        }
+    }
+
+    fn is_supervised(&self, inode: u32) -> bool {
+        self.supervised.iter().any(|pid| process_table::holds(*pid, inode))
+    }
+
+    fn node_of(&self, inode: Option<u32>) -> Option<NodeId> {
+        *self.sockets.get(&inode?)?
+    }
+}
+
+/// Bound addresses and their nodes.
+#[derive(Default)]
+struct Listeners(Vec<(SocketAddr, NodeId)>);
+
+impl Listeners {
+    fn from_sockets(sockets: &[InetSocket], holders: &SocketHolders) -> Listeners {
+        let with_node = |socket: &InetSocket| Some((socket.local, holders.node_of(socket.inode)?));
+        Listeners(sockets.iter().filter_map(with_node).collect())
+    }
+
+    /// Returns the node at the remote end of `socket`.
+    fn reached_by(&self, socket: &InetSocket) -> Option<NodeId> {
+        let to = socket.remote;
+        let is_on_this_machine = to.ip().is_loopback() || to.ip() == socket.local.ip();
+
+        for &(bound, node) in &self.0 {
+            let matches_wildcard = bound.ip().is_unspecified() && is_on_this_machine;
+            if bound.port() == to.port() && (bound.ip() == to.ip() || matches_wildcard) {
+                return Some(node);
+            }
+        }
+        None
+    }
+}
+
+impl Sampler {
+    /// Creates the state of the thread that looks for traffic that bypasses the proxies, with nothing seen
+    /// yet. `commands_at_start` is the number of commands that the run has started so far; a later one
+    /// could explain connections that no node is known to have opened.
+    fn new(shared: Arc<SharedState>, commands_at_start: Option<u64>) -> io::Result<Sampler> {
+        let namespaces: Vec<_> = shared.routes().namespaces.values().cloned().collect();
+        // Sockets are listed per network namespace: `diag` lists those of ours, and `inside` those of
+        // nodes.
+        let inside = namespaces.iter().map(SockDiag::inside);
+        // If nodes run on other machines, a direct connection to one of these bypasses the tunnels.
+        let other_hosts = match shared.tunnels.get() {
+            Some(tunnels) => tunnels.bypass_addresses()?,
+            None => BTreeSet::new(),
+        };
+
+        Ok(Sampler {
+            other_hosts,
+            shared,
+            diag: SockDiag::open()?,
+            inside: inside.collect::<io::Result<_>>()?,
+            holders: SocketHolders::default(),
+            listeners: Listeners::default(),
+            unix_names: HashSet::new(),
+            idle: HashMap::new(),
+            accounted: HashSet::new(),
+            unidentified: BTreeMap::new(),
+            self_callers: HashSet::new(),
+            commands_at_start,
+            unattributed: HashSet::new(),
+            identified: HashSet::new(),
+            udp: BTreeMap::new(),
+            found: BTreeMap::new(),
+        })
+    }
+
+    fn run(mut self, ended: &mpsc::Receiver<()>) -> io::Result<Vec<Bypass>> {
+        let began = Instant::now();
+        let datagrams_at_start = datagrams_delivered();
+        self.survey()?;
+        self.discount_earlier_traffic()?;
+
+        self.watch_until(ended, began)?;
+        self.survey()?;
+        self.sample()?;
+
+        let is_udp_idle =
+            datagrams_at_start.is_some() && datagrams_at_start == datagrams_delivered();
+        Ok(self.findings(is_udp_idle))
+    }
+
+    /// Keeps the connections of the set-up from counting as traffic.
+    fn discount_earlier_traffic(&mut self) -> io::Result<()> {
+        self.unidentified.clear();
+        let open = self.diag.tcp(CONNECTED)?;
+        self.idle = open.iter().filter_map(|socket| socket.inode.zip(socket.bytes)).collect();
+        self.accounted.extend(open.iter().map(|socket| (socket.local, socket.remote)));
+        Ok(())
+    }
+
+    /// Looks for traffic that bypasses the proxies, until the sender of `ended` is dropped. A survey lists all
+    /// processes and listeners. A sample lists only the connections, and so is taken more often.
+    fn watch_until(&mut self, ended: &mpsc::Receiver<()>, began: Instant) -> io::Result<()> {
+        let mut surveyed = Instant::now();
+        let mut sleep = Duration::ZERO;
+        while ended.recv_timeout(sleep) == Err(RecvTimeoutError::Timeout) {
+            // After the first seconds (`EAGER`), samples and surveys become rarer by about the same ratio.
+            let sleep_factor =
+                if began.elapsed() > EAGER { LATER_SLEEP_FACTOR } else { EAGER_SLEEP_FACTOR };
+            let survey_interval = SURVEY_INTERVAL * (sleep_factor / EAGER_SLEEP_FACTOR);
+            if surveyed.elapsed() > survey_interval {
+                self.survey()?;
+                surveyed = Instant::now();
+            }
+
+            // Nodes in network namespaces can bypass the packet switch only through Unix sockets with a
+            // name. If they have none, a sample could find nothing.
+            let has_namespaces = !self.inside.is_empty();
+            if has_namespaces && self.unix_names.is_empty() {
+                sleep = SURVEY_INTERVAL;
+                continue;
+            }
+
+            // Sleep for a multiple of the CPU time that a sample takes, which limits the use of the CPU.
+            let before = cpu_time()?;
+            self.sample()?;
+            let cost = cpu_time()? - before;
+            sleep = (cost * sleep_factor).clamp(SAMPLE_INTERVAL, SURVEY_INTERVAL);
+        }
+        Ok(())
+    }
+
+    fn findings(self, is_udp_idle: bool) -> Vec<Bypass> {
+        let mut all: Vec<Bypass> = self.found.values().cloned().collect();
+        let unknown = std::mem::take(&mut *self.shared.unknown_callers());
+        all.extend(unknown.into_iter().map(|(to, process)| Bypass::Process { to, process }));
+
+        // Commands may connect to any address, and cannot be told from an unidentified node.
+        let commands_now = self.shared.peers.commands.get().map(Commands::started);
+        if commands_now == self.commands_at_start {
+            for (address, to) in self.shared.peer_addresses() {
+                let count = self.unidentified.get(&to).copied().unwrap_or(0);
+                let is_explained = self.has_connection_to(to) || self.self_callers.contains(&to);
+                if count >= UNIDENTIFIED_MIN && !is_explained {
+                    all.push(Bypass::Unidentified { to, address });
+                }
+            }
+        }
+
+        if !is_udp_idle {
+            let udp = self.udp.iter().filter(|(to, _)| !self.has_connection_to(**to));
+            all.extend(udp.map(|(&to, &address)| Bypass::Datagrams { to, address }));
+        }
+        all
+    }
+
+    /// Returns whether a connection from another node to this one was found.
+    fn has_connection_to(&self, node: NodeId) -> bool {
+        self.found.keys().any(|(_, to)| *to == node)
+    }
+
+    /// Finds the processes and listeners of all nodes, and counts recently closed connections.
+    fn survey(&mut self) -> io::Result<()> {
+        self.holders.survey(&self.shared);
+
+        let mut unix = self.unix_sockets()?;
+        unix.retain(|socket| self.holders.node_of(Some(socket.inode)).is_some());
+        self.unix_names = unix.into_iter().filter_map(|socket| socket.name).collect();
+
+        // The TCP and UDP traffic between namespaces always passes the switch.
+        if !self.inside.is_empty() {
+            return self.survey_unknown_callers();
+        }
+
+        self.listeners = Listeners::from_sockets(&self.diag.tcp(LISTENING)?, &self.holders);
+        self.note_undeclared_ports();
+        self.survey_unknown_callers()?;
+        self.survey_udp()?;
+        self.count_closed_connections()
+    }
+
+    /// Counts the unexplained connections to peer addresses that have left a TIME_WAIT entry.
+    fn count_closed_connections(&mut self) -> io::Result<()> {
+        let peers = self.shared.peer_addresses();
+        for socket in self.diag.tcp(TIME_WAIT)? {
+            // TIME_WAIT stays with the end that closed first, which may be either.
+            for (source, destination) in
+                [(socket.local, socket.remote), (socket.remote, socket.local)]
+            {
+                let Some(to) = peers.get(&destination) else { continue };
+                let is_new = self.accounted.insert((source, destination));
+                if is_new && !self.is_proxy((source, destination)) {
+                    *self.unidentified.entry(*to).or_default() += 1;
+                }
+            }
+        }
+        Ok(())
+    }
+
+    /// Records the ports at which nodes listen without a proxy. A health check to such a port is too
+    /// short for the samples to find.
+    fn note_undeclared_ports(&self) {
+        let declared: Vec<u16> =
+            self.shared.upstreams.addresses().iter().map(SocketAddr::port).collect();
+        for &(address, node) in &self.listeners.0 {
+            let port = address.port();
+            if !declared.contains(&port) {
+                self.shared.findings.lock().insert(NetworkFinding::UnproxiedPort { node, port });
+            }
+        }
+    }
+
+    /// Records for each node one process outside the run that talks to it, and so could carry data past a
+    /// cut. The proxies miss those that connect directly, and a daemon that connected before its command
+    /// exited. This is called regularly, and only a connection that two calls in a row have seen counts.
+    fn survey_unknown_callers(&mut self) -> io::Result<()> {
+        // A connection is unattributed as long as the process that has opened it is not known.
+        let seen_last_time = std::mem::take(&mut self.unattributed);
+        let mut connections = self.unattributed_connections()?;
+        self.unattributed = connections.iter().map(|connection| connection.inode).collect();
+
+        connections.retain(|connection| seen_last_time.contains(&connection.inode));
+        if connections.is_empty() {
+            return Ok(());
+        }
+
+        // Rule out the harness's own sockets. It has many, for all its clusters, so list them only now.
+        self.identified.extend(process_table::sockets(std::process::id()));
+
+        for NodeConnection { inode, local, remote, to } in connections {
+            if self.identified.contains(&inode) {
+                continue;
+            }
+            let is_node_reported = self.shared.unknown_callers().contains_key(&to);
+            if is_node_reported {
+                continue;
+            }
+
+            match self.shared.peers.identify(local, remote, None)? {
+                PeerIdentity::Known(_) => _ = self.identified.insert(inode),
+                PeerIdentity::Unknown(process) if !may_be_killed_node(&process) => {
+                    self.shared.unknown_callers().insert(to, process.to_string());
+                }
+                // Not reported: what may be a killed node that still has its sockets, a command of the run
+                // that is still running, and a connection that has closed.
+                PeerIdentity::Unknown(_) | PeerIdentity::Command | PeerIdentity::Gone => {}
+            }
+        }
+        Ok(())
+    }
+
+    /// Returns the connections to nodes that are in use, and whose process is not known yet.
+    fn unattributed_connections(&mut self) -> io::Result<Vec<NodeConnection>> {
+        let proxies = Listeners(self.shared.exempting_listeners());
+
+        let mut connections = Vec::new();
+        for socket in self.diag.tcp(CONNECTED)? {
+            let Some(inode) = socket.inode else { continue };
+            let is_known =
+                self.identified.contains(&inode) || self.holders.node_of(Some(inode)).is_some();
+            if is_known || self.is_idle(&socket) {
+                continue;
+            }
+
+            let SocketAddr::V4(local) = socket.local else { continue };
+            let SocketAddr::V4(remote) = socket.remote else { continue };
+            let reached_here = self.listeners.reached_by(&socket).or(proxies.reached_by(&socket));
+            if let Some(to) = reached_here.or(self.reached_on_other_host(&socket, inode)) {
+                connections.push(NodeConnection { inode, local, remote, to });
+            }
+        }
+        Ok(connections)
+    }
+
+    /// Returns a node of the other host to which a socket leads. Hosts have other reasons to talk to each
+    /// other, so only what the run has started counts.
+    fn reached_on_other_host(&self, socket: &InetSocket, inode: u32) -> Option<NodeId> {
+        let (_, node) = self.other_hosts.iter().find(|(ip, _)| *ip == socket.remote.ip())?;
+        if self.holders.is_supervised(inode) { Some(*node) } else { None }
+    }
+
+    /// Finds the UDP sockets of nodes that are connected to another node, and those that listen.
+    fn survey_udp(&mut self) -> io::Result<()> {
+        let all = self.diag.udp()?;
+        let ephemeral = ephemeral_range().map_err(io::Error::other)?;
+        let bound = Listeners::from_sockets(&all, &self.holders);
+
+        for socket in &all {
+            let Some(node) = self.holders.node_of(socket.inode) else { continue };
+            let local = socket.local;
+            // A socket that only sends, such as one for metrics, is bound automatically.
+            let is_autobound = local.ip().is_unspecified() && ephemeral.contains(&local.port());
+            if let Some(to) = bound.reached_by(socket) {
+                self.note(node, to, || format!("UDP, {}", socket.remote));
+            } else if socket.remote.port() == 0 && !is_autobound {
+                self.udp.insert(node, local);
+            }
+        }
+        Ok(())
+    }
+
+    /// Examines the connections that are currently open.
+    fn sample(&mut self) -> io::Result<()> {
+        if self.inside.is_empty() {
+            self.sample_tcp()?;
+        }
+        if !self.unix_names.is_empty() {
+            self.sample_unix()?;
+        }
+        Ok(())
+    }
+
+    fn sample_tcp(&mut self) -> io::Result<()> {
+        let connections = self.tcp_sockets_to_nodes()?;
+        self.holders.learn(connections.iter().filter_map(|(socket, _)| socket.inode));
+
+        for (socket, to) in connections {
+            let Some(from) = self.holders.node_of(socket.inode) else { continue };
+            if from == to && self.shared.peer_addresses().contains_key(&socket.remote) {
+                self.self_callers.insert(to);
+            }
+            if !self.is_idle(&socket) {
+                self.note(from, to, || format!("TCP, {}", socket.remote));
+            }
+        }
+        Ok(())
+    }
+
+    /// Returns the connected sockets that lead to a node, apart from those of the proxies, each with that
+    /// node.
+    fn tcp_sockets_to_nodes(&mut self) -> io::Result<Vec<(InetSocket, NodeId)>> {
+        let mut connections = Vec::new();
+        for socket in self.diag.tcp(CONNECTED)? {
+            // Only that host knows which of its nodes is at the other end, so all of them count.
+            let hosts = self.other_hosts.iter().filter(|(ip, _)| *ip == socket.remote.ip());
+            connections.extend(hosts.map(|(_, to)| (socket, *to)));
+
+            if let Some(to) = self.listeners.reached_by(&socket)
+                && !self.is_proxy((socket.local, socket.remote))
+            {
+                connections.push((socket, to));
+            }
+        }
+        Ok(connections)
+    }
+
+    fn sample_unix(&mut self) -> io::Result<()> {
+        let sockets = self.unix_sockets()?;
+
+        // An accepted socket has the name of its listener.
+        let mut names_by_inode = HashMap::new();
+        for socket in &sockets {
+            if let Some(name) = &socket.name
+                && self.unix_names.contains(name)
+            {
+                names_by_inode.insert(socket.inode, name);
+            }
+        }
+
+        let mut connections: Vec<(u32, u32)> =
+            sockets.iter().filter_map(|socket| Some((socket.inode, socket.peer?))).collect();
+        connections.retain(|(_, peer)| names_by_inode.contains_key(peer));
+        self.holders.learn(connections.iter().flat_map(|&(caller, peer)| [caller, peer]));
+
+        for (caller, peer) in connections {
+            let Some(from) = self.holders.node_of(Some(caller)) else { continue };
+            let Some(to) = self.holders.node_of(Some(peer)) else { continue };
+            self.note(from, to, || format!("Unix socket {}", names_by_inode[&peer]));
+        }
+        Ok(())
+    }
+
+    fn unix_sockets(&mut self) -> io::Result<Vec<UnixSocket>> {
+        if self.inside.is_empty() {
+            return self.diag.unix();
+        }
+
+        let mut sockets = Vec::new();
+        for namespace in &mut self.inside {
+            sockets.extend(namespace.unix()?);
+        }
+        Ok(sockets)
+    }
+
+    /// Returns whether a connection was open at the first survey, and has carried no byte since.
+    fn is_idle(&self, socket: &InetSocket) -> bool {
+        let earlier = socket.inode.and_then(|inode| self.idle.get(&inode));
+        earlier.is_some_and(|earlier| Some(*earlier) == socket.bytes)
+    }
+
+    fn is_proxy(&self, ends: Endpoints) -> bool {
+        self.shared.dialled.lock().contains(&ends)
+    }
+
+    /// Records a connection between two different nodes, unless the pair has one already.
+    fn note(&mut self, from: NodeId, to: NodeId, way: impl FnOnce() -> String) {
+        if from != to {
+            let entry = self.found.entry((from, to));
+            entry.or_insert_with(|| Bypass::Connection { from, to, way: way() });
+        }
+    }
+}
+
+/// A killed node hides its descriptors, and can take long to close its sockets.
+fn may_be_killed_node(process: &UnknownProcess) -> bool {
+    process.found.is_none() && (geteuid().is_root() || process.uid == geteuid().as_raw())
+}
+
+fn cpu_time() -> io::Result<Duration> {
+    Ok(ClockId::CLOCK_THREAD_CPUTIME_ID.now()?.into())
+}
+
+/// Returns how many datagrams the kernel has delivered to all processes, over IPv4 and IPv6 (RFC
+/// 4113). There is no such counter per socket.
+fn datagrams_delivered() -> Option<u64> {
+    let v6 = snmp_counter("/proc/net/snmp6", "Udp6InDatagrams").unwrap_or(0);
+    Some(snmp_counter("/proc/net/snmp", "Udp:")? + v6)
+}
+
+/// Returns the number that follows `name` at the start of a line. Lines of column headings are skipped.
+fn snmp_counter(file: &str, name: &str) -> Option<u64> {
+    let text = std::fs::read_to_string(file).ok()?;
+    let mut rows = text.lines().filter_map(|line| line.strip_prefix(name));
+    rows.find_map(|row| row.split_whitespace().next()?.parse().ok())
+}

@@ -1,0 +1,244 @@
+//! Passes, delays or drops each frame according to its link.
+//!
+//! ```text
+//! port -> cut? -> packet faults -> queue -> cut? -> stall, reset -> port
+//! ```
+
+use std::collections::BTreeMap;
+use std::net::SocketAddr;
+use std::time::{Duration, Instant};
+
+use splitbrain_record::Link;
+
+use super::connection::{Connection, Outbox, Outcome};
+use super::link::SwitchLink;
+use super::packet::{Kind, Packet, Segment};
+use super::ports::{Ports, Route, SWITCH_MAC};
+use crate::network::{CutAction, LinkChange, LinkEvidence};
+
+/// The limit on tracked connections. Those that end without a segment, as during a cut, add up.
+const CONNECTIONS_MAX: usize = 1 << 16;
+
+/// The time after which released bytes are sent again, unless they were acknowledged.
+const RETRANSMISSION_TIMEOUT: Duration = Duration::from_millis(200);
+
+pub(super) struct Forwarder {
+    ports: Ports,
+    links: BTreeMap<Link, SwitchLink>,
+    /// The TCP connections, by their lower and their higher address.
+    connections: BTreeMap<(SocketAddr, SocketAddr), Connection>,
+    outbox: Outbox,
+    next_retransmission: Option<Instant>,
+}
+
+impl Forwarder {
+    pub(super) fn new(ports: Ports) -> Forwarder {
+        Forwarder {
+            ports,
+            links: BTreeMap::new(),
+            connections: BTreeMap::new(),
+            outbox: Outbox::new(),
+            next_retransmission: None,
+        }
+    }
+
+    pub(super) fn traffic(&self, link: Link) -> LinkEvidence {
+        self.links.get(&link).map(|link| link.counters).unwrap_or_default()
+    }
+
+    /// Returns the number of frames that were dropped for lack of room.
+    pub(super) fn lost(&mut self) -> nix::Result<u64> {
+        Ok(self.ports.lost()? + self.links.values().map(|link| link.lost).sum::<u64>())
+    }
+
+    /// Handles a frame that has arrived at a port.
+    pub(super) fn receive(&mut self, port: usize, frame: &[u8]) {
+        let Some(packet) = Packet::parse(frame) else { return };
+
+        for route in self.ports.routes(port, &packet) {
+            let has_arrived = self.ports.is_bridged(route) && packet.destination_mac != SWITCH_MAC;
+            let link = self.link(route);
+            if has_arrived {
+                // A multicast between containers cannot be stopped, so it must disprove a cut.
+                link.counters.passed += packet.payload() as u64;
+            } else if let Kind::Discovery = packet.kind {
+                self.ports.send(route, frame);
+            } else if link.can_skip_queue() || link.cuts.drops_packets() {
+                self.deliver(route, &packet);
+            } else {
+                link.enqueue(route, &packet);
+            }
+        }
+    }
+
+    /// Sends what is due, and returns when more will be.
+    pub(super) fn tick(&mut self) -> Option<Instant> {
+        let now = Instant::now();
+        while let Some(queued) = self.links.values_mut().find_map(|link| link.dequeue(now)) {
+            let packet = queued.packet();
+            self.deliver(queued.route, &packet);
+            if queued.decision.is_duplicated {
+                self.deliver(queued.route, &packet);
+            }
+        }
+
+        if self.next_retransmission.is_some_and(|due| due <= now) {
+            self.release_held();
+        }
+        self.links.values().filter_map(SwitchLink::next_due).chain(self.next_retransmission).min()
+    }
+
+    pub(super) fn change(&mut self, links: &[Link], change: LinkChange) {
+        for &name in links.iter().filter(|link| link.is_between_nodes()) {
+            let link = self.links.entry(name).or_default();
+            match change {
+                LinkChange::Cut(action) => link.cuts.add(action),
+                LinkChange::Heal(action) => link.cuts.remove(action),
+                LinkChange::SetDistance(profile) => link.shaper.set_distance(profile),
+                LinkChange::AddProfile(profile) => link.shaper.add(profile),
+                LinkChange::RemoveProfile(profile) => link.remove_profile(profile),
+                LinkChange::AddPacketProfile(profile) => link.packet_faults.add(name, profile),
+                LinkChange::RemovePacketProfile(profile) => link.packet_faults.remove(profile),
+                LinkChange::Reset | LinkChange::HalfOpen | LinkChange::EndHalfOpen => {
+                    self.disconnect(name, change)
+                }
+            }
+        }
+
+        if let LinkChange::Heal(_) = change {
+            self.release_held();
+        }
+    }
+
+    /// Sends a frame to its receiver now, unless a fault prevents that.
+    fn deliver(&mut self, route: Route, packet: &Packet<'_>) {
+        let outcome = match (self.link(route).cuts.action(), &packet.kind) {
+            (None, Kind::Tcp(segment)) => self.track(route, segment, false),
+            (None, _) => Outcome::Forward,
+            (Some(CutAction::Stall), Kind::Tcp(segment)) => self.track(route, segment, true),
+            (Some(CutAction::Reject), _) => self.reject(route, packet),
+            (Some(CutAction::Stall | CutAction::Drop), _) => Outcome::Dropped,
+        };
+
+        let counters = &mut self.link(route).counters;
+        match outcome {
+            Outcome::Forward => {
+                counters.passed += packet.payload() as u64;
+                self.ports.send(route, packet.frame);
+            }
+            Outcome::Held(bytes) => counters.held += bytes as u64,
+            Outcome::Dropped => counters.dropped += 1,
+            Outcome::Reset => {}
+        }
+        self.flush();
+    }
+
+    /// Answers a packet as a closed port would.
+    fn reject(&mut self, route: Route, packet: &Packet<'_>) -> Outcome {
+        let Some(refusal) = packet.refusal() else { return Outcome::Dropped };
+        self.outbox.push((route.reverse(), refusal));
+
+        let Kind::Tcp(_) = packet.kind else { return Outcome::Dropped };
+        self.link(route).counters.refused += 1;
+        Outcome::Reset
+    }
+
+    /// Lets the connection of a segment decide about it. A SYN begins a new connection.
+    fn track(&mut self, route: Route, segment: &Segment<'_>, is_stalled: bool) -> Outcome {
+        let Segment { source, destination, sequence, .. } = *segment;
+        let key = (source.min(destination), source.max(destination));
+
+        let is_repeated = |known: &Connection| known.initial_sequence == sequence;
+        if segment.opens() && !self.connections.get(&key).is_some_and(is_repeated) {
+            self.make_room();
+            self.connections.insert(key, Connection::new(route, segment));
+        }
+
+        let Some(connection) = self.connections.get_mut(&key) else {
+            // Without the state of the connection, its bytes cannot be held.
+            let must_wait = is_stalled && segment.has_content();
+            return if must_wait { Outcome::Dropped } else { Outcome::Forward };
+        };
+
+        connection.last_used = Instant::now();
+        let outcome = connection.along(route).receive(segment, is_stalled, &mut self.outbox);
+        if connection.is_closed() {
+            self.connections.remove(&key);
+        }
+        outcome
+    }
+
+    /// Forgets the less recently used half of the connections if there are too many.
+    fn make_room(&mut self) {
+        if self.connections.len() < CONNECTIONS_MAX {
+            return;
+        }
+
+        let mut uses: Vec<Instant> =
+            self.connections.values().map(|connection| connection.last_used).collect();
+        let (_, median, _) = uses.select_nth_unstable(CONNECTIONS_MAX / 2);
+        self.connections
+            .retain(|_, connection| connection.last_used > *median || connection.awaits_heal());
+    }
+
+    /// Sends the held bytes of all links that are open.
+    fn release_held(&mut self) {
+        self.next_retransmission = None;
+
+        let waiting = self.connections.values_mut().filter(|connection| connection.awaits_heal());
+        for connection in waiting {
+            for route in connection.routes() {
+                let link = self.links.entry(self.ports.link(route)).or_default();
+                let is_open = link.cuts.action().is_none();
+                if is_open && let Some(bytes) = connection.along(route).release(&mut self.outbox) {
+                    link.counters.passed += bytes as u64;
+                    self.next_retransmission = Some(Instant::now() + RETRANSMISSION_TIMEOUT);
+                }
+            }
+        }
+
+        self.flush();
+    }
+
+    /// Applies a change to the TCP connections that use a link. `Reset` resets both ends. `HalfOpen` resets
+    /// only the end at `link.from`, and `EndHalfOpen` later the one that was left.
+    fn disconnect(&mut self, link: Link, change: LinkChange) {
+        let mut counted = LinkEvidence::default();
+        for connection in self.connections.values_mut() {
+            // A connection has one route for each direction. `along` takes the one on this link.
+            let mut routes = connection.routes().into_iter();
+            let Some(route) = routes.find(|route| self.ports.link(*route) == link) else {
+                continue;
+            };
+
+            match change {
+                LinkChange::Reset if connection.is_established() => {
+                    connection.along(route).reset(&mut self.outbox);
+                    counted.connections_reset += 1;
+                }
+                LinkChange::HalfOpen if connection.is_established() => {
+                    connection.along(route).leave_half_open(&mut self.outbox);
+                    counted.connections_half_open += 1;
+                }
+                LinkChange::EndHalfOpen => connection.along(route).end_half_open(&mut self.outbox),
+                _ => {}
+            }
+        }
+
+        // A connection uses both directions, so it counts as evidence for both.
+        for link in [link, link.reverse()] {
+            self.links.entry(link).or_default().counters += counted;
+        }
+        self.flush();
+    }
+
+    fn link(&mut self, route: Route) -> &mut SwitchLink {
+        self.links.entry(self.ports.link(route)).or_default()
+    }
+
+    fn flush(&mut self) {
+        for (route, frame) in self.outbox.drain(..) {
+            self.ports.send(route, &frame);
+        }
+    }
+}

@@ -1,0 +1,89 @@
+//! Reads and trims the logs of nodes in bounded memory. A log can be larger than the machine's memory.
+
+use std::fs::File;
+use std::io::{self, BufRead as _, BufReader, Read as _, Seek as _, SeekFrom, Write as _};
+use std::path::Path;
+
+use super::nofollow::{self, Access, Dir};
+
+/// The names of the logs in the directory of a node.
+pub const LOGS: [&str; 2] = ["stdout.log", "stderr.log"];
+
+/// The most bytes that are read at a time. A longer line is split.
+pub const CHUNK: u64 = 4 << 20;
+
+/// The bytes at the end of a log that remain after a pass.
+const KEPT: u64 = 16 << 20;
+
+/// Returns `None` for a node that was never started, and so has no log.
+fn open_at(log: &Path, offset: u64) -> Option<File> {
+    let mut file = nofollow::open(log, Access::Read).ok()?;
+    file.seek(SeekFrom::Start(offset)).ok()?;
+    Some(file)
+}
+
+/// Returns the lines from `offset` on, including an unfinished last one.
+pub(crate) fn lines(log: &Path, offset: u64) -> impl Iterator<Item = String> + use<> {
+    let mut reader = open_at(log, offset).map(BufReader::new);
+    std::iter::from_fn(move || {
+        let mut line = Vec::new();
+        reader.as_mut()?.take(CHUNK).read_until(b'\n', &mut line).ok()?;
+        (!line.is_empty()).then(|| String::from_utf8_lossy(&line).into_owned())
+    })
+}
+
+/// Returns the complete lines within the next [`CHUNK`] from `offset` on.
+pub(crate) fn next_chunk(log: &Path, offset: u64) -> Vec<u8> {
+    let mut bytes = Vec::new();
+    if let Some(file) = open_at(log, offset) {
+        file.take(CHUNK).read_to_end(&mut bytes).ok();
+    }
+
+    match memchr::memrchr(b'\n', &bytes) {
+        Some(end) => bytes.truncate(end + 1),
+        None if bytes.len() as u64 == CHUNK => {}
+        None => bytes.clear(),
+    }
+    bytes
+}
+
+/// Cuts each log in the directory of a stopped node down to its last [`KEPT`] bytes.
+pub(super) fn trim(node: &Dir) -> io::Result<()> {
+    for log in LOGS {
+        let Ok(mut file) = node.file(log, Access::Read) else { continue };
+        let excess = file.metadata()?.len().saturating_sub(KEPT);
+        if excess == 0 {
+            continue;
+        }
+
+        file.seek(SeekFrom::Start(excess))?;
+        node.replace(Path::new(log), |mut trimmed| {
+            writeln!(trimmed, "[splitbrain removed the first {excess} bytes of this log]")?;
+            io::copy(&mut file, &mut trimmed).map(drop)
+        })?;
+    }
+    Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use std::os::unix::fs::FileExt as _;
+
+    use super::*;
+
+    #[test]
+    fn a_huge_log_is_read_in_chunks_and_trimmed_to_its_end() {
+        let node = tempfile::tempdir().unwrap();
+        let log = node.path().join(LOGS[0]);
+        File::create(&log).unwrap().write_all_at(b"end\nFATAL", KEPT + CHUNK).unwrap();
+
+        assert!(lines(&log, 0).all(|line| line.len() as u64 <= CHUNK));
+        assert_eq!(next_chunk(&log, 0).len() as u64, CHUNK);
+        assert_eq!(next_chunk(&log, KEPT + CHUNK), b"end\n");
+        assert_eq!(next_chunk(&log, KEPT + CHUNK + 4), b"");
+
+        trim(&Dir::trusted(node.path()).unwrap()).unwrap();
+        assert!(log.metadata().unwrap().len() < KEPT + 100);
+        assert_eq!(lines(&log, 0).last().unwrap(), "FATAL");
+    }
+}

@@ -1,0 +1,84 @@
+//! The order in which replicas began to lead. Many stores report no epoch, so only this order tells a
+//! leader from a deposed one that has not noticed yet.
+
+use std::collections::BTreeMap;
+
+use splitbrain_history::operation::NodeId;
+use splitbrain_record::Role;
+
+use crate::target::{GroupId, NodeStatus};
+
+/// The claims to lead a group. A claim lasts while its node is silent.
+#[derive(Clone, Debug, Default)]
+pub(super) struct Claims {
+    by_node: BTreeMap<NodeId, BTreeMap<GroupId, Claim>>,
+    count: u64,
+}
+
+#[derive(Clone, Copy, Debug)]
+struct Claim {
+    number: u64,
+    epoch: Option<u64>,
+}
+
+impl Claims {
+    /// Takes note of a node's answer. A claim in another epoch is a new one.
+    pub(super) fn update(&mut self, node: NodeId, status: &NodeStatus) {
+        let claims = self.by_node.entry(node).or_default();
+        let earlier = std::mem::take(claims);
+
+        for leader in status.replicas.iter().filter(|replica| replica.role == Role::Leader) {
+            let claim = match earlier.get(&leader.group) {
+                Some(claim) if claim.epoch == leader.epoch => *claim,
+                _ => {
+                    self.count += 1;
+                    Claim { number: self.count, epoch: leader.epoch }
+                }
+            };
+            claims.insert(leader.group, claim);
+        }
+    }
+
+    /// Returns the number of a node's claim, if it has one. A later claim has a higher number.
+    pub(super) fn number(&self, node: NodeId, group: GroupId) -> Option<u64> {
+        Some(self.by_node.get(&node)?.get(&group)?.number)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use splitbrain_record::Role::{Follower, Leader};
+
+    use super::*;
+    use crate::status::ClusterStatus;
+    use crate::target::Replica;
+
+    fn answers<const N: usize>(roles: [(u16, Option<Role>); N]) -> [(NodeId, Option<Replica>); N] {
+        roles.map(|(node, role)| (NodeId(node), role.map(Replica::new)))
+    }
+
+    #[test]
+    fn a_leader_that_returns_from_a_pause_does_not_replace_its_successor() {
+        let roles = [(2, Some(Leader)), (2, None), (1, Some(Leader)), (2, Some(Leader))];
+
+        assert_eq!(
+            ClusterStatus::from_iter(answers(roles)).leader(GroupId::DEFAULT),
+            Some(NodeId(1))
+        );
+    }
+
+    #[test]
+    fn a_deposed_leader_counts_only_when_it_is_elected_again() {
+        let before = ClusterStatus::from_iter(answers([(2, Some(Leader)), (1, Some(Leader))]));
+        let leaders = |now: &ClusterStatus| {
+            Vec::from_iter(now.leaders_not_deposed(GroupId::DEFAULT, &before))
+        };
+
+        let mut now = before.clone();
+        now.extend(answers([(1, None), (2, Some(Leader))]));
+        assert_eq!(leaders(&now), []);
+
+        now.extend(answers([(2, Some(Follower)), (2, Some(Leader))]));
+        assert_eq!(leaders(&now), [NodeId(2)]);
+    }
+}

@@ -1,0 +1,410 @@
+//! The status of the cluster: which nodes answer, which replicas lead, and how far each one is.
+//!
+//! One [`StatusPoller`] asks the nodes. All other code reads or waits on the [`ClusterStatus`] that it
+//! publishes, so waiting adds no load to the store under test.
+
+mod claims;
+mod invariants;
+mod lag;
+mod owners;
+mod poller;
+mod response_times;
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+use std::time::Instant;
+
+use splitbrain_history::operation::{Key, NodeId};
+use splitbrain_record::Role;
+
+use self::claims::Claims;
+pub use self::poller::Polling;
+use crate::target::{GroupId, NodeStatus, Position, Replica};
+
+pub use owners::Owners;
+pub(super) use poller::StatusPoller;
+
+/// A commit index for each group that reports one.
+pub type CommitIndices = BTreeMap<GroupId, u64>;
+
+/// The latest status of every node.
+#[derive(Clone, Debug, Default)]
+pub struct ClusterStatus {
+    samples: BTreeMap<NodeId, StatusSample>,
+    /// The groups in each node's last answer, so that a silent node remains a member.
+    hosted: BTreeMap<NodeId, Vec<GroupId>>,
+    /// The replicas that claimed to lead in their last answers.
+    claims: Claims,
+    /// `None` if the store is not sharded.
+    owners: Option<Arc<Owners>>,
+}
+
+/// The result of one status request.
+#[derive(Clone, Debug)]
+struct StatusSample {
+    /// When the request was sent. The status describes some later moment.
+    asked: Instant,
+    /// `None` if the node did not answer.
+    status: Option<NodeStatus>,
+    is_spare: bool,
+}
+
+/// Builds the current status of a cluster with one replica per node; `None` is a silent node.
+impl FromIterator<(NodeId, Option<Replica>)> for ClusterStatus {
+    fn from_iter<I: IntoIterator<Item = (NodeId, Option<Replica>)>>(nodes: I) -> ClusterStatus {
+        let mut status = ClusterStatus::default();
+        status.extend(nodes);
+        status
+    }
+}
+
+/// Adds newer answers.
+impl Extend<(NodeId, Option<Replica>)> for ClusterStatus {
+    fn extend<I: IntoIterator<Item = (NodeId, Option<Replica>)>>(&mut self, nodes: I) {
+        for (node, replica) in nodes {
+            let status = replica.map(NodeStatus::from);
+            self.insert(node, StatusSample { asked: Instant::now(), status, is_spare: false });
+        }
+    }
+}
+
+impl ClusterStatus {
+    fn insert(&mut self, node: NodeId, sample: StatusSample) {
+        if let Some(status) = &sample.status {
+            self.claims.update(node, status);
+        }
+        self.samples.insert(node, sample);
+    }
+
+    /// Returns the initial members, and the spares that answer.
+    pub fn nodes(&self) -> impl Iterator<Item = NodeId> {
+        let samples = self.samples.iter();
+        samples
+            .filter(|(_, sample)| !sample.is_spare || sample.status.is_some())
+            .map(|(node, _)| *node)
+    }
+
+    /// Returns whether a node answered the latest request.
+    pub fn answers(&self, node: NodeId) -> bool {
+        self.status(node).is_some()
+    }
+
+    /// Returns the members that did not answer the latest request.
+    pub fn silent_nodes(&self) -> Vec<NodeId> {
+        self.nodes().filter(|node| !self.answers(*node)).collect()
+    }
+
+    /// Returns a copy in which every node that was last asked before `instant` counts as silent.
+    pub fn since(&self, instant: Instant) -> ClusterStatus {
+        let mut recent = self.clone();
+        for sample in recent.samples.values_mut().filter(|sample| sample.asked < instant) {
+            sample.status = None;
+        }
+        recent
+    }
+
+    /// Returns the status of all other nodes.
+    pub fn without(mut self, node: NodeId) -> ClusterStatus {
+        self.samples.remove(&node);
+        self
+    }
+
+    /// Returns the groups that have a replica on a node that answers.
+    pub fn groups(&self) -> BTreeSet<GroupId> {
+        self.all_replicas().map(|(_, replica)| replica.group).collect()
+    }
+
+    /// Returns the owners of the keys, if the store is sharded.
+    pub fn owners(&self) -> Option<Arc<Owners>> {
+        self.owners.clone()
+    }
+
+    /// Returns the group that owns a key; `None` if the store has not named it yet.
+    pub fn owner(&self, key: &Key) -> Option<GroupId> {
+        self.owners.as_ref().map_or(Some(GroupId::DEFAULT), |owners| owners.get(key))
+    }
+
+    /// Returns the leader of the group that owns a key.
+    pub fn leader_of(&self, key: &Key) -> Option<NodeId> {
+        self.leader(self.owner(key)?)
+    }
+
+    /// Returns the nodes of each group by their last answers, including those that are silent now.
+    pub fn members(&self) -> BTreeMap<GroupId, Vec<NodeId>> {
+        let mut members = BTreeMap::<_, Vec<_>>::new();
+        for (node, groups) in &self.hosted {
+            for group in groups {
+                members.entry(*group).or_default().push(*node);
+            }
+        }
+        members
+    }
+
+    /// Returns whether another group than those of a node is known to own a key.
+    pub fn is_no_replica(&self, node: NodeId, key: &Key) -> bool {
+        let Some(owners) = &self.owners else { return false };
+        let Some(groups) = self.hosted.get(&node) else { return false };
+        owners.get(key).is_some_and(|owner| !groups.contains(&owner))
+    }
+
+    /// Returns the groups that a node claims to lead.
+    pub fn led_by(&self, node: NodeId) -> Vec<GroupId> {
+        let replicas = self.status(node).into_iter().flat_map(|status| &status.replicas);
+        replicas
+            .filter(|replica| replica.role == Role::Leader)
+            .map(|replica| replica.group)
+            .collect()
+    }
+
+    /// Returns a node's replica of a group.
+    pub fn replica(&self, node: NodeId, group: GroupId) -> Option<&Replica> {
+        self.status(node)?.replicas.iter().find(|replica| replica.group == group)
+    }
+
+    /// Returns the replicas of a group on the nodes that answer.
+    pub fn replicas(&self, group: GroupId) -> impl Iterator<Item = (NodeId, &Replica)> {
+        self.all_replicas().filter(move |(_, replica)| replica.group == group)
+    }
+
+    /// Returns all replicas that claim to lead a group. There can be several, or none.
+    pub fn leaders(&self, group: GroupId) -> impl Iterator<Item = (NodeId, &Replica)> {
+        self.replicas(group).filter(|(_, replica)| replica.role == Role::Leader)
+    }
+
+    /// Returns the leader with the highest epoch. Of several, it is the one that began to lead last.
+    pub fn leader(&self, group: GroupId) -> Option<NodeId> {
+        self.leading_replica(group).map(|(node, _)| node)
+    }
+
+    /// Returns the [`leader`](Self::leader), and its replica.
+    pub fn leading_replica(&self, group: GroupId) -> Option<(NodeId, &Replica)> {
+        self.leaders(group)
+            .max_by_key(|(node, replica)| (replica.epoch, self.claims.number(*node, group)))
+    }
+
+    /// Returns the leaders of a group, without those that had already been replaced at the time of
+    /// `before` and have not noticed since.
+    pub fn leaders_not_deposed(
+        &self,
+        group: GroupId,
+        before: &ClusterStatus,
+    ) -> impl Iterator<Item = NodeId> {
+        self.leaders(group).map(|(node, _)| node).filter(move |&node| {
+            let is_new = self.claims.number(node, group) != before.claims.number(node, group);
+            is_new || before.leader(group).is_none_or(|leader| leader == node)
+        })
+    }
+
+    /// Returns the highest epoch that any replica of a group reports.
+    pub fn latest_epoch(&self, group: GroupId) -> Option<u64> {
+        self.replicas(group).filter_map(|(_, replica)| replica.epoch).max()
+    }
+
+    /// Returns the highest commit index that any replica of a group reports.
+    pub fn commit_index(&self, group: GroupId) -> Option<u64> {
+        self.replicas(group).filter_map(|(_, replica)| replica.position.committed()).max()
+    }
+
+    /// Returns the highest commit index of every group.
+    pub fn commit_indices(&self) -> CommitIndices {
+        let groups = self.groups().into_iter();
+        groups.filter_map(|group| Some((group, self.commit_index(group)?))).collect()
+    }
+
+    /// Returns the commit index of a group's leader. In a leaderless store it is the highest one,
+    /// provided that all nodes answer.
+    pub fn authoritative_commit_index(&self, group: GroupId) -> Option<u64> {
+        match self.leading_replica(group) {
+            Some((_, leader)) => leader.position.committed(),
+            None if self.is_leaderless(group) && self.all_answer() => self.commit_index(group),
+            None => None,
+        }
+    }
+
+    /// Returns whether any replica reports a position.
+    pub fn has_positions(&self) -> bool {
+        self.all_replicas().any(|(_, replica)| replica.position != Position::Unknown)
+    }
+
+    /// Returns whether a process is a member that reports positions, or presumably will once it responds.
+    pub fn can_show_catch_up(&self, node: NodeId) -> bool {
+        let mut replicas = self.status(node).into_iter().flat_map(|status| &status.replicas);
+        self.has_positions()
+            && self.nodes().any(|member| member == node)
+            && replicas.all(|replica| replica.position != Position::Unknown)
+    }
+
+    /// Returns whether all nodes answer, and every group either follows one leader in one epoch or
+    /// has no roles at all.
+    pub fn is_ready(&self) -> bool {
+        self.all_answer() && self.groups().into_iter().all(|group| self.is_group_ready(group))
+    }
+
+    /// Returns whether the replicas of a group that answer follow one leader in one epoch, or have no roles.
+    pub fn is_group_ready(&self, group: GroupId) -> bool {
+        let Some((node, leader)) = self.leading_replica(group) else {
+            return self.is_leaderless(group);
+        };
+        self.replicas(group)
+            .all(|(_, replica)| replica.leader == Some(node) && replica.epoch == leader.epoch)
+    }
+
+    /// Returns whether the cluster is ready, and every replica is known to have reached its goal.
+    pub fn is_settled(&self, goals: &CommitIndices) -> bool {
+        let has_reached =
+            |replica: &Replica| replica.position.has_reached(goals.get(&replica.group).copied());
+        self.is_ready() && self.all_replicas().all(|(_, replica)| has_reached(replica))
+    }
+
+    /// Returns whether all replicas of a node have reached their goals, in their leader's epoch.
+    ///
+    /// A lag need never reach zero under load, so it only has to be no larger than in `before`.
+    pub fn has_caught_up(
+        &self,
+        node: NodeId,
+        goals: &CommitIndices,
+        before: &ClusterStatus,
+    ) -> bool {
+        let Some(status) = self.status(node) else { return false };
+
+        // A restarted node may answer before it has opened its replicas.
+        if status.replicas.is_empty() {
+            return self.has_positions() && before.hosted.get(&node).is_none_or(Vec::is_empty);
+        }
+
+        status.replicas.iter().all(|replica| {
+            let goal = goals.get(&replica.group).copied();
+            self.has_replica_caught_up(replica, goal, before.replica(node, replica.group))
+        })
+    }
+
+    /// Like [`has_caught_up`](Self::has_caught_up), for one replica and its earlier state.
+    fn has_replica_caught_up(
+        &self,
+        replica: &Replica,
+        goal: Option<u64>,
+        before: Option<&Replica>,
+    ) -> bool {
+        // A log from another epoch may hold other entries at the same indices.
+        let follows = match self.leading_replica(replica.group) {
+            Some((_, leader)) => replica.epoch == leader.epoch,
+            None => self.is_leaderless(replica.group),
+        };
+        if !follows {
+            return false;
+        }
+
+        match (replica.position, before.map(|old| old.position)) {
+            (Position::Lag(lag), Some(Position::Lag(usual))) => lag <= usual,
+            (position, _) => position.has_reached(goal),
+        }
+    }
+
+    /// Returns the nodes that keep the cluster from settling, each with a reason such as "has no leader".
+    pub fn lagging_nodes(&self, goals: &CommitIndices) -> Vec<(NodeId, String)> {
+        self.nodes().filter_map(|node| Some((node, self.why_node_lags(node, goals)?))).collect()
+    }
+
+    /// Returns why a node keeps the cluster from settling: it is silent, or one of its replicas lags.
+    fn why_node_lags(&self, node: NodeId, goals: &CommitIndices) -> Option<String> {
+        let Some(status) = self.status(node) else { return Some("does not answer".to_string()) };
+        for replica in &status.replicas {
+            if let Some(why) = self.why_replica_lags(replica, goals) {
+                return Some(why + &replica.group.suffix());
+            }
+        }
+        None
+    }
+
+    fn why_replica_lags(&self, replica: &Replica, goals: &CommitIndices) -> Option<String> {
+        let leader = self.leader(replica.group);
+        match (replica.role, replica.position, goals.get(&replica.group)) {
+            // Of two leaders neither is behind: each has data of its own.
+            (Role::Leader, ..) => None,
+            (Role::Follower | Role::Candidate, ..) if leader.is_none() => {
+                Some("has no leader".to_string())
+            }
+            (Role::Follower | Role::Candidate, ..) if replica.leader != leader => {
+                leader.map(|leader| format!("does not follow {leader}"))
+            }
+            (_, Position::Log { applied, .. }, Some(&goal)) if applied < goal => {
+                Some(format!("has applied {applied} of {goal}"))
+            }
+            (_, Position::Lag(lag @ 1..), _) => Some(format!("has a lag of {lag}")),
+            (_, Position::Unknown, _) if self.has_positions() => {
+                Some("reports no position".to_string())
+            }
+            _ => None,
+        }
+    }
+
+    fn status(&self, node: NodeId) -> Option<&NodeStatus> {
+        self.samples.get(&node)?.status.as_ref()
+    }
+
+    fn all_replicas(&self) -> impl Iterator<Item = (NodeId, &Replica)> {
+        let statuses = self.nodes().filter_map(|node| Some((node, self.status(node)?)));
+        statuses
+            .flat_map(|(node, status)| status.replicas.iter().map(move |replica| (node, replica)))
+    }
+
+    fn all_answer(&self) -> bool {
+        self.nodes().all(|node| self.answers(node))
+    }
+
+    fn is_leaderless(&self, group: GroupId) -> bool {
+        self.replicas(group).all(|(_, replica)| replica.role == Role::Up)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use splitbrain_record::Role::{Follower, Leader};
+
+    use super::*;
+
+    fn replica(role: Role, epoch: u64, leader: u16, applied: u64) -> Option<Replica> {
+        Some(Replica {
+            epoch: Some(epoch),
+            leader: Some(NodeId(leader)),
+            position: Position::Log { applied, committed: 9 },
+            ..Replica::new(role)
+        })
+    }
+
+    fn cluster(replicas: [Option<Replica>; 2]) -> ClusterStatus {
+        NodeId::first(2).zip(replicas).collect()
+    }
+
+    #[test]
+    fn of_two_leaders_the_one_with_the_higher_epoch_leads() {
+        let status = cluster([replica(Leader, 2, 1, 9), replica(Leader, 1, 2, 9)]);
+        assert_eq!(status.leader(GroupId::DEFAULT), Some(NodeId(1)));
+        assert!(!status.is_ready(), "the stale leader does not follow");
+    }
+
+    #[test]
+    fn a_cluster_with_a_silent_or_lagging_node_is_not_settled() {
+        let is_settled = |follower| {
+            let status = cluster([replica(Leader, 1, 1, 9), follower]);
+            status.is_settled(&status.commit_indices())
+        };
+        assert!(is_settled(replica(Follower, 1, 1, 9)));
+        assert!(!is_settled(replica(Follower, 1, 1, 8)));
+        assert!(!is_settled(None));
+    }
+
+    #[test]
+    fn each_group_has_its_own_leader_and_goal() {
+        let mut status = cluster([replica(Leader, 1, 1, 9), replica(Follower, 1, 1, 9)]);
+        let (group, second) =
+            (GroupId::named("g1"), [replica(Follower, 4, 2, 7), replica(Leader, 4, 2, 9)]);
+        for (sample, replica) in status.samples.values_mut().zip(second) {
+            sample.status.as_mut().unwrap().replicas.push(Replica { group, ..replica.unwrap() });
+        }
+        assert_eq!(status.leader(group), Some(NodeId(2)));
+        assert!(status.is_ready());
+        let lagging = status.lagging_nodes(&status.commit_indices());
+        assert_eq!(lagging, [(NodeId(1), "has applied 7 of 9 in group g1".to_string())]);
+    }
+}

@@ -1,0 +1,291 @@
+//! The only code that asks nodes for their status. It connects directly to their real ports.
+
+use std::collections::BTreeMap;
+use std::pin::pin;
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use parking_lot::Mutex;
+use splitbrain_history::Micros;
+use splitbrain_history::operation::NodeId;
+use splitbrain_record::{Event, ReplicaRecord, Role};
+use tokio::sync::watch;
+use tokio::task::JoinSet;
+
+use super::invariants::InvariantTracker;
+use super::lag::LagTracker;
+use super::response_times::ResponseTimes;
+use super::{ClusterStatus, Owners, StatusSample};
+use crate::events::EventLog;
+use crate::target::{GroupId, NodeStatus, Replica, Target, Topology};
+
+/// The time between two samples of a node. Ten samples fit into the shortest election timeout that
+/// works on a busy machine.
+pub(super) const INTERVAL: Duration = Duration::from_millis(50);
+
+/// How often the nodes are asked.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub enum Polling {
+    /// A fault begins on a change of role, which must be seen soon.
+    Fast,
+    /// Often enough for the measures of a report.
+    #[default]
+    Normal,
+    /// Nothing depends on exact times. In a search, frequent polls would cost as much as the load.
+    Slow,
+}
+
+impl Polling {
+    /// Returns the pause after a request that took this long. A slow node is left alone for as long.
+    fn pause(self, took: Duration) -> Duration {
+        match self {
+            Polling::Fast => took.clamp(INTERVAL / 5, INTERVAL),
+            Polling::Normal => INTERVAL,
+            Polling::Slow => INTERVAL * 3,
+        }
+    }
+}
+
+/// The time that a wait for fresh samples allows for killing a status command that has timed out.
+const KILL_GRACE: Duration = Duration::from_secs(4);
+
+/// Polls all nodes, publishes their status, and emits events for changes of role and lag.
+#[derive(Default)]
+pub(crate) struct StatusPoller {
+    status: watch::Sender<ClusterStatus>,
+    /// Wakes all tasks before their interval has passed.
+    refresh: watch::Sender<()>,
+    /// One task per node, so that a paused node delays no other sample.
+    tasks: tokio::sync::Mutex<JoinSet<()>>,
+    polling: Polling,
+    /// The limit of one request.
+    timeout: Duration,
+}
+
+impl StatusPoller {
+    pub(crate) fn new(polling: Polling, timeout: Duration) -> StatusPoller {
+        StatusPoller { polling, timeout, ..StatusPoller::default() }
+    }
+
+    /// Starts a task for each member and each spare that polls its status. For a sharded store, one more
+    /// task polls which group owns each key.
+    pub(crate) async fn start(
+        &self,
+        target: &Arc<Target>,
+        topology: &Arc<Topology>,
+        events: &Arc<EventLog>,
+    ) {
+        let mut tasks = self.tasks.lock().await;
+        let status = initial_status(target);
+        let owners = status.owners();
+        self.status.send_replace(status);
+
+        if let Some(owners) = owners {
+            let poll = owners.poll(target.clone(), topology.clone(), self.watch(), events.clone());
+            tasks.spawn(poll);
+        }
+
+        let lags = Arc::new(Mutex::new(BTreeMap::new()));
+        let has_invariants = !target.invariants().is_empty();
+        for node in members_and_spares(target) {
+            let is_spare = is_spare(target, node);
+            let poller = NodePoller {
+                node,
+                is_spare,
+                events: events.clone(),
+                status: self.status.clone(),
+                lags: lags.clone(),
+                invariants: has_invariants.then(|| InvariantTracker::new(node)),
+                response_times: ResponseTimes::default(),
+                // A spare does not run yet. Its last role is preset to "silent", which is that of any node
+                // in an empty status, so that its silence is not reported as a change.
+                last_role: is_spare.then(|| role_event(&ClusterStatus::default(), node)),
+                last_replicas: None,
+            };
+            let refresh = self.refresh.subscribe();
+            tasks.spawn(poller.run(target.clone(), topology.clone(), refresh, self.polling));
+        }
+    }
+
+    /// Stops polling. No event is emitted after this returns.
+    pub(crate) async fn stop(&self) {
+        self.tasks.lock().await.shutdown().await;
+    }
+
+    /// Returns a receiver that is notified of every sample.
+    pub(crate) fn watch(&self) -> watch::Receiver<ClusterStatus> {
+        self.status.subscribe()
+    }
+
+    /// Polls all nodes at once, and returns a status in which no sample is older than this call.
+    pub(crate) async fn fresh(&self) -> ClusterStatus {
+        let now = Instant::now();
+        self.refresh.send_replace(());
+
+        let is_fresh =
+            |status: &ClusterStatus| status.samples.values().all(|sample| sample.asked >= now);
+        // A request that is in flight must end before the next one is sent.
+        let limit = 2 * self.timeout + KILL_GRACE;
+        tokio::time::timeout(limit, self.watch().wait_for(is_fresh)).await.ok();
+        self.status.borrow().since(now)
+    }
+}
+
+fn members_and_spares(target: &Target) -> impl Iterator<Item = NodeId> + use<> {
+    NodeId::first(target.nodes() + target.spares())
+}
+
+fn is_spare(target: &Target, node: NodeId) -> bool {
+    node.0 > target.nodes()
+}
+
+/// Returns the status before the first poll, in which all nodes are silent.
+fn initial_status(target: &Target) -> ClusterStatus {
+    let mut status = ClusterStatus::default();
+    if target.description().is_sharded() {
+        status.owners = Some(Arc::new(Owners::default()));
+    }
+
+    for node in members_and_spares(target) {
+        let is_spare = is_spare(target, node);
+        status.insert(node, StatusSample { asked: Instant::now(), status: None, is_spare });
+    }
+    status
+}
+
+/// The task that polls one node.
+struct NodePoller {
+    node: NodeId,
+    is_spare: bool,
+    events: Arc<EventLog>,
+    status: watch::Sender<ClusterStatus>,
+    lags: Arc<Mutex<BTreeMap<GroupId, LagTracker>>>,
+    invariants: Option<InvariantTracker>,
+    response_times: ResponseTimes,
+    last_role: Option<Event>,
+    last_replicas: Option<Event>,
+}
+
+impl NodePoller {
+    async fn run(
+        mut self,
+        target: Arc<Target>,
+        topology: Arc<Topology>,
+        mut refresh: watch::Receiver<()>,
+        polling: Polling,
+    ) {
+        let timeout = target.description().timeouts().status;
+        loop {
+            refresh.mark_unchanged();
+            let asked = Instant::now();
+            let asked_at = self.events.now();
+            let answer = self.await_answer(target.status(&topology, self.node, timeout)).await;
+
+            if answer.is_some() {
+                self.response_times.record(asked.elapsed());
+            }
+            self.publish(answer, asked, asked_at);
+
+            if !self.invariants.as_ref().is_some_and(InvariantTracker::awaits_confirmation) {
+                let interval = polling.pause(asked.elapsed());
+                tokio::time::timeout(interval, refresh.changed()).await.ok();
+            }
+        }
+    }
+
+    /// Awaits a request, and publishes the node as silent for as long as the answer is overdue.
+    async fn await_answer(
+        &mut self,
+        request: impl Future<Output = Option<NodeStatus>>,
+    ) -> Option<NodeStatus> {
+        let mut request = pin!(request);
+        loop {
+            let since = Instant::now();
+            let since_at = self.events.now();
+            match tokio::time::timeout(self.response_times.overdue_after(), &mut request).await {
+                Ok(answer) => return answer,
+                Err(_) => self.publish(None, since, since_at),
+            }
+        }
+    }
+
+    fn publish(&mut self, answer: Option<NodeStatus>, asked: Instant, asked_at: Micros) {
+        if let Some(tracker) = &mut self.invariants {
+            for event in tracker.observe(answer.as_ref(), asked_at) {
+                self.events.emit(event);
+            }
+        }
+
+        let replicas = answer.iter().flat_map(|answer| &answer.replicas);
+        let groups: Vec<GroupId> = replicas.map(|replica| replica.group).collect();
+        self.status.clone().send_modify(|status| {
+            if answer.is_some() {
+                status.hosted.insert(self.node, groups.clone());
+            }
+            let sample = StatusSample { asked, status: answer, is_spare: self.is_spare };
+            status.insert(self.node, sample);
+
+            // Inside the closure, so that the events precede any reaction to the new status.
+            self.emit_changes(status, &groups, asked_at);
+        });
+    }
+
+    fn emit_changes(&mut self, status: &ClusterStatus, groups: &[GroupId], asked_at: Micros) {
+        let role = role_event(status, self.node);
+        if self.last_role.as_ref() != Some(&role) {
+            self.events.emit(role.clone());
+            self.last_role = Some(role);
+        }
+
+        let replicas = replicas_event(status, self.node);
+        if replicas != self.last_replicas {
+            if let Some(event) = &replicas {
+                self.events.emit(event.clone());
+            }
+            self.last_replicas = replicas;
+        }
+
+        let mut lags = self.lags.lock();
+        for &group in groups {
+            let tracker = lags.entry(group).or_insert_with(|| LagTracker::new(group));
+            if let Some(event) = tracker.observe(status, self.node, asked_at, self.events.now()) {
+                self.events.emit(event);
+            }
+        }
+    }
+}
+
+/// Returns the event for a node's role. In a sharded store that is the highest role of its replicas.
+fn role_event(status: &ClusterStatus, node: NodeId) -> Event {
+    if let Some(replica) = status.replica(node, GroupId::DEFAULT) {
+        return Event::Role {
+            node,
+            role: replica.role,
+            epoch: replica.epoch,
+            leader: replica.leader,
+        };
+    }
+
+    let role = status.status(node).map_or(Role::Silent, highest_role);
+    Event::Role { node, role, epoch: None, leader: None }
+}
+
+fn highest_role(status: &NodeStatus) -> Role {
+    let has = |role: &Role| status.replicas.iter().any(|replica| replica.role == *role);
+    [Role::Leader, Role::Candidate, Role::Follower].into_iter().find(has).unwrap_or(Role::Up)
+}
+
+/// Returns the event for the replicas of a node, if the store is sharded and the node answers.
+fn replicas_event(status: &ClusterStatus, node: NodeId) -> Option<Event> {
+    let is_sharded = status.owners.is_some();
+    if !is_sharded {
+        return None;
+    }
+
+    let mut replicas = Vec::new();
+    for &Replica { group, role, epoch, leader, .. } in &status.status(node)?.replicas {
+        replicas.push(ReplicaRecord { group, role, epoch, leader });
+    }
+    replicas.sort_by_key(|replica| replica.group);
+    Some(Event::Replicas { node, replicas })
+}

@@ -1,0 +1,69 @@
+//! The part of a description about clients.
+
+use std::collections::BTreeMap;
+
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+use serde_json::Value as Json;
+use splitbrain_history::operation::{Capability, OpKind};
+
+use super::conformance::Configuration;
+use super::request::{Request, ResponseCheck};
+
+/// How clients send operations and read the answers.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields, default, rename_all = "kebab-case")]
+pub struct ClientSpec {
+    /// The HTTP request for each operation. `read` and `write` are required, unless there is a
+    /// `driver`.
+    pub http: BTreeMap<OpKind, Request>,
+    /// Headers of every request.
+    pub headers: BTreeMap<String, String>,
+    /// The first request of each client. Its `value` becomes `{login}`.
+    pub login: Option<Request>,
+    /// Whether clients use TLS. They accept any server certificate.
+    pub tls: bool,
+    /// A PEM file with the client certificate and its key.
+    pub certificate: Option<String>,
+    /// The header that carries an idempotency key.
+    pub once: Option<String>,
+    /// The value of `{consistency}` for each read level: `linearizable`, `local`, `session` and
+    /// `bounded`.
+    pub consistency: BTreeMap<String, Json>,
+    /// A check that every successful answer must pass, unless its request has its own `ok`.
+    pub ok: ResponseCheck,
+    /// Answers that mean that the operation did not and will not take effect.
+    pub fails: Vec<ResponseCheck>,
+    /// The answer to a local read at a node that is not a replica of the key. That node is not compared
+    /// for that key. It must differ from the answer for an absent key.
+    pub no_replica: ResponseCheck,
+    /// A pointer to the reason in an error answer; by default `/error` or `/message`.
+    pub reason: Option<String>,
+    /// How clients follow redirects: a pointer to the node that a failed answer names, `location` for
+    /// the header of a status 307 or 308, or `driver`.
+    pub redirect: Option<String>,
+    /// Which clients move to the leader.
+    pub routing: Routing,
+    /// A pointer to the node's position in an answer. Session reads send it back as `{seen}`.
+    pub seen: Option<String>,
+    /// Whether the keys of each run get a prefix; by default with `compose`, `addresses` and `urls`.
+    pub key_prefix: Option<bool>,
+    /// The command line of a driver, which executes the operations and replaces `http`; see
+    /// docs/guides/drivers.md.
+    pub driver: Option<String>,
+    /// The driver's capabilities in addition to reads and writes.
+    pub can: Vec<Capability>,
+    /// The configurations that `splitbrain driver conform` tests; see docs/guides/drivers.md.
+    pub conformance: Vec<Configuration>,
+}
+
+/// Which clients move to the leader of a store that has one.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "kebab-case")]
+pub enum Routing {
+    /// If followers refuse writes, all but one client for each node. Otherwise none.
+    #[default]
+    Mixed,
+    /// None: every client stays at one node.
+    Stay,
+}

@@ -1,0 +1,53 @@
+//! The tracer: false clocks and stalled threads in unmodified programs, through ptrace(2).
+//!
+//! ```text
+//! harness --(channel)--> tracer --(ptrace)--> every thread of one node
+//! client.rs              x86_64/
+//! ```
+//!
+//! Each traced node has one tracer for the whole run, so its clocks stay wrong across restarts. The tracer is
+//! a child of the harness, and so gets none of the node's signals. The kernel kills the node if it ends.
+
+pub mod channel;
+mod client;
+mod functions;
+mod message;
+mod skew;
+#[cfg(target_arch = "x86_64")]
+mod x86_64;
+
+use std::ffi::OsString;
+use std::io::Write as _;
+use std::process::ExitCode;
+
+pub use client::Tracer;
+pub use client::{ClocksRead, Stall, TraceCall, unavailable};
+pub use functions::FunctionPattern;
+pub use skew::{ClockKind, Skew};
+
+/// The advice for a process that the kernel does not let us inspect.
+pub const PRIVILEGE_HELP: &str = "a process that changes its user, or clears its flag \
+    PR_SET_DUMPABLE, can only be traced with CAP_SYS_PTRACE";
+
+/// The hidden subcommand of the tracer.
+const TRACER: &str = "__tracer";
+
+/// The hidden subcommand that lets a tracer attach, and then executes a node's program.
+const WRAPPER: &str = "__trace";
+
+/// Runs a hidden subcommand, or returns `None` if `command` is none of this module.
+pub fn main(command: &str, arguments: &[OsString]) -> Option<ExitCode> {
+    let result = match command {
+        #[cfg(target_arch = "x86_64")]
+        TRACER => x86_64::serve(),
+        #[cfg(target_arch = "x86_64")]
+        WRAPPER => x86_64::exec_traced(arguments),
+        #[cfg(not(target_arch = "x86_64"))]
+        TRACER | WRAPPER => Err(anyhow::anyhow!("only x86-64 is supported: {arguments:?}")),
+        _ => return None,
+    };
+
+    let Err(error): anyhow::Result<()> = result else { return Some(ExitCode::SUCCESS) };
+    writeln!(std::io::stderr(), "splitbrain: cannot trace: {error:#}").ok();
+    Some(ExitCode::from(127))
+}

@@ -1,0 +1,57 @@
+//! Breakpoints that the first thread to hit them removes.
+//!
+//! One that is no longer wanted stays in place until it is hit. So a forked process, which has a copy of its
+//! parent's breakpoints, needs no bookkeeping of its own.
+
+use std::collections::HashMap;
+use std::io;
+
+use super::memory::Memory;
+use crate::message::OnHit;
+
+/// The instruction `int3`.
+const BREAKPOINT: u8 = 0xcc;
+
+#[derive(Default)]
+pub(super) struct Breakpoints {
+    /// The original byte at every address that has ever had a breakpoint.
+    replaced: HashMap<u64, u8>,
+    wanted: HashMap<u64, OnHit>,
+    /// The wanted breakpoints that were hit.
+    hits: Vec<u64>,
+}
+
+impl Breakpoints {
+    /// Sets a breakpoint at the beginning of an instruction. The process may be running.
+    pub(super) fn set(&mut self, memory: &Memory, address: u64, on_hit: OnHit) -> io::Result<()> {
+        let mut byte = [0];
+        memory.read(address, &mut byte)?;
+        if byte != [BREAKPOINT] {
+            self.replaced.insert(address, byte[0]);
+            memory.write(address, &[BREAKPOINT])?;
+        }
+
+        self.wanted.insert(address, on_hit);
+        Ok(())
+    }
+
+    /// Returns whether an `int3` at this address is ours, and not the program's own.
+    pub(super) fn is_at(&self, address: u64) -> bool {
+        self.replaced.contains_key(&address)
+    }
+
+    /// Removes a breakpoint that a thread has hit, and returns what happens to the thread.
+    pub(super) fn hit(&mut self, memory: &Memory, address: u64) -> io::Result<OnHit> {
+        memory.write(address, &[self.replaced[&address]])?;
+
+        let Some(on_hit) = self.wanted.remove(&address) else { return Ok(OnHit::Continue) };
+        self.hits.push(address);
+        Ok(on_hit)
+    }
+
+    /// Ignores all breakpoints from now on, and returns those that were hit.
+    pub(super) fn clear(&mut self) -> Vec<u64> {
+        self.wanted.clear();
+        std::mem::take(&mut self.hits)
+    }
+}

@@ -1,0 +1,34 @@
+//! The checks that do not apply to a run. They follow from its setup alone, so `validate` can print them.
+
+use splitbrain_history::operation::Consistency;
+use splitbrain_record::{Check, CheckName, Outcome, Restart, RunSetup};
+
+/// Returns the checks that the suite or the description rules out, each with the reason.
+pub fn not_applicable(setup: &RunSetup) -> Vec<Check> {
+    let mut checks = Vec::new();
+    let mut rule_out = |name, reason: &str| {
+        checks.push(Check::new(name, "", Outcome::NotApplicable(reason.to_string())));
+    };
+
+    if setup.is_external {
+        rule_out(CheckName::NoCrash, "Splitbrain did not start the nodes");
+    }
+    if setup.is_external && setup.promises_progress && setup.liveness.is_none() {
+        rule_out(CheckName::Progress, "Splitbrain did not start the nodes");
+    }
+
+    if setup.needs_operator {
+        rule_out(CheckName::Serving, "the description has `final-write: false`");
+    }
+    if setup.restart == Restart::Nothing {
+        rule_out(CheckName::Durable, "no final restart");
+    }
+
+    let has_replicas = setup.target.nodes > 1;
+    if has_replicas && !setup.reads_locally {
+        rule_out(CheckName::Replicas, "the target has no local reads");
+    } else if has_replicas && setup.workload.first_reads(Consistency::Local).is_empty() {
+        rule_out(CheckName::Replicas, "the workload has no local reads");
+    }
+    checks
+}

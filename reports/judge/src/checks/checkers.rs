@@ -1,0 +1,56 @@
+//! Runs the checkers on a run's history, and returns a check for each.
+
+use consistency_checker::check::check_run;
+use consistency_checker::check::table::needs_final_reads;
+use splitbrain_history::verdict::{AnomalyKind, Judgement, Verdict};
+use splitbrain_record::{Cause, Check, CheckName, Opinion, Outcome, Proof, Recheck};
+
+use crate::facts::Facts;
+use crate::violation;
+
+/// Returns each checker's judgement. The last reads show the final state only if the replicas had the time and
+/// the network to reach it.
+pub(crate) fn judgements(run: &Facts<'_>) -> Vec<Judgement> {
+    let mut judgements = check_run(run.history).judgements;
+    for judgement in judgements.iter_mut().filter(|judgement| needs_final_reads(&judgement.checker))
+    {
+        let is_divergence = judgement.found.keys().eq([&AnomalyKind::Divergence]);
+        if run.is_interrupted || (is_divergence && run.setup_problem().is_some()) {
+            *judgement = Judgement::unknown(&judgement.checker, "the final state was not reached");
+        }
+    }
+    judgements
+}
+
+/// Returns a check for each judgement. `main_kind` is the anomaly that a violation's summary describes.
+pub(crate) fn checks(
+    run: &Facts<'_>,
+    judgements: &[Judgement],
+    main_kind: Option<AnomalyKind>,
+    recheck: Option<&Recheck>,
+) -> Vec<Check> {
+    let contradiction = recheck.filter(|recheck| recheck.opinion == Opinion::Contradicted);
+    let violation =
+        violation::describe(run.history, judgements, main_kind, run.events, &run.faults);
+
+    let mut checks = Vec::new();
+    for Judgement { checker, verdict, summary, found, .. } in judgements {
+        let outcome = match (verdict, contradiction) {
+            (Verdict::Pass, _) => Outcome::Held(summary.clone()),
+            (Verdict::Unknown, _) => run.unknown(Cause::CheckerLimit, summary),
+            (Verdict::Fail, None) => Outcome::Broken(Proof {
+                summary: if found.is_empty() { summary.clone() } else { violation.clone() },
+                anomalies: found.keys().copied().collect(),
+            }),
+            (Verdict::Fail, Some(Recheck { how, .. })) => Outcome::Unknown(
+                Cause::HarnessBug,
+                format!("the brute force disagrees with the checker: {how}; it found {violation}"),
+            ),
+        };
+        checks.push(Check::new(CheckName::Checker(checker.clone()), "no anomaly", outcome));
+    }
+
+    // Invalid responses are the reason why other checkers have nothing to check, so they are named first.
+    checks.sort_by_key(|check| check.name != CheckName::Checker("answers".to_string()));
+    checks
+}

@@ -1,0 +1,451 @@
+//! Decides whether a run tested enough to pass: operations of every kind, at every node, and faults
+//! that took effect.
+//!
+//! The checkers pass an empty history, which says nothing about the store; such a run is undecided.
+//! These checks never read a verdict.
+
+use std::collections::BTreeMap;
+
+use splitbrain_history::operation::{self, NodeId, OpKind, Reason};
+use splitbrain_history::{History, Micros, Operation};
+use splitbrain_record::{
+    Backup, Cause, Check, CheckName, Event, EventRecord, FaultRecord, Outcome, RegionsRecord,
+    Requirement, Role, units,
+};
+
+use super::schedule;
+use crate::facts::Facts;
+use crate::measure::coverage::{self, Coverage};
+use crate::measure::fault_coverage::Hit;
+use crate::measure::groups::Groups;
+use crate::measure::{self, END, Window};
+
+/// The successes required of each kind of operation. Fewer could all stem from one client's start-up.
+const OF_EACH_KIND: u64 = 10;
+
+/// The successes required of list operations, which are rare because each returns the whole set. Two
+/// bound an interval in which an element can go missing. Watches are rare if they stay open for long.
+const LISTS: u64 = 2;
+
+/// The required number of compare-and-sets that swapped, and of those that did not.
+const OF_EACH_BRANCH: u64 = 2;
+
+/// The operations that each node must have answered. One shows that its clients reached it; any higher
+/// number would depend on how long faults kept it down.
+const BY_EACH_NODE: u64 = 1;
+
+/// The operations that must have been open at each victim while its fault was active.
+const INTO_EACH_FAULT: u64 = 1;
+
+/// The successes required shortly before or during each fault. A fault
+/// tests little if the store is not serving.
+const AROUND_EACH_FAULT: u64 = 5;
+
+/// The length of "shortly before", unless the rate is so low that it holds fewer than 20 arrivals.
+const MARGIN: Micros = Micros(2_000_000);
+
+/// Returns the requirements that a longer load can meet.
+pub(crate) fn of_load(run: &Facts<'_>) -> Vec<Check> {
+    let Facts { setup, history, .. } = run;
+    let coverage = Coverage::from_history(history);
+    let kinds = setup.workload.kinds();
+
+    let mut checks = vec![operations(&coverage, history, &kinds)];
+    if kinds.contains(&OpKind::CompareAndSet) {
+        checks.push(branches(&coverage, history));
+    }
+    checks.push(nodes(&coverage, run.events, history, setup.clients));
+    checks
+}
+
+/// Returns the requirements on the rest of the plan. `hits` are the faults that took effect.
+pub(crate) fn of_plan(run: &Facts<'_>, hits: &[Hit]) -> Vec<Check> {
+    let Facts { setup, history, faults, .. } = run;
+    let mut checks = Vec::from_iter(groups(history, &run.groups, faults));
+
+    if !faults.is_empty() {
+        checks.extend(schedule::checks(faults, run.live_check.stopped.is_some()));
+    }
+    // A fault that was healed before the load began cannot overlap with any request.
+    let is_in_load = |fault: &&FaultRecord| fault.healed.is_none_or(|at| at >= run.load().from);
+    checks.extend(traffic(history, &Vec::from_iter(faults.iter().filter(is_in_load).cloned())));
+    checks.extend(served(run));
+    checks.extend(setup.require.iter().map(|required| covered(required, hits)));
+
+    if setup.has_backup {
+        checks.push(backup(run.backup));
+    }
+    checks.extend(run.regions.map(distances));
+    checks
+}
+
+/// Returns the outcome of a requirement on the number of successful operations.
+fn enough_load(is_enough: bool, observed: String, history: &History) -> Outcome {
+    if is_enough {
+        return Outcome::Held(observed);
+    }
+    let more_time = || "a longer `duration` or a less busy machine gives more evidence".to_string();
+    let help = dominant_refusal(history).unwrap_or_else(more_time);
+    Outcome::Unknown(Cause::TooLittleLoad, format!("{observed}; {help}"))
+}
+
+/// Returns how many operations of a kind must succeed, in a run whose workload sends that kind.
+pub fn successes_required(kind: OpKind) -> u64 {
+    match kind {
+        OpKind::List | OpKind::ReadList | OpKind::Watch => LISTS,
+        _ => OF_EACH_KIND,
+    }
+}
+
+fn operations(coverage: &Coverage, history: &History, kinds: &[OpKind]) -> Check {
+    let ok = |kind: &OpKind| coverage.ok_by_kind.get(kind).copied().unwrap_or(0);
+    let needed = |kind: &OpKind| successes_required(*kind);
+    let rule = join(kinds.iter().map(|kind| format!("{kind} >= {}", needed(kind))));
+    let observed = join(kinds.iter().map(|kind| format!("{kind} {}", ok(kind))));
+    let is_enough = kinds.iter().all(|kind| ok(kind) >= needed(kind));
+    Check::new(CheckName::Operations, rule, enough_load(is_enough, observed, history))
+}
+
+fn branches(coverage: &Coverage, history: &History) -> Check {
+    let Coverage { swaps, mismatches, .. } = coverage;
+    let rule = format!("swaps and mismatches >= {OF_EACH_BRANCH} each");
+    let observed = format!("{swaps} swaps, {mismatches} mismatches");
+    let is_enough = *swaps.min(mismatches) >= OF_EACH_BRANCH;
+    Check::new(CheckName::CompareAndSet, rule, enough_load(is_enough, observed, history))
+}
+
+/// Requires that clients reached every node.
+fn nodes(coverage: &Coverage, events: &[EventRecord], history: &History, clients: u16) -> Check {
+    let mut observed = Vec::new();
+    let mut is_met = true;
+    for (node, served) in &coverage.ok_by_node {
+        let has_served = *served >= BY_EACH_NODE;
+        if !has_served && refuses_as_follower(events, history, *node) {
+            observed.push(format!("{node} only refused"));
+        } else {
+            observed.push(format!("{node} {served}"));
+            is_met &= has_served;
+        }
+    }
+
+    let observed = observed.join(", ");
+    let help = if usize::from(clients) < coverage.ok_by_node.len() {
+        Some("there are fewer clients than nodes, so raise `clients`".to_string())
+    } else {
+        coverage.ok_by_node.keys().find_map(|node| undeclared_refusal(history, *node))
+    };
+    let outcome = match help {
+        Some(help) if !is_met => Outcome::Unknown(Cause::NoResponse, format!("{observed}; {help}")),
+        _ => enough_load(is_met, observed, history),
+    };
+    Check::new(CheckName::Nodes, format!("each served or refused >= {BY_EACH_NODE}"), outcome)
+}
+
+/// Returns advice if all writes at a node ended with the same unknown outcome. That is how a follower
+/// looks whose refusal the description does not know, and a longer run would not help then.
+fn undeclared_refusal(history: &History, node: NodeId) -> Option<String> {
+    let at_node = |operation: &&Operation| operation.node == Some(node) && !operation.is_final;
+    let mut writes = history.operations.iter().filter(at_node).filter(|sent| !sent.op.is_read());
+    let first = &writes.next()?.outcome;
+    let operation::Outcome::Info(reason) = first else { return None };
+
+    writes.all(|write| write.outcome == *first).then(|| {
+        format!(
+            "every write at {node} ended with \"{reason}\"; if the store does nothing when it answers \
+             so, list that answer in `fails` of the description; for status 307 or 308, add \
+             `redirect: location` instead"
+        )
+    })
+}
+
+/// Requires of a sharded store that every group which got requests served one, and that no replica
+/// evaded the comparison of the final local reads. Returns `None` if the store is not sharded.
+fn groups(history: &History, groups: &Groups, faults: &[FaultRecord]) -> Option<Check> {
+    if !groups.is_sharded() {
+        return None;
+    }
+
+    let mut serving = 0;
+    let mut problems = Vec::new();
+    for (group, operations) in groups.operations(history) {
+        if operations.iter().any(|op| op.reply().is_some()) {
+            serving += 1;
+        } else if operations.len() as u64 >= OF_EACH_KIND {
+            // With fewer requests than this minimum, a group is not required to have served one.
+            problems.push(format!("{group} never served"));
+        }
+    }
+
+    // A member of a group also evades the comparison if it answers that it has no replica of a key.
+    problems.extend(denied_replica(history, groups));
+    // The audit does not compare a node that has left all its groups, so its data goes unchecked. That is
+    // accepted only in a run with an operator's task, which may move replicas on purpose.
+    let has_task = faults.iter().any(FaultRecord::is_task);
+    if !has_task && let Some(node) = drained_node(history, groups) {
+        problems.push(format!("{node} has no replica any more"));
+    }
+
+    let is_met = serving > 0 && problems.is_empty();
+    let all = units::counted(groups.all().len() as u64, "group");
+    let mut observed = vec![format!("{serving} of {all} served")];
+    observed.extend(problems);
+    let outcome = Outcome::evidence(is_met, Cause::NoResponse, observed.join("; "));
+    Some(Check::new(CheckName::Groups, "each served, if it got requests", outcome))
+}
+
+/// Describes the first final read in which a member of a key's owner denied having a replica of it.
+fn denied_replica(history: &History, groups: &Groups) -> Option<String> {
+    let members = groups.members(END);
+    let is_denial = |read: &&Operation| read.is_final && read.outcome.is_no_replica();
+    for read in history.operations.iter().filter(is_denial) {
+        let key = read.op.key();
+        if let Some(node) = read.node
+            && let Some(owner) = groups.owner(key, END)
+            && members.get(&owner).is_some_and(|nodes| nodes.contains(&node))
+        {
+            return Some(format!("{node} is in {owner}, but denied having {key}"));
+        }
+    }
+    None
+}
+
+/// Returns a node that had a replica at the first operation, but has none at the end.
+fn drained_node(history: &History, groups: &Groups) -> Option<NodeId> {
+    let began = history.operations.first().map_or(Micros(0), |first| first.invoked.at);
+    let final_members = groups.members(END);
+    let is_still_member = |node: &NodeId| final_members.values().any(|nodes| nodes.contains(node));
+    groups.members(began).into_values().flatten().find(|node| !is_still_member(node))
+}
+
+/// Returns whether clients tried a node, which refused them. In many stores only the leader serves, and a
+/// standby may not even listen.
+fn refuses_as_follower(events: &[EventRecord], history: &History, node: NodeId) -> bool {
+    let is_standby = events.iter().any(|record| {
+        matches!(record.event, Event::Role { node: of, role: Role::Follower, .. } if of == node)
+    });
+    let is_refused = |outcome: &operation::Outcome| {
+        let is_closed = *outcome == operation::Outcome::Fail(Reason::new(Reason::NOT_SENT));
+        outcome.is_refusal() || (is_standby && is_closed)
+    };
+    let mut at_node = history.operations.iter().filter(|operation| operation.node == Some(node));
+    at_node.any(|operation| !operation.is_final && is_refused(&operation.outcome))
+}
+
+/// Describes the kind of operation that the store nearly always refused, if there is one. A longer
+/// run would not help then.
+fn dominant_refusal(history: &History) -> Option<String> {
+    let mut refusals: BTreeMap<(OpKind, &Reason), usize> = BTreeMap::new();
+    let load = || history.operations.iter().filter(|operation| !operation.is_final);
+    for operation in load() {
+        if let operation::Outcome::Fail(reason) = &operation.outcome
+            && operation.outcome.is_refusal()
+        {
+            *refusals.entry((operation.op.kind(), reason)).or_default() += 1;
+        }
+    }
+
+    let sent = |kind: OpKind| load().filter(|operation| operation.op.kind() == kind).count();
+    refusals.retain(|(kind, _), count| is_nearly_all(*count, sent(*kind)));
+
+    let ((kind, reason), count) = refusals.into_iter().max_by_key(|(_, count)| *count)?;
+    let all = sent(kind);
+    Some(format!("{count} of {all} operations `{kind}` failed with \"{reason}\""))
+}
+
+/// Returns whether at least 90 % of `all` operations were refused, and the rest are too few to be evidence.
+fn is_nearly_all(refused: usize, all: usize) -> bool {
+    refused * 10 >= all * 9 && ((all - refused) as u64) < OF_EACH_KIND
+}
+
+/// Requires that a client ran into each fault while it was active.
+fn traffic(history: &History, faults: &[FaultRecord]) -> Option<Check> {
+    let mut counts = Vec::new();
+    for fault in faults {
+        for (node, count) in coverage::operations_during(history, fault) {
+            // A kill can end a fault before the next request is due. Clients see the two as one outage,
+            // so it is enough that a request ran into the kill.
+            if !is_ended_by_kill(fault, node, faults) {
+                counts.push((count, node, fault.id.0));
+            }
+        }
+    }
+    let (count, node, fault) = counts.into_iter().min()?;
+    let rule = format!("open operations at each victim >= {INTO_EACH_FAULT}");
+    let observed = format!("lowest: {count} at {node} in fault {fault}");
+    let outcome = Outcome::evidence(count >= INTO_EACH_FAULT, Cause::TooLittleLoad, observed);
+    Some(Check::new(CheckName::TrafficIntoFaults, rule, outcome))
+}
+
+/// Returns whether one of `faults` has ended `fault` at `node` by a kill, and became active itself.
+fn is_ended_by_kill(fault: &FaultRecord, node: NodeId, faults: &[FaultRecord]) -> bool {
+    let Some(kill) = fault.killed_by.get(&node) else { return false };
+    faults.iter().any(|other| other.id == *kill && other.in_force.is_some())
+}
+
+/// Requires that the store served shortly before or during every listed fault. A mix may inject a fault
+/// while the store is still down from the last one, so one of its faults is enough.
+fn served(run: &Facts<'_>) -> Option<Check> {
+    let count = |fault: &FaultRecord| Some((successes_around(fault, run)?, fault.id));
+    let listed = run.faults.iter().filter(|fault| !fault.from_mix).filter_map(count);
+    let best_of_mix = run.faults.iter().filter(|fault| fault.from_mix).filter_map(count).max();
+    let (lowest, fault) = listed.chain(best_of_mix).min()?;
+
+    let rule = format!("successes just before or during each fault >= {AROUND_EACH_FAULT}");
+    let observed = format!("lowest: {lowest} for fault {}", fault.0);
+    let outcome = Outcome::evidence(lowest >= AROUND_EACH_FAULT, Cause::TooLittleLoad, observed);
+    Some(Check::new(CheckName::ServedAroundFaults, rule, outcome))
+}
+
+/// Counts the successes from shortly before a fault until its heal; `None` if it never began.
+fn successes_around(fault: &FaultRecord, run: &Facts<'_>) -> Option<u64> {
+    let twenty_arrivals = run.setup.rate.map_or(0, |rate| 20_000_000 / u64::from(rate.max(1)));
+    let margin = Micros(twenty_arrivals).max(MARGIN);
+
+    // A recent fault may already have stopped the store. This one then counts from that one's start.
+    let began = fault.began()?;
+    let is_recent = |other: &&FaultRecord| other.healed.is_none_or(|at| at + margin >= began);
+    let recent = measure::main_faults(&run.faults).filter(is_recent);
+    let from =
+        recent.filter_map(FaultRecord::began).fold(began, Micros::min).saturating_sub(margin);
+
+    // Nothing can succeed before a fault at the very start of the load.
+    let to = fault.healed.unwrap_or(END).max(run.load().from + margin);
+    Some(coverage::succeeded_in(run.history, Window { from, to }))
+}
+
+fn covered(required: &Requirement, hits: &[Hit]) -> Check {
+    let matches = |hit: &&Hit| {
+        required.fault == hit.fault
+            && required.form.as_ref().is_none_or(|form| *form == hit.form)
+            && required.hits.is_none_or(|role| hit.victims.contains(&role))
+            && required.cluster.is_none_or(|state| hit.cluster.contains(&state))
+    };
+    let count = hits.iter().filter(matches).count() as u64;
+    let outcome =
+        Outcome::evidence(count >= required.at_least, Cause::FaultMissed, count.to_string());
+    Check::new(CheckName::Coverage, required.to_string(), outcome)
+}
+
+fn backup(backup: Option<&Backup>) -> Check {
+    let outcome = match backup {
+        Some(Backup::Restored { keys }) => {
+            Outcome::evidence(*keys > 0, Cause::TooLittleLoad, format!("{keys} keys"))
+        }
+        Some(Backup::Failed(error)) => Outcome::Unknown(Cause::Setup, error.clone()),
+        None => {
+            let why = "no copy: the load ended first, or no write succeeded after its time";
+            Outcome::Unknown(Cause::TooLittleLoad, why.to_string())
+        }
+    };
+    Check::new(CheckName::Backup, "a backup is restored, and the copy has keys", outcome)
+}
+
+/// Requires that traffic between regions was delayed as planned. Pairs without traffic do not count.
+fn distances(regions: &RegionsRecord) -> Check {
+    let mut observed = Vec::new();
+    let mut is_met = true;
+    for distance in &regions.distances {
+        let Some(measured) = distance.measured else { continue };
+        is_met &= measured >= distance.planned;
+
+        let (from, to) = &distance.between;
+        let measured = units::duration(measured);
+        let planned = units::duration(distance.planned);
+        observed.push(format!("{from}-{to} {measured} of {planned}"));
+    }
+
+    let rule = "bytes between regions take as long as the suite says, or longer";
+    let outcome =
+        Outcome::evidence(is_met && !observed.is_empty(), Cause::FaultMissed, observed.join(", "));
+    Check::new(CheckName::Regions, rule, outcome)
+}
+
+fn join(items: impl Iterator<Item = String>) -> String {
+    items.collect::<Vec<_>>().join(", ")
+}
+
+#[cfg(test)]
+mod tests {
+    use splitbrain_record::testing::{HistoryBuilder, fault};
+    use splitbrain_record::{ClusterState, FaultId, VictimRole};
+
+    use super::*;
+
+    #[test]
+    fn a_fault_that_a_kill_ends_needs_traffic_only_into_the_kill() {
+        let mut builder = HistoryBuilder::new("register", 3);
+        builder.write_unknown(1, 1, "r0", 1, 3_000, 4_000, "timeout");
+        let history = builder.history();
+        let lowest =
+            |faults: &[FaultRecord]| traffic(&history, faults).unwrap().outcome.text().to_string();
+
+        let pause = |victims| FaultRecord {
+            killed_by: [(NodeId(1), FaultId(2))].into(),
+            ..fault(1, "pause", victims, 1_000, 1_100)
+        };
+        let kill_until = |end| fault(2, "kill", &[1], 1_100, end);
+        let failed_kill = FaultRecord { in_force: None, ..kill_until(5_000) };
+
+        assert_eq!(lowest(&[pause(&[1]), kill_until(5_000)]), "lowest: 1 at n1 in fault 2");
+        assert_eq!(lowest(&[pause(&[1]), kill_until(2_000)]), "lowest: 0 at n1 in fault 2");
+        assert_eq!(lowest(&[pause(&[1, 2]), kill_until(5_000)]), "lowest: 0 at n2 in fault 1");
+        assert_eq!(lowest(&[pause(&[1]), failed_kill]), "lowest: 0 at n1 in fault 1");
+    }
+
+    #[test]
+    fn a_refusal_is_reported_only_if_it_hit_nearly_all_operations_of_a_kind() {
+        let mut builder = HistoryBuilder::new("register", 3);
+        builder.read_failed(1, 1, "r0", 1_000, 2_000, "no-leader");
+        let refusal = dominant_refusal(&builder.history());
+        assert_eq!(refusal.as_deref(), Some("1 of 1 operations `read` failed with \"no-leader\""));
+        builder.read(1, 1, "r0", None, 3_000, 4_000);
+        assert_eq!(dominant_refusal(&builder.history()), None);
+    }
+
+    #[test]
+    fn a_node_at_which_all_writes_have_one_unknown_outcome_gets_advice_on_fails() {
+        let mut builder = HistoryBuilder::new("register", 3);
+        builder.write_unknown(1, 1, "r0", 1, 1_000, 2_000, "not-the-leader");
+        let advice = undeclared_refusal(&builder.history(), NodeId(1)).unwrap();
+        assert!(advice.starts_with("every write at n1 ended with \"not-the-leader\""), "{advice}");
+        assert_eq!(undeclared_refusal(&builder.history(), NodeId(2)), None);
+
+        builder.write_unknown(2, 1, "r0", 2, 3_000, 4_000, "timeout");
+        assert_eq!(undeclared_refusal(&builder.history(), NodeId(1)), None);
+    }
+
+    #[test]
+    fn fewer_clients_than_nodes_get_advice_on_clients() {
+        let history = HistoryBuilder::new("register", 3).history();
+        let coverage = Coverage::from_history(&history);
+        let advice = |clients| nodes(&coverage, &[], &history, clients).outcome.text().to_string();
+
+        assert!(advice(2).contains("raise `clients`"));
+        assert!(advice(3).contains("a longer `duration`"));
+    }
+
+    #[test]
+    fn a_requirement_counts_the_faults_that_match_all_its_keys() {
+        let hit = |fault: &str, victim, cluster| Hit {
+            fault: fault.to_string(),
+            form: String::new(),
+            victims: [victim].into(),
+            cluster: [cluster].into(),
+        };
+        let hits = [
+            hit("kill", VictimRole::Leader, ClusterState::Steady),
+            hit("kill", VictimRole::Leader, ClusterState::Electing),
+            hit("kill", VictimRole::Follower, ClusterState::Electing),
+            hit("pause", VictimRole::Leader, ClusterState::Electing),
+        ];
+        let count = |keys: &str| {
+            let required = serde_json::from_str(&format!(r#"{{"fault": "kill"{keys}}}"#)).unwrap();
+            let Check { rule, outcome, .. } = covered(&required, &hits);
+            format!("{rule}: {}", outcome.text())
+        };
+        assert_eq!(count(""), "kill >= 1: 3");
+        assert_eq!(count(r#", "hits": "leader""#), "kill of a leader >= 1: 2");
+        assert_eq!(count(r#", "while": "steady""#), "kill while steady >= 1: 1");
+        assert_eq!(count(r#", "form": "isolate""#), "kill isolate >= 1: 0");
+    }
+}

@@ -1,0 +1,41 @@
+//! The part of a run that can count against the store: what was observed before one of our instruments failed.
+
+use splitbrain_history::operation::{Outcome, Reason};
+use splitbrain_history::{History, Micros, Operations};
+use splitbrain_record::{Event, EventRecord, units};
+
+/// Returns the run as if the first failure of an instrument had aborted it; `None` if none failed.
+pub(crate) fn before_failure(
+    events: &[EventRecord],
+    history: &History,
+) -> Option<(Vec<EventRecord>, History)> {
+    let (end, why, noticed) = events.iter().find_map(|record| match &record.event {
+        Event::InstrumentFailed { why, within } => {
+            Some((record.us.saturating_sub(*within), why, record.us))
+        }
+        _ => None,
+    })?;
+
+    // The faults are recorded only at the end of the load.
+    let is_kept = |record: &&EventRecord| {
+        record.us <= end
+            || matches!(record.event, Event::Setup(_) | Event::FaultEnded(_) | Event::Panicked(_))
+    };
+    let mut events = Vec::from_iter(events.iter().filter(is_kept).cloned());
+    let why = format!("{why}\n  = note: the checks ignore everything after {}", units::moment(end));
+    events.push(EventRecord { us: noticed, event: Event::Aborted(why) });
+    Some((events, truncated(history, end)))
+}
+
+fn truncated(history: &History, end: Micros) -> History {
+    let earlier = history.operations.iter().take_while(|operation| operation.invoked.at <= end);
+    let mut operations = Vec::from_iter(earlier.cloned());
+    for operation in &mut operations {
+        if operation.completed.take_if(|completed| completed.at > end).is_some() {
+            operation.outcome = Outcome::Info(Reason::new("open"));
+        }
+    }
+
+    let operations = Operations::in_order(operations);
+    History { header: history.header.clone(), operations, complete: false }.into_truncated()
+}

@@ -1,0 +1,22 @@
+//! The checks of a run. Each is held, broken, unknown or not applicable, and nothing edits it afterwards.
+
+pub(crate) mod audit;
+pub(crate) mod baseline;
+pub(crate) mod built_in;
+pub(crate) mod check_crash;
+pub(crate) mod checkers;
+pub(crate) mod completed;
+pub(crate) mod controls;
+pub(crate) mod effect;
+pub(crate) mod evidence;
+pub(crate) mod gates;
+pub(crate) mod instruments;
+pub(crate) mod invariants;
+pub(crate) mod network;
+pub(crate) mod prediction;
+pub(crate) mod progress;
+pub(crate) mod reading;
+pub(crate) mod schedule;
+pub(crate) mod serving;
+pub mod shards;
+pub(crate) mod user_checks;

@@ -1,0 +1,53 @@
+//! The checks on what a suite predicts: the cause of a canary's anomaly, and the dates of known bugs.
+
+use splitbrain_history::verdict::{AnomalyKind, Judgement};
+use splitbrain_history::{Micros, Operation};
+use splitbrain_record::{Check, CheckName, Expect, FaultRecord, Outcome};
+
+use crate::facts::Facts;
+use crate::measure;
+
+/// Requires that an anomaly which a fault was to cause occurred after one. Returns `None` if there is no
+/// such anomaly, or no fault.
+pub(crate) fn caused_by_fault(run: &Facts<'_>, judgements: &[Judgement]) -> Option<Check> {
+    // A fault can lose a write that was sent before it.
+    let kind = match run.setup.expectation {
+        Expect::Fail(kind) if kind != AnomalyKind::LostWrite => kind,
+        _ => return None,
+    };
+
+    let first_fault = measure::main_faults(&run.faults).filter_map(FaultRecord::began).min()?;
+    let culprits =
+        judgements.iter().filter_map(|judgement| judgement.culprits.get(&kind)).flatten();
+    let last = culprits.map(|id| anomaly_time(run.history.operation(*id))).max()?;
+
+    let outcome = if last >= first_fault {
+        Outcome::Held("it did".to_string())
+    } else {
+        Outcome::broken(format!("every {kind} began before the first fault"))
+    };
+    Some(Check::new(CheckName::CausedByFault, format!("{kind} follows a fault"), outcome))
+}
+
+/// A watch that was opened before a fault can get its events after it.
+fn anomaly_time(culprit: &Operation) -> Micros {
+    match culprit.completed {
+        Some(completed) if !culprit.op.wait().is_zero() => completed.at,
+        _ => culprit.invoked.at,
+    }
+}
+
+/// Requires that no known bug is past its `until`. Returns `None` if the run has no known bugs.
+pub(crate) fn known_bugs(run: &Facts<'_>) -> Option<Check> {
+    let check = |outcome| Check::new(CheckName::KnownBugs, "none is past its date", outcome);
+
+    let mut names = Vec::new();
+    for bug in &run.setup.known {
+        let name = format!("{} ({})", bug.anomaly, bug.issue);
+        if let Some(until) = bug.until.filter(|until| run.setup.day > *until) {
+            return Some(check(Outcome::broken(format!("{name} was to be fixed by {until}"))));
+        }
+        names.push(name);
+    }
+    (!names.is_empty()).then(|| check(Outcome::Held(names.join(", "))))
+}

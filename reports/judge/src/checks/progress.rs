@@ -1,0 +1,102 @@
+//! The gate `progress`: a majority that is up and connected must accept writes within a bound. With many
+//! leaders that holds for every node, and in a sharded store for every group.
+//!
+//! [`progress`] defines when a majority must serve. The gate applies if the description guarantees
+//! progress or the suite sets `liveness`.
+
+use splitbrain_history::Micros;
+use splitbrain_history::operation::NodeId;
+use splitbrain_record::{
+    Bound, Cause, Check, CheckName, Comparison, FaultRecord, Interval, Leaders, units,
+};
+
+use super::reading::{Limit, Reading};
+use crate::facts::Facts;
+use crate::measure::progress::{self, MajorityWindow};
+use crate::measure::{END, Window};
+
+/// The smallest default bound on a wait: several elections, at the usual timeout of one second.
+const BOUND_MIN: Micros = Micros(5_000_000);
+/// The same for many leaders, which hold no elections. A client's timeout can raise it.
+const BOUND_OF_EACH: Micros = Micros(3_000_000);
+
+/// Evaluates the gate, if it applies.
+pub(crate) fn gate(run: &Facts<'_>) -> Option<Check> {
+    let setup = run.setup;
+    let bound = setup.liveness.or_else(|| setup.promises_progress.then(|| default_bound(run)))?;
+    let condition = match setup.leaders {
+        _ if run.groups.is_sharded() => "while a majority of its group is up",
+        Leaders::Many => "at any running node, even if it is cut off",
+        Leaders::One | Leaders::None => "while a majority is up",
+    };
+    let rule = format!("no write waits longer than {} {condition}", units::duration(bound));
+
+    let limit = Limit::new(Comparison::AtMost, Bound::Time(bound));
+    Some(match longest_wait(run, bound) {
+        Some(reading) => reading.gate(run, CheckName::Progress, rule, limit),
+        None => {
+            let why = "no connected majority got writes for long enough";
+            Check::new(CheckName::Progress, rule, run.unknown(Cause::TooLittleLoad, why))
+        }
+    })
+}
+
+fn default_bound(run: &Facts<'_>) -> Micros {
+    if run.setup.leaders == Leaders::Many {
+        return BOUND_OF_EACH.max(run.setup.timeout + run.setup.timeout);
+    }
+    // At most half of the load, so that a short run can break the gate too.
+    Micros(run.planned_load().length().0 / 2).max(BOUND_MIN).min(run.setup.settle_bound)
+}
+
+/// Returns the longest wait for an acknowledgement, or `None` if the limit was not put to the test.
+fn longest_wait(run: &Facts<'_>, bound: Micros) -> Option<Reading> {
+    // Backoff and faults that block nothing may be harmless, so a wait during them counts for the upper bound.
+    let blocking = run.faults.iter().filter(|fault| fault.is_blocking());
+    let blocking =
+        Vec::from_iter(blocking.map(|fault| FaultRecord { backoff: None, ..fault.clone() }));
+    let possible = demanded(run, &blocking);
+    let waits = progress::waits(run.history, &run.groups, &possible);
+    let is_tested = waits.iter().any(|(_, demand)| demand.window.length() > bound);
+    if run.setup.liveness.is_some() && !is_tested {
+        return None;
+    }
+
+    let doubt = run.doubt();
+    let mut longest = Interval::ZERO;
+    for (gap, _) in progress::waits(run.history, &run.groups, &demanded(run, &run.faults)) {
+        longest = longest.longer(doubt.interval(gap.certain, gap.waited));
+    }
+
+    let (gap, demand) = waits.iter().max_by_key(|(gap, _)| gap.waited.length())?;
+    let reading = Reading::time(longest.longer(doubt.interval(Window::default(), gap.waited)));
+    if gap.waited.length() <= bound {
+        return Some(reading);
+    }
+    Some(reading.with_note(&describe_stall(gap.waited, demand)))
+}
+
+/// Returns the windows in which the store had to accept writes, given these faults.
+fn demanded(run: &Facts<'_>, faults: &[FaultRecord]) -> Vec<MajorityWindow> {
+    let nodes = run.setup.target.nodes;
+    // An early stop pauses the nodes.
+    let stopped = run.live_check.stopped.as_ref().map_or(END, |stop| stop.at);
+    let load = run.load().within(Window { from: Micros(0), to: stopped });
+
+    if run.groups.is_sharded() {
+        progress::demanded_of_groups(run.history, &run.groups, load, run.events, faults)
+    } else if run.setup.leaders == Leaders::Many {
+        progress::demanded_of_each_node(nodes, load, run.events, faults)
+    } else {
+        progress::demanded(nodes, load, run.events, faults)
+    }
+}
+
+fn describe_stall(wait: Window, demand: &MajorityWindow) -> String {
+    let nodes = Vec::from_iter(demand.nodes.iter().map(NodeId::to_string)).join(", ");
+    let when = units::stretch(wait.from, wait.to);
+    format!(
+        "no write succeeded{} at {nodes} in {when}; `liveness` sets the limit",
+        demand.group.suffix()
+    )
+}

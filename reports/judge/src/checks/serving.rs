@@ -1,0 +1,24 @@
+//! The gate `serving`: what worked before the faults works afterwards.
+
+use splitbrain_record::{Cause, Check, CheckName, Outcome, units};
+
+use crate::facts::Facts;
+use crate::measure::serving::{self, Deadline, Service};
+
+/// Evaluates the gate `serving`.
+pub(crate) fn gate(run: &Facts<'_>) -> Check {
+    // A user's commands are too few to have a success rate.
+    let nodes = (!run.setup.by_hand).then(|| serving::of_nodes(run.events, run.history));
+    let keys = serving::of_keys(run.events, run.history);
+
+    let outcome = match serving::worst(nodes.into_iter().chain([keys])) {
+        Service::Failed(what) => run.too_slow(&what),
+        _ if run.is_cut_short() => Facts::not_reached(),
+        Service::Unproven(why) => run.unknown(Cause::TooLittleLoad, &why),
+        Service::Restored => Outcome::Held("as before".to_string()),
+    };
+
+    let limit = units::duration(Deadline::limit(run.setup));
+    let rule = format!("nodes and keys serve again by the end, or {limit} after the heal");
+    Check::new(CheckName::Serving, rule, outcome)
+}

@@ -1,0 +1,95 @@
+//! The expectation of each kind of run. No check depends on a run's purpose; only this table does.
+
+use consistency_checker::final_state::agreement;
+use splitbrain_history::verdict::AnomalyKind;
+use splitbrain_record::CheckName::{self, *};
+use splitbrain_record::{Expect, Expectation, Metric, Purpose, RunSetup, Symptom};
+
+use super::consequences;
+
+/// The evidence that makes a clean history mean something. A canary that shows its anomaly needs none of it.
+const EVIDENCE_OF_ABSENCE: [CheckName; 12] = [
+    Backup,
+    Operations,
+    CompareAndSet,
+    Nodes,
+    Groups,
+    TrafficIntoFaults,
+    ServedAroundFaults,
+    WaitsMet,
+    FinalReads,
+    Durability,
+    Durable,
+    Replicas,
+];
+
+/// The gates that need a working cluster after the faults.
+const LIVENESS: [CheckName; 3] = [Settled, Progress, Serving];
+
+/// Returns the expectation of a suite's run.
+pub(crate) fn of_run(setup: &RunSetup) -> Expectation {
+    let mut expectation = match &setup.expectation {
+        Expect::Pass => Expectation::default(),
+        Expect::Fail(kind) | Expect::FailWithoutFaults(kind) => expecting(Symptom::Anomaly(*kind)),
+        Expect::FailCheck(name) => expecting(Symptom::Check(User(name.clone()))),
+    };
+    expectation.must_break.extend(setup.known.iter().map(|bug| Symptom::Anomaly(bug.anomaly)));
+    expectation.may_break.extend(setup.may_break.iter().cloned());
+    for kind in
+        setup.may_break.iter().filter_map(Symptom::anomaly).chain(setup.expectation.anomaly())
+    {
+        expectation.may_break.extend(consequences_of(kind, setup));
+    }
+
+    if let Expect::FailWithoutFaults(_) = setup.expectation {
+        expectation.optional.extend([FaultsTookEffect, AnyFault]);
+    }
+
+    // The plan was written for the canary. Its control may protect the data precisely by refusing the
+    // failover, the writes or the replication.
+    if let Purpose::Control { .. } = setup.purpose {
+        expectation.optional.extend([WaitsMet, Durability, Replicas, Serving]);
+    }
+
+    // The audit does not restart a cluster with such damage, because that could repair it.
+    let repairable = [AnomalyKind::LostWrite, AnomalyKind::Divergence].map(Symptom::Anomaly);
+    if repairable.iter().any(|symptom| expectation.allows(symptom)) {
+        expectation.optional.insert(Durable);
+    }
+
+    // Replicas that may diverge need not converge, unless the suite sets that gate itself.
+    let sets_convergence = setup.gates.iter().any(|gate| gate.metric == Metric::Convergence);
+    if expectation.allows(&Symptom::Anomaly(AnomalyKind::Divergence)) && !sets_convergence {
+        expectation.may_break.insert(Symptom::Check(Gate(Metric::Convergence)));
+        expectation
+            .optional
+            .extend([Gate(Metric::Convergence), Checker(agreement::NAME.to_string())]);
+    }
+    expectation
+}
+
+/// Returns what a search adds to the expectation of a trial with random faults: one of them is enough.
+pub fn of_random_faults() -> Expectation {
+    let optional = [FaultsTookEffect, TrafficIntoFaults, ServedAroundFaults, WaitsMet];
+    Expectation { optional: optional.into(), ..Expectation::default() }
+}
+
+fn consequences_of(kind: AnomalyKind, setup: &RunSetup) -> Vec<Symptom> {
+    // A user check looks at the same data as the checkers.
+    let mut gates: Vec<CheckName> = setup.checks.iter().cloned().map(User).collect();
+    if consequences::forks_the_log(kind) {
+        gates.extend(LIVENESS);
+        gates.extend(setup.invariants.iter().copied().map(Invariant));
+    }
+
+    let anomalies = consequences::of(kind).into_iter().map(Symptom::Anomaly);
+    anomalies.chain(gates.into_iter().map(Symptom::Check)).collect()
+}
+
+fn expecting(symptom: Symptom) -> Expectation {
+    Expectation {
+        must_break: [symptom].into(),
+        optional: EVIDENCE_OF_ABSENCE.into_iter().chain(LIVENESS).collect(),
+        ..Expectation::default()
+    }
+}

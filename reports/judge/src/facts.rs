@@ -1,0 +1,247 @@
+//! Collects what the events of a run say about each subject that the judge needs.
+
+use splitbrain_history::operation::NodeId;
+use splitbrain_history::{History, Micros};
+use splitbrain_record::{
+    Backup, Cause, Convergence, Event, EventRecord, ExitCause, FaultRecord, LiveCheckRecord,
+    Outcome, Phase, ProcessChange, RegionsRecord, RunSetup, Settling, UserCheckRecord, WorkerExit,
+};
+
+use crate::checks::network::Network;
+use crate::measure::doubt::Doubt;
+use crate::measure::groups::Groups;
+use crate::measure::starvation::Starvation;
+use crate::measure::{END, Window, convergence};
+
+/// The recorded facts of one run. An optional one is `None` if the run did not get that far.
+pub(crate) struct Facts<'a> {
+    pub setup: &'a RunSetup,
+    pub events: &'a [EventRecord],
+    pub history: &'a History,
+    pub load: Option<Window>,
+    pub shed: u64,
+    pub background_cpu: Option<f64>,
+    /// Every planned fault.
+    pub faults: Vec<FaultRecord>,
+    /// Descriptions of the crashes: first the exits, then the log lines.
+    pub crashes: Vec<String>,
+    /// The first exit since the start of the load that may or may not be a crash.
+    pub doubtful_exit: Option<String>,
+    /// The first node that did not stop in time.
+    pub overdue_stop: Option<NodeId>,
+    pub groups: Groups,
+    pub convergence: Option<Convergence>,
+    pub settling: Option<&'a Settling>,
+    pub restart_failure: Option<&'a str>,
+    /// Whether the audit reached its deadline, which interrupts it.
+    pub is_audit_overdue: bool,
+    pub user_checks: Vec<UserCheckRecord>,
+    pub backup: Option<&'a Backup>,
+    pub regions: Option<&'a RegionsRecord>,
+    pub network: Network<'a>,
+    pub live_check: LiveCheckRecord,
+    /// The first problem of the machine or the description that disrupted the run.
+    pub error: Option<String>,
+    /// The message of a panic in the harness.
+    pub panic: Option<&'a str>,
+    pub is_interrupted: bool,
+    is_restarted: bool,
+    /// Whether the events reach the end of the run. They do not if the harness was killed.
+    pub is_complete: bool,
+}
+
+impl<'a> Facts<'a> {
+    /// Returns `None` if the first event is not the setup.
+    pub(crate) fn collect(events: &'a [EventRecord], history: &'a History) -> Option<Facts<'a>> {
+        let Event::Setup(setup) = &events.first()?.event else { return None };
+        let end = events.last()?.us;
+
+        let mut run = Facts::new(setup, events, history);
+        for record in events {
+            run.note_event(record, end);
+        }
+        run.is_complete &= run.faults.len() >= setup.faults;
+
+        // A node that exits before the load did not start, so nothing was tested.
+        if run.error.is_some() && run.load.is_none() {
+            run.crashes.clear();
+        }
+        Some(run)
+    }
+
+    /// Returns the facts before any event is noted.
+    fn new(setup: &'a RunSetup, events: &'a [EventRecord], history: &'a History) -> Facts<'a> {
+        Facts {
+            setup,
+            events,
+            history,
+            load: None,
+            shed: 0,
+            background_cpu: None,
+            faults: Vec::new(),
+            crashes: Vec::new(),
+            doubtful_exit: None,
+            overdue_stop: None,
+            groups: Groups::from_events(events),
+            convergence: convergence::measure(events),
+            settling: None,
+            restart_failure: None,
+            is_audit_overdue: false,
+            user_checks: Vec::new(),
+            backup: None,
+            regions: None,
+            network: Network::collect(setup, events),
+            live_check: LiveCheckRecord::default(),
+            error: None,
+            panic: None,
+            is_interrupted: false,
+            is_restarted: false,
+            is_complete: false,
+        }
+    }
+
+    /// Adds what one event says. `end` is the time of the last event, until which the load lasts if its
+    /// own end was not recorded.
+    fn note_event(&mut self, record: &'a EventRecord, end: Micros) {
+        match &record.event {
+            Event::Phase(Phase::Load) => self.load = Some(Window { from: record.us, to: end }),
+            Event::Phase(Phase::Restart) => self.is_restarted = true,
+            Event::Phase(Phase::Stopped) => self.is_complete = true,
+            Event::LoadEnded { shed, background_cpu } => {
+                self.load = self.load.map(|load| Window { to: record.us, ..load });
+                self.shed = *shed;
+                self.background_cpu = *background_cpu;
+            }
+            Event::FaultEnded(fault) => self.note_fault(fault),
+
+            Event::Process { node, change: ProcessChange::Exited { status, cause }, .. } => {
+                self.note_exit(*node, status, *cause);
+            }
+            Event::WorkerExited { node, exit, .. } => self.note_worker(*node, exit),
+            Event::StopOverdue { node } => _ = self.overdue_stop.get_or_insert(*node),
+            Event::CrashLogged { node, line } => {
+                self.note_crash(format!("{node} logged: {line}"));
+            }
+
+            Event::Settling(settling) => self.settling = Some(settling),
+            Event::RestartFailed(why) => self.restart_failure = Some(why),
+            Event::AuditTimedOut => {
+                self.is_audit_overdue = true;
+                self.is_interrupted = true;
+            }
+            Event::Check(check) => self.user_checks.push(check.clone()),
+            Event::Backup(backup) => self.backup = Some(backup),
+
+            Event::Regions(regions) => self.regions = Some(regions),
+            Event::ViolationFound(violation) => self.live_check.violation = Some(violation.clone()),
+            Event::LiveCheckFailed(why) => self.live_check.failure = Some(why.clone()),
+            Event::StoppedEarly(stop) => self.live_check.stopped = Some(stop.clone()),
+
+            Event::Aborted(error) => _ = self.error.get_or_insert(error.clone()),
+            Event::Panicked(message) => self.panic = Some(message),
+            Event::Interrupted => self.is_interrupted = true,
+            _ => {}
+        }
+    }
+
+    /// Adds a fault, with the names of the sidecars among its victims.
+    fn note_fault(&mut self, fault: &FaultRecord) {
+        let mut sidecars = self.setup.target.sidecars.clone();
+        sidecars.retain(|process, _| fault.victims.contains(process));
+        self.faults.push(FaultRecord { sidecars, ..fault.clone() });
+    }
+
+    /// Notes the exit of a node, unless the harness or a fault caused it.
+    fn note_exit(&mut self, node: NodeId, status: &'a str, cause: ExitCause) {
+        match cause {
+            ExitCause::Crash if self.is_restarted => {
+                self.note_crash(format!("{node} {status} after the final restart of all nodes"))
+            }
+            ExitCause::Crash => self.note_crash(format!("{node} {status}")),
+            ExitCause::Environment => {
+                self.error.get_or_insert(format!(
+                    "{node} was ended by {status}, which Splitbrain did not send"
+                ));
+            }
+            ExitCause::Requested | ExitCause::Fault => {}
+        }
+    }
+
+    /// Once the machine has disrupted a run, a crash may be a consequence of that.
+    fn note_crash(&mut self, what: String) {
+        if self.error.is_none() {
+            self.crashes.push(what);
+        }
+    }
+
+    fn note_worker(&mut self, node: NodeId, exit: &WorkerExit) {
+        let status = match exit {
+            WorkerExit::Crashed(status) => {
+                return self.note_crash(format!("a worker of {node} {status}"));
+            }
+            // A script may retry its server until the other nodes are up.
+            _ if self.load.is_none() => return,
+            WorkerExit::Failed(status) => status,
+            WorkerExit::Unknown => "an unknown status",
+        };
+        self.doubtful_exit.get_or_insert(format!(
+            "the server of {node} ended with {status} behind its supervisor; start it directly to \
+             learn whether that is a crash"
+        ));
+    }
+
+    /// Returns the period of the load, which is empty if the load never began.
+    pub(crate) fn load(&self) -> Window {
+        self.load.unwrap_or_default()
+    }
+
+    /// Returns the periods since the start of the load in which the harness or a node got no CPU.
+    pub(crate) fn starvation(&self) -> Starvation {
+        Starvation::from_events(self.events, self.load().from)
+    }
+
+    /// Returns the doubtful times of the run.
+    pub(crate) fn doubt(&self) -> Doubt {
+        Doubt::new(self.events, &self.faults)
+    }
+
+    /// Returns the load without the time for which it continued after its `duration`.
+    pub(crate) fn planned_load(&self) -> Window {
+        let over = self.events.iter().find(|record| record.event == Event::Phase(Phase::Heal));
+        self.load().within(Window { from: Micros(0), to: over.map_or(END, |record| record.us) })
+    }
+
+    /// Returns whether only a part of the run took place, which is no sample of the whole.
+    pub(crate) fn is_cut_short(&self) -> bool {
+        self.is_interrupted
+            || !self.is_complete
+            || self.panic.is_some()
+            || self.live_check.stopped.is_some()
+    }
+
+    /// Returns the outcome of a check whose phase the run did not reach.
+    pub(crate) fn not_reached() -> Outcome {
+        Outcome::Unknown(Cause::Interrupted, "the run ended early".to_string())
+    }
+
+    /// Describes a problem of our own that may have kept the store from working.
+    pub(crate) fn setup_problem(&self) -> Option<String> {
+        self.error.clone().or_else(|| self.network.lost_traffic())
+    }
+
+    /// Returns an unknown outcome. Its cause is the setup if that may have kept the store from working.
+    pub(crate) fn unknown(&self, cause: Cause, why: &str) -> Outcome {
+        match self.setup_problem() {
+            Some(problem) => Outcome::Unknown(Cause::Setup, problem),
+            None => Outcome::Unknown(cause, why.to_string()),
+        }
+    }
+
+    /// Returns the outcome of a missed limit. It proves something only if the store had a working setup.
+    pub(crate) fn too_slow(&self, what: &str) -> Outcome {
+        match self.setup_problem() {
+            Some(problem) => Outcome::Unknown(Cause::Setup, problem),
+            None => Outcome::broken(what),
+        }
+    }
+}

@@ -1,0 +1,107 @@
+//! The one rule that turns a run's checks into its result. Nothing changes a result afterwards.
+
+use splitbrain_record::{Cause, Check, CheckName, Expectation, RunRecord, RunResult, Symptom};
+
+/// The step of the rule that decided a run.
+enum Decision<'a> {
+    Broken(&'a Check),
+    Unknown(&'a Check, Cause),
+    Missing(&'a Symptom),
+    Passed,
+}
+
+/// Applies the rule of `docs/reference/results.md`.
+fn fold<'a>(checks: &'a [Check], expectation: &'a Expectation) -> Decision<'a> {
+    let mut broken = checks.iter().filter(|check| check.outcome.is_broken());
+    if let Some(check) = broken.find(|check| !expectation.accepts(check)) {
+        return Decision::Broken(check);
+    }
+
+    // Any unknown check may hide a missing symptom, so none is optional then.
+    let shown: Vec<Symptom> = checks.iter().flat_map(Check::symptoms).collect();
+    let missing = expectation.must_break.iter().find(|symptom| !shown.contains(symptom));
+    let required = checks.iter().filter(|check| missing.is_some() || !expectation.accepts(check));
+    let unknown = required.filter_map(|check| Some((check, check.outcome.cause()?)));
+    if let Some((check, cause)) = unknown.min_by_key(|(_, cause)| *cause) {
+        return Decision::Unknown(check, cause);
+    }
+
+    missing.map_or(Decision::Passed, Decision::Missing)
+}
+
+/// Returns the record with the result that follows from its checks and its expectation.
+pub(crate) fn decided(record: RunRecord) -> RunRecord {
+    let (result, why) = match fold(&record.checks, &record.expectation) {
+        Decision::Broken(check) => (RunResult::Fail, why_broken(check, &record.expectation)),
+        Decision::Unknown(check, cause) => (cause.result(), why_unknown(check, cause)),
+        Decision::Missing(symptom) => (RunResult::Fail, why_missing(symptom, &record)),
+        Decision::Passed => (RunResult::Pass, why_passed(&record)),
+    };
+    RunRecord { result, why, ..record }
+}
+
+fn why_broken(check: &Check, expectation: &Expectation) -> String {
+    let Check { name, rule, outcome, .. } = check;
+    if name.is_gate() {
+        return format!("gate {name}: required {rule}, measured {}", outcome.text());
+    }
+    if expectation.must_break.is_empty() {
+        return outcome.text().to_string();
+    }
+
+    let symptoms = check.symptoms();
+    let unexpected = list(symptoms.iter().filter(|symptom| !expectation.allows(symptom)));
+    format!("expected {}, but not {unexpected}: {}", list(&expectation.must_break), outcome.text())
+}
+
+fn why_unknown(check: &Check, cause: Cause) -> String {
+    let Check { name, rule, outcome, .. } = check;
+    let text = outcome.text();
+    match (name, cause) {
+        (_, Cause::HarnessBug | Cause::Setup | Cause::ControlFailed) => text.to_string(),
+        (
+            CheckName::Completed
+            | CheckName::Network
+            | CheckName::FaultsTookEffect
+            | CheckName::Trial,
+            _,
+        ) => text.to_string(),
+        (CheckName::Checker(_), _) => format!("{name}: {text}"),
+        _ if name.is_gate() => format!("gate {name} ({rule}) is unknown: {text}"),
+        _ => format!("not enough evidence for {name}: required {rule}, got {text}"),
+    }
+}
+
+fn why_missing(symptom: &Symptom, record: &RunRecord) -> String {
+    if let Some(known) = record.check(&CheckName::KnownBugs) {
+        let bugs = known.outcome.text();
+        return format!(
+            "no {symptom} was found; if the bug is fixed, remove it from `known`: {bugs}"
+        );
+    }
+    match symptom {
+        Symptom::Check(name) => format!("{name} held, but was expected to fail"),
+        _ if record.faults.is_empty() => format!("no {symptom} was found"),
+        _ => format!("no {symptom} was found although every fault took effect"),
+    }
+}
+
+fn why_passed(record: &RunRecord) -> String {
+    if let Some(known) = record.check(&CheckName::KnownBugs) {
+        return format!("only known bugs: {}", known.outcome.text());
+    }
+
+    let why = match record.expectation.must_break.first() {
+        None => "every checker and every gate passed".to_string(),
+        Some(Symptom::Check(name)) => format!("{name} failed, as predicted"),
+        Some(symptom) => format!("found {symptom}, as predicted"),
+    };
+    match record.check(&CheckName::Controls) {
+        Some(controls) => format!("{why}; {}", controls.outcome.text()),
+        None => why,
+    }
+}
+
+fn list<'a>(symptoms: impl IntoIterator<Item = &'a Symptom>) -> String {
+    super::wording::row(&Vec::from_iter(symptoms.into_iter().map(Symptom::to_string)))
+}

@@ -1,0 +1,212 @@
+//! The judge: turns the events and the history of a run into its result.
+//!
+//! ```text
+//! history.jsonl --+--> checks: checkers, gates, evidence --+
+//! events.jsonl ---+                                        +--> fold --> result
+//!                 +--> expectation ------------------------+
+//! ```
+//!
+//! It does no I/O and reads no clock, so `splitbrain check` gets the same result from a run's files on any
+//! machine and any day. Start with `fold.rs`, which has the rule, and [`evaluate`], which lists the checks.
+
+mod applicable;
+pub mod checks;
+mod consequences;
+mod exit_code;
+mod expectation;
+mod facts;
+mod fold;
+pub mod measure;
+mod recheck;
+#[cfg(test)]
+mod tests;
+pub mod violation;
+pub mod wording;
+mod workloads;
+
+pub use applicable::not_applicable;
+pub use checks::baseline::against_baseline;
+pub use checks::controls::with_controls;
+pub use checks::evidence::successes_required;
+use consistency_checker::check::summary;
+pub use exit_code::{ExitCode, exit_reason, worst};
+pub use expectation::of_random_faults;
+pub use recheck::recheck;
+use splitbrain_history::History;
+use splitbrain_history::verdict::{Judgement, Verdict};
+use thiserror::Error;
+pub use workloads::{extended, with_workloads};
+
+use splitbrain_record::{
+    Cause, Check, CheckName, EventRecord, FaultRecord, Metric, Opinion, Outcome, RunRecord,
+    RunResult, RunSetup, Settling,
+};
+
+use self::facts::Facts;
+use crate::checks::{
+    audit, built_in, checkers, completed, effect, evidence, gates, instruments, invariants,
+    prediction, progress, serving, user_checks,
+};
+use crate::measure::fault_coverage::{self, Hit};
+use crate::measure::main_anomaly::main_anomaly;
+use crate::measure::{MeasureInput, availability, latency, operations};
+
+/// The output of the judge for one run.
+#[derive(Debug)]
+pub struct Evaluation {
+    /// The run's entry in `summary.json`. A canary is not yet compared with its controls.
+    pub record: RunRecord,
+    /// After a violation, the content of `minimal.jsonl`: only the operations that prove it.
+    pub minimal: Option<String>,
+}
+
+/// The events have no [`Event::Setup`](splitbrain_record::Event::Setup), so the criteria are unknown.
+#[derive(Debug, Error)]
+#[error("the events do not begin with the setup of a run")]
+pub struct MissingSetup;
+
+/// Judges one workload of a run. What follows an [`InstrumentFailed`](splitbrain_record::Event::InstrumentFailed)
+/// is evidence only if the store came through it without a symptom.
+pub fn evaluate(events: &[EventRecord], history: &History) -> Result<Evaluation, MissingSetup> {
+    let whole = evaluate_all(events, history)?;
+    let is_unharmed = whole.record.result == RunResult::Pass
+        && !whole.record.checks.iter().any(|check| check.outcome.is_broken());
+
+    match instruments::before_failure(events, history) {
+        Some((events, history)) if !is_unharmed => evaluate_all(&events, &history),
+        _ => Ok(whole),
+    }
+}
+
+fn evaluate_all(events: &[EventRecord], history: &History) -> Result<Evaluation, MissingSetup> {
+    let mut run = Facts::collect(events, history).ok_or(MissingSetup)?;
+    let expectation = expectation::of_run(run.setup);
+
+    // The anomaly that the report shows is reduced to the few operations that prove it, and a second,
+    // brute-force checker judges those again.
+    let judgements = checkers::judgements(&run);
+    let main_kind = expectation.main_kind(&judgements);
+    let shown = main_anomaly(&judgements, main_kind);
+    let (recheck, minimal) = shown.map(|shown| recheck(history, shown)).unzip();
+    let is_disputed =
+        recheck.as_ref().is_some_and(|second| second.opinion == Opinion::Contradicted);
+    let proven = if is_disputed { &[] } else { &judgements[..] };
+
+    run.faults = measured_faults(&run, &judgements);
+    let hits = fault_coverage::hits(run.setup.target.nodes, events, &run.faults);
+
+    // Of several checks that could be the reason for the result, the first is named.
+    let mut checks = vec![completed::check(&run, &judgements)];
+    checks.extend(checkers::checks(&run, &judgements, main_kind, recheck.as_ref()));
+    checks.extend(all_gates(&run, proven));
+    checks.extend(run.network.check());
+    checks.extend(evidence::of_load(&run));
+    checks.extend(evidence::of_plan(&run, &hits));
+    checks.extend(audit::evidence(&run, proven));
+
+    let ruled_out = not_applicable(run.setup);
+    checks.retain(|check| ruled_out.iter().all(|other| other.name != check.name));
+    checks.extend(ruled_out);
+
+    let verdicts = judgements.iter().map(|judgement| judgement.verdict);
+    let verdict = verdicts.reduce(Verdict::and).unwrap_or(Verdict::Unknown);
+    let measured = record_measurements(run, &hits);
+    let mut record =
+        fold::decided(RunRecord { expectation, checks, verdict, judgements, recheck, ..measured });
+
+    if record.result == RunResult::Fail && verdict == Verdict::Fail {
+        record.levels = describe_levels(history, &record.judgements);
+    }
+    Ok(Evaluation { record, minimal: minimal.flatten() })
+}
+
+/// Returns the record of a run that an `error` of the machine left without files to judge.
+pub fn without_files(setup: &RunSetup, error: String) -> RunRecord {
+    let check =
+        Check::new(CheckName::Completed, completed::RULE, Outcome::Unknown(Cause::Setup, error));
+    fold::decided(RunRecord { checks: vec![check], ..RunRecord::new(setup) })
+}
+
+/// Returns whether more load could decide a check of a run in progress, whose faults have all ended. It
+/// runs no checker.
+pub fn lacks_load(events: &[EventRecord], history: &History) -> bool {
+    let Some(run) = Facts::collect(events, history) else { return false };
+    let is_short = |check: &Check| check.outcome.cause() == Some(Cause::TooLittleLoad);
+    if evidence::of_load(&run).iter().any(is_short) {
+        return true;
+    }
+
+    let faults = measured_faults(&run, &[]);
+    run.setup.gates.iter().any(|gate| {
+        let longest = match gate.metric {
+            Metric::Recovery => measure::longest_recovery(&faults),
+            Metric::Unavailability => measure::longest_outage(&faults),
+            _ => None,
+        };
+        longest.is_some_and(|interval| interval.at_most.is_none())
+    })
+}
+
+fn all_gates(run: &Facts<'_>, judgements: &[Judgement]) -> Vec<Check> {
+    let mut checks = invariants::gates(run);
+    checks.extend(built_in::gates(run));
+    checks.extend(run.setup.gates.iter().map(|gate| gates::check(gate, run, judgements)));
+    checks.extend(progress::gate(run));
+    checks.push(serving::gate(run));
+    checks.extend(run.setup.checks.iter().map(|name| user_checks::check(name, run)));
+    checks.extend(prediction::caused_by_fault(run, judgements));
+    checks.extend(prediction::known_bugs(run));
+    checks
+}
+
+/// Returns the faults with their effects and their measures.
+fn measured_faults(run: &Facts<'_>, judgements: &[Judgement]) -> Vec<FaultRecord> {
+    let has_anomaly = judgements.iter().any(|judgement| judgement.verdict == Verdict::Fail);
+    let with_effect = |fault: &FaultRecord| FaultRecord {
+        effect: effect::of(fault, run, has_anomaly),
+        ..fault.clone()
+    };
+    let faults = &Vec::from_iter(run.faults.iter().map(with_effect));
+
+    let Facts { history, events, .. } = *run;
+    measure::measured_faults(MeasureInput { history, load: run.load(), events, faults, judgements })
+}
+
+/// Describes the consistency levels that a failed history satisfies and violates.
+fn describe_levels(history: &History, judgements: &[Judgement]) -> Option<String> {
+    // The levels are decided without the invalid answers, and would be reported as kept.
+    if history.operations.iter().any(|op| op.outcome.as_invalid().is_some()) {
+        return None;
+    }
+    summary::of_judgements(history, judgements).map(|levels| levels.to_string())
+}
+
+/// Returns a record with the facts and the measures of a run, but without checks.
+fn record_measurements(run: Facts<'_>, hits: &[Hit]) -> RunRecord {
+    let load = run.load();
+    let ok_outside_faults = availability::percent_outside_faults(run.history, load, &run.faults);
+    let settled_after = match run.settling {
+        Some(Settling::After(time)) => Some(*time),
+        _ => None,
+    };
+
+    RunRecord {
+        load: load.length(),
+        load_began: load.from,
+        user_checks: run.user_checks,
+        recovery: measure::longest_recovery(&run.faults),
+        unavailability: measure::longest_outage(&run.faults),
+        convergence: run.convergence,
+        operations: operations::count(run.history),
+        latency: latency::summarize(run.history),
+        shed: run.shed,
+        ok_outside_faults,
+        background_cpu: run.background_cpu,
+        coverage: fault_coverage::matrix(&run.faults, hits),
+        faults: run.faults,
+        settled_after,
+        regions: run.regions.cloned(),
+        live_check: run.live_check,
+        ..RunRecord::new(run.setup)
+    }
+}

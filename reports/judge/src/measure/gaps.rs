@@ -1,0 +1,131 @@
+//! Gaps in service: the times between successful requests. Outages, recovery and progress are all measured
+//! from these.
+//!
+//! A gap has three nested windows, because clients see the store only while they send requests:
+//!
+//! ```text
+//! ok       failed  failed  failed       ok
+//! |------------- possible --------------|
+//!          |--------- waited -----------|
+//!          |--- certain ---|
+//! ```
+
+use splitbrain_history::{History, Micros, Operation};
+use splitbrain_record::GroupId;
+
+use super::groups::Groups;
+use super::{END, Window};
+
+/// A shorter wait is normal, such as one fsync on a busy machine.
+pub const OUTAGE_MIN: Micros = Micros(100_000);
+
+/// The longest time between two failed requests for which the store is taken to have stayed down. The
+/// slowest load sends about one write per second.
+pub(super) const IDLE_MAX: Micros = Micros(2_000_000);
+
+/// A time without a successful request.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Gap {
+    /// From one success to the next. It ends at [`END`] if none followed.
+    pub possible: Window,
+    /// From the first pending request to the next success, or else to the end of the last request.
+    pub waited: Window,
+    /// The longest stretch in which requests kept failing or hanging.
+    pub certain: Window,
+}
+
+/// Returns the gaps among `requests` from the time `since` on, in order. The last gap has no end.
+/// The requests must be ordered by invocation.
+pub fn find(requests: &[&Operation], since: Micros) -> Vec<Gap> {
+    let mut ends: Vec<Micros> = requests.iter().copied().filter_map(succeeded_at).collect();
+    ends.retain(|at| *at > since);
+    ends.sort_unstable();
+    ends.push(END);
+
+    let mut gaps = Vec::new();
+    let mut unsent = requests.iter().copied().peekable();
+    let mut pending = Vec::new();
+    let mut from = since;
+    for to in ends {
+        while let Some(request) = unsent.next_if(|request| request.invoked.at < to) {
+            pending.push(request);
+        }
+        pending.retain(|request| ended_at(request) > from);
+
+        let possible = Window { from, to };
+        gaps.push(Gap {
+            possible,
+            waited: waited(&pending, possible),
+            certain: certain(&pending, possible),
+        });
+        from = to;
+    }
+    gaps
+}
+
+/// Returns the gaps in each group's writes. The load may leave a group alone for any time, so these gaps
+/// begin only with a write.
+pub fn by_group(history: &History, groups: &Groups, since: Micros) -> Vec<(GroupId, Vec<Gap>)> {
+    let mut by_group = Vec::new();
+    for (group, operations) in groups.operations(history) {
+        let mut gaps = find(&writes(operations), since);
+        gaps.retain(|gap| gap.waited.length() > Micros(0));
+        for gap in &mut gaps {
+            gap.possible.from = gap.waited.from;
+        }
+        by_group.push((group, gaps));
+    }
+    by_group
+}
+
+/// Returns the load's writes that show whether the store accepts writes. Even a read-only store can report
+/// an unmet condition.
+pub fn writes<'h>(operations: impl IntoIterator<Item = &'h Operation>) -> Vec<&'h Operation> {
+    let writes = operations.into_iter().filter(|write| !write.is_final && !write.op.is_read());
+    writes
+        .filter(|write| !write.outcome.is_not_offered() && !write.outcome.is_unmet_condition())
+        .collect()
+}
+
+fn waited(pending: &[&Operation], gap: Window) -> Window {
+    let Some(first) = pending.first() else { return Window::at(gap.from) };
+    let last_end = pending.iter().copied().map(ended_at).fold(gap.from, Micros::max);
+    Window { from: first.invoked.at, to: last_end }.within(gap)
+}
+
+fn certain(pending: &[&Operation], gap: Window) -> Window {
+    let mut stretches: Vec<Window> = Vec::new();
+    let mut busy_until = gap.from;
+
+    for request in pending {
+        let open = Window { from: request.invoked.at, to: ended_at(request) }.within(gap);
+        let has_failed = request.reply().is_none();
+        if !has_failed && open.length() < OUTAGE_MIN {
+            continue;
+        }
+
+        // A request that is lost in a failover waits for its timeout even after the store is back. So a
+        // failure shows only that the store was down when the request was sent.
+        let down = if has_failed { Window::at(open.from) } else { open };
+        let follows = |earlier: Micros| down.from.saturating_sub(earlier) <= IDLE_MAX;
+        match stretches.last_mut() {
+            Some(last) if follows(last.to) || (has_failed && follows(busy_until)) => {
+                last.to = last.to.max(down.to);
+            }
+            _ => stretches.push(down),
+        }
+        busy_until = busy_until.max(open.to);
+    }
+
+    stretches.into_iter().max_by_key(|stretch| stretch.length()).unwrap_or(Window::at(gap.from))
+}
+
+/// Returns the completion time, or [`END`] for a pending operation.
+pub(super) fn ended_at(operation: &Operation) -> Micros {
+    operation.completed.map_or(END, |stamp| stamp.at)
+}
+
+/// Returns the completion time of a successful operation.
+fn succeeded_at(operation: &Operation) -> Option<Micros> {
+    operation.reply().map(|_| ended_at(operation))
+}

@@ -1,0 +1,104 @@
+//! The rows that a timeline has for the groups of a sharded store: the leader, and whether it served.
+
+use std::collections::BTreeSet;
+
+use splitbrain_history::operation::NodeId;
+use splitbrain_history::{History, Micros, Operation};
+use splitbrain_record::GroupId;
+
+use super::cluster::ClusterHistory;
+use super::gaps::IDLE_MAX;
+use super::timeline::Timeline;
+
+/// The state of a group in one column.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum GroupState {
+    /// This node leads it.
+    Led(NodeId),
+    /// No node is seen leading it.
+    NoLeader,
+    /// Several nodes claim to lead it.
+    SplitBrain,
+    /// It has one leader or no roles, but writes failed and none succeeded.
+    Failing,
+    /// Its nodes report no roles.
+    Up,
+}
+
+/// One group in a timeline.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct GroupRow {
+    /// The group.
+    pub group: GroupId,
+    /// The nodes that had a replica at any time.
+    pub nodes: BTreeSet<NodeId>,
+    /// Its state in each column.
+    pub states: Vec<GroupState>,
+}
+
+impl GroupRow {
+    /// Returns the number of changes of state.
+    pub fn changes(&self) -> usize {
+        self.states.windows(2).filter(|pair| pair[0] != pair[1]).count()
+    }
+}
+
+/// Returns a row for each group; none if the store is not sharded.
+pub(super) fn rows(
+    timeline: &Timeline,
+    history: &History,
+    cluster: &ClusterHistory,
+) -> Vec<GroupRow> {
+    let mut operations = cluster.groups.operations(history);
+
+    let mut rows = Vec::new();
+    for (group, nodes) in cluster.groups.all() {
+        let own_operations = operations.remove(&group).unwrap_or_default();
+        let states = states(timeline, cluster.of_group(Some(group)), &own_operations);
+        rows.push(GroupRow { group, nodes, states });
+    }
+    rows
+}
+
+/// Returns the state of one group in each column. Its leaders are those in the middle of the column.
+fn states(
+    timeline: &Timeline,
+    roles: &ClusterHistory,
+    operations: &[&Operation],
+) -> Vec<GroupState> {
+    let has_roles = !roles.terms().is_empty();
+
+    let mut states = Vec::new();
+    for (column, is_failing) in failing(timeline, operations).into_iter().enumerate() {
+        let window = timeline.window_of(column);
+        let leaders = roles.leaders(Micros(window.from.0.midpoint(window.to.0)));
+        states.push(match leaders[..] {
+            [] if has_roles => GroupState::NoLeader,
+            [_, _, ..] => GroupState::SplitBrain,
+            _ if is_failing => GroupState::Failing,
+            [leader] => GroupState::Led(leader),
+            [] => GroupState::Up,
+        });
+    }
+    states
+}
+
+/// Returns for each column whether the writes that were sent in it all failed. A column without writes
+/// counts if a recent one does, unless the next write succeeded.
+fn failing(timeline: &Timeline, operations: &[&Operation]) -> Vec<bool> {
+    // `None` stands for a column without writes.
+    let mut failed: Vec<Option<bool>> = vec![None; timeline.columns.len()];
+    for write in operations.iter().filter(|operation| !operation.op.is_read()) {
+        if let Some(column) = timeline.column_of(write.invoked.at) {
+            *failed[column].get_or_insert(true) &= write.reply().is_none();
+        }
+    }
+
+    let recent = (IDLE_MAX.0 / timeline.column.0) as usize;
+    let is_failing = |column: usize| {
+        let previous_failed = failed[..=column].iter().rev().take(recent + 1).flatten().next();
+        let next_failed = failed[column..].iter().flatten().next();
+        previous_failed == Some(&true) && next_failed != Some(&false)
+    };
+    (0..failed.len()).map(is_failing).collect()
+}

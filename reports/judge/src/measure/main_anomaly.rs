@@ -1,0 +1,74 @@
+//! Chooses the main anomaly of a run: the one that reports draw, the second checker confirms, and
+//! `replay` and `shrink` look for.
+//!
+//! The expected kind comes first. Then comes a lost write, which is the most serious anomaly and
+//! often causes stale reads of the same key. Otherwise it is the first anomaly of the first
+//! checker.
+
+use splitbrain_history::verdict::{Anomaly, AnomalyKind, Judgement};
+
+/// The main anomaly of a run, and the judgement that contains it.
+#[derive(Clone, Copy, Debug)]
+pub struct MainAnomaly<'a> {
+    /// The judgement of the checker that found the anomaly.
+    pub judgement: &'a Judgement,
+    /// The first anomaly of its kind.
+    pub anomaly: &'a Anomaly,
+}
+
+/// Returns the main anomaly, or `None` if the checkers found none.
+pub fn main_anomaly(
+    judgements: &[Judgement],
+    expected: Option<AnomalyKind>,
+) -> Option<MainAnomaly<'_>> {
+    let first_of_kind = |kind| all_anomalies(judgements).find(|shown| shown.anomaly.kind == kind);
+    expected
+        .and_then(first_of_kind)
+        .or_else(|| first_of_kind(AnomalyKind::LostWrite))
+        .or_else(|| all_anomalies(judgements).next())
+}
+
+/// Returns each listed anomaly with its judgement, in the order of the checkers.
+fn all_anomalies(judgements: &[Judgement]) -> impl Iterator<Item = MainAnomaly<'_>> {
+    judgements.iter().flat_map(|judgement| {
+        judgement.anomalies.iter().map(move |anomaly| MainAnomaly { judgement, anomaly })
+    })
+}
+
+/// Returns all listed anomalies, beginning with those of the main anomaly's kind.
+pub fn listed(judgements: &[Judgement], expected: Option<AnomalyKind>) -> Vec<&Anomaly> {
+    let mut listed: Vec<&Anomaly> =
+        judgements.iter().flat_map(|judgement| &judgement.anomalies).collect();
+    if let Some(shown) = main_anomaly(judgements, expected) {
+        listed.sort_by_key(|anomaly| anomaly.kind != shown.anomaly.kind);
+    }
+    listed
+}
+
+#[cfg(test)]
+mod tests {
+    use splitbrain_history::OperationId;
+    use splitbrain_history::verdict::Verdict;
+    use splitbrain_record::testing::{judgement, lost_write};
+
+    use super::*;
+
+    #[test]
+    fn the_expected_kind_comes_first_and_then_a_lost_write() {
+        let stale = Anomaly { kind: AnomalyKind::StaleRead, ..lost_write(1, "x") };
+        let fork = Anomaly { kind: AnomalyKind::FlipFlop, ..lost_write(2, "x") };
+        let judgements = [
+            judgement("linearizable", Verdict::Fail, "", &[fork, stale]),
+            judgement("lost-write", Verdict::Fail, "", &[lost_write(3, "x")]),
+        ];
+        let culprit = |judgements: &[Judgement], expected| {
+            main_anomaly(judgements, expected).map(|shown| shown.anomaly.culprit)
+        };
+        assert_eq!(culprit(&judgements, Some(AnomalyKind::StaleRead)), Some(OperationId(1)));
+        assert_eq!(culprit(&judgements, Some(AnomalyKind::Phantom)), Some(OperationId(3)));
+        assert_eq!(culprit(&judgements, None), Some(OperationId(3)));
+        assert_eq!(culprit(&judgements[..1], None), Some(OperationId(2)));
+        assert_eq!(culprit(&[], None), None);
+        assert_eq!(listed(&judgements, None)[0].culprit, OperationId(3));
+    }
+}

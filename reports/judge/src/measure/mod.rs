@@ -1,0 +1,149 @@
+//! Measures: numbers computed from the history and the events of a run.
+//!
+//! A measure never decides a result: the judge compares measures with gates, and reports show them.
+//! Each module begins with the exact definition of its measure.
+
+pub mod availability;
+pub mod cluster;
+pub mod convergence;
+pub mod coverage;
+pub mod doubt;
+pub mod failover;
+pub mod fault_coverage;
+pub mod gaps;
+pub mod group_timeline;
+pub mod groups;
+pub mod lag;
+pub mod latency;
+pub mod leaders;
+pub mod loss;
+pub mod main_anomaly;
+pub mod operations;
+pub mod outage;
+pub mod progress;
+pub mod rate;
+pub mod recovery;
+pub mod regions;
+pub mod regression;
+pub mod schedule;
+pub mod serving;
+pub mod starvation;
+pub mod timeline;
+
+use splitbrain_history::verdict::Judgement;
+use splitbrain_history::{History, Micros};
+use splitbrain_record::{EventRecord, FaultRecord, Interval};
+
+use self::cluster::ClusterHistory;
+use self::doubt::Doubt;
+use self::outage::Outages;
+use self::recovery::Recoveries;
+
+/// A time after all events.
+pub const END: Micros = Micros(u64::MAX);
+
+/// A half-open period of time.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct Window {
+    /// The start, inclusive.
+    pub from: Micros,
+    /// The end, exclusive.
+    pub to: Micros,
+}
+
+impl Window {
+    /// Returns the empty window at a time.
+    pub fn at(time: Micros) -> Window {
+        Window { from: time, to: time }
+    }
+
+    /// Returns the part of this window that is also in `other`.
+    pub fn within(self, other: Window) -> Window {
+        let from = self.from.max(other.from);
+        Window { from, to: self.to.min(other.to).max(from) }
+    }
+
+    /// Whether the window contains `at`.
+    pub fn contains(self, at: Micros) -> bool {
+        self.from <= at && at < self.to
+    }
+
+    /// Whether the window overlaps the closed interval from `from` to `to`.
+    pub fn touches(self, from: Micros, to: Micros) -> bool {
+        self.from <= to && from < self.to
+    }
+
+    /// The duration of the window.
+    pub fn length(self) -> Micros {
+        self.to.saturating_sub(self.from)
+    }
+
+    /// Returns the interval from the request of a fault to its confirmed heal, which is unbounded
+    /// if it was never healed. Returns `None` if the fault was never started.
+    pub fn from_fault(fault: &FaultRecord) -> Option<Window> {
+        let from = fault.requested.or(fault.in_force)?;
+        Some(Window { from, to: fault.healed.unwrap_or(Micros(u64::MAX)) })
+    }
+}
+
+/// What the faults of a run are measured from.
+#[derive(Clone, Copy, Debug)]
+pub struct MeasureInput<'a> {
+    /// The operations.
+    pub history: &'a History,
+    /// The load phase.
+    pub load: Window,
+    /// The event log.
+    pub events: &'a [EventRecord],
+    /// The faults, with their observed times.
+    pub faults: &'a [FaultRecord],
+    /// The results of the checkers.
+    pub judgements: &'a [Judgement],
+}
+
+/// Returns the faults with their outages, recoveries and lost writes. The gates, the reports and
+/// `summary.json` all read these.
+pub fn measured_faults(run: MeasureInput<'_>) -> Vec<FaultRecord> {
+    let MeasureInput { history, load, events, faults, judgements } = run;
+    let cluster = ClusterHistory::reconstruct(history.header.nodes, events, faults);
+    let lost = loss::lost_writes(judgements);
+    let loss = lost.as_ref().and_then(|lost| loss::summarize(history, lost, faults, &cluster));
+
+    let doubt = Doubt::new(events, faults);
+    let outages = Outages::new(history, &cluster.groups, load.from);
+    let recoveries = Recoveries::new(run, &outages);
+
+    let mut measured = Vec::new();
+    for fault in faults {
+        let (unavailable, group) = outages.longest(fault, faults, &doubt).unzip();
+        let is_loss_known = lost.is_some() && Window::from_fault(fault).is_some();
+        measured.push(FaultRecord {
+            unavailable,
+            unavailable_group: group.unwrap_or_default(),
+            recovered_after: recoveries.after(fault, &doubt),
+            lost_writes: is_loss_known.then(|| loss.as_ref().map_or(0, |loss| loss.by(fault.id))),
+            ..fault.clone()
+        });
+    }
+    measured
+}
+
+/// Returns the longest recovery among measured faults; `None` if none was healed.
+pub fn longest_recovery(faults: &[FaultRecord]) -> Option<Interval> {
+    faults.iter().filter_map(|fault| fault.recovered_after).reduce(Interval::longer)
+}
+
+/// Returns the longest outage among measured faults; `None` if none began.
+pub fn longest_outage(faults: &[FaultRecord]) -> Option<Interval> {
+    faults.iter().filter_map(|fault| fault.unavailable).reduce(Interval::longer)
+}
+
+/// Returns the blocking faults, or all faults if none is blocking. "Before the faults" and "after the
+/// faults" refer to these, so that adding a harmless fault moves neither.
+pub fn main_faults(faults: &[FaultRecord]) -> impl Iterator<Item = &FaultRecord> {
+    let has_blocking = faults.iter().any(|fault| fault.is_blocking() && fault.began().is_some());
+    faults.iter().filter(move |fault| fault.is_blocking() || !has_blocking)
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,162 @@
+//! Recovery: the time from a heal until the outage is over, at every node and in every group, and every node
+//! has applied what was committed at the heal.
+//!
+//! One response does not end an outage. A later gap continues it if that gap is unusually long, and longer
+//! than the service before it. If another fault begins first, the lower bound stops there, and the upper
+//! bound runs on.
+
+use std::collections::BTreeMap;
+
+use splitbrain_history::operation::{NodeId, OpKind};
+use splitbrain_history::{History, Micros, Operation};
+use splitbrain_record::{Event, EventRecord, FaultRecord, Interval};
+
+use super::doubt::Doubt;
+use super::gaps::{self, Gap, OUTAGE_MIN};
+use super::outage::{Outages, STABLE, is_caused_at};
+use super::{END, MeasureInput, Window};
+
+/// A longer wait may continue an outage, however badly the store did before the faults.
+const USUAL_MAX: Micros = Micros(1_000_000);
+
+/// What the recovery from each fault of a run is measured with.
+pub struct Recoveries<'a> {
+    run: MeasureInput<'a>,
+    /// The gaps of the store, of each group, and of each node that serves clients.
+    services: Vec<Vec<Gap>>,
+    /// The time until which the store was healthy.
+    first_fault: Micros,
+}
+
+/// The bounds of the moment at which something had recovered. `latest` is [`END`] if that was never seen.
+#[derive(Clone, Copy)]
+struct Moment {
+    earliest: Micros,
+    latest: Micros,
+}
+
+impl<'a> Recoveries<'a> {
+    /// Finds the gaps of each node.
+    pub fn new(run: MeasureInput<'a>, outages: &Outages) -> Recoveries<'a> {
+        let first_fault = super::main_faults(run.faults).filter_map(FaultRecord::began).min();
+        let first_fault = first_fault.unwrap_or(END);
+
+        let mut services: Vec<Vec<Gap>> = outages.0.iter().map(|(_, gaps)| gaps.clone()).collect();
+
+        // A node of a sharded store may serve only the groups that it leads, so the groups stand for it.
+        if outages.0.iter().all(|(group, _)| group.is_default()) {
+            let nodes = served_by_every_node(run.history, first_fault);
+            services.extend(nodes.iter().map(|requests| gaps::find(requests, run.load.from)));
+        }
+        Recoveries { run, services, first_fault }
+    }
+
+    /// Returns the recovery from a fault, or `None` if it was not healed.
+    pub fn after(&self, fault: &FaultRecord, doubt: &Doubt) -> Option<Interval> {
+        let healed = fault.in_force.and(fault.healed)?;
+        let outlasts =
+            |other: &&FaultRecord| other.ended().is_none_or(|end| Some(end) > fault.ended());
+        let later = self.run.faults.iter().filter(outlasts);
+        let next_fault = later.clone().filter_map(FaultRecord::began).min().unwrap_or(END);
+        let blocking = later.filter(|other| other.is_blocking());
+        let blocked: Vec<Window> = blocking.filter_map(Window::from_fault).collect();
+
+        let mut moments = self.catch_ups(fault);
+        moments.extend(self.services.iter().map(|gaps| self.end_of_outage(gaps, healed, &blocked)));
+
+        let intervals = moments.into_iter().map(|moment| {
+            let certain = Window { from: healed, to: moment.earliest.min(next_fault) };
+            doubt.interval(certain, Window { from: healed, to: moment.latest })
+        });
+        intervals.reduce(Interval::longer)
+    }
+
+    /// Returns when one service was back for good. A gap that begins while a later fault has `blocked` the
+    /// store belongs to that fault.
+    fn end_of_outage(&self, gaps: &[Gap], healed: Micros, blocked: &[Window]) -> Moment {
+        // A slow or rate-limited store keeps its clients waiting even when it is healthy.
+        let healthy = gaps.iter().take_while(|gap| gap.possible.to < self.first_fault);
+        let usual = healthy.map(|gap| gap.waited.length()).max().unwrap_or_default();
+        let unusual = OUTAGE_MIN.max(usual + usual);
+
+        let mut back = Moment { earliest: healed, latest: healed };
+        for gap in gaps.iter().filter(|gap| gap.possible.to > healed) {
+            let spans_heal = gap.possible.contains(healed);
+            let owns =
+                |fault: &Window| fault.contains(gap.possible.from) || is_caused_at(gap, fault.from);
+            if !spans_heal && blocked.iter().any(owns) {
+                continue;
+            }
+
+            let served_since = |time| gap.possible.from.saturating_sub(time);
+            if spans_heal || gap.certain.length() > served_since(back.earliest).max(unusual) {
+                back.earliest = back.earliest.max(gap.certain.to);
+            }
+
+            let served = served_since(back.latest);
+            let is_cut_short = gap.possible.to == END && served < STABLE;
+            if spans_heal
+                || is_cut_short
+                || gap.waited.length() > served.max(unusual.min(USUAL_MAX))
+            {
+                back.latest = gap.possible.to;
+            }
+        }
+        back
+    }
+
+    /// Returns when each node had applied everything that was committed at the heal of `fault`.
+    fn catch_ups(&self, fault: &FaultRecord) -> Vec<Moment> {
+        let MeasureInput { history, events, load, .. } = self.run;
+        if !reports_positions(events) {
+            // A single node has nothing to catch up with.
+            let latest = if history.header.nodes > 1 { END } else { Micros(0) };
+            return vec![Moment { earliest: Micros(0), latest }];
+        }
+
+        let never = Moment { earliest: load.to, latest: END };
+        let mut moments: BTreeMap<NodeId, Moment> =
+            NodeId::first(history.header.nodes).map(|node| (node, never)).collect();
+        for record in events {
+            if let Event::CaughtUp { fault: id, node } = record.event
+                && id == fault.id
+            {
+                moments.insert(node, Moment { earliest: record.us, latest: record.us });
+            }
+        }
+        moments.into_values().collect()
+    }
+}
+
+/// Returns whether the nodes' status shows when they have caught up.
+pub fn reports_positions(events: &[EventRecord]) -> bool {
+    events.iter().any(|record| matches!(record.event, Event::Lag { .. } | Event::CaughtUp { .. }))
+}
+
+/// Returns each node's writes if healthy followers serve writes, and its reads if they serve those.
+fn served_by_every_node(history: &History, first_fault: Micros) -> Vec<Vec<&Operation>> {
+    // Lists are too rare to show when a node was back.
+    let reads = history
+        .operations
+        .iter()
+        .filter(|read| !read.is_final && read.op.kind() == OpKind::Read && !read.op.is_local());
+
+    let mut served = Vec::new();
+    for requests in [gaps::writes(&history.operations), reads.collect()] {
+        let mut by_node = BTreeMap::<_, Vec<_>>::new();
+        for request in requests {
+            by_node.entry(request.first_node()).or_default().push(request);
+        }
+        if by_node.values().all(|requests| serves_when_healthy(requests, first_fault)) {
+            served.extend(by_node.into_values());
+        }
+    }
+    served
+}
+
+/// Judges a node by its requests before the first fault or, if it got none, by all of them.
+fn serves_when_healthy(requests: &[&Operation], first_fault: Micros) -> bool {
+    let is_early = |request: &Operation| gaps::ended_at(request) < first_fault;
+    let has_early = requests.iter().any(|request| is_early(request));
+    requests.iter().any(|request| request.reply().is_some() && (is_early(request) || !has_early))
+}

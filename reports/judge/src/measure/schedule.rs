@@ -1,0 +1,158 @@
+//! Schedule accuracy: how far from their planned times the faults began.
+//!
+//! The *miss* of a fault is the distance between its planned time and the start of its injection,
+//! early or late. It includes any wait for a node with the selected role. Faults that begin on a
+//! condition and skipped faults have no miss.
+
+use std::collections::BTreeMap;
+
+use splitbrain_history::Micros;
+use splitbrain_history::operation::NodeId;
+use splitbrain_record::{Event, EventRecord, FaultId, FaultRecord, FaultStep, Phase};
+
+/// The largest miss that counts as on time. It leaves room for a busy machine and is shorter than
+/// any store's election.
+pub const ON_TIME: Micros = Micros(50_000);
+
+/// The schedule accuracy of one run.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct ScheduleAccuracy {
+    /// The number of faults that had a planned time and were started.
+    pub timed: u64,
+    /// The number of timed faults that missed their planned time by at most [`ON_TIME`].
+    pub on_time: u64,
+    /// The upper median of the misses.
+    pub median: Micros,
+    /// The largest miss.
+    pub most: Micros,
+    /// The first fault with the largest miss.
+    pub worst: FaultId,
+}
+
+/// Returns the miss of a fault, or `None` if it had no planned time or was not started.
+pub fn miss(load_began: Micros, fault: &FaultRecord) -> Option<Micros> {
+    let planned = load_began.0.saturating_add(fault.planned?.0);
+    Some(Micros(fault.requested?.0.abs_diff(planned)))
+}
+
+/// Returns the schedule accuracy, or `None` if no fault has a miss.
+pub fn accuracy(load_began: Micros, faults: &[FaultRecord]) -> Option<ScheduleAccuracy> {
+    let missed = |fault: &FaultRecord| Some((miss(load_began, fault)?, fault.id));
+    let mut misses: Vec<(Micros, FaultId)> = faults.iter().filter_map(missed).collect();
+    misses.sort();
+
+    let (most, _) = *misses.last()?;
+    Some(ScheduleAccuracy {
+        timed: misses.len() as u64,
+        on_time: misses.iter().filter(|(miss, _)| *miss <= ON_TIME).count() as u64,
+        median: misses[misses.len() / 2].0,
+        most,
+        worst: misses.iter().find(|(miss, _)| *miss == most).map(|(_, id)| *id)?,
+    })
+}
+
+/// The times and victims of a fault, from its events. Times count from the start of the load.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct FaultTiming {
+    /// When the nemesis began to inject it; `None` when it was skipped or the run ended first.
+    pub requested: Option<Micros>,
+    /// When it was confirmed to be in force.
+    pub in_force: Option<Micros>,
+    /// When the nemesis began to heal it.
+    pub heal_requested: Option<Micros>,
+    /// The nodes that it was injected into.
+    pub victims: Vec<NodeId>,
+}
+
+impl FaultTiming {
+    /// Returns how long the fault was in force before its heal began.
+    pub fn lasted(&self) -> Option<Micros> {
+        Some(self.heal_requested?.saturating_sub(self.in_force?))
+    }
+}
+
+/// Returns the timing of every fault that has an event.
+pub fn fault_timings(events: &[EventRecord]) -> BTreeMap<FaultId, FaultTiming> {
+    let load = events.iter().find(|record| record.event == Event::Phase(Phase::Load));
+    let Some(load) = load else { return BTreeMap::new() };
+
+    let mut faults: BTreeMap<FaultId, FaultTiming> = BTreeMap::new();
+    for record in events {
+        let Event::Fault { fault, step } = &record.event else { continue };
+        let timing = faults.entry(*fault).or_default();
+        let at = Some(record.us.saturating_sub(load.us));
+        match step {
+            FaultStep::Requested { victims, .. } => {
+                timing.requested = at;
+                timing.victims.clone_from(victims);
+            }
+            FaultStep::InForce => timing.in_force = at,
+            FaultStep::HealRequested => timing.heal_requested = at,
+            FaultStep::Healed | FaultStep::Skipped { .. } => {}
+        }
+    }
+    faults
+}
+
+#[cfg(test)]
+mod tests {
+    use splitbrain_record::testing::fault;
+
+    use super::*;
+
+    fn planned(id: u32, at: u64, requested: u64) -> FaultRecord {
+        let mut fault = fault(id, "kill", &[1], requested, requested + 1_000_000);
+        (fault.planned, fault.requested) = (Some(Micros(at)), Some(Micros(requested)));
+        fault
+    }
+
+    #[test]
+    fn misses_count_from_the_start_of_the_load_in_both_directions() {
+        let faults = [
+            planned(1, 1_000_000, 1_500_900),
+            planned(2, 2_000_000, 2_498_000),
+            planned(3, 3_000_000, 3_560_000),
+        ];
+        let accuracy = accuracy(Micros(500_000), &faults).unwrap();
+        assert_eq!((accuracy.timed, accuracy.on_time), (3, 2));
+        assert_eq!((accuracy.median, accuracy.most), (Micros(2_000), Micros(60_000)));
+        assert_eq!(accuracy.worst, FaultId(3));
+    }
+
+    #[test]
+    fn conditions_and_skipped_faults_have_no_time_to_miss() {
+        let mut on_condition = planned(1, 0, 900_000);
+        on_condition.planned = None;
+        let mut skipped = planned(2, 1_000_000, 0);
+        skipped.requested = None;
+        assert_eq!(accuracy(Micros(0), &[on_condition, skipped]), None);
+        assert_eq!(accuracy(Micros(0), &[]), None);
+    }
+
+    #[test]
+    fn the_timing_of_a_fault_is_read_from_its_events() {
+        let phase = |us, phase| EventRecord { us: Micros(us), event: Event::Phase(phase) };
+        let step = |us, id, step| EventRecord {
+            us: Micros(us),
+            event: Event::Fault { fault: FaultId(id), step },
+        };
+        let skipped = || FaultStep::Skipped { reason: "no node led".into() };
+        let victims = vec![NodeId(2)];
+        let requested = || FaultStep::Requested { victims: victims.clone(), links: Vec::new() };
+        let events = [
+            phase(100, Phase::Start),
+            phase(1_000, Phase::Load),
+            step(2_000, 1, requested()),
+            step(2_100, 1, FaultStep::InForce),
+            step(3_000, 2, skipped()),
+            step(5_100, 1, FaultStep::HealRequested),
+            step(5_200, 1, FaultStep::Healed),
+        ];
+        let faults = fault_timings(&events);
+        let first = &faults[&FaultId(1)];
+        assert_eq!((first.requested, first.lasted()), (Some(Micros(1_000)), Some(Micros(3_000))));
+        assert_eq!(first.victims, victims);
+        assert_eq!(faults[&FaultId(2)].requested, None);
+        assert_eq!(fault_timings(&events[2..]), BTreeMap::new(), "no load, no faults");
+    }
+}

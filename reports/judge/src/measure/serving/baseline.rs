@@ -1,0 +1,137 @@
+//! The share of each kind of operation that nodes in each role served before the faults.
+
+use std::collections::BTreeMap;
+
+use splitbrain_history::operation::{NodeId, OpKind, Reply};
+use splitbrain_history::{Micros, Operation};
+use splitbrain_record::{EventRecord, GroupId, Role};
+
+use crate::measure::groups::{Groups, role_in};
+
+/// Fewer operations than this show nothing about a share.
+pub(super) const SAMPLE_MIN: usize = 5;
+
+/// A smaller share is an accident, such as a role that was reported late.
+const SHARE_MIN: f64 = 0.1;
+
+/// A completed operation of the load.
+pub(super) struct Attempt<'h> {
+    pub operation: &'h Operation,
+    pub ended: Micros,
+    pub node: NodeId,
+    pub kind: OpKind,
+    /// The node's role for the key, when the operation was sent.
+    pub role: Role,
+    /// `None` for an unmet condition, which even a read-only store can report.
+    pub is_served: Option<bool>,
+}
+
+/// Returns the operations that were sent and have completed.
+pub(super) fn attempts<'h>(
+    events: &[EventRecord],
+    load: impl Iterator<Item = &'h Operation>,
+) -> Vec<Attempt<'h>> {
+    let groups = Groups::from_events(events);
+    let mut roles = BTreeMap::new();
+    let mut attempts = Vec::new();
+
+    for operation in load.filter(|operation| !operation.outcome.is_not_offered()) {
+        let Some((node, end)) = operation.first_node().zip(operation.completed) else { continue };
+        let sent = operation.invoked.at;
+        let group = groups.owner(operation.op.key(), sent).unwrap_or(GroupId::DEFAULT);
+        let changes =
+            roles.entry((group, node)).or_insert_with(|| role_changes(events, group, node));
+        let role = changes.iter().rfind(|(at, _)| *at <= sent).map_or(Role::Up, |(_, role)| *role);
+
+        let kind = operation.op.kind();
+        attempts.push(Attempt {
+            operation,
+            ended: end.at,
+            node,
+            kind,
+            role,
+            is_served: is_served(operation),
+        });
+    }
+    attempts
+}
+
+fn role_changes(events: &[EventRecord], group: GroupId, node: NodeId) -> Vec<(Micros, Role)> {
+    let all = events.iter().filter_map(|record| Some((record.us, role_in(group, &record.event)?)));
+    all.filter(|(_, (of, _))| *of == node).map(|(at, (_, role))| (at, role)).collect()
+}
+
+fn is_served(operation: &Operation) -> Option<bool> {
+    match operation.reply() {
+        _ if operation.outcome.is_unmet_condition() || operation.outcome.is_no_replica() => None,
+        Some(Reply::Polled(messages)) => Some(!messages.is_empty()),
+        reply => Some(reply.is_some()),
+    }
+}
+
+/// For each node, whether its attempts were served.
+type Results = BTreeMap<NodeId, Vec<bool>>;
+
+/// What a healthy node serves.
+pub(super) struct Baseline {
+    /// By kind, and by whether the node leads.
+    shares: BTreeMap<(OpKind, bool), f64>,
+    whole_load: BTreeMap<OpKind, Results>,
+}
+
+impl Baseline {
+    /// Learns from the attempts that ended before `first_fault`. The worst node in a role sets the standard,
+    /// because the status may not show all that tells nodes apart.
+    pub(super) fn new(attempts: &[Attempt<'_>], first_fault: Micros) -> Baseline {
+        let mut before = BTreeMap::<_, Results>::new();
+        let mut whole_load = BTreeMap::<_, Results>::new();
+        for &Attempt { ended, node, kind, role, is_served, .. } in attempts {
+            let Some(is_served) = is_served else { continue };
+            whole_load.entry(kind).or_default().entry(node).or_default().push(is_served);
+            if ended < first_fault {
+                let results = before.entry((kind, role == Role::Leader)).or_default();
+                results.entry(node).or_default().push(is_served);
+            }
+        }
+
+        before.retain(|_, results| results.values().flatten().count() >= SAMPLE_MIN);
+        let shares =
+            before.iter().map(|(class, results)| (*class, lowest_share(results))).collect();
+        Baseline { shares, whole_load }
+    }
+
+    /// Returns the probability that a healthy node would have served an attempt.
+    pub(super) fn expected(&self, attempt: &Attempt<'_>) -> f64 {
+        match self.shares.get(&(attempt.kind, attempt.role == Role::Leader)) {
+            Some(share) => *share,
+            None => f64::from(self.do_others_serve(attempt)),
+        }
+    }
+
+    /// Like [`Baseline::expected`], but an upper bound. If nothing is known about healthy nodes, one that serves
+    /// a kind of operation at all may have served all of them.
+    pub(super) fn at_most(&self, attempt: &Attempt<'_>) -> f64 {
+        let may_serve = || share(&self.whole_load[&attempt.kind][&attempt.node]) >= SHARE_MIN;
+        let is_open = self.shares.is_empty() && attempt.role != Role::Follower && may_serve();
+        if is_open { 1.0 } else { self.expected(attempt) }
+    }
+
+    /// If the first fault came too early, a node must serve what all others serve at the end. Of two
+    /// others, at least one is a follower.
+    fn do_others_serve(&self, attempt: &Attempt<'_>) -> bool {
+        let others =
+            self.whole_load[&attempt.kind].iter().filter(|(node, _)| **node != attempt.node);
+        let mut results = others.map(|(_, results)| results);
+        results.clone().count() >= 2
+            && results.all(|results| results.ends_with(&[true; SAMPLE_MIN]))
+    }
+}
+
+fn share(results: &[bool]) -> f64 {
+    results.iter().filter(|is_served| **is_served).count() as f64 / results.len() as f64
+}
+
+fn lowest_share(results: &Results) -> f64 {
+    let lowest = results.values().map(|of_node| share(of_node)).fold(1.0, f64::min);
+    if lowest < SHARE_MIN { 0.0 } else { lowest }
+}

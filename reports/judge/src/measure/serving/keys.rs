@@ -1,0 +1,70 @@
+//! Whether single keys stay unwritable or unreadable in the final audit, before its restart can repair them.
+
+use std::collections::BTreeMap;
+
+use splitbrain_history::operation::Reply;
+use splitbrain_history::{History, Operation};
+use splitbrain_record::{EventRecord, Phase};
+use splitbrain_workloads::rewrite;
+
+use super::{Deadline, Service, describe, time_of, worst};
+
+/// Judges the final reads and the rewrites.
+pub fn of_keys(events: &[EventRecord], history: &History) -> Service {
+    let Some((deadline, rewriting)) =
+        Deadline::from_events(events).zip(time_of(events, Phase::Rewrite))
+    else {
+        return Service::Unproven("the audit ended before it rewrote any key".to_string());
+    };
+    let (earlier, later): (Vec<_>, Vec<_>) =
+        history.operations.iter().partition(|operation| operation.invoked.at < rewriting);
+
+    worst([of_rewrites(&later, &deadline), of_reads(&earlier, &deadline), of_watches(&later)])
+}
+
+/// Each key must accept its rewrite in the end.
+fn of_rewrites(operations: &[&Operation], deadline: &Deadline) -> Service {
+    let mut attempts = BTreeMap::new();
+    for write in operations.iter().filter(|write| !write.op.is_read()) {
+        attempts.entry(write.op.key()).or_insert((write, write)).1 = write;
+    }
+
+    let failed = attempts.values().filter(|(_, last)| !rewrite::is_done(&last.outcome));
+    worst(failed.map(|(first, last)| deadline.judge("a key accepted no write", first, last)))
+}
+
+/// A node must not keep refusing one final read while it serves others.
+fn of_reads(operations: &[&Operation], deadline: &Deadline) -> Service {
+    let mut first_failures = BTreeMap::new();
+    let mut previous_at_node = BTreeMap::new();
+    for read in operations.iter().filter(|read| read.is_final && !read.op.is_local()) {
+        let subject = (read.first_node(), read.op.key());
+        let previous = previous_at_node.insert(read.first_node(), read);
+        if read.reply().is_some() || previous.is_none_or(|previous| previous.reply().is_none()) {
+            first_failures.remove(&subject);
+            continue;
+        }
+
+        let first = first_failures.entry(subject).or_insert(read);
+        if let failed @ Service::Failed(_) = deadline.judge("a key could not be read", first, read)
+        {
+            return failed;
+        }
+    }
+    Service::Restored
+}
+
+/// A watch that was open when the rewrites began must show one of them.
+fn of_watches(operations: &[&Operation]) -> Service {
+    let Some(write) = operations.iter().find(|write| !write.op.is_read()) else {
+        return Service::Restored;
+    };
+
+    for watch in operations.iter().filter(|watch| !watch.is_final) {
+        let is_empty = matches!(watch.reply(), Some(Reply::Watched(watched)) if **watched == Default::default());
+        if is_empty && watch.ended() > Some(write.invoked.seq) {
+            return Service::Unproven(format!("an open watch got no event; {}", describe(watch)));
+        }
+    }
+    Service::Restored
+}

@@ -1,0 +1,127 @@
+//! Whether the healed cluster serves as it did before the faults.
+//!
+//! [`of_nodes`] looks at the load, and [`of_keys`] at the operations of the final audit.
+
+mod baseline;
+mod keys;
+mod nodes;
+#[cfg(test)]
+mod tests;
+
+use splitbrain_history::operation::{Op, Outcome};
+use splitbrain_history::{History, Micros, Operation};
+
+pub use self::keys::of_keys;
+pub use self::nodes::of_nodes;
+use splitbrain_record::{Event, EventRecord, FaultRecord, Phase, RunSetup, units};
+
+use super::Window;
+use super::starvation::Starvation;
+
+/// The number of writes after the last heal that gives the checkers something to judge. The first 32 may
+/// all go to new keys, and some bugs show only when a key is overwritten.
+const WRITES_WANTED: usize = 64;
+
+/// What a history shows about the service. Each text says what was not served.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Service {
+    /// It is as before the faults.
+    Restored,
+    /// More operations could show either.
+    Unproven(String),
+    /// It was still missing after the [`Deadline`].
+    Failed(String),
+}
+
+/// The time by which the healed cluster must serve again. Starved time does not count.
+pub struct Deadline {
+    /// The end of the last fault; without faults, the start of the load.
+    healed: Micros,
+    limit: Micros,
+    starvation: Starvation,
+}
+
+impl Deadline {
+    /// Returns the time from the last heal to the deadline.
+    pub fn limit(setup: &RunSetup) -> Micros {
+        setup.settle_bound.max(setup.liveness.unwrap_or_default())
+    }
+
+    /// Returns `None` if the load never began.
+    pub fn from_events(events: &[EventRecord]) -> Option<Deadline> {
+        let Event::Setup(setup) = &events.first()?.event else { return None };
+        let load = time_of(events, Phase::Load)?;
+        let healed = faults(events).filter_map(|fault| fault.healed).fold(load, Micros::max);
+
+        // The store cannot make TCP send earlier.
+        let backoff = faults(events).filter_map(|fault| fault.backoff).max().unwrap_or_default();
+        let limit = Deadline::limit(setup) + backoff;
+        Some(Deadline { healed, limit, starvation: Starvation::from_events(events, healed) })
+    }
+
+    /// Returns whether it proves a failure that `op` was `failing` throughout a period. The period must end
+    /// after the deadline and last half the limit, because a healthy store can refuse for a moment too.
+    pub fn is_missed_by(&self, failing: Window, op: &Op) -> bool {
+        // A new leader may restart the time to live of a lock that the load has left.
+        let expiry =
+            if let Op::Acquire { ttl_ms, .. } = op { 2_000 * u64::from(*ttl_ms) } else { 0 };
+        self.has_passed(failing.to) && self.unstarved(failing).0 >= self.limit.0 / 2 + expiry
+    }
+
+    fn has_passed(&self, at: Micros) -> bool {
+        self.unstarved(Window { from: self.healed, to: at }) >= self.limit
+    }
+
+    fn unstarved(&self, window: Window) -> Micros {
+        window.length() - self.starvation.within(window)
+    }
+
+    /// Judges an unbroken series of failures.
+    fn judge(&self, subject: &str, first: &Operation, last: &Operation) -> Service {
+        let failing = Window { from: first.invoked.at, to: last.invoked.at };
+        let what =
+            format!("{subject} for {}; {}", units::duration(failing.length()), describe(last));
+        if self.is_missed_by(failing, &last.op) {
+            Service::Failed(what)
+        } else {
+            Service::Unproven(what)
+        }
+    }
+}
+
+/// Returns whether a run with faults has had few writes since. A restarted node may drop what it acknowledges.
+pub fn lacks_writes(events: &[EventRecord], history: &History) -> bool {
+    let Some(healed) = faults(events).filter_map(|fault| fault.healed).max() else { return false };
+    let later = history.operations.iter().filter(|write| write.invoked.at > healed);
+    later.filter(|write| write.op.is_acknowledged_write(&write.outcome)).count() < WRITES_WANTED
+}
+
+/// Returns the first proven failure, or else the first doubt.
+pub fn worst(services: impl IntoIterator<Item = Service>) -> Service {
+    let problems = services.into_iter().filter(|service| *service != Service::Restored);
+    problems
+        .min_by_key(|service| matches!(service, Service::Unproven(_)))
+        .unwrap_or(Service::Restored)
+}
+
+/// Returns when the run entered a phase.
+pub fn time_of(events: &[EventRecord], phase: Phase) -> Option<Micros> {
+    events.iter().find(|record| record.event == Event::Phase(phase)).map(|record| record.us)
+}
+
+fn faults(events: &[EventRecord]) -> impl Iterator<Item = &FaultRecord> {
+    events.iter().filter_map(|record| match &record.event {
+        Event::FaultEnded(fault) => Some(&**fault),
+        _ => None,
+    })
+}
+
+fn describe(failed: &Operation) -> String {
+    let node = failed.first_node().map_or(String::new(), |node| format!(" at {node}"));
+    let why = match &failed.outcome {
+        Outcome::Fail(why) | Outcome::Info(why) => &why.0,
+        Outcome::Ok(_) if failed.op.is_read() => "an empty response",
+        Outcome::Ok(_) => "no effect",
+    };
+    format!("the last attempt was `{}`{node}: {why}", failed.op)
+}

@@ -1,0 +1,131 @@
+//! Synthetic runs of three nodes. n1 leads, a fault lasts from 2 s to 3 s, and the limit is 4 s.
+
+use splitbrain_history::operation::{ClientId, Key, NodeId, Reason, Reply, Value};
+use splitbrain_history::{Header, Origin, Timestamp, jsonl};
+use splitbrain_record::{Role, json};
+
+use super::*;
+
+const HEALED: u64 = 3_000;
+
+fn at(ms: u64, event: Event) -> EventRecord {
+    EventRecord { us: Micros(ms * 1_000), event }
+}
+
+fn role(ms: u64, node: u16, role: Role) -> EventRecord {
+    at(ms, Event::Role { node: NodeId(node), role, epoch: None, leader: None })
+}
+
+fn events(more: &[EventRecord]) -> Vec<EventRecord> {
+    let recorded =
+        json::read_events(&include_bytes!("../../../tests/runs/pass/events.jsonl")[..]).unwrap();
+    let Event::Setup(mut setup) = recorded[0].event.clone() else { panic!("no setup") };
+    setup.settle_bound = Micros(4_000_000);
+    let mut fault = faults(&recorded).next().unwrap().clone();
+    fault.requested = Some(Micros(2_000_000));
+    fault.healed = Some(Micros(HEALED * 1_000));
+
+    let usual = [
+        at(0, Event::Setup(setup)),
+        role(0, 1, Role::Leader),
+        at(0, Event::Phase(Phase::Load)),
+        at(4_000, Event::Phase(Phase::Heal)),
+        at(4_000, Event::FaultEnded(Box::new(fault))),
+    ];
+    [&usual, more].concat()
+}
+
+/// Returns a write every 10 ms, at each node in turn. `succeeds` gets the node and the time.
+fn writes(until_ms: u64, succeeds: impl Fn(u16, u64) -> bool) -> History {
+    let mut writer = jsonl::Writer::new(Vec::new(), Header::new("register", 3)).unwrap();
+    for index in 0..until_ms / 10 {
+        let node = NodeId(1 + (index % 3) as u16);
+        let stamp = |step| Timestamp { seq: 2 * index + step, at: Micros(index * 10_000 + step) };
+        let op = Op::Write { key: Key::new("r0"), value: Value(index as i64) };
+        let is_ok = succeeds(node.0, index * 10);
+        let outcome =
+            if is_ok { Outcome::Ok(Reply::Written) } else { Outcome::Fail(Reason::new("busy")) };
+
+        writer.invoke(stamp(0), ClientId(0), Some(node), Origin::Load(Micros(0)), &op).unwrap();
+        writer.complete_at(stamp(1), ClientId(0), None, None, &outcome).unwrap();
+    }
+    jsonl::read(&writer.finish().unwrap()[..]).unwrap()
+}
+
+#[test]
+fn a_collapsed_rate_fails_only_after_the_deadline() {
+    let one_in_eight = |node, ms| node != 3 || ms < HEALED || ms % 80 == 0;
+
+    assert!(matches!(of_nodes(&events(&[]), &writes(6_000, one_in_eight)), Service::Unproven(_)));
+    assert!(matches!(of_nodes(&events(&[]), &writes(8_000, one_in_eight)), Service::Failed(_)));
+}
+
+#[test]
+fn a_node_that_recovers_just_in_time_never_fails() {
+    let service = |until| {
+        of_nodes(
+            &events(&[]),
+            &writes(until, |node, ms| node != 3 || !(HEALED..6_950).contains(&ms)),
+        )
+    };
+
+    assert!(matches!(service(7_200), Service::Unproven(_)));
+    assert_eq!(service(8_000), Service::Restored);
+}
+
+#[test]
+fn throttling_is_allowed_but_excuses_no_dead_node() {
+    let throttled = |_, ms| ms % 40 == 0;
+    let dead = |node, ms| throttled(node, ms) && (node != 3 || ms < HEALED);
+
+    assert_eq!(of_nodes(&events(&[]), &writes(9_000, throttled)), Service::Restored);
+    assert!(matches!(of_nodes(&events(&[]), &writes(9_000, dead)), Service::Failed(_)));
+}
+
+#[test]
+fn a_former_leader_is_compared_with_the_followers() {
+    let history = writes(9_000, |node, ms| node == if ms < HEALED { 1 } else { 2 });
+    let failover = [role(2_500, 1, Role::Follower), role(2_500, 2, Role::Leader)];
+
+    assert_eq!(of_nodes(&events(&failover), &history), Service::Restored);
+    assert!(matches!(of_nodes(&events(&[]), &history), Service::Failed(_)));
+}
+
+#[test]
+fn a_cluster_of_followers_does_not_serve() {
+    let history = writes(9_000, |node, ms| node == 1 && ms < HEALED);
+
+    assert!(matches!(
+        of_nodes(&events(&[role(2_500, 1, Role::Follower)]), &history),
+        Service::Failed(_)
+    ));
+}
+
+#[test]
+fn starvation_delays_the_deadline_but_proves_no_service() {
+    let history = writes(8_000, |node, ms| node != 3 || ms < HEALED);
+    let starved = [at(6_000, Event::Starved(Micros(2_000_000)))];
+
+    assert!(matches!(of_nodes(&events(&starved), &history), Service::Unproven(_)));
+}
+
+#[test]
+fn a_key_fails_after_refusing_its_rewrite_for_half_the_limit() {
+    let events = events(&[at(8_000, Event::Phase(Phase::Rewrite))]);
+
+    assert_eq!(of_keys(&events, &writes(9_000, |_, ms| ms > 8_900)), Service::Restored);
+    assert!(matches!(of_keys(&events, &writes(9_000, |_, _| false)), Service::Unproven(_)));
+    assert!(matches!(of_keys(&events, &writes(10_100, |_, _| false)), Service::Failed(_)));
+}
+
+#[test]
+fn a_fault_that_leaves_no_baseline_does_not_hide_a_collapsed_rate() {
+    let early = [at(
+        0,
+        Event::FaultEnded(splitbrain_record::testing::fault(2, "pause", &[1], 0, 1).into()),
+    )];
+    let one_in_four = writes(9_000, |_, ms| ms < HEALED || ms % 40 == 0);
+
+    assert!(matches!(of_nodes(&events(&early), &one_in_four), Service::Unproven(_)));
+    assert_eq!(of_nodes(&events(&early), &writes(9_000, |_, _| true)), Service::Restored);
+}

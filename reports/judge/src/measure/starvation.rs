@@ -1,0 +1,112 @@
+//! Starvation: the time in which Splitbrain or a node wanted a processor and got none.
+//!
+//! It lengthens latencies and outages through no fault of the store. A store that is stuck but idle
+//! wants no processor, so a busy machine does not excuse it.
+
+use splitbrain_history::Micros;
+use splitbrain_record::{Event, EventRecord};
+
+use super::Window;
+
+/// The share of a wait that must be starved to doubt that it would never have ended.
+const RELEVANT_SHARE: f64 = 0.25;
+
+/// A period, and the starved time in it. That time counts as evenly spread.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+struct Period {
+    window: Window,
+    starved: Micros,
+}
+
+impl Period {
+    fn from_event(record: &EventRecord) -> Option<Period> {
+        let (starved, length) = match record.event {
+            Event::Starved(length) => (length, length),
+            Event::NodeStarved { waited, during, .. } => (waited, during),
+            _ => return None,
+        };
+        let from = record.us.saturating_sub(length);
+        Some(Period { window: Window { from, to: record.us }, starved })
+    }
+
+    fn starved_within(&self, other: Window) -> u64 {
+        let Window { from, to } = self.window;
+        let overlap = Window { from: from.max(other.from), to: to.min(other.to) };
+        self.starved.0.saturating_mul(overlap.length().0) / self.window.length().0.max(1)
+    }
+}
+
+/// The starved periods of one run.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Starvation {
+    /// Ordered by their ends.
+    periods: Vec<Period>,
+    /// The length of the longest.
+    longest: Micros,
+}
+
+impl Starvation {
+    /// Collects the periods that end after `since`.
+    pub fn from_events(events: &[EventRecord], since: Micros) -> Starvation {
+        let later = events.iter().filter(|record| record.us > since);
+        let periods: Vec<Period> = later.filter_map(Period::from_event).collect();
+        let longest = periods.iter().map(|period| period.window.length()).max();
+        Starvation { periods, longest: longest.unwrap_or_default() }
+    }
+
+    /// Returns the starved time within a wait that timed out, if it is enough that the store may have
+    /// been only late. The missed limit then decides nothing.
+    pub fn explains(&self, wait: Window) -> Option<Micros> {
+        let starved = self.within(wait);
+        (starved.as_secs_f64() > RELEVANT_SHARE * wait.length().as_secs_f64()).then_some(starved)
+    }
+
+    /// The starved time within a window; at most its length.
+    pub fn within(&self, window: Window) -> Micros {
+        let latest_end = Micros(window.to.0.saturating_add(self.longest.0));
+        let first = self.periods.partition_point(|period| period.window.to <= window.from);
+        let near = self.periods[first..].iter().take_while(|period| period.window.to <= latest_end);
+
+        Micros(near.map(|period| period.starved_within(window)).sum()).min(window.length())
+    }
+
+    /// The most starved time that any window of this length contains.
+    pub fn at_most_in(&self, length: Micros) -> Micros {
+        let starts = self.periods.iter().map(|period| period.window.from);
+        let windows =
+            starts.map(|from| Window { from, to: Micros(from.0.saturating_add(length.0)) });
+        windows.map(|window| self.within(window)).max().unwrap_or_default()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use splitbrain_history::operation::NodeId;
+
+    use super::*;
+
+    #[test]
+    fn only_intervals_within_one_window_add_up() {
+        let starved =
+            |us, length| EventRecord { us: Micros(us), event: Event::Starved(Micros(length)) };
+        let events = [starved(50, 40), starved(200, 100), starved(300, 50), starved(900, 60)];
+        let starvation = Starvation::from_events(&events, Micros(60));
+        assert_eq!(starvation.at_most_in(Micros(30)), Micros(30));
+        assert_eq!(starvation.at_most_in(Micros(200)), Micros(150));
+        assert_eq!(starvation.at_most_in(Micros(5_000)), Micros(210));
+    }
+
+    #[test]
+    fn a_node_is_excused_only_while_it_waits_for_a_processor() {
+        let event =
+            Event::NodeStarved { node: NodeId(1), waited: Micros(800), during: Micros(1_000) };
+        let starvation =
+            Starvation::from_events(&[EventRecord { us: Micros(1_000), event }], Micros(0));
+        let explains =
+            |from, to| starvation.explains(Window { from: Micros(from), to: Micros(to) });
+
+        assert_eq!(explains(500, 1_500), Some(Micros(400)));
+        assert_eq!(explains(0, 10_000), None, "it was idle for most of the wait");
+        assert_eq!(explains(1_000, 2_000), None, "it had waited only earlier");
+    }
+}

@@ -1,0 +1,140 @@
+//! Properties of the judge, over every run in `tests/runs/`: doubt never produces a pass.
+
+use rand::{Rng, RngExt};
+use splitbrain_history::operation::{self, NodeId, Reason};
+use splitbrain_history::seed::Seed;
+use splitbrain_history::{History, Micros, Operations};
+use splitbrain_record::testing::fault;
+use splitbrain_record::{
+    Effect, Event, EventRecord, FaultRecord, Link, OnLinks, RunRecord, RunResult,
+};
+
+use super::{case_names, load_case};
+use crate::evaluate;
+
+const VARIANTS_PER_RUN: u64 = 40;
+
+/// A recorded run that a test changes.
+#[derive(Clone)]
+struct Run {
+    events: Vec<EventRecord>,
+    history: History,
+    original: RunRecord,
+}
+
+impl Run {
+    fn add(&mut self, us: u64, event: Event) {
+        let index = self.events.partition_point(|record| record.us.0 <= us);
+        self.events.insert(index, EventRecord { us: Micros(us), event });
+    }
+
+    /// Returns the start and the end of a random part of the load, which often extends to one of its ends.
+    fn part_of_load(&self, random: &mut dyn Rng) -> (u64, u64) {
+        let RunRecord { load_began, load, .. } = self.original;
+        let mut draw = || {
+            let share = random.random_range(-0.2..1.2_f64).clamp(0.0, 1.0);
+            load_began.0 + (share * load.0 as f64) as u64
+        };
+        let times = [draw(), draw()];
+        (times[0].min(times[1]), times[0].max(times[1]))
+    }
+
+    fn faults(&mut self) -> impl Iterator<Item = &mut FaultRecord> {
+        self.events.iter_mut().filter_map(|record| match &mut record.event {
+            Event::FaultEnded(fault) => Some(&mut **fault),
+            _ => None,
+        })
+    }
+}
+
+/// Asserts that no run that did not pass does so after a random `change`.
+fn never_passes(change: impl Fn(&mut Run, &mut dyn Rng)) {
+    let mut tested = 0;
+    for name in case_names() {
+        let (events, history) = load_case(&name, &[]);
+        let original = evaluate(&events, &history).unwrap().record;
+        if original.result == RunResult::Pass {
+            continue;
+        }
+
+        let run = Run { events, history, original };
+        for seed in 0..VARIANTS_PER_RUN {
+            let mut changed = run.clone();
+            change(&mut changed, &mut Seed(seed).stream(&name));
+            let result = evaluate(&changed.events, &changed.history).unwrap().record.result;
+            assert_ne!(
+                result,
+                RunResult::Pass,
+                "{name}, seed {seed}; it was: {}",
+                run.original.why
+            );
+        }
+        tested += 1;
+    }
+    assert!(tested >= 10, "only {tested} runs do not pass");
+}
+
+#[test]
+fn a_harmless_fault_never_produces_a_pass() {
+    never_passes(|run, random| {
+        let nodes = run.original.target.nodes;
+        let victim = random.random_range(1..=nodes);
+        let (from, to) = run.part_of_load(random);
+
+        let mut harmless = fault(99, "clock-jump", &[victim], from, to);
+        if random.random() {
+            harmless.kind = "delay".to_string();
+            harmless.links = vec![Link::to_node(NodeId(victim))];
+            harmless.on_links = OnLinks::Slowed;
+        }
+
+        if crate::measure::recovery::reports_positions(&run.events) {
+            NodeId::first(nodes)
+                .for_each(|node| run.add(to, Event::CaughtUp { fault: harmless.id, node }));
+        }
+        run.add(to, Event::FaultEnded(harmless.into()));
+    });
+}
+
+#[test]
+fn starvation_and_backoff_never_produce_a_pass() {
+    never_passes(|run, random| {
+        let (from, to) = run.part_of_load(random);
+        if random.random() {
+            run.add(to, Event::Starved(Micros(to - from)));
+        } else {
+            run.faults().for_each(|fault| fault.backoff = Some(Micros(to - from)));
+        }
+    });
+}
+
+#[test]
+fn removing_evidence_never_produces_a_pass() {
+    never_passes(|run, random| match random.random_range(0..4) {
+        0 => run.events.truncate(random.random_range(1..run.events.len())),
+        1 => run.faults().for_each(|fault| fault.effect = Effect::None(String::new())),
+        2 => run.events.retain(|record| !is_evidence(&record.event) || random.random()),
+        _ => lose_final_reads(run, NodeId(random.random_range(1..=run.original.target.nodes))),
+    });
+}
+
+/// Returns whether an event is an observation that a pass needs, and not only the record of a failure.
+fn is_evidence(event: &Event) -> bool {
+    matches!(
+        event,
+        Event::CaughtUp { .. }
+            | Event::Check(_)
+            | Event::DataChanged { .. }
+            | Event::FaultEnded(_)
+            | Event::Settling(_)
+            | Event::Backup(_)
+    )
+}
+
+fn lose_final_reads(run: &mut Run, node: NodeId) {
+    let mut operations = run.history.operations.to_vec();
+    for read in operations.iter_mut().filter(|read| read.is_final && read.node == Some(node)) {
+        read.outcome = operation::Outcome::Fail(Reason::new("timeout"));
+    }
+    run.history.operations = Operations::new(operations).unwrap();
+}

@@ -1,0 +1,174 @@
+//! Phrases for anomalies and faults, shared by the reason of a result and by the reports.
+
+use std::collections::BTreeMap;
+
+use splitbrain_history::operation::NodeId;
+use splitbrain_history::verdict::{AnomalyKind, Judgement};
+use splitbrain_record::{Convergence, FaultRecord, process_name, units};
+
+/// Formats a number of anomalies: `57 lost writes`.
+pub fn anomalies(number: u64, kind: AnomalyKind) -> String {
+    let (singular, plural) = match kind {
+        AnomalyKind::LostWrite => ("lost write", "lost writes"),
+        AnomalyKind::StaleRead => ("stale read", "stale reads"),
+        AnomalyKind::FlipFlop => ("flip-flop", "flip-flops"),
+        AnomalyKind::FutureRead => ("future read", "future reads"),
+        AnomalyKind::Phantom => ("phantom", "phantoms"),
+        AnomalyKind::MalformedAnswer => ("malformed answer", "malformed answers"),
+        AnomalyKind::AbortedRead => ("aborted read", "aborted reads"),
+        AnomalyKind::LostUpdate => ("lost update", "lost updates"),
+        AnomalyKind::ChainOrder => ("chain out of order", "chains out of order"),
+        AnomalyKind::CyclicCas => ("cycle of swaps", "cycles of swaps"),
+        AnomalyKind::SpuriousMismatch => ("spurious mismatch", "spurious mismatches"),
+        AnomalyKind::Duplicate => ("duplicate", "duplicates"),
+        AnomalyKind::Resurrected => ("resurrected value", "resurrected values"),
+        AnomalyKind::NonLinearizable => ("impossible order", "impossible orders"),
+        AnomalyKind::Divergence => ("divergence", "divergences"),
+        AnomalyKind::OutOfOrder => ("element out of order", "elements out of order"),
+        AnomalyKind::PollSkip => ("skipped event", "skipped events"),
+        AnomalyKind::NonmonotonicPoll => ("non-monotonic poll", "non-monotonic polls"),
+        AnomalyKind::InconsistentOffsets => ("inconsistent offset", "inconsistent offsets"),
+        AnomalyKind::IncompatibleOrder => ("incompatible order", "incompatible orders"),
+        AnomalyKind::WrongTotal => ("wrong total", "wrong totals"),
+        AnomalyKind::Overdraft => ("overdraft", "overdrafts"),
+        AnomalyKind::ReadYourWrites => ("own write not seen", "own writes not seen"),
+        AnomalyKind::MonotonicReads => ("non-monotonic read", "non-monotonic reads"),
+        AnomalyKind::MonotonicWrites => ("write seen out of order", "writes seen out of order"),
+        AnomalyKind::G0 => ("dirty write (G0)", "dirty writes (G0)"),
+        AnomalyKind::G1a => ("aborted read (G1a)", "aborted reads (G1a)"),
+        AnomalyKind::G1b => ("intermediate read (G1b)", "intermediate reads (G1b)"),
+        AnomalyKind::G1c => ("circular flow (G1c)", "circular flows (G1c)"),
+        AnomalyKind::GSingle => ("read skew (G-single)", "read skews (G-single)"),
+        AnomalyKind::GNonadjacent => ("long fork (G-nonadjacent)", "long forks (G-nonadjacent)"),
+        AnomalyKind::G2 => ("write skew (G2)", "write skews (G2)"),
+        AnomalyKind::G0Process => {
+            ("dirty write of a session (G0)", "dirty writes of sessions (G0)")
+        }
+        AnomalyKind::G1cProcess => {
+            ("circular flow of a session (G1c)", "circular flows of sessions (G1c)")
+        }
+        AnomalyKind::GSingleProcess => {
+            ("read skew of a session (G-single)", "read skews of sessions (G-single)")
+        }
+        AnomalyKind::GNonadjacentProcess => {
+            ("long fork of a session (G-nonadjacent)", "long forks of sessions (G-nonadjacent)")
+        }
+        AnomalyKind::G2Process => ("write skew of a session (G2)", "write skews of sessions (G2)"),
+        AnomalyKind::G0RealTime => ("real-time dirty write (G0)", "real-time dirty writes (G0)"),
+        AnomalyKind::G1cRealTime => {
+            ("real-time circular flow (G1c)", "real-time circular flows (G1c)")
+        }
+        AnomalyKind::GSingleRealTime => {
+            ("real-time read skew (G-single)", "real-time read skews (G-single)")
+        }
+        AnomalyKind::GNonadjacentRealTime => {
+            ("real-time long fork (G-nonadjacent)", "real-time long forks (G-nonadjacent)")
+        }
+        AnomalyKind::G2RealTime => ("real-time write skew (G2)", "real-time write skews (G2)"),
+        AnomalyKind::Internal => {
+            ("read that contradicts its transaction", "reads that contradict their transactions")
+        }
+        AnomalyKind::TwoHolders => ("lock held twice", "locks held twice"),
+        AnomalyKind::LockLost => ("lock lost too early", "locks lost too early"),
+        AnomalyKind::TokenOrder => ("token out of order", "tokens out of order"),
+        AnomalyKind::StaleToken => ("write with a stale token", "writes with a stale token"),
+    };
+    if number == 1 { format!("1 {singular}") } else { format!("{} {plural}", units::count(number)) }
+}
+
+/// Counts the anomalies of each kind. Two checkers may find the same ones, so the count is the
+/// maximum over the checkers. If a checker is named after the kind, its count wins: other checkers
+/// also count as lost the writes that were read but never acknowledged.
+pub fn found(judgements: &[Judgement]) -> BTreeMap<AnomalyKind, u64> {
+    let mut found = BTreeMap::new();
+    for (kind, number) in judgements.iter().flat_map(|judgement| &judgement.found) {
+        let most: &mut u64 = found.entry(*kind).or_default();
+        *most = (*most).max(*number);
+    }
+
+    for (kind, number) in &mut found {
+        let own = judgements.iter().find(|judgement| judgement.checker == kind.name());
+        if let Some(own) = own.and_then(|own| own.found.get(kind)).filter(|own| **own > 0) {
+            *number = *own;
+        }
+    }
+    found
+}
+
+/// Formats a fault for a sentence: `fault 2 (partition of the leader n3)`.
+pub fn fault(fault: &FaultRecord) -> String {
+    let victims: Vec<String> = fault.victims.iter().map(|node| victim(fault, *node)).collect();
+    match &victims[..] {
+        [] => format!("fault {} ({})", fault.id.0, fault.kind),
+        _ => format!("fault {} ({} of {})", fault.id.0, fault.kind, row(&victims)),
+    }
+}
+
+/// Formats a victim of a fault: `n1`, `the leader n3`, or `the leader n3 of g1`.
+fn victim(fault: &FaultRecord, node: NodeId) -> String {
+    if !fault.leaders.contains(&node) {
+        return process_name(&fault.sidecars, node);
+    }
+    match groups_led(fault, node) {
+        Some(groups) => format!("the leader {node} of {groups}"),
+        None => format!("the leader {node}"),
+    }
+}
+
+/// Formats the groups that a victim led: `g1`, `5 groups`, or `g1 and 4 more` if the fault chose `g1`.
+pub(crate) fn groups_led(fault: &FaultRecord, victim: NodeId) -> Option<String> {
+    let led = fault.led.get(&victim)?;
+    Some(match (&led[..], fault.group.filter(|group| led.contains(group))) {
+        ([only], _) => only.to_string(),
+        (_, Some(chosen)) => format!("{chosen} and {} more", led.len() - 1),
+        (_, None) => units::counted(led.len() as u64, "group"),
+    })
+}
+
+/// Formats the nodes that still had lost writes: `; at the end n1 still had 212 of them`.
+pub fn still_held(held: &BTreeMap<NodeId, u64>) -> String {
+    let held =
+        held.iter().map(|(node, number)| format!("{node} still had {}", units::count(*number)));
+    match &held.collect::<Vec<_>>()[..] {
+        [] => String::new(),
+        held => format!("; at the end {} of them", row(held)),
+    }
+}
+
+/// Joins items as `a`, `a and b`, or `a, b and c`.
+pub fn row(items: &[String]) -> String {
+    match items {
+        [] => String::new(),
+        [only] => only.clone(),
+        [most @ .., last] => format!("{} and {last}", most.join(", ")),
+    }
+}
+
+/// Describes a convergence: `1.20 s`, `not in 30.0 s; the nodes still differed on 3 of 8 keys`, or
+/// why it is unknown.
+pub(crate) fn convergence(convergence: Option<&Convergence>, reads_locally: bool) -> String {
+    match convergence {
+        Some(Convergence::After { at_most, .. }) => units::duration(*at_most),
+        Some(Convergence::Never { at_least, differing, of, .. }) => {
+            format!("not in {}; {}", units::duration(*at_least), difference(*differing, *of))
+        }
+        Some(Convergence::Unknown { silent }) => {
+            let silent: Vec<String> = silent.iter().map(ToString::to_string).collect();
+            format!("{} did not answer", row(&silent))
+        }
+        None if reads_locally => "not all nodes were compared after the heal".to_string(),
+        None => "the target has no local reads".to_string(),
+    }
+}
+
+/// Describes the last comparison of nodes that did not converge.
+pub(crate) fn difference(differing: u64, of: u64) -> String {
+    match differing {
+        0 => "the data of the nodes was still changing".to_string(),
+        _ => format!(
+            "the nodes still differed on {} of {}",
+            units::count(differing),
+            units::counted(of, "key")
+        ),
+    }
+}

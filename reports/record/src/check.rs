@@ -1,0 +1,189 @@
+//! A check: one requirement on a run, and its outcome.
+//!
+//! Checkers, gates, invariants, user checks and evidence requirements all have this type.
+
+use std::collections::BTreeSet;
+use std::fmt;
+
+use serde::{Deserialize, Serialize};
+use splitbrain_history::verdict::AnomalyKind;
+
+use super::{CheckName, RunResult, Symptom};
+
+/// One requirement on a run, and its outcome.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct Check {
+    /// Its name.
+    pub name: CheckName,
+    /// The requirement in words, such as "<= 3 s".
+    pub rule: String,
+    /// Whether the run met it.
+    pub outcome: Outcome,
+    /// The numbers behind the outcome, if it is a measured gate.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub measurement: Option<Measurement>,
+}
+
+impl Check {
+    /// Returns a check without a measurement.
+    pub fn new(name: CheckName, rule: impl Into<String>, outcome: Outcome) -> Check {
+        Check { name, rule: rule.into(), outcome, measurement: None }
+    }
+
+    /// Returns the anomalies of a broken checker, or the name of any other broken check.
+    pub fn symptoms(&self) -> Vec<Symptom> {
+        let Outcome::Broken(proof) = &self.outcome else { return Vec::new() };
+        if proof.anomalies.is_empty() {
+            return vec![Symptom::Check(self.name.clone())];
+        }
+        proof.anomalies.iter().copied().map(Symptom::Anomaly).collect()
+    }
+}
+
+/// The outcome of a check. Each text is for people, and no logic reads it.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum Outcome {
+    /// The run met the requirement.
+    Held(String),
+    /// The run provably did not.
+    Broken(Proof),
+    /// The run does not show either.
+    Unknown(Cause, String),
+    /// The suite or the description rules the check out, whatever happens in the run.
+    NotApplicable(String),
+}
+
+impl Outcome {
+    /// Returns the outcome of a broken check that is not a checker.
+    pub fn broken(summary: impl Into<String>) -> Outcome {
+        Outcome::Broken(Proof { summary: summary.into(), anomalies: BTreeSet::new() })
+    }
+
+    /// Returns the outcome of an evidence requirement. Missing evidence never breaks a check.
+    pub fn evidence(is_enough: bool, cause: Cause, observed: impl Into<String>) -> Outcome {
+        let observed = observed.into();
+        if is_enough { Outcome::Held(observed) } else { Outcome::Unknown(cause, observed) }
+    }
+
+    /// Returns whether the check held.
+    pub fn is_held(&self) -> bool {
+        matches!(self, Outcome::Held(_))
+    }
+
+    /// Returns whether the check is broken.
+    pub fn is_broken(&self) -> bool {
+        matches!(self, Outcome::Broken(_))
+    }
+
+    /// Returns whether the outcome is unknown.
+    pub fn is_unknown(&self) -> bool {
+        self.cause().is_some()
+    }
+
+    /// Returns why the outcome is unknown, if it is.
+    pub fn cause(&self) -> Option<Cause> {
+        if let Outcome::Unknown(cause, _) = self { Some(*cause) } else { None }
+    }
+
+    /// Returns what was observed, or why nothing was.
+    pub fn text(&self) -> &str {
+        match self {
+            Outcome::Held(text) | Outcome::Unknown(_, text) | Outcome::NotApplicable(text) => text,
+            Outcome::Broken(proof) => &proof.summary,
+        }
+    }
+}
+
+/// What shows that a check is broken. A checker's counterexample is in its judgement.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct Proof {
+    /// What was observed.
+    pub summary: String,
+    /// The kinds of anomaly that a checker found.
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    pub anomalies: BTreeSet<AnomalyKind>,
+}
+
+/// Why the outcome of a check is unknown. An earlier cause often brings later ones with it, so the reason
+/// for a result names the earliest. `docs/reference/results.md` gives the remedy for each.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum Cause {
+    /// Splitbrain panicked or contradicted itself.
+    HarnessBug,
+    /// The machine or the description kept the run from taking place as planned.
+    Setup,
+    /// The run ended early.
+    Interrupted,
+    /// A fault did not begin, take effect or end as planned.
+    FaultMissed,
+    /// A checker or a user check reached no verdict.
+    CheckerLimit,
+    /// A node did not give the response or the status that the check needs.
+    NoResponse,
+    /// Too few operations succeeded.
+    TooLittleLoad,
+    /// The measured interval includes the limit.
+    Imprecise,
+    /// A canary's control or fault-free run did not pass.
+    ControlFailed,
+}
+
+impl Cause {
+    /// Every cause.
+    pub const ALL: [Cause; 9] = [
+        Cause::HarnessBug,
+        Cause::Setup,
+        Cause::Interrupted,
+        Cause::FaultMissed,
+        Cause::CheckerLimit,
+        Cause::NoResponse,
+        Cause::TooLittleLoad,
+        Cause::Imprecise,
+        Cause::ControlFailed,
+    ];
+
+    /// Returns the result of a run that this cause keeps from passing.
+    pub fn result(self) -> RunResult {
+        match self {
+            Cause::HarnessBug => RunResult::HarnessBug,
+            Cause::Setup => RunResult::Environment,
+            _ => RunResult::Undecided,
+        }
+    }
+}
+
+impl fmt::Display for Cause {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        self.serialize(f)
+    }
+}
+
+/// The limit of a gate, and the bounds of the measured value.
+#[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct Measurement {
+    /// The unit of all three numbers.
+    pub unit: Unit,
+    /// The limit.
+    pub limit: f64,
+    /// The lower bound.
+    pub at_least: f64,
+    /// The upper bound; `None` if there is none.
+    pub at_most: Option<f64>,
+}
+
+/// The unit of a [`Measurement`].
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum Unit {
+    /// A duration.
+    Microseconds,
+    /// A share from 0 to 100.
+    Percent,
+    /// A count.
+    Count,
+}

@@ -1,0 +1,287 @@
+//! The criteria that a suite sets for a run: gates, known bugs and required fault coverage.
+
+use std::fmt;
+use std::str::FromStr;
+
+use chrono::NaiveDate;
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+use serde_with::skip_serializing_none;
+use splitbrain_history::Micros;
+use splitbrain_history::verdict::AnomalyKind;
+
+use super::coverage::{ClusterState, VictimRole};
+
+/// A threshold on a measure, such as `recovery: "<= 3s"`.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct Gate {
+    /// The measure.
+    pub metric: Metric,
+    /// How the measured value must compare with the bound.
+    pub comparison: Comparison,
+    /// The bound, in the unit of the metric.
+    pub bound: Bound,
+}
+
+/// A measure that a suite can set a gate on. [`Metric::meaning`] defines each.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+#[expect(missing_docs, reason = "`meaning` documents the variants")]
+pub enum Metric {
+    Recovery,
+    Unavailability,
+    Availability,
+    P50,
+    P99,
+    LostWrites,
+    RecoveryPoint,
+    LeaderChanges,
+    Lag,
+    Convergence,
+    DiscardedWrites,
+}
+
+impl Metric {
+    /// Every metric, in the order in which `list` and reports print them.
+    pub const ALL: [Metric; 11] = [
+        Metric::Recovery,
+        Metric::Unavailability,
+        Metric::Availability,
+        Metric::P50,
+        Metric::P99,
+        Metric::LostWrites,
+        Metric::RecoveryPoint,
+        Metric::LeaderChanges,
+        Metric::Lag,
+        Metric::Convergence,
+        Metric::DiscardedWrites,
+    ];
+
+    /// Returns the name used in suites and reports.
+    pub fn name(self) -> &'static str {
+        match self {
+            Metric::Recovery => "recovery",
+            Metric::Unavailability => "unavailability",
+            Metric::Availability => "availability",
+            Metric::P50 => "p50",
+            Metric::P99 => "p99",
+            Metric::LostWrites => "lost-writes",
+            Metric::RecoveryPoint => "recovery-point",
+            Metric::LeaderChanges => "leader-changes",
+            Metric::Lag => "lag",
+            Metric::Convergence => "convergence",
+            Metric::DiscardedWrites => "discarded-writes",
+        }
+    }
+
+    /// Returns a one-line definition.
+    pub fn meaning(self) -> &'static str {
+        match self {
+            Metric::Recovery => {
+                "longest time from the heal of a fault until every node serves clients again"
+            }
+            Metric::Unavailability => {
+                "longest time without a successful write from the start of a fault (RTO)"
+            }
+            Metric::Availability => "share of all operations that succeeded",
+            Metric::P50 => {
+                "median latency of successful operations, measured from their planned start"
+            }
+            Metric::P99 => "latency that 99 of 100 successful operations did not exceed",
+            Metric::LostWrites => "number of acknowledged writes that are lost",
+            Metric::RecoveryPoint => {
+                "longest time before a failure of which acknowledged writes are lost (RPO)"
+            }
+            Metric::LeaderChanges => "how often another node became the leader",
+            Metric::Lag => "longest time that a node was behind the leader, by its own status",
+            Metric::Convergence => {
+                "time from the end of the load and the last heal until all nodes hold the same data"
+            }
+            Metric::DiscardedWrites => {
+                "number or share of acknowledged writes that were seen to lose a conflict"
+            }
+        }
+    }
+
+    /// Returns whether a run without faults has no value for this metric.
+    pub fn needs_faults(self) -> bool {
+        matches!(self, Metric::Recovery | Metric::Unavailability)
+    }
+
+    /// Returns whether the workload must be able to detect lost writes.
+    pub fn needs_lost_writes(self) -> bool {
+        matches!(self, Metric::LostWrites | Metric::RecoveryPoint)
+    }
+
+    /// Returns whether a gate on this metric is a minimum rather than a maximum.
+    pub fn greater_is_better(self) -> bool {
+        matches!(self, Metric::Availability)
+    }
+
+    /// Returns an example of a rule in the syntax of suites.
+    pub fn example(self) -> &'static str {
+        match self {
+            Metric::Recovery | Metric::Unavailability => "<= 3s",
+            Metric::Availability => ">= 80%",
+            Metric::P50 | Metric::P99 => "<= 50ms",
+            Metric::RecoveryPoint | Metric::Lag => "<= 1s",
+            Metric::Convergence => "<= 10s",
+            Metric::DiscardedWrites => "<= 5%",
+            Metric::LostWrites => "= 0",
+            Metric::LeaderChanges => "<= 1",
+        }
+    }
+}
+
+impl fmt::Display for Metric {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.pad(self.name())
+    }
+}
+
+impl FromStr for Metric {
+    type Err = String;
+
+    fn from_str(text: &str) -> Result<Self, String> {
+        Metric::ALL.into_iter().find(|metric| metric.name() == text).ok_or_else(|| {
+            let names: Vec<String> = Metric::ALL.iter().map(|m| format!("`{m}`")).collect();
+            format!("unknown gate `{text}`, expected one of {}", names.join(", "))
+        })
+    }
+}
+
+serde_as_string!(Metric);
+
+/// The comparison operator of a gate.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum Comparison {
+    /// `<=`
+    AtMost,
+    /// `>=`
+    AtLeast,
+    /// `<`
+    Below,
+    /// `>`
+    Above,
+    /// `=`
+    Equal,
+}
+
+impl Comparison {
+    /// The sign of each operator. `<=` precedes `<`, so that a parser can take the first match.
+    pub const SIGNS: [(&str, Comparison); 5] = [
+        ("<=", Comparison::AtMost),
+        (">=", Comparison::AtLeast),
+        ("<", Comparison::Below),
+        (">", Comparison::Above),
+        ("=", Comparison::Equal),
+    ];
+
+    /// Returns whether a measured value satisfies the bound.
+    pub fn holds<T: PartialOrd>(self, measured: T, bound: T) -> bool {
+        match self {
+            Comparison::AtMost => measured <= bound,
+            Comparison::AtLeast => measured >= bound,
+            Comparison::Below => measured < bound,
+            Comparison::Above => measured > bound,
+            Comparison::Equal => measured == bound,
+        }
+    }
+}
+
+impl fmt::Display for Comparison {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let sign = Comparison::SIGNS.iter().find(|(_, comparison)| comparison == self);
+        f.pad(sign.map_or("", |(sign, _)| sign))
+    }
+}
+
+/// The bound of a gate.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum Bound {
+    /// A duration.
+    Time(Micros),
+    /// A share, in hundredths of a percent.
+    Share(u16),
+    /// A count.
+    Count(u64),
+}
+
+/// A bug that the target is known to have. Its anomaly does not fail the run, but the run fails if
+/// the anomaly is absent or the date has passed.
+#[skip_serializing_none]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub struct KnownBug {
+    /// The anomaly that the bug causes.
+    pub anomaly: AnomalyKind,
+    /// A reference to the bug report.
+    pub issue: String,
+    /// The last day, in UTC, on which the anomaly is tolerated.
+    pub until: Option<Day>,
+}
+
+/// A date, written `2027-03-01`.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, JsonSchema)]
+#[schemars(with = "String", extend("examples" = ["2027-03-01"]))]
+pub struct Day(pub NaiveDate);
+
+impl fmt::Display for Day {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        self.0.fmt(f)
+    }
+}
+
+impl FromStr for Day {
+    type Err = String;
+
+    fn from_str(text: &str) -> Result<Day, String> {
+        let day = text.parse().map(Day);
+        day.map_err(|_| format!("expected a day such as 2027-03-01, got `{text}`"))
+    }
+}
+
+serde_as_string!(Day);
+
+/// A minimum number of faults that must take effect in given circumstances, such as
+/// `{ fault: kill, hits: leader, at_least: 2 }`. A run that falls short is undecided.
+#[skip_serializing_none]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub struct Requirement {
+    /// The kind of fault, such as `kill`.
+    pub fault: String,
+    /// The form of the fault, such as `isolate` for a partition. Default: any.
+    pub form: Option<String>,
+    /// The role that one of the victims must have reported just before the fault. Default: any.
+    pub hits: Option<VictimRole>,
+    /// The state that the cluster must have been in just before the fault. Default: any.
+    #[serde(rename = "while")]
+    pub cluster: Option<ClusterState>,
+    /// The minimum number of such faults, from 1 to 1000.
+    #[serde(default = "one")]
+    pub at_least: u64,
+}
+
+fn one() -> u64 {
+    1
+}
+
+impl fmt::Display for Requirement {
+    /// Writes a phrase such as "kill of a leader while electing >= 2".
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(&self.fault)?;
+        if let Some(form) = &self.form {
+            write!(f, " {form}")?;
+        }
+        if let Some(role) = self.hits {
+            write!(f, " of a {role}")?;
+        }
+        if let Some(state) = self.cluster {
+            write!(f, " while {state}")?;
+        }
+        write!(f, " >= {}", self.at_least)
+    }
+}

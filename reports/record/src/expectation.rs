@@ -1,0 +1,92 @@
+//! What a run is expected to show. Tests, canaries, controls, known bugs and search trials differ only in this.
+
+use std::collections::BTreeSet;
+use std::convert::Infallible;
+use std::fmt;
+use std::str::FromStr;
+
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+use splitbrain_history::verdict::{AnomalyKind, Judgement};
+
+use super::{Check, CheckName};
+
+/// The outcomes with which a run passes. By default, every applicable check must hold.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct Expectation {
+    /// The symptoms that must appear.
+    pub must_break: BTreeSet<Symptom>,
+    /// Further symptoms that may appear.
+    pub may_break: BTreeSet<Symptom>,
+    /// The checks that may be unknown.
+    pub optional: BTreeSet<CheckName>,
+}
+
+impl Expectation {
+    /// Returns whether a run can pass with this symptom.
+    pub fn allows(&self, symptom: &Symptom) -> bool {
+        self.must_break.contains(symptom) || self.may_break.contains(symptom)
+    }
+
+    /// Returns whether a run can pass with this check.
+    pub fn accepts(&self, check: &Check) -> bool {
+        if check.outcome.is_unknown() {
+            return self.optional.contains(&check.name);
+        }
+        check.symptoms().iter().all(|symptom| self.allows(symptom))
+    }
+
+    /// Returns the kind of anomaly with which a report leads: an unexpected one before the expected one.
+    /// Returns `None` if nothing is expected.
+    pub fn main_kind(&self, judgements: &[Judgement]) -> Option<AnomalyKind> {
+        let expected = self.must_break.first()?.anomaly();
+
+        let found = judgements.iter().flat_map(|judgement| judgement.found.keys().copied());
+        found.filter(|kind| !self.allows(&Symptom::Anomaly(*kind))).min().or(expected)
+    }
+}
+
+/// A way in which a store fails: the name of an anomaly or of a gate.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, JsonSchema)]
+#[schemars(with = "String")]
+pub enum Symptom {
+    /// An anomaly of this kind.
+    Anomaly(AnomalyKind),
+    /// This check is broken.
+    Check(CheckName),
+    /// Any of the above. A replay looks for this if the original run did not fail.
+    Anything,
+}
+
+impl Symptom {
+    /// Returns the kind of anomaly, if this is one.
+    pub fn anomaly(&self) -> Option<AnomalyKind> {
+        if let Symptom::Anomaly(kind) = self { Some(*kind) } else { None }
+    }
+}
+
+impl fmt::Display for Symptom {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Symptom::Anomaly(kind) => write!(f, "{kind}"),
+            Symptom::Check(name) => write!(f, "{name}"),
+            Symptom::Anything => f.write_str("any violation"),
+        }
+    }
+}
+
+impl FromStr for Symptom {
+    type Err = Infallible;
+
+    fn from_str(text: &str) -> Result<Symptom, Infallible> {
+        let mut named =
+            AnomalyKind::ALL.into_iter().map(Symptom::Anomaly).chain([Symptom::Anything]);
+        match named.find(|symptom| symptom.to_string() == text) {
+            Some(symptom) => Ok(symptom),
+            None => text.parse().map(Symptom::Check),
+        }
+    }
+}
+
+serde_as_string!(Symptom);

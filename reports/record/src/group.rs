@@ -1,0 +1,86 @@
+//! The groups of a sharded store: the replicas that share one log, such as a Raft group or a partition.
+
+use std::cmp::Ordering;
+use std::collections::BTreeSet;
+use std::convert::Infallible;
+use std::fmt;
+use std::str::FromStr;
+use std::sync::Mutex;
+
+use serde::{Deserialize, Serialize};
+use serde_with::skip_serializing_none;
+use splitbrain_history::operation::NodeId;
+
+use super::Role;
+
+/// The name of a group, as the store reports it.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct GroupId(&'static str);
+
+impl GroupId {
+    /// The only group of a store that is not sharded. Its name is empty.
+    pub const DEFAULT: GroupId = GroupId("");
+
+    /// Returns the group with this name. Names are interned, because there are few of them.
+    pub fn named(name: &str) -> GroupId {
+        static NAMES: Mutex<BTreeSet<&str>> = Mutex::new(BTreeSet::new());
+        let mut names = NAMES.lock().expect("no holder of this lock panics");
+        let name = names.get(name).copied().unwrap_or_else(|| &*name.to_string().leak());
+        names.insert(name);
+        GroupId(name)
+    }
+
+    /// Returns whether this is [`GroupId::DEFAULT`].
+    pub fn is_default(&self) -> bool {
+        self.0.is_empty()
+    }
+
+    /// Returns ` in group g1` for the end of a sentence, and nothing for the default group.
+    pub fn suffix(self) -> String {
+        if self.is_default() { String::new() } else { format!(" in group {self}") }
+    }
+}
+
+/// Shorter names come first, so that `g2` is before `g10`.
+impl Ord for GroupId {
+    fn cmp(&self, other: &GroupId) -> Ordering {
+        (self.0.len(), self.0).cmp(&(other.0.len(), other.0))
+    }
+}
+
+impl PartialOrd for GroupId {
+    fn partial_cmp(&self, other: &GroupId) -> Option<Ordering> {
+        Some(self.cmp(other))
+    }
+}
+
+impl fmt::Display for GroupId {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.pad(self.0)
+    }
+}
+
+impl FromStr for GroupId {
+    type Err = Infallible;
+
+    fn from_str(name: &str) -> Result<GroupId, Infallible> {
+        Ok(GroupId::named(name))
+    }
+}
+
+serde_as_string!(GroupId);
+
+/// The role of a node in one group.
+#[skip_serializing_none]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct ReplicaRecord {
+    /// The group.
+    pub group: GroupId,
+    /// The node's role in it.
+    pub role: Role,
+    /// Its epoch, if it reports one.
+    pub epoch: Option<u64>,
+    /// The node that it considers the leader.
+    pub leader: Option<NodeId>,
+}

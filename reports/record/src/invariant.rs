@@ -1,0 +1,68 @@
+//! The invariants of consensus that are checked on the status of the nodes, and what is recorded for them.
+
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+use splitbrain_history::Micros;
+use splitbrain_history::operation::NodeId;
+
+use super::GroupId;
+
+/// A property of the nodes' status that holds in every run of a consensus protocol (Raft paper,
+/// figures 2 and 3). In a sharded store it holds in each group.
+#[derive(
+    Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, JsonSchema,
+)]
+#[serde(rename_all = "kebab-case")]
+pub enum Invariant {
+    /// No epoch has two leaders.
+    ElectionSafety,
+    /// The epoch of a running node never falls, and a restart does not bring back an earlier epoch.
+    MonotonicEpoch,
+    /// The committed position of a running node never falls.
+    MonotonicCommit,
+}
+
+impl Invariant {
+    /// Every invariant, the most serious first.
+    pub const ALL: [Invariant; 3] =
+        [Invariant::ElectionSafety, Invariant::MonotonicEpoch, Invariant::MonotonicCommit];
+
+    /// Returns its name in descriptions, which is also that of its gate.
+    pub fn name(self) -> &'static str {
+        match self {
+            Invariant::ElectionSafety => "election-safety",
+            Invariant::MonotonicEpoch => "monotonic-epoch",
+            Invariant::MonotonicCommit => "monotonic-commit",
+        }
+    }
+}
+
+/// A node reported in two consecutive answers that it leads a group in an epoch.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct Leadership {
+    /// The node.
+    pub node: NodeId,
+    /// The group.
+    #[serde(default, skip_serializing_if = "GroupId::is_default")]
+    pub group: GroupId,
+    /// The epoch.
+    pub epoch: u64,
+}
+
+/// A number in a node's status was lower than in the answer to the previous poll.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct Decrease {
+    /// The node.
+    pub node: NodeId,
+    /// The group.
+    #[serde(default, skip_serializing_if = "GroupId::is_default")]
+    pub group: GroupId,
+    /// The earlier number.
+    pub from: u64,
+    /// The later number.
+    pub to: u64,
+    /// When the earlier poll was sent.
+    pub since: Micros,
+}

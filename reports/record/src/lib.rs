@@ -1,0 +1,74 @@
+//! The formats of a run directory: the events of a run, and the results in `summary.json`.
+//!
+//! The harness writes the events. The judge turns them into results, which the reports and CI read.
+
+/// Implements `Serialize` and `Deserialize` through `Display` and `FromStr`.
+macro_rules! serde_as_string {
+    ($type:ty) => {
+        impl serde::Serialize for $type {
+            fn serialize<S: serde::Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+                serializer.collect_str(self)
+            }
+        }
+
+        impl<'de> serde::Deserialize<'de> for $type {
+            fn deserialize<D: serde::Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
+                let string = <String as serde::Deserialize>::deserialize(deserializer)?;
+                string.parse().map_err(serde::de::Error::custom)
+            }
+        }
+    };
+}
+
+mod bypass;
+mod check;
+mod check_name;
+mod convergence;
+mod coverage;
+mod criteria;
+mod diagnostic;
+mod event;
+mod expectation;
+mod fault;
+mod group;
+mod interval;
+mod invariant;
+pub mod json;
+mod link;
+mod network;
+pub mod page;
+mod run;
+mod scenario;
+mod setup;
+mod suite;
+#[doc(hidden)]
+pub mod testing;
+pub mod units;
+mod user_check;
+
+pub use bypass::*;
+pub use check::*;
+pub use check_name::*;
+pub use convergence::*;
+pub use coverage::*;
+pub use criteria::*;
+pub use diagnostic::Diagnostic;
+pub use event::*;
+pub use expectation::*;
+pub use fault::*;
+pub use group::*;
+pub use interval::*;
+pub use invariant::*;
+pub use link::*;
+pub use network::*;
+pub use run::*;
+pub use scenario::*;
+pub use setup::*;
+pub use suite::*;
+pub use user_check::*;
+
+/// The version of `summary.json` that this build writes.
+pub const SCHEMA_VERSION: u32 = 3;
+
+/// The version of `events.jsonl` that this build writes.
+pub const EVENTS_VERSION: u32 = 4;

@@ -1,0 +1,175 @@
+//! The network between the nodes of a run, and where it differed from a real one.
+
+use std::fmt;
+use std::net::{IpAddr, SocketAddr};
+
+use serde::{Deserialize, Serialize};
+use splitbrain_history::operation::NodeId;
+
+use crate::units;
+
+/// What carries the traffic between nodes.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum NetworkPath {
+    /// A switch that forwards each frame.
+    Switch,
+    /// TCP proxies.
+    Proxies {
+        /// The reason why there is no switch.
+        why: String,
+    },
+}
+
+impl fmt::Display for NetworkPath {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            NetworkPath::Switch => f.write_str("packet switch"),
+            NetworkPath::Proxies { why } => write!(f, "proxies ({why})"),
+        }
+    }
+}
+
+/// Something that the network of a run did, and a real one would not have done.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum NetworkFinding {
+    /// A node looked for another node in its own namespace.
+    UnreachableNode {
+        /// The node that was refused.
+        from: NodeId,
+        /// The node that listens on that port.
+        to: NodeId,
+        /// The address that refused.
+        address: SocketAddr,
+    },
+    /// A node looked for a program of the machine in its own namespace.
+    UnreachableService {
+        /// The node that was refused.
+        from: NodeId,
+        /// The address that refused.
+        address: SocketAddr,
+    },
+    /// A node on one host listened at a port to which no tunnel leads from the others.
+    UnreachablePort {
+        /// The address of the port.
+        address: SocketAddr,
+    },
+    /// A node sent datagrams to the address of a proxy.
+    DroppedUdp {
+        /// The sender, if only one node is given that address.
+        from: Option<NodeId>,
+        /// The node behind the proxy.
+        to: NodeId,
+    },
+    /// The nodes exchanged bytes, but no write reached a second node before the load.
+    NoReplication,
+    /// The switch dropped frames for lack of room.
+    Overflow {
+        /// Their number.
+        frames: u64,
+    },
+    /// A node listened at a port without a proxy. Short connections to it may have gone unnoticed.
+    UnproxiedPort {
+        /// The node that listened.
+        node: NodeId,
+        /// The number of the port.
+        port: u16,
+    },
+    /// A container gave itself an address, whose packets do not pass the switch.
+    AddedAddress {
+        /// The node in the container.
+        node: NodeId,
+        /// The address.
+        ip: IpAddr,
+    },
+    /// A proxy completed a handshake across a cut, because other nodes use the same listener.
+    SharedListener,
+    /// A proxy accepted a connection between nodes just after its node had closed the port.
+    LateRefusal,
+    /// A proxy acknowledged the bytes of the open direction of a one-way cut.
+    OneWayCut,
+    /// A proxy acknowledged the bytes of a slow link between nodes without a delay.
+    SlowLink,
+    /// A tunnel between hosts acknowledged the bytes of a half-open connection.
+    HalfOpenTunnel,
+}
+
+impl NetworkFinding {
+    /// Returns advice if the finding means that the store could not talk; `None` for any other.
+    pub fn remedy(&self) -> Option<&'static str> {
+        match self {
+            NetworkFinding::UnreachableNode { .. } => Some(
+                "each node has its own localhost; give it the addresses of its peers, such as \
+                 `{others.dial}`, or set `links: proxies`",
+            ),
+            NetworkFinding::UnreachableService { .. } => {
+                Some("start that program in `services`, or set `links: proxies`")
+            }
+            NetworkFinding::UnreachablePort { .. } => Some("declare it in `ports`"),
+            NetworkFinding::DroppedUdp { .. } => {
+                Some("make the nodes use TCP between each other, or set `links: namespaces`")
+            }
+            NetworkFinding::NoReplication => Some(
+                "see the logs of the nodes; if the store admits only peers at 127.0.0.1, allow 127.0.0.0/8 \
+                 or set `links: proxies`",
+            ),
+            NetworkFinding::Overflow { .. }
+            | NetworkFinding::UnproxiedPort { .. }
+            | NetworkFinding::AddedAddress { .. }
+            | NetworkFinding::SharedListener
+            | NetworkFinding::LateRefusal
+            | NetworkFinding::OneWayCut
+            | NetworkFinding::SlowLink
+            | NetworkFinding::HalfOpenTunnel => None,
+        }
+    }
+}
+
+impl fmt::Display for NetworkFinding {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            NetworkFinding::UnreachableNode { from, to, address } => {
+                write!(f, "{from} could not reach {to} at {address}, which is local to {from}")
+            }
+            NetworkFinding::UnreachableService { from, address } => {
+                write!(f, "{from} could not reach the program at {address} of this machine")
+            }
+            NetworkFinding::UnreachablePort { address } => {
+                write!(f, "a node listened at {address}, which other hosts cannot reach")
+            }
+            NetworkFinding::DroppedUdp { from, to } => {
+                let from = from.map_or("a node".to_string(), |from| from.to_string());
+                write!(f, "{from} sent UDP to {to}, which was dropped: the proxies carry only TCP")
+            }
+            NetworkFinding::NoReplication => f.write_str(
+                "the nodes are connected, but no write reached a second node before the load",
+            ),
+            NetworkFinding::Overflow { frames } => {
+                let frames = units::counted(*frames, "frame");
+                write!(f, "the switch dropped {frames} for lack of room")
+            }
+            NetworkFinding::UnproxiedPort { node, port } => {
+                write!(f, "{node} listened at the undeclared port {port}, where no fault applies")
+            }
+            NetworkFinding::AddedAddress { node, ip } => {
+                write!(f, "{node} gave itself the address {ip}, where no fault applies")
+            }
+            NetworkFinding::SharedListener => f.write_str(
+                "connect timeouts: the proxy at an advertised address accepted across a cut",
+            ),
+            NetworkFinding::LateRefusal => {
+                f.write_str("a proxy accepted and reset a connection that its node refused")
+            }
+            NetworkFinding::OneWayCut => f.write_str(
+                "TCP timeouts at the receiver of a one-way cut: a proxy acknowledged its bytes",
+            ),
+            NetworkFinding::SlowLink => f.write_str(
+                "TCP timeouts on slow links: a proxy delays no handshake or acknowledgement",
+            ),
+            NetworkFinding::HalfOpenTunnel => f.write_str(
+                "TCP timeouts of half-open connections: a tunnel acknowledged their bytes",
+            ),
+        }
+    }
+}

@@ -1,0 +1,358 @@
+//! The record of one run in `summary.json`: its checks, its measures and its result.
+
+use std::collections::BTreeMap;
+use std::fmt;
+
+use serde::{Deserialize, Serialize};
+use serde_with::skip_serializing_none;
+use splitbrain_history::Micros;
+use splitbrain_history::operation::{Key, NodeId, OpKind, Reason};
+use splitbrain_history::verdict::{AnomalyKind, Judgement, Verdict};
+
+use super::{
+    Check, CheckEnd, CheckName, Convergence, CoverageRecord, Expect, Expectation, FaultRecord,
+    Interval, Leaders, Purpose, RunSetup, TargetRecord, UserCheckRecord,
+};
+
+/// The results of one run.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct RunRecord {
+    /// The name of the run, unique in its suite.
+    pub name: String,
+    /// The purpose of the run in its suite.
+    pub purpose: Purpose,
+    /// The local time at which the run began, in RFC 3339 with milliseconds.
+    pub began: String,
+    /// The system under test.
+    pub target: TargetRecord,
+    /// The number of leaders that it has.
+    #[serde(default, skip_serializing_if = "Leaders::is_one")]
+    pub leaders: Leaders,
+    /// A description of the workload, such as "register, 8 keys".
+    pub workload: String,
+    /// The number of clients.
+    pub clients: u16,
+    /// Arrivals per second over all clients; `None` for a closed loop.
+    pub rate: Option<u32>,
+    /// Whether a user's commands took the place of the load. `clients` and `rate` are then those of a replay.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub by_hand: bool,
+    /// The timeout of an operation.
+    pub timeout: Micros,
+    /// The duration of the load.
+    pub load: Micros,
+    /// The start of the load, from the start of the run.
+    pub load_began: Micros,
+    /// The suite's `expect`.
+    pub expect: Expect,
+    /// The outcomes with which the run passes.
+    pub expectation: Expectation,
+    /// The combined verdict of the checkers.
+    pub verdict: Verdict,
+    /// The result, which follows from `checks` and `expectation` alone.
+    pub result: RunResult,
+    /// The reason for the result.
+    pub why: String,
+    /// The output of each checker.
+    pub judgements: Vec<Judgement>,
+    /// For a failed run, the consistency levels that the history satisfies and violates.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub levels: Option<String>,
+    /// Every check, with its outcome.
+    pub checks: Vec<Check>,
+    /// The exit status and the output of each user check that ran.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub user_checks: Vec<UserCheckRecord>,
+    /// The operations by kind.
+    pub operations: Vec<OperationStats>,
+    /// The latency over all kinds of operation.
+    #[serde(default)]
+    pub latency: LatencyRecord,
+    /// The number of arrivals that timed out waiting for a free client.
+    pub shed: u64,
+    /// The percentage of successes among the operations that were sent while no fault was active.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub ok_outside_faults: Option<u8>,
+    /// The share of CPU time that other programs used during the load, from 0 to 1.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub background_cpu: Option<f64>,
+    /// Every planned fault.
+    pub faults: Vec<FaultRecord>,
+    /// The roles and cluster states that the faults hit, by kind and form.
+    #[serde(default)]
+    pub coverage: Vec<CoverageRecord>,
+    /// The longest recovery from a fault; `None` if no fault was healed.
+    pub recovery: Option<Interval>,
+    /// The longest outage of any fault; `None` if no fault began.
+    pub unavailability: Option<Interval>,
+    /// The time from the last heal until every node had applied all committed entries.
+    pub settled_after: Option<Micros>,
+    /// The convergence of the nodes, if the run waited for it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub convergence: Option<Convergence>,
+    /// The brute-force check of the reported anomaly.
+    pub recheck: Option<Recheck>,
+    /// The regions of the nodes, if the suite has any.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub regions: Option<RegionsRecord>,
+    /// The findings of the live check.
+    #[serde(default, skip_serializing_if = "LiveCheckRecord::is_empty")]
+    pub live_check: LiveCheckRecord,
+    /// The directory of the run, relative to that of the suite.
+    pub directory: String,
+    /// The subdirectory with the history and the events, if the workload is not the first of its run.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub subdirectory: Option<String>,
+    /// The records of the other workloads of the run. None of them has a worse result than this one.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub alongside: Vec<RunRecord>,
+}
+
+impl RunRecord {
+    /// Returns an undecided record without any check or measurement.
+    pub fn new(setup: &RunSetup) -> RunRecord {
+        RunRecord {
+            name: setup.name.clone(),
+            purpose: setup.purpose.clone(),
+            began: setup.began.clone(),
+            target: setup.target.clone(),
+            leaders: setup.leaders,
+            workload: setup.workload.describe(),
+            clients: setup.clients,
+            rate: setup.rate,
+            by_hand: setup.by_hand,
+            timeout: setup.timeout,
+            load: Micros(0),
+            load_began: Micros(0),
+            expect: setup.expectation.clone(),
+            expectation: Expectation::default(),
+            verdict: Verdict::Unknown,
+            result: RunResult::Undecided,
+            why: String::new(),
+            judgements: Vec::new(),
+            levels: None,
+            checks: Vec::new(),
+            user_checks: Vec::new(),
+            operations: Vec::new(),
+            latency: LatencyRecord::default(),
+            shed: 0,
+            ok_outside_faults: None,
+            background_cpu: None,
+            faults: Vec::new(),
+            coverage: Vec::new(),
+            recovery: None,
+            unavailability: None,
+            settled_after: None,
+            convergence: None,
+            recheck: None,
+            regions: None,
+            live_check: LiveCheckRecord::default(),
+            directory: setup.name.clone(),
+            subdirectory: None,
+            alongside: Vec::new(),
+        }
+    }
+
+    /// Returns the record of each workload of the run, beginning with this one.
+    pub fn workloads(&self) -> impl Iterator<Item = &RunRecord> {
+        std::iter::once(self).chain(&self.alongside)
+    }
+
+    /// Returns the first check with this name.
+    pub fn check(&self, name: &CheckName) -> Option<&Check> {
+        self.checks.iter().find(|check| check.name == *name)
+    }
+
+    /// Returns whether the run has this check, and it held.
+    pub fn has_held(&self, name: &CheckName) -> bool {
+        self.check(name).is_some_and(|check| check.outcome.is_held())
+    }
+
+    /// Returns whether the run has this check, and its outcome is unknown.
+    pub fn lacks(&self, name: &CheckName) -> bool {
+        self.check(name).is_some_and(|check| check.outcome.is_unknown())
+    }
+
+    /// Returns the checks that are gates.
+    pub fn gates(&self) -> impl Iterator<Item = &Check> {
+        self.checks.iter().filter(|check| check.name.is_gate())
+    }
+
+    /// Returns the checks that are evidence requirements.
+    pub fn evidence(&self) -> impl Iterator<Item = &Check> {
+        self.checks.iter().filter(|check| check.name.is_evidence())
+    }
+
+    /// Returns the kind of anomaly with which a report leads; see [`Expectation::main_kind`].
+    pub fn main_kind(&self) -> Option<AnomalyKind> {
+        self.expectation.main_kind(&self.judgements)
+    }
+
+    /// Returns the user checks that did not hold.
+    pub fn missed_user_checks(&self) -> impl Iterator<Item = &UserCheckRecord> {
+        self.user_checks.iter().filter(|check| check.end != CheckEnd::Exited(0))
+    }
+}
+
+/// The result of a run, ordered by severity. The result of a suite is the maximum over its runs.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum RunResult {
+    /// The run met its expectation, with enough evidence.
+    Pass,
+    /// No failure is proven, but there is not enough evidence.
+    Undecided,
+    /// A problem of the machine or the setup prevented the test.
+    Environment,
+    /// The harness contradicted itself.
+    HarnessBug,
+    /// The run provably missed its expectation.
+    Fail,
+}
+
+impl fmt::Display for RunResult {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.pad(match self {
+            RunResult::Pass => "pass",
+            RunResult::Undecided => "undecided",
+            RunResult::Environment => "environment",
+            RunResult::HarnessBug => "harness-bug",
+            RunResult::Fail => "fail",
+        })
+    }
+}
+
+/// The latency of successful operations from their intended start, as `measure/latency.rs` defines it.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct LatencyRecord {
+    /// The median.
+    pub p50: Option<Micros>,
+    /// The 99th percentile.
+    pub p99: Option<Micros>,
+    /// The maximum.
+    pub max: Option<Micros>,
+}
+
+/// Counts and latencies of one kind of operation, without the final reads.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct OperationStats {
+    /// The kind.
+    pub kind: OpKind,
+    /// The number that succeeded.
+    pub ok: u64,
+    /// The number that certainly had no effect.
+    pub fail: u64,
+    /// The number whose outcome is unknown.
+    pub info: u64,
+    /// The median latency, as in [`LatencyRecord`].
+    pub p50: Option<Micros>,
+    /// The 99th percentile of the latency.
+    pub p99: Option<Micros>,
+    /// The maximum latency.
+    pub max: Option<Micros>,
+    /// The number of `fail` and `info` outcomes by reason.
+    pub reasons: BTreeMap<Reason, u64>,
+}
+
+/// The regions of a run.
+#[skip_serializing_none]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct RegionsRecord {
+    /// The nodes of each region.
+    pub nodes: BTreeMap<String, Vec<NodeId>>,
+    /// The distance of each pair of regions.
+    pub distances: Vec<DistanceRecord>,
+    /// The region of all clients; `None` if each client is in the region of its node.
+    pub clients: Option<String>,
+}
+
+/// The round-trip time between two regions.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct DistanceRecord {
+    /// The two regions.
+    pub between: (String, String),
+    /// The time that the suite sets.
+    pub planned: Micros,
+    /// The mean that the proxies measured; `None` unless traffic flowed both ways.
+    pub measured: Option<Micros>,
+}
+
+/// The findings of the live check. They are an early warning; the verdict is decided at the end.
+#[skip_serializing_none]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct LiveCheckRecord {
+    /// The first violation.
+    pub violation: Option<EarlyViolation>,
+    /// The reason why the live check ended prematurely.
+    pub failure: Option<String>,
+    /// The early stop that it caused.
+    pub stopped: Option<StopRecord>,
+}
+
+impl LiveCheckRecord {
+    fn is_empty(&self) -> bool {
+        *self == LiveCheckRecord::default()
+    }
+}
+
+/// A violation that the live check found in a prefix of the history.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct EarlyViolation {
+    /// Its kind. The whole history may classify it differently.
+    pub kind: AnomalyKind,
+    /// The affected key.
+    pub key: Key,
+    /// The time of the response that proved it.
+    pub at: Micros,
+    /// A short explanation.
+    pub what: String,
+}
+
+/// The early stop of a run because of a violation.
+#[skip_serializing_none]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct StopRecord {
+    /// The time at which the nodes were paused.
+    pub at: Micros,
+    /// The anomaly that caused the stop.
+    pub kind: AnomalyKind,
+    /// The nodes whose data was copied at that time.
+    pub frozen: Vec<NodeId>,
+    /// The name of the cluster, which a store may need to open the copies.
+    pub cluster: String,
+    /// The reason why the data of other nodes was not copied.
+    pub not_frozen: Option<String>,
+}
+
+/// The result of the brute-force check of an anomaly's minimal history.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct Recheck {
+    /// The file of the minimal history in the run's directory, if it was written.
+    pub file: Option<String>,
+    /// The outcome.
+    pub opinion: Opinion,
+    /// An explanation, such as "no order of these 4 operations is possible, 24 tried".
+    pub how: String,
+}
+
+/// The brute-force checker's opinion of an anomaly.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum Opinion {
+    /// The second checker also finds the history impossible.
+    Confirmed,
+    /// The second checker finds a legal order. One of the two is wrong, which is a bug in
+    /// Splitbrain.
+    Contradicted,
+    /// The history is too large for it, or of a kind that it cannot check.
+    NotGiven,
+}

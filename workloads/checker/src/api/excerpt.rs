@@ -1,0 +1,263 @@
+//! Finds a few calls that show why a history is not linearizable, for a model that gives no hints.
+//!
+//! The search has already proven the violation. Its first impossible answer is the *refused* call. Without
+//! that answer the history has an order, and the excerpt begins in that order just before the last state in
+//! which the answer would have been right:
+//!
+//! ```text
+//!   ... write 1, read 1, | write 2, read 2, write 3, read 3, write 4       refused: read 2
+//!                        '- the excerpt begins in the state 1, and shrinks to: write 2, write 4, read 2
+//! ```
+//!
+//! No order of the rest explains the refused call, or the whole history would have one. Calls are then
+//! removed while that stays so, and while they lead to the same state (A. Zeller and R. Hildebrandt, "Simplifying and isolating failure-inducing
+//! input", 2002). If too many remain, as between two sums of a counter, the excerpt begins at the last change
+//! of the state instead.
+
+use rustc_hash::FxHashSet;
+
+use super::model::{NondeterministicModel, StateSets};
+use crate::search::model::{Call, Model as _};
+use crate::search::{self, Budget, Decision};
+
+type Calls<M> = [Call<<M as NondeterministicModel>::Input, <M as NondeterministicModel>::Output>];
+
+/// The number of calls in all attempts to shrink an excerpt: about a second of work.
+const EFFORT_MAX: usize = 500_000;
+
+/// The number of calls above which an excerpt begins later.
+const CALLS_MAX: usize = 10;
+
+/// Calls that have no order from a state.
+pub(super) struct Excerpt<S> {
+    /// The state before them; `None` for the initial state.
+    pub(super) start: Option<Vec<S>>,
+    /// Their indices, sorted.
+    pub(super) calls: Vec<usize>,
+    pub(super) refused: usize,
+    /// The state when the refused call begins, if an order is known.
+    pub(super) before: Option<Vec<S>>,
+}
+
+impl<S: Clone + PartialEq> Excerpt<S> {
+    /// Finds an excerpt of calls in which the search could not get past `stuck`. If the budget does not
+    /// suffice for that, the excerpt has only that call.
+    pub(super) fn find<M: NondeterministicModel<State = S>>(
+        model: &StateSets<'_, M>,
+        calls: &Calls<M>,
+        stuck: usize,
+        budget: Budget<'_>,
+    ) -> Self {
+        match Excerpt::search(model, calls, stuck, budget) {
+            Some(excerpt) if !model.limit.is_exceeded.get() => excerpt,
+            _ => Excerpt { start: None, calls: vec![stuck], refused: stuck, before: None },
+        }
+    }
+
+    /// Finds the first answer that no order explains, the *refused* call, and a few calls that show
+    /// why. `stuck` is the call at which the check failed. Returns `None` if one of the searches gives
+    /// up.
+    ///
+    /// For example, a read returns 2 after the writes of 1, 2, 3 and 4 have ended. That answer would last
+    /// have been right after the write of 2, so the excerpt begins with that write.
+    fn search<M: NondeterministicModel<State = S>>(
+        model: &StateSets<'_, M>,
+        calls: &Calls<M>,
+        stuck: usize,
+        budget: Budget<'_>,
+    ) -> Option<Self> {
+        let refused = first_impossible(model, calls, stuck, budget)?;
+        // Go on with the history as it was when the refused call ended.
+        let calls = truncated::<M>(calls, calls[refused].ended?);
+
+        // Find an order that explains all other answers, by treating the refused call as unanswered.
+        let mut without_answer = calls.clone();
+        without_answer[refused].ended = None;
+        let mut order = search::witness(model, &without_answer, budget).ok()?.concat();
+        order.retain(|index| *index != refused);
+
+        // Replay that order up to the last call that ended before the refused one began. `states[n]` is
+        // the state after `n` calls.
+        let precedes_refused =
+            |index: &usize| calls[*index].ended.is_some_and(|ended| ended < calls[refused].began);
+        let replayed = order.iter().rposition(precedes_refused).map_or(0, |last| last + 1);
+        let mut states = vec![model.initial()];
+        for index in &order[..replayed] {
+            states.push(step(model, &states[states.len() - 1], &calls[*index])?);
+        }
+
+        // Prefer an excerpt from the last state in which the refused answer would have been right.
+        let legal_order =
+            LegalOrder { model, calls: &calls, refused, order: &order, states: &states, budget };
+        let allows_answer = |state: &Vec<S>| step(model, state, &calls[refused]).is_some();
+        if let Some(position) = states.iter().rposition(allows_answer) {
+            let excerpt = legal_order.excerpt_since(position);
+            if excerpt.calls.len() <= CALLS_MAX {
+                return Some(excerpt);
+            }
+        }
+
+        // There is no such state, or its excerpt is too long. Use the state in which the refused call
+        // began.
+        Some(legal_order.excerpt_since(replayed))
+    }
+}
+
+/// An order that explains all answers but that of the refused call.
+struct LegalOrder<'a, M: NondeterministicModel> {
+    model: &'a StateSets<'a, M>,
+    calls: &'a Calls<M>,
+    refused: usize,
+    /// The indices of the other calls, in that order.
+    order: &'a [usize],
+    /// The state before each position of the order, up to the one at which the refused call begins.
+    states: &'a [Vec<M::State>],
+    budget: Budget<'a>,
+}
+
+impl<M: NondeterministicModel> LegalOrder<'_, M> {
+    /// Returns a shrunk excerpt that begins with the call that led to the state at `position`.
+    fn excerpt_since(&self, position: usize) -> Excerpt<M::State> {
+        let LegalOrder { calls, refused, order, states, .. } = *self;
+        let differs = |state: &Vec<M::State>| *state != states[position];
+        let skipped = states[..position].iter().rposition(differs).unwrap_or(0);
+        let earlier = states.len() - 1;
+
+        let model = StateSets { initial: states[skipped].clone(), ..*self.model };
+        let mut shrinker = Shrinker {
+            model: &model,
+            calls,
+            refused,
+            earlier: order[skipped..earlier].iter().copied().collect(),
+            before: &states[earlier],
+            budget: self.budget.brief(),
+            effort: 0,
+        };
+
+        let mut kept = order[skipped..].to_vec();
+        shrinker.shrink(&mut kept);
+        kept.push(refused);
+        kept.sort_unstable();
+
+        let start = if skipped > 0 { Some(model.initial) } else { None };
+        Excerpt { start, calls: kept, refused, before: Some(states[earlier].clone()) }
+    }
+}
+
+fn step<M: NondeterministicModel>(
+    model: &StateSets<'_, M>,
+    state: &Vec<M::State>,
+    call: &Call<M::Input, M::Output>,
+) -> Option<Vec<M::State>> {
+    model.step(state, &call.input, call.ended.and(call.output.as_ref()))
+}
+
+/// Returns the history as it was at the event `until`. Indices stay the same.
+fn truncated<M: NondeterministicModel>(
+    calls: &Calls<M>,
+    until: u64,
+) -> Vec<Call<M::Input, M::Output>> {
+    let begun = calls.iter().take_while(|call| call.began < until);
+    begun
+        .map(|call| Call { ended: call.ended.filter(|ended| *ended <= until), ..call.clone() })
+        .collect()
+}
+
+/// Returns the call whose completion makes the history impossible. That is `stuck`, or a later one if the
+/// search has used the answers of calls that were still open.
+fn first_impossible<M: NondeterministicModel>(
+    model: &StateSets<'_, M>,
+    calls: &Calls<M>,
+    stuck: usize,
+    budget: Budget<'_>,
+) -> Option<usize> {
+    let is_possible_until = |index: &usize| {
+        let calls = truncated::<M>(calls, calls[*index].ended.unwrap_or(u64::MAX));
+        search::decide(model, &calls, budget) == Decision::Possible
+    };
+    if !is_possible_until(&stuck) {
+        return Some(stuck);
+    }
+
+    let mut later: Vec<usize> = (0..calls.len()).collect();
+    later.retain(|index| calls[*index].ended > calls[stuck].ended);
+    later.sort_unstable_by_key(|index| calls[*index].ended);
+    later.get(later.partition_point(is_possible_until)).copied()
+}
+
+/// Removes calls from an excerpt.
+struct Shrinker<'a, M: NondeterministicModel> {
+    model: &'a StateSets<'a, M>,
+    calls: &'a Calls<M>,
+    refused: usize,
+    /// The calls that the order has before the refused one begins, and the state after them.
+    earlier: FxHashSet<usize>,
+    before: &'a Vec<M::State>,
+    budget: Budget<'a>,
+    effort: usize,
+}
+
+/// How the refused call is treated.
+#[derive(Clone, Copy)]
+enum Refused {
+    AsRecorded,
+    Unanswered,
+    /// As if it had begun before all others.
+    Early,
+}
+
+impl<M: NondeterministicModel> Shrinker<'_, M> {
+    /// Removes chunks of decreasing size from the calls beside the refused one.
+    fn shrink(&mut self, kept: &mut Vec<usize>) {
+        // A stale answer is one that would have been right earlier.
+        let is_stale = self.decide(kept, Refused::Early) == Decision::Possible;
+        let mut size = kept.len();
+
+        while size > 0 {
+            let before = kept.len();
+            let mut end = kept.len();
+            while end > 0 && self.effort < EFFORT_MAX {
+                let start = end.saturating_sub(size);
+                let rest = [&kept[..start], &kept[end..]].concat();
+                if self.shows_violation(&rest, is_stale) {
+                    *kept = rest;
+                }
+                end = start;
+            }
+
+            // Repeat the pass over single calls until it removes none.
+            if size > 1 || kept.len() == before {
+                size /= 2;
+            }
+        }
+    }
+
+    /// Returns whether the refused call, and only that, makes these calls impossible. A stale answer must stay
+    /// one: without the call that explains it, it would look like a value that was never written.
+    fn shows_violation(&mut self, others: &[usize], is_stale: bool) -> bool {
+        self.effort += others.len();
+        let mut earlier = others.iter().filter(|index| self.earlier.contains(index));
+        let state = earlier.try_fold(self.model.initial(), |state, index| {
+            step(self.model, &state, &self.calls[*index])
+        });
+
+        state.as_ref() == Some(self.before)
+            && matches!(self.decide(others, Refused::AsRecorded), Decision::Impossible(_))
+            && self.decide(others, Refused::Unanswered) == Decision::Possible
+            && (!is_stale || self.decide(others, Refused::Early) == Decision::Possible)
+    }
+
+    fn decide(&mut self, others: &[usize], treatment: Refused) -> Decision {
+        let mut refused = self.calls[self.refused].clone();
+        match treatment {
+            Refused::AsRecorded => {}
+            Refused::Unanswered => refused.ended = None,
+            Refused::Early => refused.began = 0,
+        }
+
+        let others = others.iter().map(|index| self.calls[*index].clone());
+        let calls: Vec<_> = others.chain([refused]).collect();
+        self.effort += calls.len();
+        search::decide(self.model, &calls, self.budget)
+    }
+}

@@ -1,0 +1,392 @@
+//! The built-in data types, and their check at a consistency level.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use splitbrain_history::level::Level;
+use splitbrain_history::operation::{
+    ClientId, Consistency, Key, Op, Outcome, Reason, Reply, Step, StepReply, Value,
+};
+use splitbrain_history::verdict::{Anomaly, Judgement, Verdict};
+use splitbrain_history::{
+    Header, History, Kind, Micros, Operation, OperationId, Operations, Timestamp,
+};
+
+use super::recorder::{Completion, RecordedCall};
+use super::report::{Counterexample, ShownCall};
+use super::{Recorder, Report, Specification};
+use crate::check::{Options, check};
+use crate::search::Budget;
+
+/// A request on a built-in data type, for a check at a [`Level`]. One history has registers, or lists, or
+/// sets, or counters. Each is named by a key, and is absent, empty or 0 at first.
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[expect(missing_docs, reason = "the variants document their fields")]
+pub enum Request {
+    /// Reads a register. Returns [`Response::Value`].
+    Read { key: String },
+    /// Writes a register. Returns [`Response::Done`].
+    Write { key: String, value: i64 },
+    /// Writes a register if it holds `expect`. Returns the value that it held before, as [`Response::Value`].
+    CompareAndSet { key: String, expect: Option<i64>, value: i64 },
+    /// Makes a register absent. Returns [`Response::Done`].
+    Delete { key: String },
+    /// Appends to a list. Returns [`Response::Done`].
+    Append { key: String, value: i64 },
+    /// Reads a whole list. Returns [`Response::Elements`].
+    ReadList { key: String },
+    /// Adds an element to a set. Returns [`Response::Done`].
+    Insert { key: String, value: i64 },
+    /// Reads a whole set. Returns [`Response::Elements`], in any order.
+    ReadSet { key: String },
+    /// Adds 1 to a counter, which [`Request::Read`] reads. Returns [`Response::Done`].
+    Increment { key: String },
+    /// Reads and writes registers, or reads and appends to lists, in one transaction. Returns
+    /// [`Response::Transaction`].
+    Transaction(Vec<Request>),
+}
+
+impl Request {
+    /// Returns [`Request::Read`].
+    pub fn read(key: impl Into<String>) -> Request {
+        Request::Read { key: key.into() }
+    }
+
+    /// Returns [`Request::Write`].
+    pub fn write(key: impl Into<String>, value: i64) -> Request {
+        Request::Write { key: key.into(), value }
+    }
+
+    /// Returns [`Request::Append`].
+    pub fn append(key: impl Into<String>, value: i64) -> Request {
+        Request::Append { key: key.into(), value }
+    }
+
+    /// Returns [`Request::ReadList`].
+    pub fn read_list(key: impl Into<String>) -> Request {
+        Request::ReadList { key: key.into() }
+    }
+}
+
+/// The response to a [`Request`].
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Response {
+    /// The update took effect.
+    Done,
+    /// The value of a register or a counter; `None` if it is absent.
+    Value(Option<i64>),
+    /// The elements of a list or a set.
+    Elements(Vec<i64>),
+    /// The response to each step of a transaction that committed.
+    Transaction(Vec<Response>),
+}
+
+/// The first client number for calls that leave their session, so that they stand out in a report.
+const FIRST_DETACHED: u32 = 1000;
+
+type Recorded = RecordedCall<Request, Response>;
+
+impl Specification<Request, Response> for Level {
+    fn judge(&self, recorder: &Recorder<Request, Response>, budget: Budget<'_>) -> Report {
+        let calls = recorder.calls();
+        let history = match expect_decidable(&calls, *self).and_then(|()| history(&calls, *self)) {
+            Ok(history) => history,
+            Err(why) => return Report::undecided(why),
+        };
+
+        let assessment =
+            match check(&history, Some(*self), Options { budget, ..Options::default() }) {
+                Ok(assessment) => assessment,
+                Err(unsupported) => return Report::undecided(unsupported.to_string()),
+            };
+        let Judgement { verdict, summary, anomalies, .. } =
+            assessment.decisive().expect("every level has a checker");
+
+        match verdict {
+            Verdict::Pass => Report::pass(format!("{self}: {summary}")),
+            Verdict::Unknown => Report::undecided(format!("{self}: {summary}")),
+            Verdict::Fail => {
+                Report::fail(format!("not {self}: {summary}"), show(&calls, &anomalies[0]))
+            }
+        }
+    }
+}
+
+/// Fails if the level needs an order that a recorder does not have.
+fn expect_decidable(calls: &[Recorded], level: Level) -> Result<(), String> {
+    if level.needs_times() {
+        return Err(format!("{level} needs times, and a recorder has no clock"));
+    }
+    if !level.needs_sessions() {
+        return Ok(());
+    }
+
+    let mut last_of_client: BTreeMap<u32, u64> = BTreeMap::new();
+    for call in calls {
+        let Some(ended) = call.ended() else { continue };
+        if last_of_client.insert(call.client, ended) > Some(call.began) {
+            return Err(format!(
+                "{level} needs the order of each client's calls, but c{} has two open at event {}; give each \
+                 task a client number of its own",
+                call.client, call.began
+            ));
+        }
+    }
+    Ok(())
+}
+
+fn history(calls: &[Recorded], level: Level) -> Result<History, String> {
+    let kind = kind(calls)?;
+    let translate = |call: &Recorded| match kind {
+        Kind::RwRegister => to_operation(&as_transaction(call)),
+        _ => to_operation(call),
+    };
+    let mut operations = calls.iter().map(translate).collect::<Result<Vec<_>, _>>()?;
+
+    if level.needs_sessions() {
+        detach_unknown_calls(&mut operations);
+    }
+
+    let mut header = Header::new(kind, 0);
+    header.consistency = Some(level);
+    let operations = Operations::new(operations).map_err(|error| error.to_string())?;
+    Ok(History { header, operations, complete: true })
+}
+
+/// Gives each call of unknown outcome a client of its own, unless it is the last of its client. It may take
+/// effect after the later calls of its client, so it leaves the session.
+fn detach_unknown_calls(operations: &mut [Operation]) {
+    let used: BTreeSet<u32> = operations.iter().map(|operation| operation.client.0).collect();
+    let mut unused = (FIRST_DETACHED..).filter(|number| !used.contains(number));
+
+    let mut later_clients = BTreeSet::new();
+    for operation in operations.iter_mut().rev() {
+        let is_last_of_client = later_clients.insert(operation.client);
+        if !is_last_of_client && operation.ended().is_none() {
+            operation.client = ClientId(unused.next().expect("a number is unused"));
+        }
+    }
+}
+
+/// Returns the data type of all calls.
+fn kind(calls: &[Recorded]) -> Result<Kind, String> {
+    let mut requests: Vec<&Request> = Vec::new();
+    let mut register_kind = Kind::Register;
+    for call in calls {
+        if let Request::Transaction(steps) = &call.input {
+            requests.extend(steps);
+            register_kind = Kind::RwRegister;
+        } else {
+            requests.push(&call.input);
+        }
+    }
+
+    let has_counters = requests.iter().any(|request| matches!(request, Request::Increment { .. }));
+    let kind_of = |request: &Request| request_kind(request, has_counters, &register_kind);
+
+    let first = *requests.first().ok_or("no call was recorded, so nothing can be checked")?;
+    match requests.into_iter().find(|other| kind_of(other) != kind_of(first)) {
+        Some(other) => Err(format!(
+            "expected one data type, got {first:?} and {other:?}; use a recorder for each"
+        )),
+        None => Ok(kind_of(first)),
+    }
+}
+
+/// Returns the data type of one request. A plain read belongs to counters if the history has any.
+fn request_kind(request: &Request, has_counters: bool, register_kind: &Kind) -> Kind {
+    match request {
+        Request::Append { .. } | Request::ReadList { .. } => Kind::Append,
+        Request::Insert { .. } | Request::ReadSet { .. } => Kind::Set,
+        Request::Increment { .. } => Kind::CounterWithoutSums,
+        Request::Read { .. } if has_counters => Kind::CounterWithoutSums,
+        _ => register_kind.clone(),
+    }
+}
+
+/// Turns a plain read, write or delete into a transaction of one step.
+fn as_transaction(call: &Recorded) -> Recorded {
+    let mut call = call.clone();
+    if step(&call.input).is_ok() {
+        call.input = Request::Transaction(vec![call.input]);
+        if let Completion::Ok(ended, response) = call.completion {
+            call.completion = Completion::Ok(ended, Response::Transaction(vec![response]));
+        }
+    }
+    call
+}
+
+/// Translates a recorded call to an operation of a history. Its ID is a placeholder. Fails if the
+/// request cannot be translated, or the response does not fit it.
+fn to_operation(call: &Recorded) -> Result<Operation, String> {
+    let at_event = |what: String| format!("the call at event {}: {what}", call.began);
+    let op = to_op(&call.input).map_err(at_event)?;
+
+    let outcome = match &call.completion {
+        Completion::Ok(_, response) => {
+            let Some(reply) = reply(&op, response) else {
+                return Err(at_event(format!("{response:?} is no response to {:?}", call.input)));
+            };
+            Outcome::Ok(reply)
+        }
+        Completion::Fail(_) => Outcome::Fail(Reason::new("failed")),
+        Completion::Unknown => Outcome::Info(Reason::new("unknown")),
+    };
+
+    // A recorder has no clock, so each event counts as one millisecond.
+    let stamp = |event: u64| Timestamp { seq: event, at: Micros(event * 1000) };
+    Ok(Operation {
+        id: OperationId(0),
+        client: ClientId(call.client),
+        node: None,
+        via: None,
+        op,
+        is_final: call.is_final,
+        waited: Micros(0),
+        invoked: stamp(call.began),
+        completed: call.ended().map(stamp),
+        outcome,
+    })
+}
+
+/// Translates a request of the public API to the operation that the checkers know. Fails for a transaction
+/// with a step other than a read, a write, a delete, an append or a read of a list.
+fn to_op(request: &Request) -> Result<Op, String> {
+    let consistency = Consistency::Linearizable;
+    // Each element of a set is stored as the key `SET/ELEMENT`. Slashes in the name are escaped, or the
+    // set `a` would contain the elements of the set `a/b`.
+    let prefix = |set: &str| format!("{}/", set.replace('%', "%25").replace('/', "%2F"));
+
+    Ok(match request {
+        Request::Read { key } => Op::Read { key: Key::new(key), consistency },
+        Request::Write { key, value } => {
+            Op::Write { key: Key::new(key), value: Value::number(*value) }
+        }
+        Request::CompareAndSet { key, expect, value } => Op::CompareAndSet {
+            key: Key::new(key),
+            expect: expect.map(Value::number),
+            value: Value::number(*value),
+        },
+        Request::Delete { key } => Op::Delete { key: Key::new(key) },
+        Request::Append { key, value } => {
+            Op::Append { key: Key::new(key), value: Value::number(*value) }
+        }
+        Request::ReadList { key } => Op::ReadList { key: Key::new(key), consistency },
+        Request::Insert { key, value } => Op::Write {
+            key: Key::new(format!("{}{value}", prefix(key))),
+            value: Value::number(*value),
+        },
+        Request::ReadSet { key } => Op::List { prefix: Key::new(prefix(key)), consistency },
+        // Not `Op::Increment`, whose reply must have the new sum.
+        Request::Increment { key } => Op::Add { key: Key::new(key), by: 1 },
+        Request::Transaction(steps) => {
+            Op::transaction(steps.iter().map(step).collect::<Result<_, _>>()?)
+        }
+    })
+}
+
+fn step(request: &Request) -> Result<Step, String> {
+    Ok(match request {
+        Request::Read { key } => Step::Read(Key::new(key)),
+        Request::Write { key, value } => Step::Write(Key::new(key), Value::number(*value)),
+        Request::Delete { key } => Step::Delete(Key::new(key)),
+        Request::Append { key, value } => Step::Append(Key::new(key), Value::number(*value)),
+        Request::ReadList { key } => Step::ReadList(Key::new(key)),
+        other => return Err(format!("expected a step on a register or a list, got {other:?}")),
+    })
+}
+
+/// Returns `None` if the response does not fit the operation.
+fn reply(op: &Op, response: &Response) -> Option<Reply> {
+    let reply = match (op, response) {
+        (Op::CompareAndSet { expect, .. }, Response::Value(held)) => {
+            let observed = held.map(Value::number);
+            Reply::Compared { swapped: observed == *expect, observed }
+        }
+        (Op::Delete { .. }, Response::Done) => Reply::Deleted,
+        (Op::Append { .. }, Response::Done) => Reply::Appended,
+        (_, Response::Done) => Reply::Written,
+        (_, Response::Value(value)) => Reply::Read(value.map(Value::number)),
+        (_, Response::Elements(elements)) => Reply::Listed(values(elements)),
+        (_, Response::Transaction(responses)) => {
+            let results = responses.iter().map(step_reply).collect::<Option<_>>()?;
+            Reply::Transacted { succeeded: true, results }
+        }
+    };
+    op.is_answered_by(&reply).then_some(reply)
+}
+
+fn step_reply(response: &Response) -> Option<StepReply> {
+    match response {
+        Response::Done => Some(StepReply::Done),
+        Response::Value(value) => Some(StepReply::Read(value.map(Value::number))),
+        Response::Elements(elements) => Some(StepReply::Listed(values(elements))),
+        Response::Transaction(_) => None,
+    }
+}
+
+fn values(numbers: &[i64]) -> Vec<Value> {
+    numbers.iter().copied().map(Value::number).collect()
+}
+
+fn show(calls: &[Recorded], anomaly: &Anomaly) -> Counterexample {
+    let mut shown = Vec::new();
+    for id in &anomaly.operations {
+        let call = &calls[id.0 as usize];
+        let text = match &call.completion {
+            Completion::Ok(_, response) => describe(&call.input, Some(response)),
+            Completion::Fail(_) => describe(&call.input, None) + " (failed)",
+            Completion::Unknown => describe(&call.input, None) + " (no answer)",
+        };
+        shown.push(ShownCall::new(call, text, *id == anomaly.culprit));
+    }
+
+    let mut sentences = anomaly.explanation.clone();
+    sentences.push("(Times stand for the numbers of events: event 12 is at 0.012 s.)".to_string());
+    Counterexample { kind: anomaly.kind, calls: shown, sentences }
+}
+
+/// The number of elements above which only the last ones of a read are shown.
+const ELEMENTS_SHOWN: usize = 8;
+
+/// Describes a call: `read x -> 4`.
+fn describe(request: &Request, response: Option<&Response>) -> String {
+    let asked = match request {
+        Request::Read { key } | Request::ReadList { key } | Request::ReadSet { key } => {
+            format!("read {key}")
+        }
+        Request::Write { key, value } => format!("write {key}={value}"),
+        Request::CompareAndSet { key, expect, value: new } => {
+            format!("cas {key} {}->{new}", describe_value(*expect))
+        }
+        Request::Delete { key } => format!("delete {key}"),
+        Request::Append { key, value } => format!("append {value} to {key}"),
+        Request::Insert { key, value } => format!("add {value} to {key}"),
+        Request::Increment { key } => format!("add 1 to {key}"),
+        Request::Transaction(steps) => describe_steps(steps, response),
+    };
+
+    match response {
+        Some(Response::Value(held)) => format!("{asked} -> {}", describe_value(*held)),
+        Some(Response::Elements(all)) if all.len() > ELEMENTS_SHOWN => {
+            let last = &all[all.len() - ELEMENTS_SHOWN..];
+            format!("{asked} -> {} elements, the last {last:?}", all.len())
+        }
+        Some(Response::Elements(all)) => format!("{asked} -> {all:?}"),
+        Some(Response::Done | Response::Transaction(_)) | None => asked,
+    }
+}
+
+/// Describes the steps of a transaction, each with its part of the response.
+fn describe_steps(steps: &[Request], response: Option<&Response>) -> String {
+    let responses = match response {
+        Some(Response::Transaction(responses)) => &responses[..],
+        _ => &[],
+    };
+    let described =
+        steps.iter().enumerate().map(|(index, step)| describe(step, responses.get(index)));
+    Vec::from_iter(described).join(", ")
+}
+
+fn describe_value(value: Option<i64>) -> String {
+    value.map_or("absent".to_string(), |value| value.to_string())
+}

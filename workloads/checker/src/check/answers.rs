@@ -1,0 +1,80 @@
+//! Checks that every answer that reported success is a valid reply.
+//!
+//! A history cannot represent a value that is not an integer, or an answer that cannot be parsed.
+//! The client records such an operation as unknown and keeps the answer as the reason
+//! ([`Outcome::invalid`](splitbrain_history::operation::Outcome::invalid)). That keeps the other checkers sound,
+//! and this one reports the answer.
+
+use std::collections::BTreeSet;
+
+use splitbrain_history::operation::{InvalidAnswer, OpKind};
+use splitbrain_history::verdict::{AnomalyKind, Judgement, Verdict};
+use splitbrain_history::{History, Operation};
+
+use crate::support::explanation;
+use crate::support::findings::{Findings, Rank};
+
+pub(crate) const NAME: &str = "answers";
+
+/// Judges the invalid answers of a history, or returns `None` if it has none. A single invalid
+/// answer proves a violation, so the history need not be complete.
+///
+/// If no answer to some kind of operation had the expected form, the target description or the
+/// driver is more likely wrong than the store. The verdict on those answers is `unknown`.
+pub(crate) fn check(history: &History) -> Option<Judgement> {
+    let operations = || history.operations.iter();
+    let first = operations().find(|operation| operation.outcome.as_invalid().is_some())?;
+    // The kinds of operation that got at least one valid answer.
+    let understood: BTreeSet<OpKind> = operations()
+        .filter(|operation| operation.reply().is_some())
+        .map(|operation| operation.op.kind())
+        .collect();
+
+    let mut findings = Findings::new();
+    for operation in operations() {
+        let kind = match operation.outcome.as_invalid() {
+            // The value is no integer, and clients write only integers.
+            Some((InvalidAnswer::Value, _)) => AnomalyKind::Phantom,
+            // The answer could not be parsed, although others to this kind of operation could.
+            Some((InvalidAnswer::Form, _)) if understood.contains(&operation.op.kind()) => {
+                AnomalyKind::MalformedAnswer
+            }
+            _ => continue,
+        };
+        findings.add(kind, operation.id, Rank::operations(1), ());
+    }
+
+    // The verdict is `unknown`, with this reason, only if the loop has found no anomaly.
+    let undecided = format!(
+        "no answer to `{}` was understood, such as {}; check the target description or the driver",
+        first.op.kind(),
+        raw_answer(first)
+    );
+    Some(findings.judge(NAME, Verdict::Unknown, undecided, |candidate| {
+        let operation = history.operation(candidate.culprit);
+        candidate.anomaly(operation.op.key(), [], vec![explain(operation, candidate.kind)])
+    }))
+}
+
+fn raw_answer(operation: &Operation) -> &str {
+    operation.outcome.as_invalid().expect("only invalid answers are reported").1
+}
+
+fn explain(operation: &Operation, kind: AnomalyKind) -> String {
+    let node = operation.node.map_or("The store".to_string(), |node| node.to_string());
+    let at = explanation::at(operation.completed.unwrap_or(operation.invoked).at);
+    let problem = match kind {
+        AnomalyKind::Phantom => "the value",
+        _ => "success, but sent",
+    };
+
+    let mut sentence = format!(
+        "{node} answered `{}` at {at} with {problem} {}.",
+        operation.op,
+        raw_answer(operation)
+    );
+    if kind == AnomalyKind::Phantom {
+        sentence.push_str(" Clients write only integers.");
+    }
+    sentence
+}

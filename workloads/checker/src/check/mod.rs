@@ -1,0 +1,207 @@
+//! The one path from a history to its verdict.
+//!
+//! Runs, imported files and the library all call [`check`]. It looks up the history's data type and the level in
+//! [`table`], and runs the checkers of that row.
+
+pub(crate) mod answers;
+mod assessment;
+mod calls;
+pub(crate) mod level;
+mod models;
+pub mod summary;
+pub mod table;
+mod truncated;
+
+use std::borrow::Cow;
+use std::panic::{AssertUnwindSafe, catch_unwind};
+
+pub use self::assessment::Assessment;
+use self::assessment::CAVEAT;
+pub use self::models::{ExplainedCall, Explanation, ModelHistory};
+pub use self::summary::LevelSummary;
+use splitbrain_history::level::Level;
+use splitbrain_history::verdict::{Judgement, Verdict};
+use splitbrain_history::{History, Kind};
+
+use self::table::{Checker, Role, Unsupported};
+use crate::final_state::agreement;
+use crate::search::Budget;
+use crate::support::unjudged;
+use crate::transactions::{self, Analysis, rw_register};
+
+/// A history of any data type.
+#[derive(Clone, Copy, Debug)]
+pub enum AnyHistory<'h> {
+    /// A data type that Splitbrain's own operations can express.
+    Operations(&'h History),
+    /// Any other data type.
+    Model(&'h ModelHistory),
+}
+
+impl<'h> From<&'h History> for AnyHistory<'h> {
+    fn from(history: &'h History) -> Self {
+        AnyHistory::Operations(history)
+    }
+}
+
+/// How much work [`check`] does.
+#[derive(Clone, Copy, Default)]
+pub struct Options<'b> {
+    /// Also compute [`Assessment::levels`]. After a violation this can take longer than the verdict did.
+    pub summarize_levels: bool,
+    /// The limits of its searches.
+    pub budget: Budget<'b>,
+}
+
+/// Checks a history at a level. `None` is the level that the history declares, or else the strongest one.
+///
+/// An empty or truncated history never passes, and a checker that panics leaves the verdict unknown.
+///
+/// # Errors
+///
+/// If no checker decides this level for the history's data type.
+pub fn check<'h>(
+    history: impl Into<AnyHistory<'h>>,
+    level: Option<Level>,
+    options: Options<'_>,
+) -> Result<Assessment, Unsupported> {
+    let assess = || match history.into() {
+        AnyHistory::Operations(history) => check_operations(&declaring(history, level), options),
+        AnyHistory::Model(history) => check_model(history, level, options),
+    };
+    without_panic(assess).unwrap_or_else(|why| Ok(Assessment::undecided(why)))
+}
+
+/// Calls [`check`] with the defaults. A run declares its level, and was validated before it started, so an
+/// unsupported level can only come from another version. The verdict is then unknown.
+pub fn check_run(history: &History) -> Assessment {
+    check(history, None, Options::default())
+        .unwrap_or_else(|error| Assessment::undecided(error.to_string()))
+}
+
+/// Returns whether the final reads so far show a violation. A run in progress can then give the store more
+/// time before it reads again.
+pub fn final_state_fails(mut history: History) -> bool {
+    history.complete = true;
+
+    let checkers =
+        table::checkers(&history.header.kind, history.header.consistency).unwrap_or_default();
+    let mut of_final_state = checkers.iter().filter(|checker| checker.role == Role::FinalState);
+    of_final_state.any(|checker| run(checker, &history, Budget::default()).verdict == Verdict::Fail)
+}
+
+/// Returns the history with `level` in its header, where the checkers read it.
+fn declaring(history: &History, level: Option<Level>) -> Cow<'_, History> {
+    let declared = history.header.level_for(level);
+    let mut history = Cow::Borrowed(history);
+    if history.header.consistency != declared {
+        history.to_mut().header.consistency = declared;
+    }
+    history
+}
+
+fn check_operations(history: &History, options: Options<'_>) -> Result<Assessment, Unsupported> {
+    let Options { summarize_levels, budget } = options;
+    let checkers = table::checkers(&history.header.kind, history.header.consistency)?;
+    let prefix = truncated::as_whole(history);
+
+    let (mut judgements, analysis) = analyze_transactions(history, &checkers, budget);
+    for checker in checkers[judgements.len()..].iter().filter(|checker| applies(checker, history)) {
+        let check = |history: &History| (checker.check)(history, budget);
+        judgements.push(guarded(checker.name, history, prefix.as_ref(), check));
+    }
+    judgements.extend(answers::check(history));
+    if let Some(why) = &history.header.no_pass_reason {
+        judgements.insert(0, Judgement::unknown(CAVEAT, why));
+    }
+
+    let levels = if summarize_levels {
+        summary::summarize(history, &judgements, analysis, budget)
+    } else {
+        None
+    };
+    Ok(Assessment::new(judgements, levels))
+}
+
+fn check_model(
+    history: &ModelHistory,
+    level: Option<Level>,
+    options: Options<'_>,
+) -> Result<Assessment, Unsupported> {
+    let judgement = table::model_checker(history, level)?(options.budget);
+    let levels = match judgement.anomalies.first() {
+        Some(anomaly) if options.summarize_levels => {
+            summary::of_model(history, anomaly.kind, options.budget)
+        }
+        _ => None,
+    };
+    Ok(Assessment::new(vec![judgement], levels))
+}
+
+/// Returns whether a history must satisfy a checker of its row. A run always ends with final reads, and
+/// `eventual` means nothing without them. Any other history may have none.
+fn applies(checker: &Checker, history: &History) -> bool {
+    if checker.role != Role::FinalState {
+        return true;
+    }
+
+    let is_run = history.header.nodes > 0;
+    let is_eventual =
+        history.header.consistency.is_some_and(|level| level.name() == Level::EVENTUAL.name());
+    let has_final_state = is_run || is_eventual || history.has_final_reads();
+    has_final_state && (checker.name != agreement::NAME || agreement::is_asked(history))
+}
+
+/// Returns the judgements of the first `checkers`, if those decide strict serializability. They share one
+/// analysis with the summary of levels, because it takes most of the time.
+fn analyze_transactions<'h>(
+    history: &'h History,
+    checkers: &[Checker],
+    budget: Budget<'h>,
+) -> (Vec<Judgement>, Option<Analysis<'h>>) {
+    if !history.complete || checkers.iter().all(|checker| checker.name != transactions::NAME) {
+        return (Vec::new(), None);
+    }
+
+    let analyze = || {
+        if history.header.kind == Kind::Append {
+            return transactions::check_lists(history, budget);
+        }
+        let (judgement, analysis) = rw_register::check_and_keep(history, budget);
+        (vec![judgement], analysis)
+    };
+    // After a panic each checker runs by itself, so that the others can still prove a violation.
+    without_panic(analyze).unwrap_or_default()
+}
+
+/// Runs one checker on a complete history.
+pub(crate) fn run(checker: &Checker, history: &History, budget: Budget<'_>) -> Judgement {
+    guarded(checker.name, history, None, |history| (checker.check)(history, budget))
+}
+
+/// Runs a checker, handling empty and truncated histories and panics. `prefix` is the result of
+/// [`truncated::as_whole`].
+fn guarded(
+    name: &str,
+    history: &History,
+    prefix: Option<&History>,
+    check: impl Fn(&History) -> Judgement,
+) -> Judgement {
+    let check = |history: &History| {
+        without_panic(|| check(history)).unwrap_or_else(|why| Judgement::unknown(name, why))
+    };
+
+    if !history.complete {
+        return truncated::judge(name, history, prefix, check);
+    }
+    unjudged(name, history).unwrap_or_else(|| check(history))
+}
+
+/// Runs `check`, and converts a panic to an error message.
+fn without_panic<T>(check: impl FnOnce() -> T) -> Result<T, String> {
+    catch_unwind(AssertUnwindSafe(check)).map_err(|panic| {
+        let text = panic.downcast_ref::<String>().map(String::as_str);
+        let text = text.or_else(|| panic.downcast_ref::<&str>().copied());
+        format!("the checker crashed: {}", text.unwrap_or("no message"))
+    })
+}

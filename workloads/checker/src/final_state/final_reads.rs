@@ -1,0 +1,300 @@
+//! Selects the reads that show the final state of each key.
+//!
+//! The harness repeats the final local reads until the nodes agree, so only the last answer of each
+//! node counts, and none from before the last write.
+//! Under `eventual` and `regular`, ordinary final reads count as well:
+//!
+//! - after the last local reads of their key, because the nodes had converged by then;
+//! - instead of local reads, if the history does not tell nodes apart, as in an imported one;
+//! - instead of local reads under `regular`, where any read must be up to date.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use splitbrain_history::level::{EVENTUAL, Level, REGULAR};
+use splitbrain_history::operation::{ClientId, Key, NodeId, Op, Reply, StepReply};
+use splitbrain_history::{History, Kind, Operation};
+
+use crate::support::time::{begin, end};
+
+/// The final state of all keys that have a final read.
+pub(crate) struct FinalReads<'h> {
+    pub(crate) keys: BTreeMap<ObjectId<'h>, Replicas<'h>>,
+    /// The nodes that must answer. Empty if the history has no final local reads.
+    pub(crate) nodes: BTreeSet<NodeId>,
+}
+
+/// What a read is about: a single key, or all keys of a set.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) struct ObjectId<'h> {
+    pub(crate) key: &'h str,
+    /// Whether `key` is the prefix of a set.
+    pub(crate) is_set: bool,
+}
+
+impl<'h> ObjectId<'h> {
+    pub(crate) fn for_operation(operation: &'h Operation) -> Self {
+        let is_set = matches!(operation.op, Op::List { .. });
+        ObjectId { key: operation.op.key().as_str(), is_set }
+    }
+
+    /// Returns all that a read shows. A transaction can read several keys.
+    fn all_of(read: &'h Operation) -> Vec<Self> {
+        let Op::Transaction(transaction) = &read.op else { return vec![Self::for_operation(read)] };
+        transaction
+            .then
+            .iter()
+            .map(|step| ObjectId { key: step.key().as_str(), is_set: false })
+            .collect()
+    }
+}
+
+/// The final state of one key.
+#[derive(Default)]
+pub(crate) struct Replicas<'h> {
+    /// Answered reads: those of the replicas in the order of the nodes, then the ordinary ones.
+    pub(crate) reads: Vec<&'h Operation>,
+    /// Why `reads` may not show every replica. If `None`, there is at least one read.
+    pub(crate) incomplete: Option<String>,
+}
+
+/// The last answered final reads of one key: the local one of each node, and the ordinary one of each
+/// client.
+#[derive(Default)]
+struct LastReads<'h> {
+    local: BTreeMap<NodeId, &'h Operation>,
+    ordinary: BTreeMap<ClientId, &'h Operation>,
+    /// The nodes that answered a local read as a replica, at any time.
+    replicas: BTreeSet<NodeId>,
+}
+
+impl<'h> FinalReads<'h> {
+    /// Selects the reads that decide whether a write is lost. Under `eventual` and `regular` it must be
+    /// on some replica. Otherwise the last ordinary final read of its key must show it.
+    pub(crate) fn for_durability(history: &'h History) -> Self {
+        if convergent_level(history).is_some() {
+            return FinalReads::for_replicas(history);
+        }
+
+        let is_outdated = history.is_superseded_final_read();
+        let mut keys = BTreeMap::new();
+        for read in final_reads(history) {
+            if read.reply().is_some() && !read.op.is_local() && !is_outdated(read) {
+                for object in ObjectId::all_of(read) {
+                    keys.insert(object, Replicas { reads: vec![read], incomplete: None });
+                }
+            }
+        }
+        FinalReads { keys, nodes: BTreeSet::new() }
+    }
+
+    /// Selects the reads that show what each replica holds.
+    pub(crate) fn for_replicas(history: &'h History) -> Self {
+        let level = convergent_level(history);
+        let is_eventual = level.is_some_and(|level| *level.spec == EVENTUAL);
+
+        let mut nodes: BTreeSet<NodeId> = final_reads(history).filter_map(local_node).collect();
+        if !nodes.is_empty() {
+            nodes.extend(history.header.client_nodes());
+        } else if is_eventual && history.header.nodes > 1 {
+            // An ordinary read may be stale, so it does not show what the other nodes hold.
+            return FinalReads { keys: BTreeMap::new(), nodes };
+        }
+
+        // Only in an imported history can each client stand for another replica.
+        let are_clients_replicas = history.header.nodes == 0 && (is_eventual || level.is_none());
+        let mut keys = BTreeMap::new();
+        for (object, last) in last_reads(history, level.is_some() || are_clients_replicas) {
+            let replicas = if nodes.is_empty() {
+                last.select_ordinary(are_clients_replicas)
+            } else {
+                last.select_local(object.key, &nodes)
+            };
+            keys.insert(object, replicas);
+        }
+        FinalReads { keys, nodes }
+    }
+
+    /// Returns the reads of all replicas of a key, or the reason why they are not known.
+    pub(crate) fn reads_of(&self, key: &'h str) -> Result<&[&'h Operation], String> {
+        self.reads_of_object(ObjectId { key, is_set: false })
+    }
+
+    /// Like [`FinalReads::reads_of`], for a key or a set.
+    pub(crate) fn reads_of_object(&self, object: ObjectId<'h>) -> Result<&[&'h Operation], String> {
+        match self.keys.get(&object) {
+            Some(Replicas { reads, incomplete: None }) => Ok(reads),
+            Some(Replicas { incomplete: Some(why), .. }) => Err(why.clone()),
+            None if self.keys.is_empty() => Err("no final read shows what the nodes hold".into()),
+            None => Err(format!("no final read of {} was answered", object.key)),
+        }
+    }
+}
+
+/// Returns what a read-only transaction found for a key; `None` for any other operation.
+pub(super) fn result_for<'h>(read: &'h Operation, key: &str) -> Option<&'h StepReply> {
+    let (Op::Transaction(transaction), Reply::Transacted { results, .. }) =
+        (&read.op, read.reply()?)
+    else {
+        return None;
+    };
+    results.get(transaction.then.iter().rposition(|step| step.key().as_str() == key)?)
+}
+
+fn final_reads(history: &History) -> impl Iterator<Item = &Operation> {
+    history.operations.iter().filter(|read| read.is_final && read.op.is_read())
+}
+
+/// Returns the node of a local read; `None` for any other operation.
+fn local_node(read: &Operation) -> Option<NodeId> {
+    if read.op.is_local() { read.node } else { None }
+}
+
+/// Collects, for each key, the last final local read of each node and, if `with_ordinary`, the last
+/// ordinary final read of each client. A local read asks one node for its own data; all others are
+/// ordinary. Also notes which nodes have acted as replicas of the key.
+fn last_reads(history: &History, with_ordinary: bool) -> BTreeMap<ObjectId<'_>, LastReads<'_>> {
+    // Keys may have been rewritten after some final reads, which then no longer show the final state.
+    let is_outdated = history.precedes_last_write();
+    let is_superseded = history.is_superseded_final_read();
+    let mut last: BTreeMap<ObjectId<'_>, LastReads<'_>> = BTreeMap::new();
+    for read in final_reads(history) {
+        let object = ObjectId::for_operation(read);
+        if let Some(node) = local_node(read) {
+            // The key gets an entry even without an answer, so that the missing answer is noticed.
+            let answers = last.entry(object).or_default();
+            // "I am not a replica of this key" is recorded as a failure, but is an answer too.
+            let is_answered = read.reply().is_some() || read.outcome.is_no_replica();
+            if is_answered && !is_outdated(read) {
+                answers.local.insert(node, read);
+            }
+        } else if with_ordinary && read.reply().is_some() && !is_superseded(read) {
+            for object in ObjectId::all_of(read) {
+                last.entry(object).or_default().ordinary.insert(read.client, read);
+            }
+        }
+    }
+
+    // A node that answered any local read of a key, final or not, has been a replica of it.
+    for read in history.operations.iter().filter(|read| read.reply().is_some()) {
+        if let Some(node) = local_node(read)
+            && let Some(answers) = last.get_mut(&ObjectId::for_operation(read))
+        {
+            answers.replicas.insert(node);
+        }
+    }
+    last
+}
+
+/// Returns `eventual` or `regular`, if the final state is judged by one of them.
+fn convergent_level(history: &History) -> Option<Level> {
+    let of_kind = match history.header.kind {
+        // A linearizable counter is regular too, and need not offer local reads.
+        Kind::CounterWithoutSums => Some(REGULAR.level()),
+        Kind::Siblings => Some(EVENTUAL.level()),
+        _ => None,
+    };
+    history.header.consistency.filter(Level::is_convergent).or(of_kind)
+}
+
+impl<'h> LastReads<'h> {
+    /// Selects the last ordinary read, or that of each client if `are_clients_replicas`.
+    fn select_ordinary(self, are_clients_replicas: bool) -> Replicas<'h> {
+        let mut reads: Vec<&Operation> = self.ordinary.into_values().collect();
+        reads.sort_unstable_by_key(|read| read.id);
+        if !are_clients_replicas {
+            reads.drain(..reads.len() - 1);
+        }
+        Replicas { reads, incomplete: None }
+    }
+
+    /// Selects the answered local reads, and the ordinary reads that began after all of them.
+    fn select_local(self, key: &str, nodes: &BTreeSet<NodeId>) -> Replicas<'h> {
+        let incomplete = self.why_incomplete(key, nodes);
+
+        let mut reads: Vec<&Operation> =
+            self.local.into_values().filter(|read| read.reply().is_some()).collect();
+        if let Some(converged) = reads.iter().map(|read| end(read)).max() {
+            reads.extend(self.ordinary.into_values().filter(|read| begin(read) > converged));
+        }
+        Replicas { reads, incomplete }
+    }
+
+    /// Returns why the local reads may not show every replica of `key`, if there is a reason.
+    fn why_incomplete(&self, key: &str, nodes: &BTreeSet<NodeId>) -> Option<String> {
+        if let Some(node) = nodes.iter().find(|node| !self.local.contains_key(node)) {
+            return Some(format!(
+                "there is no final local read of {key} from {node}, so it cannot be compared"
+            ));
+        }
+        if self.local.values().all(|read| read.reply().is_none()) {
+            return Some(format!("no node says that it is a replica of {key}"));
+        }
+
+        let denies =
+            |node: &&NodeId| self.local.get(*node).is_some_and(|read| read.outcome.is_no_replica());
+        let node = self.replicas.iter().find(denies)?;
+        Some(format!(
+            "{node} answered a local read of {key}, but at the end says that it is not a replica"
+        ))
+    }
+}
+
+/// How a final read ended.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub enum FinalOutcome {
+    /// With an answer.
+    Answered,
+    /// With a definite failure.
+    Failed,
+    /// Without an answer. In Jepsen, a new process then takes the place of its client.
+    Unknown,
+}
+
+/// Finds the clients of an imported history, each of which stands for a node, that got no answer to a final
+/// read and did not repeat it.
+#[derive(Default)]
+pub struct UnansweredFinals {
+    /// The rank of each client by its first operation.
+    ranks: BTreeMap<ClientId, usize>,
+    reads: Vec<UnansweredRead>,
+}
+
+/// A final read that got no answer, and has not been repeated so far.
+struct UnansweredRead {
+    key: Option<Key>,
+    client: ClientId,
+    /// The least rank of a client that may repeat it instead.
+    first_successor: Option<usize>,
+}
+
+impl UnansweredFinals {
+    /// Records the next operation. `read` is its key and its outcome, if it is a final read.
+    pub fn record(&mut self, client: ClientId, read: Option<(Option<&Key>, FinalOutcome)>) {
+        let clients = self.ranks.len();
+        let rank = *self.ranks.entry(client).or_insert(clients);
+        let Some((key, outcome)) = read else { return };
+
+        let repeated = self.reads.iter().position(|earlier| {
+            let is_successor = earlier.first_successor.is_some_and(|first| rank >= first);
+            earlier.key.as_ref() == key && (earlier.client == client || is_successor)
+        });
+        if let Some(index) = repeated {
+            self.reads.remove(index);
+        }
+
+        let first_successor = match outcome {
+            FinalOutcome::Answered => return,
+            FinalOutcome::Failed => None,
+            FinalOutcome::Unknown => Some(self.ranks.len()),
+        };
+        self.reads.push(UnansweredRead { key: key.cloned(), client, first_successor });
+    }
+
+    /// Returns why the final reads do not show every node, if they do not.
+    pub fn doubt(&self) -> Option<String> {
+        let client = self.reads.first()?.client;
+        Some(format!(
+            "the final read of {client} got no answer, so its node may not have converged"
+        ))
+    }
+}

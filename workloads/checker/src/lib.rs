@@ -1,0 +1,69 @@
+//! Records the calls of concurrent clients in a test, and checks that they are consistent.
+//!
+//! These are the checkers of Splitbrain, for a cluster that runs inside one process. The crate has no runtime,
+//! clock or global state of a check, so it works in parallel tests and under simulators such as turmoil.
+//!
+//! 1. Give each client a clone of a [`Recorder`], and wrap each call in [`Recorder::invoke`].
+//! 2. Pass the recorder to [`check`], with a [`Level`] or with a [`Model`] of your own.
+//! 3. Call [`Report::assert_ok`].
+//!
+//! # Registers, lists and transactions
+//!
+//! Record a [`Request`] and its [`Response`]. Write each value only once, so that a read identifies its
+//! write; most levels need that to decide.
+//!
+//! ```
+//! use consistency_checker::{Level, Recorder, Request, Response, Verdict, check};
+//!
+//! let recorder = Recorder::new();
+//! recorder.invoke(1, Request::write("x", 1)).ok(Response::Done);
+//! recorder.invoke(1, Request::write("x", 2)).ok(Response::Done);
+//!
+//! // A call that is dropped, as by a timeout, may take effect at any later time or never.
+//! drop(recorder.invoke(2, Request::write("x", 3)));
+//!
+//! // This read returns a value that was overwritten before it began.
+//! recorder.invoke(3, Request::read("x")).ok(Response::Value(Some(1)));
+//!
+//! check(&Level::SEQUENTIAL, &recorder).assert_ok();
+//!
+//! let report = check(&Level::LINEARIZABLE, &recorder);
+//! assert_eq!(report.verdict(), Verdict::Fail);
+//! assert!(report.to_string().contains("stale-read"));
+//! ```
+//!
+//! # Your own model
+//!
+//! A [`Model`] is checked for linearizability. See there for an example, and [`NondeterministicModel`] for
+//! calls that can lead to several states.
+
+// The pages of the hidden modules are for readers of the source.
+#![allow(rustdoc::private_intra_doc_links)]
+
+mod api;
+
+// The command `splitbrain` is built from these modules. They are not part of the stable interface.
+#[doc(hidden)]
+pub mod check;
+#[doc(hidden)]
+pub mod final_state;
+#[doc(hidden)]
+pub mod linearizable;
+#[cfg(feature = "recheck")]
+#[doc(hidden)]
+pub mod recheck;
+#[doc(hidden)]
+pub mod search;
+#[doc(hidden)]
+pub mod support;
+#[doc(hidden)]
+pub mod transactions;
+#[doc(hidden)]
+pub mod types;
+
+pub use api::{
+    Invocation, Model, NondeterministicModel, Recorder, Report, Request, Response, Specification,
+    check, check_while,
+};
+pub use splitbrain_history::level::Level;
+pub use splitbrain_history::verdict::{AnomalyKind, Verdict};

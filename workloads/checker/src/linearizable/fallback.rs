@@ -1,0 +1,209 @@
+//! Runs the general search on keys with repeated values, deletes, or refusals that do not report
+//! what they saw.
+
+use splitbrain_history::operation::{Key, Op, Outcome, Reason, Reply, Value};
+use splitbrain_history::verdict::{Anomaly, AnomalyKind, Verdict};
+use splitbrain_history::{History, Operation, OperationId, Operations};
+
+use super::{KeySink, NAME, check_key, explain};
+use crate::search::adapter::{self, SearchResult};
+use crate::search::model::register::{self, Register};
+use crate::search::model::{CallOf, Model};
+use crate::search::{self, Budget, Counterexample, Decision, LastState, UndecidedReason};
+use crate::support::explanation;
+use crate::support::findings::{Findings, restore_anomaly_ids};
+use crate::support::versions::Versions;
+
+/// The number of final states that an explanation shows.
+const STATES_SHOWN: usize = 3;
+
+/// Searches for an order of the operations of one key.
+pub(super) fn search(
+    history: &History,
+    key: &Key,
+    operations: &[OperationId],
+    budget: Budget<'_>,
+) -> SearchResult {
+    let calls = register::calls(history, operations);
+    adapter::search(&Register, history, budget, calls, |found, counterexample, calls| {
+        let Some(anomaly) = classify(history, key, &found.operations, counterexample.until) else {
+            return explain_by_states(history, found, calls, counterexample);
+        };
+
+        // The counterexample omits writes that were sent too late to matter. With such a write the
+        // anomaly is a future read, not a phantom.
+        let Some(late) = late_write(history, operations, &anomaly) else { return anomaly };
+        let mut kept = [&found.operations[..], &[late]].concat();
+        kept.sort_unstable();
+        kept.dedup();
+        classify(history, key, &kept, counterexample.until).unwrap_or(anomaly)
+    })
+}
+
+/// Returns a linearization of one key, or the reason why there is none.
+pub(super) fn witness(
+    history: &History,
+    operations: &[OperationId],
+    budget: Budget<'_>,
+) -> Result<Vec<OperationId>, String> {
+    let (ids, calls): (Vec<OperationId>, Vec<CallOf<Register>>) =
+        register::calls(history, operations).into_iter().unzip();
+    match search::witness(&Register, &calls, budget) {
+        Ok(orders) => Ok(orders.into_iter().flatten().map(|index| ids[index]).collect()),
+        Err(decision) => Err(match *decision {
+            Decision::Undecided(UndecidedReason { why, .. }) => {
+                format!("the search gave up with {why}")
+            }
+            _ => "no order exists".to_string(),
+        }),
+    }
+}
+
+/// Returns the first write of a phantom's value, if it was sent after the read had ended.
+fn late_write(
+    history: &History,
+    operations: &[OperationId],
+    phantom: &Anomaly,
+) -> Option<OperationId> {
+    if phantom.kind != AnomalyKind::Phantom {
+        return None;
+    }
+
+    let read = history.operation(phantom.culprit);
+    let seen = match read.reply()? {
+        Reply::Read(seen) | Reply::Compared { observed: seen, .. } => (*seen)?,
+        _ => return None,
+    };
+
+    let mut all = operations.iter().map(|id| history.operation(*id));
+    let write = all.find(|operation| may_have_written(operation, seen))?;
+    (Some(write.invoked.seq) > read.ended()).then_some(write.id)
+}
+
+/// Returns whether an operation sent the value `seen`, and did not fail.
+fn may_have_written(operation: &Operation, seen: Value) -> bool {
+    let (Op::Write { value, .. } | Op::CompareAndSet { value, .. }) = &operation.op else {
+        return false;
+    };
+    *value == seen && !matches!(operation.outcome, Outcome::Fail(_))
+}
+
+/// Gives a counterexample a specific name. Its few operations often have unique values, so the
+/// algorithm for those can classify it.
+fn classify(history: &History, key: &Key, kept: &[OperationId], until: u64) -> Option<Anomaly> {
+    let excerpt = excerpt(history, key, kept, until);
+    let all: Vec<OperationId> = excerpt.operations.iter().map(|operation| operation.id).collect();
+    let versions = Versions::build(&excerpt, key.clone(), &all).ok()?;
+
+    let mut findings = Findings::new();
+    check_key(&versions, &mut KeySink::new(&mut findings, 0));
+    let judgement = findings.judge(NAME, Verdict::Unknown, String::new(), |candidate| {
+        explain::anomaly(&versions, candidate)
+    });
+
+    let mut anomaly = judgement.anomalies.into_iter().next()?;
+    restore_anomaly_ids(&mut anomaly, kept);
+    Some(anomaly)
+}
+
+/// Returns the counterexample `kept` as a history of its own, with new IDs, for the checker of unique
+/// values. Deletes become writes where possible, because [`Versions`] cannot represent them.
+fn excerpt(history: &History, key: &Key, kept: &[OperationId], until: u64) -> History {
+    let may_need_absence = kept.iter().any(|id| may_depend_on_absence(history.operation(*id)));
+
+    let mut operations = Vec::with_capacity(kept.len());
+    for (id, index) in kept.iter().zip(0..) {
+        let mut operation: Operation = history.operation(*id).clone();
+        operation.id = OperationId(index);
+
+        // If no answer depends on absence, a delete acts like a write of a value that is never
+        // read.
+        let is_answered_delete =
+            matches!(operation.op, Op::Delete { .. }) && operation.reply().is_some();
+        if is_answered_delete && !may_need_absence {
+            operation.op = Op::Write { key: key.clone(), value: Value::intern("absent") };
+            operation.outcome = Outcome::Ok(Reply::Written);
+        }
+
+        // An answer after `until` may depend on operations that are not kept, so it counts as unknown.
+        if operation.completed.is_some_and(|completed| completed.seq > until) {
+            operation.outcome = Outcome::Info(Reason::new("open"));
+        }
+        operations.push(operation);
+    }
+
+    History {
+        header: history.header.clone(),
+        operations: Operations::in_order(operations),
+        complete: true,
+    }
+}
+
+/// Returns whether the result of an operation may depend on its key being absent.
+fn may_depend_on_absence(operation: &Operation) -> bool {
+    matches!(operation.reply(), Some(Reply::Read(None)))
+        || matches!(operation.op, Op::CompareAndSet { .. })
+}
+
+/// Gives an anomaly of the general search its explanation and its kind. The search came to a dead end
+/// at the culprit: its answer fits none of the states, that is values, that the register can have had.
+fn explain_by_states(
+    history: &History,
+    anomaly: Anomaly,
+    calls: &[CallOf<Register>],
+    counterexample: &Counterexample,
+) -> Anomaly {
+    let dead_end = &counterexample.dead_end;
+    // `dead_end.states` counts these states, and `dead_end.last` has the first few.
+    let listed: Vec<&str> = dead_end.last.iter().map(|last| last.state.as_str()).collect();
+    let states = if dead_end.states > listed.len() {
+        format!("one of {} values", dead_end.states)
+    } else {
+        either(&listed)
+    };
+
+    let key = &anomaly.key;
+    let mut explanation = vec![format!(
+        "No order explains these operations: {}, but before that {key} can only have been \
+         {states}.",
+        explanation::operation(history.operation(anomaly.culprit)),
+    )];
+    // A state that rules out several answers gets a sentence of its own.
+    for last in dead_end.last.iter().take(STATES_SHOWN).filter(|last| last.refuses.len() > 1) {
+        explanation.push(explain_refused_calls(last, calls));
+    }
+    if !counterexample.is_minimal {
+        explanation.push(
+            "Perhaps not all of these operations are needed; finding out would take too long."
+                .into(),
+        );
+    }
+
+    // A compare-and-set that failed without saying what it saw is impossible only if the register had
+    // the value that it expected. If that was the only possible state, the mismatch itself is wrong.
+    let culprit = &calls[dead_end.refused];
+    let is_mismatch = culprit.output == Some(register::Output::RefusedSilently);
+    let is_spurious = is_mismatch && dead_end.states == 1;
+    let kind =
+        if is_spurious { AnomalyKind::SpuriousMismatch } else { AnomalyKind::NonLinearizable };
+    Anomaly { kind, explanation, ..anomaly }
+}
+
+/// Lists the answers that are impossible in one state at the dead end.
+fn explain_refused_calls(last: &LastState, calls: &[CallOf<Register>]) -> String {
+    let mut answers = Vec::new();
+    for call in last.refuses.iter().map(|index| &calls[*index]) {
+        let description = Register.show_call(&call.input, call.output.as_ref());
+        answers.push(format!("{} \"{description}\"", call.client));
+    }
+    format!("If it was {}, none of these answers was possible: {}.", last.state, answers.join(", "))
+}
+
+/// Formats "1, 2 or 3".
+fn either(alternatives: &[&str]) -> String {
+    match alternatives {
+        [] => "nothing".to_string(),
+        [only] => (*only).to_string(),
+        [others @ .., last] => format!("{} or {last}", others.join(", ")),
+    }
+}

@@ -1,0 +1,330 @@
+//! Linearizability of registers and sets: is there one order of all operations, each taking effect
+//! between its invocation and its completion, that explains every answer?
+//!
+//! In general this needs a search that is exponential in the number of concurrent operations. But
+//! if every value is written once, each answer identifies the write that it saw, and comparing
+//! intervals is enough. `fast_path` proves most keys correct in one pass; `blocks` and `zones` find
+//! and name the violations of the others. The algorithm is that of P. Gibbons and E. Korach,
+//! "Testing shared memories" (SIAM Journal on Computing 26, 1997), with chains of compare-and-sets
+//! in place of single values. `docs/reference/checker.md` shows why it is exact.
+//!
+//! The general search ([`super::search`]) decides keys with deletes, repeated values, or refused
+//! compare-and-sets that do not report what they saw. A key that exceeds the search's budget is
+//! undecided, and so is a read of a prefix of registers.
+
+mod blocks;
+mod explain;
+mod fallback;
+mod fast_path;
+pub mod list;
+mod proof;
+mod set;
+pub mod staleness;
+mod witness;
+mod zones;
+
+use rustc_hash::FxHashSet;
+use splitbrain_history::names::counted;
+use splitbrain_history::operation::{Key, Op};
+use splitbrain_history::verdict::{AnomalyKind, Judgement, Verdict};
+use splitbrain_history::{History, Operation, OperationId};
+
+use crate::search::Budget;
+use crate::search::adapter::{SearchResult, gave_up};
+use crate::support::findings::{Candidate, Findings, Rank, with_anomalies};
+use crate::support::unjudged;
+use crate::support::versions::{InvalidObservation, Versions, beyond_registers, by_key};
+
+pub use fast_path::{FastPath, ObservationCheck};
+pub(crate) use proof::{VersionAccess, proof_closure};
+pub(crate) use set::find_duplicates;
+pub use set::{check_set, witness_set};
+
+use blocks::Blocks;
+use proof::RegisterViolation;
+
+pub(crate) const NAME: &str = "linearizable";
+
+/// Judges a history of registers key by key, since linearizability is a local property (M. Herlihy
+/// and J. Wing, "Linearizability", 1990). Takes O(n log n) time and O(n) memory.
+///
+/// Each key goes through up to three checks, until one decides it: a fast path that can only prove a
+/// pass, `check_key` for unique values, and the general search, which may take as long as its budget.
+///
+/// Final reads are included, and local reads are ignored.
+pub fn check_registers(history: &History, budget: Budget<'_>) -> Judgement {
+    if let Some(unknown) = unjudged(NAME, history) {
+        return unknown;
+    }
+
+    let FastPathResult { unproven, is_proven, mut coverage } = run_fast_path(history);
+    // Look for operations that are not on registers only if a key is unproven: the fast path never
+    // proves a key that has one.
+    if !is_proven && let Some(why) = beyond_registers(history) {
+        return Judgement::unknown(NAME, why);
+    }
+
+    let mut findings: Findings<KeyedViolation> = Findings::new();
+    let mut checked_keys: Vec<Versions<'_>> = Vec::new();
+    let mut search_anomalies = Vec::new();
+    for (key, operations) in unproven {
+        // `Versions::build` fails unless the values are unique. `check_key` ignores silent mismatches,
+        // compare-and-sets that failed without saying what they saw. With those it can prove a
+        // violation, but not a pass.
+        if let Ok(versions) = Versions::build(history, key.clone(), &operations) {
+            let mut sink = KeySink::new(&mut findings, checked_keys.len());
+            check_key(&versions, &mut sink);
+            let is_decided = sink.found || versions.silent_mismatches == 0;
+            checked_keys.push(versions);
+            if is_decided {
+                continue;
+            }
+        }
+
+        coverage.searched_keys += 1;
+        match fallback::search(history, &key, &operations, budget) {
+            SearchResult::Linearizable => {}
+            SearchResult::Violation(anomaly) => search_anomalies.push(anomaly),
+            SearchResult::Undecided(overrun) => {
+                coverage.add_undecided_key(&key, gave_up(&overrun), operations.len());
+            }
+        }
+    }
+
+    let (verdict, summary) = coverage.verdict_without_anomaly();
+    let judgement = findings.judge(NAME, verdict, summary, |candidate| {
+        explain::anomaly(&checked_keys[candidate.proof.key], candidate)
+    });
+    with_anomalies(judgement, search_anomalies).with_counts(&coverage.counts(history))
+}
+
+/// Returns a linearization of each key, for [`super::recheck::replay`] to verify. Fails if the
+/// history does not pass.
+pub fn witness_registers(
+    history: &History,
+    budget: Budget<'_>,
+) -> Result<Vec<(Key, Vec<OperationId>)>, String> {
+    if !history.complete {
+        return Err("the history is cut off".to_string());
+    }
+    if let Some(why) = beyond_registers(history) {
+        return Err(why);
+    }
+    let is_list =
+        |operation: &Operation| matches!(operation.op, Op::List { .. }) && !operation.op.is_local();
+    if history.operations.iter().any(is_list) {
+        return Err("lists over registers are undecided".to_string());
+    }
+
+    let mut orders = Vec::new();
+    for (key, operations) in by_key(history) {
+        let order = witness_key(history, &key, &operations, budget)?;
+        orders.push((key, order));
+    }
+    Ok(orders)
+}
+
+/// Returns a linearization of one key: from its blocks if they decide it, otherwise by a search.
+fn witness_key(
+    history: &History,
+    key: &Key,
+    operations: &[OperationId],
+    budget: Budget<'_>,
+) -> Result<Vec<OperationId>, String> {
+    let versions = match Versions::build(history, key.clone(), operations) {
+        Ok(versions) if versions.silent_mismatches == 0 => versions,
+        _ => {
+            let order = fallback::witness(history, operations, budget);
+            return order.map_err(|why| format!("of {key}, {why}"));
+        }
+    };
+
+    let mut findings = Findings::new();
+    let mut sink = KeySink::new(&mut findings, 0);
+    let blocks = check_key(&versions, &mut sink);
+    if sink.found {
+        return Err(format!(
+            "there is no order of the operations on {key} that explains every answer"
+        ));
+    }
+    Ok(witness::order(&versions, &blocks))
+}
+
+/// The result of the fast path.
+struct FastPathResult {
+    /// The keys that it could not prove linearizable, each with its operations.
+    unproven: Vec<(Key, Vec<OperationId>)>,
+    /// Whether it proved all keys.
+    is_proven: bool,
+    coverage: Coverage,
+}
+
+/// Proves as many keys as possible linearizable in one pass, and returns the others with their
+/// operations.
+fn run_fast_path(history: &History) -> FastPathResult {
+    let mut fast_path = FastPath::default();
+    for operation in &history.operations {
+        fast_path.record(operation);
+    }
+
+    let mut coverage = Coverage {
+        client_operations: fast_path.asked,
+        final_reads: fast_path.final_reads,
+        lists: fast_path.lists,
+        // Set if a pass would mean nothing, for example because no operation was answered.
+        vacuous_reason: fast_path.observed.vacuous_reason(),
+        ..Coverage::default()
+    };
+    let mut unproven_keys: FxHashSet<Key> = FxHashSet::default();
+    for (key, is_proven) in fast_path.finish() {
+        coverage.keys += 1;
+        if !is_proven {
+            unproven_keys.insert(key);
+        }
+    }
+
+    // Grouping the operations takes another pass, which a proven history does not need.
+    let is_proven = unproven_keys.is_empty();
+    let mut unproven = if is_proven { Vec::new() } else { by_key(history) };
+    unproven.retain(|(key, _)| unproven_keys.contains(key));
+    FastPathResult { unproven, is_proven, coverage }
+}
+
+/// A violation and the index of its key.
+#[derive(Clone, Copy, Debug)]
+struct KeyedViolation {
+    key: usize,
+    proof: RegisterViolation,
+}
+
+/// A receiver for the anomalies of one key.
+struct KeySink<'a> {
+    findings: &'a mut Findings<KeyedViolation>,
+    key: usize,
+    /// Whether it has received any.
+    found: bool,
+}
+
+impl<'a> KeySink<'a> {
+    fn new(findings: &'a mut Findings<KeyedViolation>, key: usize) -> Self {
+        KeySink { findings, key, found: false }
+    }
+
+    fn push(
+        &mut self,
+        kind: AnomalyKind,
+        culprit: OperationId,
+        rank: Rank,
+        proof: RegisterViolation,
+    ) {
+        let proof = KeyedViolation { key: self.key, proof };
+        self.found = true;
+        self.findings.push(Candidate { kind, culprit, rank, proof });
+    }
+}
+
+/// Reports the violations of a key with unique values to `sink`, and returns its blocks.
+fn check_key(versions: &Versions<'_>, sink: &mut KeySink<'_>) -> Blocks {
+    for invalid in &versions.invalid_observations {
+        report_invalid(*invalid, sink);
+    }
+
+    let blocks = blocks::build(versions, sink);
+    zones::find_conflicts(versions, &blocks, sink);
+    blocks
+}
+
+/// Reports an observation that is wrong in every order.
+fn report_invalid(invalid: InvalidObservation, sink: &mut KeySink<'_>) {
+    let (kind, culprit, proof_size) = match invalid {
+        InvalidObservation::Unwritten { seen_by, failed: None } => {
+            (AnomalyKind::Phantom, seen_by, 1)
+        }
+        InvalidObservation::Unwritten { seen_by, failed: Some(_) } => {
+            (AnomalyKind::AbortedRead, seen_by, 2)
+        }
+        InvalidObservation::FromUnwritten { seen_by, .. } => (AnomalyKind::Phantom, seen_by, 2),
+        InvalidObservation::RefusedMatch { operation } => {
+            (AnomalyKind::SpuriousMismatch, operation, 1)
+        }
+        InvalidObservation::SwappedMismatch { operation } => {
+            (AnomalyKind::LostUpdate, operation, 1)
+        }
+    };
+
+    let rank = Rank { operations: proof_size, span: 0 };
+    sink.push(kind, culprit, rank, RegisterViolation::Invalid(invalid));
+}
+
+/// The size of a history, and the parts of it that were not decided.
+#[derive(Debug, Default)]
+struct Coverage {
+    keys: u64,
+    /// The number of client operations, without local and final reads.
+    client_operations: u64,
+    final_reads: u64,
+    /// The number of answered reads of a prefix, which are never decided.
+    lists: u64,
+    /// The reason why a pass would mean nothing, if there is one.
+    vacuous_reason: Option<&'static str>,
+    /// The number of keys that needed the general search.
+    searched_keys: u64,
+    undecided_keys: u64,
+    /// The number of operations on undecided keys.
+    undecided_operations: u64,
+    /// The first undecided key, and the reason.
+    first_undecided: Option<(Key, String)>,
+}
+
+impl Coverage {
+    fn add_undecided_key(&mut self, key: &Key, why: String, operations: usize) {
+        self.undecided_keys += 1;
+        self.undecided_operations += operations as u64;
+        self.first_undecided.get_or_insert((key.clone(), why));
+    }
+
+    /// Returns the verdict and the summary that apply if no anomaly was found.
+    fn verdict_without_anomaly(&self) -> (Verdict, String) {
+        if let Some(why) = self.undecided_reason() {
+            return (Verdict::Unknown, why);
+        }
+
+        let mut ordered = counted(self.client_operations, "operation");
+        if self.final_reads > 0 {
+            ordered.push_str(&format!(" and {}", counted(self.final_reads, "final read")));
+        }
+        let keys = counted(self.keys, "key");
+        (Verdict::Pass, format!("one order of all {ordered} on {keys} exists"))
+    }
+
+    /// Returns the reason why the history cannot pass even without an anomaly, if there is one.
+    fn undecided_reason(&self) -> Option<String> {
+        if let Some((key, why)) = &self.first_undecided {
+            return Some(format!(
+                "{} of {} keys with {} operations are undecided: of {key}, {why}; the others \
+                 are linearizable",
+                self.undecided_keys, self.keys, self.undecided_operations
+            ));
+        }
+
+        if self.lists > 0 {
+            let are = if self.lists == 1 { "is" } else { "are" };
+            let rest = format!("over registers {are} undecided; all else is linearizable");
+            return Some(format!("{} {rest}", counted(self.lists, "list")));
+        }
+        self.vacuous_reason.map(str::to_string)
+    }
+
+    fn counts(&self, history: &History) -> [(&'static str, u64); 5] {
+        [
+            ("operations", history.client_operations() as u64),
+            ("keys", self.keys),
+            ("searched-keys", self.searched_keys),
+            ("undecided-keys", self.undecided_keys),
+            ("undecided-operations", self.undecided_operations + self.lists),
+        ]
+    }
+}
+
+#[cfg(test)]
+mod tests;

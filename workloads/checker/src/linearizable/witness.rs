@@ -1,0 +1,113 @@
+//! Constructs a linearization of a key, as in the proof of exactness: each forward block in its own
+//! zone, and each backward block at a point that no forward zone covers.
+
+use splitbrain_history::OperationId;
+
+use super::blocks::{Block, Blocks};
+use super::proof::VersionAccess;
+use crate::support::time::{LogicalTime, begin};
+use crate::support::versions::Versions;
+
+/// A point at which an operation takes effect.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+struct Point {
+    time: LogicalTime,
+    /// Whether it is just after `time`, as opposed to exactly then.
+    is_just_after: bool,
+}
+
+impl Point {
+    fn at(time: LogicalTime) -> Point {
+        Point { time, is_just_after: false }
+    }
+}
+
+/// An operation of a block. The order of the fields gives the order within the block.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+struct Member {
+    /// The position of its version in the chain.
+    version_position: usize,
+    /// A write comes before its readers.
+    is_read: bool,
+    begin: LogicalTime,
+    id: OperationId,
+}
+
+/// An operation in the linearization. The order of the fields gives the order of the operations.
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+struct Placement {
+    point: Point,
+    /// The index of its block.
+    block: usize,
+    member: Member,
+}
+
+/// Returns the order of all operations that took effect. The key must have no violation.
+pub(super) fn order(versions: &Versions<'_>, blocks: &Blocks) -> Vec<OperationId> {
+    let members_by_head = members_by_head(versions, blocks);
+    let mut forward: Vec<&Block> = blocks.list.iter().filter(|block| block.is_forward()).collect();
+    forward.sort_unstable_by_key(|block| (block.first_end, block.last_begin));
+
+    let mut placements = Vec::new();
+    for (index, block) in blocks.list.iter().enumerate() {
+        let mut point = if block.is_forward() {
+            Point::at(block.first_end)
+        } else {
+            free_point(&forward, block.last_begin)
+        };
+        for member in members_by_head[block.head].iter().copied() {
+            // No operation takes effect before it begins.
+            point = point.max(Point::at(member.begin));
+            placements.push(Placement { point, block: index, member });
+        }
+    }
+
+    placements.sort_unstable();
+    placements.into_iter().map(|placement| placement.member.id).collect()
+}
+
+/// Returns the operations of each block in their forced order, by the first version of its chain.
+fn members_by_head(versions: &Versions<'_>, blocks: &Blocks) -> Vec<Vec<Member>> {
+    let positions = chain_positions(blocks);
+
+    let mut by_head: Vec<Vec<Member>> = vec![Vec::new(); versions.versions.len()];
+    for id in versions.operations.iter().copied() {
+        let Some(access) = VersionAccess::effective(versions, id) else { continue };
+        let Some(head) = blocks.head_of[access.version] else { continue };
+        by_head[head].push(Member {
+            version_position: positions[access.version],
+            is_read: !access.is_write(versions),
+            begin: begin(versions.operation(id)),
+            id,
+        });
+    }
+
+    for members in &mut by_head {
+        members.sort_unstable();
+    }
+    by_head
+}
+
+/// Returns the first point at or after `from` that no forward zone covers.
+fn free_point(forward: &[&Block], from: LogicalTime) -> Point {
+    let earlier = forward.partition_point(|block| block.first_end < from);
+    match forward[..earlier].last() {
+        Some(block) if block.last_begin > from => {
+            Point { time: block.last_begin, is_just_after: true }
+        }
+        _ => Point::at(from),
+    }
+}
+
+/// Returns the position of each version in the chain of its block.
+fn chain_positions(blocks: &Blocks) -> Vec<usize> {
+    let mut positions = vec![0; blocks.next.len()];
+    for block in &blocks.list {
+        let mut version = block.head;
+        while let Some(next) = blocks.next[version] {
+            positions[next] = positions[version] + 1;
+            version = next;
+        }
+    }
+    positions
+}

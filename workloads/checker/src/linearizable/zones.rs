@@ -1,0 +1,195 @@
+//! Finds pairs of blocks that must each precede the other, by comparing their zones.
+//!
+//! Let `f` be the first completion in a block and `s` the last invocation. If `f < s`, the block
+//! certainly occupies the whole time from `f` to `s` (a forward zone). Otherwise all its operations
+//! overlap, and it can take effect at one instant between `s` and `f` (a backward zone).
+//!
+//! ```text
+//! forward:    |--w--|f=========s|--r--|      backward:   |-----w----f|
+//!                                                             |s---r----|
+//! ```
+//!
+//! Block A must precede block B if an operation of A ended before one of B began: `f(A) < s(B)`.
+//! The only remaining violation is a pair of blocks that must each precede the other: two
+//! overlapping forward zones, or a backward zone inside a forward one.
+
+use splitbrain_history::verdict::AnomalyKind;
+
+use super::KeySink;
+use super::blocks::{Block, Blocks};
+use super::proof::{Reappearance, RegisterViolation, VersionAccess, rank};
+use crate::support::rows::Rows;
+use crate::support::time::{LogicalTime, NEVER, begin, end};
+use crate::support::versions::Versions;
+
+/// Reports every block that must both precede and follow another one. A *block* is a write with the
+/// reads and compare-and-sets that build on its value; no other operation can come between them.
+///
+/// Block A must precede block B if `A.first_end < B.last_begin`. The time between a block's own
+/// `first_end` and `last_begin` is its *zone*, which is *forward* if `first_end` comes first. Of two
+/// blocks in conflict, at least one has a forward zone. Takes O(n log n) time for n operations.
+pub(super) fn find_conflicts(versions: &Versions<'_>, blocks: &Blocks, sink: &mut KeySink<'_>) {
+    let mut forward: Vec<&Block> = blocks.list.iter().filter(|block| block.is_forward()).collect();
+    forward.sort_unstable_by_key(|block| block.first_end);
+    // `furthest[i]` is the index of the zone that ends last among `forward[..=i]`.
+    let furthest = furthest_by_prefix(&forward);
+
+    // Computed only if there is a conflict.
+    let mut members: Option<BlockMembers> = None;
+    for block in &blocks.list {
+        // The forward zones that start before this zone must precede it. There is a conflict if
+        // this block must also precede one of them.
+        let zone_start = block.first_end.min(block.last_begin);
+        let preceding = forward.partition_point(|other| other.first_end < zone_start);
+        if preceding == 0 {
+            continue;
+        }
+
+        // Of those zones, the one that ends last conflicts if any does. Also try the one that starts
+        // last, which may give a smaller proof.
+        let ends_last = forward[furthest[preceding - 1]];
+        let starts_last = forward[preceding - 1];
+        for other in [ends_last, starts_last] {
+            if block.first_end < other.last_begin {
+                let members = members.get_or_insert_with(|| BlockMembers::new(versions, blocks));
+                report(versions, members, other, block, sink);
+            }
+        }
+    }
+}
+
+/// Returns, for each prefix of `forward`, the index of the zone in it that reaches furthest.
+fn furthest_by_prefix(forward: &[&Block]) -> Vec<usize> {
+    let mut furthest = Vec::with_capacity(forward.len());
+    let mut best = 0;
+    for (index, block) in forward.iter().enumerate() {
+        if block.last_begin >= forward[best].last_begin {
+            best = index;
+        }
+        furthest.push(best);
+    }
+    furthest
+}
+
+/// Reports two blocks that must each precede the other. A block is a write with the reads and
+/// compare-and-sets that build on its value. The conflict shows as an old value that comes back:
+///
+/// ```text
+/// old block   |--old_seen--|                                  |--again--|
+/// new block                   |--new_began--|  |--new_seen--|
+/// ```
+///
+/// `new_began` and `new_seen` may be the same operation. The culprit is the earliest possible `again`.
+fn report(
+    versions: &Versions<'_>,
+    members: &BlockMembers,
+    first: &Block,
+    second: &Block,
+    sink: &mut KeySink<'_>,
+) {
+    // Either block can be regarded as the old one.
+    let both_ways =
+        [Conflict::find(members, first, second), Conflict::find(members, second, first)];
+    let earliest = both_ways.into_iter().flatten().min_by_key(|conflict| conflict.again.begin);
+    let Some(Conflict { old, new, new_began, new_seen, again }) = earliest else { return };
+
+    // If the new value was written after the old one was seen, `again` is simply stale. Otherwise it is
+    // a flip-flop if reads alternate between the two more often than one stale read explains.
+    let is_flip_flop = !new_began.access.is_write(versions)
+        && alternate(members.of_block(old), members.of_block(new));
+    let kind = if is_flip_flop { AnomalyKind::FlipFlop } else { AnomalyKind::StaleRead };
+
+    let reappearance = Reappearance {
+        old_seen: old.first_ended,
+        new_began: new_began.access,
+        new_seen,
+        again: again.access,
+    };
+    let rank = rank(versions, &reappearance.accesses());
+    sink.push(kind, again.access.operation, rank, RegisterViolation::ValueCameBack(reappearance));
+}
+
+/// A conflict in order of time: the old block took effect, the new one began and took effect, and
+/// then `again` of the old block began.
+struct Conflict<'b> {
+    old: &'b Block,
+    new: &'b Block,
+    new_began: BlockMember,
+    new_seen: VersionAccess,
+    again: BlockMember,
+}
+
+impl<'b> Conflict<'b> {
+    /// Returns the earliest such conflict of two blocks, if there is one.
+    fn find(members: &BlockMembers, old: &'b Block, new: &'b Block) -> Option<Self> {
+        let new_seen = new.first_ended?;
+        let new_began = first_after(members.of_block(new), old.first_end)?;
+        let since = new_began.begin.max(new.first_end);
+        let again = first_after(members.of_block(old), since)?;
+        Some(Conflict { old, new, new_began, new_seen, again })
+    }
+}
+
+/// Returns whether two blocks alternate more often than one wrong read can explain. One wrong read
+/// gives at most old, new, old, new.
+fn alternate(old: &[BlockMember], new: &[BlockMember]) -> bool {
+    let mut after = 0;
+    for members in [old, new, old, new, old] {
+        match first_after(members, after) {
+            Some(member) if after != NEVER => after = member.first_end_from_here,
+            _ => return false,
+        }
+    }
+    true
+}
+
+/// Returns the first member that began after `time`.
+fn first_after(members: &[BlockMember], time: LogicalTime) -> Option<BlockMember> {
+    members.get(members.partition_point(|member| member.begin <= time)).copied()
+}
+
+/// An operation of a block.
+#[derive(Clone, Copy)]
+struct BlockMember {
+    begin: LogicalTime,
+    /// The first completion among this member and all that began later.
+    first_end_from_here: LogicalTime,
+    access: VersionAccess,
+}
+
+/// The operations of each block, by the first version of its chain, in order of invocation.
+struct BlockMembers {
+    by_head: Rows<BlockMember>,
+}
+
+impl BlockMembers {
+    fn new(versions: &Versions<'_>, blocks: &Blocks) -> Self {
+        // Each member with the head of its block.
+        let mut members: Vec<(u32, BlockMember)> = Vec::new();
+        for id in &versions.operations {
+            let Some(access) = VersionAccess::effective(versions, *id) else { continue };
+            let Some(head) = blocks.head_of[access.version] else { continue };
+            let operation = versions.operation(*id);
+            let member = BlockMember {
+                begin: begin(operation),
+                first_end_from_here: end(operation),
+                access,
+            };
+            members.push((head as u32, member));
+        }
+
+        // So far each member has its own completion. Take the minimum from the back, by block.
+        let mut first_ends = vec![NEVER; versions.versions.len()];
+        for (head, member) in members.iter_mut().rev() {
+            let first_end = &mut first_ends[*head as usize];
+            *first_end = member.first_end_from_here.min(*first_end);
+            member.first_end_from_here = *first_end;
+        }
+
+        BlockMembers { by_head: Rows::from_pairs(versions.versions.len(), &members) }
+    }
+
+    fn of_block(&self, block: &Block) -> &[BlockMember] {
+        self.by_head.get(block.head as u32)
+    }
+}

@@ -1,0 +1,143 @@
+//! Extracts the small history that proves an anomaly, so that the brute-force checker can confirm it.
+
+use splitbrain_history::level::{Level, STRONG_SESSION_SERIALIZABLE};
+use splitbrain_history::verdict::{Anomaly, AnomalyKind, Judgement, Verdict};
+use splitbrain_history::{History, Kind};
+
+use crate::check::table::{self, Checker};
+use crate::check::{answers, level};
+use crate::final_state::eventual;
+use crate::recheck;
+use crate::search::Budget;
+use crate::support::excerpt;
+use crate::types::counter::sums;
+use crate::types::queue;
+
+/// Returns the checker of the history's kind that made a judgement; `None` if a level's checker made it.
+fn registered_checker(history: &History, judgement: &Judgement) -> Option<&'static Checker> {
+    let mut checkers = table::for_kind(&history.header.kind).iter();
+    checkers.find(|checker| checker.name == judgement.checker)
+}
+
+/// Returns the level at which the brute-force checker must confirm a judgement's counterexamples. `None` means
+/// linearizability, or strict serializability for transactions.
+pub fn level_judged(history: &History, judgement: &Judgement) -> Option<Level> {
+    // Their excerpts have the level in the header.
+    if matches!(history.header.kind, Kind::Siblings | Kind::CounterWithoutSums) {
+        return None;
+    }
+    if let Some(level) = history.header.consistency.filter(Level::is_convergent) {
+        return Some(level);
+    }
+
+    // The checker of a level has the level's name.
+    let level = match registered_checker(history, judgement) {
+        Some(_) => None,
+        None => judgement.checker.parse::<Level>().ok(),
+    };
+
+    let needs_real_time = level.is_none_or(|level| level.spec.needs_real_time());
+    if needs_real_time && history.header.lacks_real_time {
+        return Some(STRONG_SESSION_SERIALIZABLE.level());
+    }
+    level
+}
+
+/// Returns a minimal history that still shows `anomaly`, which `judgement` must have found in `history`.
+/// It is the input of the second checker, whose brute force can judge only a few operations.
+///
+/// # Errors
+///
+/// The reason why a few operations cannot prove this anomaly.
+pub fn minimal(
+    history: &History,
+    judgement: &Judgement,
+    anomaly: &Anomaly,
+) -> Result<History, &'static str> {
+    if let Some(reason) = why_not_minimal(history, judgement, anomaly) {
+        return Err(reason);
+    }
+    // Siblings, and counters without sums, have their own form of proof.
+    if let Some(excerpt) = recheck::unordered::excerpt(history, anomaly) {
+        return Ok(excerpt);
+    }
+
+    // The checkers of a kind of history need no level: they judge linearizability, or strict
+    // serializability for transactions. Any other judgement without a level has no such excerpt.
+    let Some(level) = level_judged(history, judgement) else {
+        let checker = registered_checker(history, judgement)
+            .ok_or("the level of consistency needs no single order of all operations")?;
+        return Ok(recheck::minimal::minimal(history, anomaly, checker));
+    };
+    // The convergent levels are `eventual` and `regular`.
+    if level.is_convergent() {
+        return Ok(eventual::excerpt::extract(history, anomaly));
+    }
+    if history.header.kind == Kind::Set {
+        return Err("the second checker does not know the weaker levels of sets");
+    }
+
+    // At the other levels, a proof can rest on operations that it does not name, and then passes by itself.
+    let mut part = excerpt::for_level(history, anomaly);
+    part.header.consistency = Some(level);
+    match level::judge(&part, level, Budget::default()).verdict {
+        Verdict::Fail => Ok(part),
+        _ => Err("the proof needs more of the history than the operations that are shown"),
+    }
+}
+
+/// Returns the reason why the brute-force checker cannot confirm this anomaly from a few operations, or
+/// `None` if nothing is known to prevent that. In the reasons, "it" is that checker.
+fn why_not_minimal(
+    history: &History,
+    judgement: &Judgement,
+    anomaly: &Anomaly,
+) -> Option<&'static str> {
+    Some(match (&history.header.kind, anomaly.kind) {
+        // `needs_final_reads` is true of a checker that judges only the final reads. In this kind of
+        // history, those are steps of transactions.
+        (Kind::RwRegister, _) if table::needs_final_reads(&judgement.checker) => {
+            "it knows final reads only of single operations"
+        }
+        // The history names no nodes, so the final reads that differ are those of clients.
+        (_, AnomalyKind::Divergence)
+            if history.header.nodes == 0
+                && !history.header.consistency.is_some_and(|level| level.is_convergent()) =>
+        {
+            "it compares only the answers of nodes"
+        }
+        _ if judgement.checker == answers::NAME => {
+            "the answer is wrong in any order of the operations"
+        }
+        (Kind::Counter, AnomalyKind::Phantom) => {
+            "all increments together prove how high a counter can be, not a few of them"
+        }
+        (Kind::Counter | Kind::UniqueIds, _) if judgement.checker == sums::NAME => {
+            "the total comes from all increments, not from the order of a few operations"
+        }
+        (Kind::Bank | Kind::SolventBank, AnomalyKind::LostWrite) => {
+            "it does not know the transfers of a bank"
+        }
+        (_, AnomalyKind::WrongTotal) => {
+            "the total comes from all transfers, not from the order of a few operations"
+        }
+        (_, AnomalyKind::Overdraft) | (Kind::Bank | Kind::SolventBank, AnomalyKind::Phantom) => {
+            "the balance comes from all transfers, not from the order of a few operations"
+        }
+        (Kind::Bank, AnomalyKind::LostUpdate) => {
+            "the accounts were opened twice, which needs no order of operations"
+        }
+        (Kind::Sessions, _) if !table::needs_final_reads(&judgement.checker) => {
+            "session guarantees need no single order of all operations"
+        }
+        (Kind::Watch | Kind::Log | Kind::LogWithDuplicates | Kind::Jobs, kind)
+            if kind != AnomalyKind::Divergence =>
+        {
+            "it does not know watches, logs and jobs"
+        }
+        (Kind::Queue, _) if queue::is_counted(history, anomaly) => {
+            "all operations together prove it, because the outcome of some dequeues is unknown"
+        }
+        _ => return None,
+    })
+}

@@ -1,0 +1,87 @@
+//! Extracts the proof of an anomaly of siblings or of a counter without sums.
+//!
+//! Such a proof also rests on operations that do not exist: no write had seen this value, no more
+//! adds were sent. The excerpt therefore has every operation that could refute it, selected here
+//! without the help of the checker.
+
+use std::collections::BTreeSet;
+
+use splitbrain_history::operation::{Op, Outcome, Reply, Value};
+use splitbrain_history::verdict::{Anomaly, AnomalyKind};
+use splitbrain_history::{History, Kind, Operation, OperationId, Operations};
+
+/// Returns the operations that the brute-force checker needs to confirm an anomaly of siblings
+/// (concurrent values of one key) or of a counter without sums (its adds do not return the total).
+/// Returns `None` for other histories, and for a divergence, which two reads prove.
+pub(crate) fn excerpt(history: &History, anomaly: &Anomaly) -> Option<History> {
+    let of_key = history.operations.iter().filter(|operation| *operation.op.key() == anomaly.key);
+    let of_key: Vec<&Operation> = of_key.collect();
+
+    let needs_final_state =
+        [AnomalyKind::LostWrite, AnomalyKind::Resurrected].contains(&anomaly.kind);
+    let is_in_proof = |operation: &Operation| {
+        anomaly.operations.contains(&operation.id) || (needs_final_state && operation.is_final)
+    };
+
+    let mut operations: Vec<Operation> = match history.header.kind {
+        _ if anomaly.kind == AnomalyKind::Divergence => return None,
+        Kind::CounterWithoutSums => {
+            // Every add can affect the total, so only reads are omitted.
+            let is_kept =
+                |operation: &&Operation| !operation.op.is_read() || is_in_proof(operation);
+            of_key.into_iter().filter(is_kept).cloned().collect()
+        }
+        Kind::Siblings => select_siblings(&of_key, anomaly, is_in_proof),
+        _ => return None,
+    };
+
+    for (operation, id) in operations.iter_mut().zip(0..) {
+        operation.id = OperationId(id);
+    }
+    let operations = Operations::in_order(operations);
+    Some(History { header: history.header.clone(), operations, complete: true })
+}
+
+/// Selects from the operations on one key with siblings those that are in the proof of `anomaly`. For a
+/// lost write, also selects the writes that had seen it, directly or not, because any of them may have
+/// replaced it legally.
+///
+/// The values of the omitted writes are removed from what the selected operations saw. So are values that
+/// no client wrote, unless the anomaly is a phantom, which such a value proves.
+fn select_siblings(
+    of_key: &[&Operation],
+    anomaly: &Anomaly,
+    is_in_proof: impl Fn(&Operation) -> bool,
+) -> Vec<Operation> {
+    let mut operations: Vec<Operation> = Vec::new();
+    let mut selected_values = BTreeSet::new();
+    let mut written_values = BTreeSet::new();
+
+    for operation in of_key.iter().copied() {
+        let mut is_needed = is_in_proof(operation);
+        if let Op::WriteSiblings { value, seen, .. } = &operation.op {
+            let has_seen_selected = !seen.values.is_disjoint(&selected_values);
+            is_needed |= anomaly.kind == AnomalyKind::LostWrite && has_seen_selected;
+            written_values.insert(*value);
+            if is_needed {
+                selected_values.insert(*value);
+            }
+        }
+        if is_needed {
+            operations.push(operation.clone());
+        }
+    }
+
+    let keeps_phantoms = anomaly.kind == AnomalyKind::Phantom;
+    let is_kept = |value: &Value| {
+        selected_values.contains(value) || (keeps_phantoms && !written_values.contains(value))
+    };
+    for operation in &mut operations {
+        if let Op::WriteSiblings { seen, .. } = &mut operation.op {
+            seen.values.retain(is_kept);
+        } else if let Outcome::Ok(Reply::Siblings(siblings)) = &mut operation.outcome {
+            siblings.values.retain(is_kept);
+        }
+    }
+    operations
+}

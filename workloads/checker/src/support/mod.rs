@@ -1,0 +1,13 @@
+//! Code that several checkers share.
+
+pub(crate) mod elements;
+pub(crate) mod excerpt;
+pub(crate) mod explanation;
+pub(crate) mod findings;
+pub mod observation;
+pub(crate) mod rows;
+pub(crate) mod time;
+mod unjudged;
+pub(crate) mod versions;
+
+pub(crate) use unjudged::unjudged;

@@ -1,0 +1,226 @@
+//! Checks counters whose adds return no sum ([`Op::Add`]), as those of a CRDT do. Every add is of
+//! one, so a total is a number of adds.
+//!
+//! | level | a read returns |
+//! |---|---|
+//! | `eventual` | no more than the adds that were sent before it ended |
+//! | `regular` | also no less than the adds that were acknowledged before it began |
+//! | linearizable | what one order of all operations gives; see [`super::additions`] |
+//!
+//! The checks take O(n log n) time.
+
+use std::collections::BTreeMap;
+
+use splitbrain_history::level::{EVENTUAL, Level};
+use splitbrain_history::names::counted;
+use splitbrain_history::operation::{Key, Op, Outcome, Reply};
+use splitbrain_history::verdict::{Anomaly, AnomalyKind, Judgement, Verdict};
+use splitbrain_history::{History, Operation, OperationId};
+
+use super::{NAME, additions};
+use crate::search::model::counter::{Action, Counter, Input, Output};
+use crate::search::model::{Call, CallOf};
+use crate::search::{Budget, Decision};
+use crate::support::findings::{Candidate, Findings, Rank, with_anomalies};
+use crate::support::time::{LogicalTime, begin, end};
+use crate::support::{explanation, unjudged};
+
+/// The number of adds that a counterexample shows. Its explanation counts all of them.
+const ADDS_SHOWN: usize = 4;
+
+/// The operations on one counter, in order of invocation.
+#[derive(Default)]
+struct CounterOperations<'h> {
+    /// The adds that did not fail.
+    adds: Vec<&'h Operation>,
+    /// The reads that were answered.
+    reads: Vec<&'h Operation>,
+}
+
+/// Returns the operations by counter, or the reason why the history cannot be judged.
+fn counters(history: &History) -> Result<BTreeMap<&Key, CounterOperations<'_>>, String> {
+    let mut counters: BTreeMap<&Key, CounterOperations<'_>> = BTreeMap::new();
+    for operation in &history.operations {
+        let counter = counters.entry(operation.op.key()).or_default();
+        match (&operation.op, &operation.outcome) {
+            (_, Outcome::Fail(_)) | (Op::Read { .. }, Outcome::Info(_)) => {}
+            (Op::Read { .. }, _) => counter.reads.push(operation),
+            (Op::Add { by: 1, .. }, _) => counter.adds.push(operation),
+            (other, _) => {
+                return Err(format!("expected only reads and adds of 1, got \"{other}\""));
+            }
+        }
+    }
+    Ok(counters)
+}
+
+/// Returns the total that a read returned. An absent counter is 0.
+pub(crate) fn total(read: &Operation) -> i64 {
+    match read.reply() {
+        Some(Reply::Read(Some(total))) => total.0,
+        _ => 0,
+    }
+}
+
+/// Checks the reads of counters whose adds return no sum, at the level in the header if that is
+/// *convergent* (`eventual` or `regular`), and else for linearizability.
+pub fn check(history: &History) -> Judgement {
+    if let Some(unknown) = unjudged(NAME, history) {
+        return unknown;
+    }
+    let counters = match counters(history) {
+        Ok(counters) => counters,
+        Err(why) => return Judgement::unknown(NAME, why),
+    };
+    let level = match history.header.consistency.filter(Level::is_convergent) {
+        None => CounterLevel::Linearizable,
+        Some(level) if *level.spec == EVENTUAL => CounterLevel::Eventual,
+        Some(_) => CounterLevel::Regular,
+    };
+
+    let mut findings = Findings::new();
+    let mut non_linearizable = Vec::new();
+    let mut adds = 0;
+    let mut reads = 0;
+    for counter in counters.values() {
+        adds += counter.acknowledged().count() as u64;
+        reads += counter.reads.len() as u64;
+
+        // Check each read by itself first: its total is at most the adds that were sent and, unless it
+        // may be stale, at least the acknowledged ones. Only if all pass, check for a common order.
+        let found_before = findings.count();
+        counter.check_bounds(level, &mut findings);
+        let are_within_bounds = findings.count() == found_before;
+        if level == CounterLevel::Linearizable && are_within_bounds {
+            non_linearizable.extend(counter.find_non_linearizable());
+        }
+    }
+
+    let (verdict, summary) = summarize(level, adds, reads);
+    let judgement = findings.judge(NAME, verdict, summary, |candidate| explain(history, candidate));
+    with_anomalies(judgement, non_linearizable).with_counts(&[("adds", adds), ("reads", reads)])
+}
+
+/// What the reads of a counter must satisfy.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum CounterLevel {
+    Eventual,
+    Regular,
+    Linearizable,
+}
+
+/// The bound that a total violates.
+#[derive(Clone, Copy)]
+struct ViolatedBound {
+    /// The number of adds that had been sent, or for a stale read acknowledged.
+    adds: usize,
+    /// The last of these adds.
+    last: Option<OperationId>,
+}
+
+/// Returns the verdict and the summary for the case that there is no anomaly.
+fn summarize(level: CounterLevel, adds: u64, reads: u64) -> (Verdict, String) {
+    let all = format!("{} and {}", counted(adds, "add"), counted(reads, "read"));
+    if adds == 0 || reads == 0 {
+        return (Verdict::Unknown, format!("{all} succeeded, so nothing can be checked"));
+    }
+
+    let summary = match level {
+        CounterLevel::Linearizable => format!("one order of {all} exists"),
+        CounterLevel::Eventual => format!("{all}; no total exceeds the adds that were sent"),
+        CounterLevel::Regular => format!("{all}; each total lies between acknowledged and sent"),
+    };
+    (Verdict::Pass, summary)
+}
+
+fn explain(history: &History, candidate: &Candidate<ViolatedBound>) -> Anomaly {
+    let read = history.operation(candidate.culprit);
+    let saw = explanation::saw(read);
+    let adds = counted(candidate.proof.adds as u64, "add");
+
+    let sentence = match candidate.kind {
+        AnomalyKind::StaleRead => format!("{saw}, but {adds} of 1 had been acknowledged before."),
+        _ => format!("{saw}, but {adds} of 1 had been sent by then, not counting failed ones."),
+    };
+    candidate.anomaly(read.op.key(), candidate.proof.last, vec![sentence])
+}
+
+impl<'h> CounterOperations<'h> {
+    fn acknowledged(&self) -> impl Iterator<Item = &'h Operation> {
+        self.adds.iter().copied().filter(|add| add.reply().is_some())
+    }
+
+    /// Compares each total with the adds that were sent before its read ended, and with those that
+    /// were acknowledged before it began.
+    fn check_bounds(&self, level: CounterLevel, findings: &mut Findings<ViolatedBound>) {
+        let mut acknowledged: Vec<(LogicalTime, OperationId)> =
+            self.acknowledged().map(|add| (end(add), add.id)).collect();
+        acknowledged.sort_unstable();
+
+        for read in &self.reads {
+            let most = self.adds.partition_point(|add| begin(add) < end(read));
+            let least = acknowledged.partition_point(|(ended, _)| *ended < begin(read));
+            let may_be_stale = level == CounterLevel::Eventual || read.op.is_local();
+            let rank = Rank { operations: 2, span: u64::from(read.id.0) };
+
+            if !(0..=most as i64).contains(&total(read)) {
+                let last = most.checked_sub(1).map(|index| self.adds[index].id);
+                let bound = ViolatedBound { adds: most, last };
+                findings.add(AnomalyKind::Phantom, read.id, rank, bound);
+            } else if total(read) < least as i64 && !may_be_stale {
+                let (_, last) = acknowledged[least - 1];
+                let bound = ViolatedBound { adds: least, last: Some(last) };
+                findings.add(AnomalyKind::StaleRead, read.id, rank, bound);
+            }
+        }
+    }
+
+    /// Returns the proof that no order of the operations explains all totals, if none does.
+    fn find_non_linearizable(&self) -> Option<Anomaly> {
+        let reads = self.reads.iter().filter(|read| !read.op.is_local());
+        let mut operations: Vec<&Operation> = self.adds.iter().chain(reads).copied().collect();
+        operations.sort_unstable_by_key(|operation| operation.id);
+        let calls: Vec<CallOf<Counter>> = operations.iter().copied().map(as_call).collect();
+
+        // Every add is of 1, and `decide` needs no search for equal amounts. So the budget is not used,
+        // and there is always a decision.
+        let model = Counter { initial: 0 };
+        let Decision::Impossible(dead_end) = additions::decide(&model, &calls, Budget::default())
+        else {
+            return None;
+        };
+        let proof = additions::explain(&model, &calls, &dead_end).expect("the amounts are equal");
+
+        // The anomaly shows all reads of the proof, but only its first few adds.
+        let involved = proof.calls.iter().map(|index| operations[*index]);
+        let shown_reads = involved.clone().filter(|operation| operation.op.is_read());
+        let shown_adds = involved.filter(|operation| !operation.op.is_read()).take(ADDS_SHOWN);
+        let mut shown: Vec<OperationId> =
+            shown_reads.chain(shown_adds).map(|operation| operation.id).collect();
+        shown.sort_unstable();
+
+        let culprit = operations[proof.refused];
+        Some(Anomaly {
+            kind: AnomalyKind::NonLinearizable,
+            key: culprit.op.key().clone(),
+            culprit: culprit.id,
+            operations: shown,
+            swaps: Vec::new(),
+            explanation: proof.sentences,
+        })
+    }
+}
+
+/// Translates a read or an add for [`additions`].
+fn as_call(operation: &Operation) -> CallOf<Counter> {
+    let is_read = operation.op.is_read();
+    let action = if is_read { Action::Read } else { Action::Add(1) };
+    let output = if is_read { Output::Sum(total(operation)) } else { Output::Done };
+    Call {
+        client: operation.client,
+        input: Input { key: operation.op.key().clone(), action },
+        output: operation.reply().map(|_| output),
+        began: begin(operation),
+        ended: operation.ended().map(|_| end(operation)),
+    }
+}

@@ -1,0 +1,303 @@
+//! Compares watches that may begin at any revision.
+//!
+//! A watch covers the revisions from its start to its last event, and must have every change among them.
+//! Revisions may have gaps. A write does not return its revision, so an unseen one is placed by real time:
+//! after the changes that ended before it began, and before those that began after it ended.
+
+use std::collections::BTreeMap;
+
+use rustc_hash::FxHashSet;
+use splitbrain_history::names::counted;
+use splitbrain_history::operation::NodeId;
+use splitbrain_history::verdict::{AnomalyKind, Verdict};
+
+use super::{
+    Action, Change, NOTHING_SEEN, Operation, Span, WatchEvent, WatchViolation, Writes,
+    check_against_writes, report,
+};
+use crate::support::findings::Findings;
+use crate::support::observation::numbered;
+
+/// An answered watch that does not contradict itself or the writes.
+struct Watch<'h> {
+    from: u64,
+    /// In the order of their revisions.
+    events: Vec<(u64, WatchEvent<'h>)>,
+    compacted: Option<u64>,
+    node: Option<NodeId>,
+    is_final: bool,
+}
+
+impl Watch<'_> {
+    /// Returns whether the watch got as far as `revision`, or was told that this revision is compacted.
+    fn has_reached(&self, revision: u64) -> bool {
+        let is_compacted = self.compacted.is_some_and(|oldest_kept| oldest_kept > revision);
+        is_compacted || self.events.last().is_some_and(|(last, _)| *last >= revision)
+    }
+}
+
+/// The change at each revision, according to the first watch that saw one there.
+type Changes<'h> = BTreeMap<u64, WatchEvent<'h>>;
+
+/// The numbers of acknowledged writes that no watcher saw, and that are not proven to be missed.
+#[derive(Default)]
+struct Unseen {
+    /// Their revisions may have been compacted before a watch reached them.
+    compacted: u64,
+    /// They may follow the last watch.
+    late: u64,
+}
+
+/// Reports the anomalies. Returns the verdict and the summary for the case that there are none.
+pub(super) fn check<'h>(
+    operations: &'h [Operation],
+    writes: &Writes<'_>,
+    findings: &mut Findings<WatchViolation<'h>>,
+) -> (Verdict, String) {
+    let watches = valid_watches(operations, writes, findings);
+    let changes = merge_watches(&watches, findings);
+
+    let merged: Vec<WatchEvent<'h>> = changes.values().copied().collect();
+    check_against_writes(operations, writes, &merged, findings);
+    for watch in &watches {
+        report_skip(watch, &changes, writes, findings);
+    }
+    let unseen = find_missed_writes(operations, writes, &watches, &changes, findings);
+
+    let is_acknowledged =
+        |event: &WatchEvent<'_>| operations[writes[event.change].0 as usize].is_done();
+    match changes.iter().rfind(|(_, event)| is_acknowledged(event)) {
+        Some((&last, _)) => summarize(&watches, changes.len() as u64, last, &unseen),
+        None => (Verdict::Unknown, NOTHING_SEEN.to_string()),
+    }
+}
+
+/// Returns the change at each revision, and reports the watches that saw another one there.
+fn merge_watches<'h>(
+    watches: &[Watch<'h>],
+    findings: &mut Findings<WatchViolation<'h>>,
+) -> Changes<'h> {
+    let mut changes = Changes::new();
+    for &(revision, event) in watches.iter().flat_map(|watch| &watch.events) {
+        let other = *changes.entry(revision).or_insert(event);
+        if other.change != event.change {
+            let proof = WatchViolation::Diverged { event, other };
+            report(findings, AnomalyKind::InconsistentOffsets, event.by, proof);
+        }
+    }
+    changes
+}
+
+/// Reports the first known change that a watch passed over.
+fn report_skip<'h>(
+    watch: &Watch<'h>,
+    changes: &Changes<'h>,
+    writes: &Writes<'_>,
+    findings: &mut Findings<WatchViolation<'h>>,
+) {
+    let from = watch.from;
+    for ((&due, &missed), &(revision, next)) in changes.range(from..).zip(&watch.events) {
+        if revision != due {
+            let proof =
+                WatchViolation::Skipped { missed, write: writes[missed.change], next, from };
+            report(findings, AnomalyKind::PollSkip, next.by, proof);
+            return;
+        }
+    }
+}
+
+/// Returns the verdict and the summary for the case that there is no anomaly: a pass, unless the watches
+/// saw too little. They saw this many `changes`, and `last` is the greatest revision of an acknowledged
+/// one. `unseen` counts the acknowledged writes that no watch showed, perhaps because they came too late
+/// for the watches or were compacted.
+fn summarize(watches: &[Watch<'_>], changes: u64, last: u64, unseen: &Unseen) -> (Verdict, String) {
+    // For each node, whether one of its final watches reached the last revision.
+    let mut has_finished: BTreeMap<Option<NodeId>, bool> = BTreeMap::new();
+    for watch in watches.iter().filter(|watch| watch.is_final) {
+        *has_finished.entry(watch.node).or_default() |= watch.has_reached(last);
+    }
+
+    let writes = |number| counted(number, "acknowledged write");
+    let seen = counted(changes, "change");
+    let undecided = |why: String| (Verdict::Unknown, why);
+
+    if has_finished.is_empty() {
+        return undecided("no final watch was answered".to_string());
+    }
+    if unseen.late > 0 {
+        let late = writes(unseen.late);
+        return undecided(format!("no watcher saw {late}: the watches may have ended before"));
+    }
+    if let Some((node, _)) = has_finished.iter().find(|(_, has_finished)| !**has_finished) {
+        let node = node.map_or(String::new(), |node| format!(" at {node}"));
+        return undecided(format!(
+            "the final watch{node} did not reach revision {last}, which other watches saw"
+        ));
+    }
+    // Compaction excuses unseen writes, but not more of them than there are changes that were checked.
+    if unseen.compacted > changes {
+        let compacted = writes(unseen.compacted);
+        return undecided(format!(
+            "watchers saw only {seen}; {compacted} may have been compacted first"
+        ));
+    }
+
+    let mut summary = format!("{seen} watched: none missed, none twice, in one order");
+    if unseen.compacted > 0 {
+        summary += &format!("; {} not checked because of compaction", writes(unseen.compacted));
+    }
+    (Verdict::Pass, summary)
+}
+
+/// Checks each answered watch by itself: its events must not precede the revision `from` that it asked for,
+/// must agree with the writes, and must have increasing revisions. Reports the invalid watches, and returns
+/// only the valid ones, because an invalid one would also differ from all others.
+fn valid_watches<'h>(
+    operations: &'h [Operation],
+    writes: &Writes<'_>,
+    findings: &mut Findings<WatchViolation<'h>>,
+) -> Vec<Watch<'h>> {
+    let mut watches = Vec::new();
+    for (by, operation) in numbered(operations).filter(|(_, operation)| operation.is_done()) {
+        let Action::Watch { seen, span, is_final } = &operation.what else { continue };
+        let &Span { from, ref revisions, compacted, node } = span;
+        let events: Vec<WatchEvent<'h>> = seen
+            .iter()
+            .zip(revisions)
+            .map(|(change, revision)| WatchEvent { change, revision: *revision, by })
+            .collect();
+
+        let found_before = findings.count();
+        if let Some(&event) = events.iter().find(|event| event.revision < from) {
+            let proof = WatchViolation::BeforeStart { event, from };
+            report(findings, AnomalyKind::NonmonotonicPoll, by, proof);
+        }
+        check_against_writes(operations, writes, &events, findings);
+        if findings.count() > found_before {
+            continue;
+        }
+
+        if !revisions.is_sorted_by(|previous, next| previous < next) {
+            report(findings, AnomalyKind::OutOfOrder, by, WatchViolation::Backwards);
+            continue;
+        }
+
+        let events = revisions.iter().copied().zip(events).collect();
+        watches.push(Watch { from, events, compacted, node, is_final: *is_final });
+    }
+    watches
+}
+
+/// Reports the acknowledged writes that no watcher saw, although watches covered every revision that they
+/// can have. Returns the counts of the other unseen writes.
+///
+/// A write does not return its revision, so real time bounds it. For example, a write began after that of
+/// revision 4 had ended, and ended before that of revision 7 began. It is missed if watches covered 5 and
+/// 6.
+fn find_missed_writes<'h>(
+    operations: &'h [Operation],
+    writes: &Writes<'_>,
+    watches: &[Watch<'h>],
+    changes: &Changes<'h>,
+    findings: &mut Findings<WatchViolation<'h>>,
+) -> Unseen {
+    // A change that only an invalid watch showed was seen too.
+    let mut seen: FxHashSet<&Change> = FxHashSet::default();
+    for operation in operations {
+        if let Action::Watch { seen: shown, .. } = &operation.what {
+            seen.extend(shown);
+        }
+    }
+
+    let timeline = ChangeTimeline::new(operations, writes, changes);
+    let covered = covered(watches);
+    // Some node has compacted all revisions below this one.
+    let oldest_kept = watches.iter().filter_map(|watch| watch.compacted).max();
+
+    let mut unseen = Unseen::default();
+    for (id, operation) in numbered(operations).filter(|(_, operation)| operation.is_done()) {
+        let Action::Write(change) = &operation.what else { continue };
+        if seen.contains(change) {
+            continue;
+        }
+
+        // The write has at least this revision, or a watch would have shown it.
+        let lowest = first_uncovered(&covered, timeline.lowest_revision(operation));
+        if let Some((revision, after)) = timeline.first_change_after(operation)
+            && lowest >= revision
+        {
+            let proof = WatchViolation::Missed { change, after, later: writes[after.change] };
+            report(findings, AnomalyKind::PollSkip, id, proof);
+        } else if oldest_kept.is_some_and(|oldest_kept| lowest < oldest_kept) {
+            unseen.compacted += 1;
+        } else {
+            unseen.late += 1;
+        }
+    }
+    unseen
+}
+
+/// Places a write among the known changes by real time.
+struct ChangeTimeline<'h> {
+    /// In the order of their revisions.
+    changes: Vec<(u64, WatchEvent<'h>)>,
+    /// The latest invocation of a write up to each change.
+    began: Vec<u64>,
+    /// The earliest completion of a write from each change on.
+    ended: Vec<u64>,
+}
+
+impl<'h> ChangeTimeline<'h> {
+    fn new(operations: &[Operation], writes: &Writes<'_>, changes: &Changes<'h>) -> Self {
+        let mut began: Vec<u64> = Vec::with_capacity(changes.len());
+        let mut ended: Vec<u64> = Vec::with_capacity(changes.len());
+        for event in changes.values() {
+            let write = &operations[writes[event.change].0 as usize];
+            began.push(write.began);
+            ended.push(write.ended.unwrap_or(u64::MAX));
+        }
+
+        for index in 1..changes.len() {
+            began[index] = began[index].max(began[index - 1]);
+            let back = changes.len() - 1 - index;
+            ended[back] = ended[back].min(ended[back + 1]);
+        }
+
+        let changes = changes.iter().map(|(revision, event)| (*revision, *event)).collect();
+        ChangeTimeline { changes, began, ended }
+    }
+
+    /// Returns the lowest revision that follows all changes that ended before `write` began.
+    fn lowest_revision(&self, write: &Operation) -> u64 {
+        let earlier = self.ended.partition_point(|ended| *ended < write.began);
+        self.changes[..earlier].last().map_or(1, |(revision, _)| revision.saturating_add(1))
+    }
+
+    /// Returns the first change that began after `write` ended, with its revision.
+    fn first_change_after(&self, write: &Operation) -> Option<(u64, WatchEvent<'h>)> {
+        let index = self.began.partition_point(|began| Some(*began) < write.ended);
+        self.changes.get(index).copied()
+    }
+}
+
+/// Returns the revisions that the watches cover, as sorted and maximal ranges that exclude their ends.
+fn covered(watches: &[Watch<'_>]) -> Vec<(u64, u64)> {
+    let range = |watch: &Watch<'_>| Some((watch.from, watch.events.last()?.0.saturating_add(1)));
+    let mut ranges: Vec<(u64, u64)> = watches.iter().filter_map(range).collect();
+    ranges.sort_unstable();
+
+    ranges.dedup_by(|next, kept| {
+        let is_adjacent = next.0 <= kept.1;
+        if is_adjacent {
+            kept.1 = kept.1.max(next.1);
+        }
+        is_adjacent
+    });
+    ranges
+}
+
+/// Returns the first revision from `revision` on that is in none of the `ranges` that [`covered`] returned.
+fn first_uncovered(ranges: &[(u64, u64)], revision: u64) -> u64 {
+    let begun = ranges.partition_point(|(from, _)| *from <= revision);
+    ranges[..begun].last().map_or(revision, |(_, to)| revision.max(*to))
+}

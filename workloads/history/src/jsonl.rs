@@ -1,0 +1,572 @@
+//! Reads and writes the JSON-lines format described in [`crate`].
+//!
+//! [`Writer`] writes whole lines, so a crash tears at most the last one. [`read`] accepts arbitrary
+//! bytes: it reports errors with their line, and returns a truncated file as an incomplete history.
+
+use std::io::{self, BufRead, Read, Write};
+
+use rustc_hash::FxHashMap;
+use serde::{Deserialize, Serialize};
+use serde_json::error::Category;
+
+use super::error::HistoryError;
+use super::{
+    FORMAT_VERSION, Header, History, Micros, Operation, OperationId, Operations, Origin, SEQ_MAX,
+    Timestamp,
+};
+use crate::operation::{ClientId, NodeId, Op, Outcome, Reason, Reply};
+
+/// The maximum line length in bytes, which bounds memory use for damaged files. A list of a million
+/// elements needs about half of it.
+pub const LINE_MAX: usize = 16 << 20;
+
+/// Writes a history, event by event.
+pub struct Writer<W: Write> {
+    inner: W,
+    /// A reused buffer for the current line.
+    line: Vec<u8>,
+    events: u64,
+}
+
+impl<W: Write> Writer<W> {
+    /// Starts a history by writing its header.
+    pub fn new(inner: W, header: Header) -> io::Result<Self> {
+        let mut writer = Writer { inner, line: Vec::with_capacity(256), events: 0 };
+        writer.put(&header)?;
+        Ok(writer)
+    }
+
+    /// Records an invocation.
+    pub fn invoke(
+        &mut self,
+        stamp: Timestamp,
+        client: ClientId,
+        node: Option<NodeId>,
+        origin: Origin,
+        op: &Op,
+    ) -> io::Result<()> {
+        self.events += 1;
+        let Timestamp { seq, at: us } = stamp;
+        self.put(&InvokeLine {
+            seq,
+            us,
+            client,
+            node,
+            is_final: origin == Origin::Final,
+            probe: origin == Origin::Probe,
+            waited: origin.waited(),
+            invoke: op,
+        })
+    }
+
+    /// Records the completion of a client's open operation.
+    pub fn complete(
+        &mut self,
+        stamp: Timestamp,
+        client: ClientId,
+        outcome: &Outcome,
+    ) -> io::Result<()> {
+        self.complete_at(stamp, client, None, None, outcome)
+    }
+
+    /// Records a completion. `node` replaces that of the invocation; see [`Operation`] for `via`.
+    pub fn complete_at(
+        &mut self,
+        stamp: Timestamp,
+        client: ClientId,
+        node: Option<NodeId>,
+        via: Option<NodeId>,
+        outcome: &Outcome,
+    ) -> io::Result<()> {
+        self.events += 1;
+        self.put(&CompleteLine { seq: stamp.seq, us: stamp.at, client, node, via, outcome })
+    }
+
+    /// Flushes the inner writer.
+    pub fn flush(&mut self) -> io::Result<()> {
+        self.inner.flush()
+    }
+
+    /// Writes the trailer, flushes, and returns the inner writer.
+    pub fn finish(mut self) -> io::Result<W> {
+        let end = TrailerLine { end: Trailer { events: self.events } };
+        self.put(&end)?;
+        self.inner.flush()?;
+        Ok(self.inner)
+    }
+
+    fn put(&mut self, line: &impl Serialize) -> io::Result<()> {
+        self.line.clear();
+        serde_json::to_writer(&mut self.line, line)?;
+        self.line.push(b'\n');
+        self.inner.write_all(&self.line)
+    }
+}
+
+/// Writes a whole history with its existing sequence numbers. Open operations stay open.
+pub fn write<W: Write>(history: &History, inner: W) -> io::Result<W> {
+    // Each event with its operation, and whether it is the completion.
+    let mut events = Vec::with_capacity(2 * history.operations.len());
+    for operation in &history.operations {
+        events.push((operation.invoked, operation, false));
+        if let Some(completed) = operation.completed {
+            events.push((completed, operation, true));
+        }
+    }
+    events.sort_by_key(|(stamp, _, _)| stamp.seq);
+
+    let mut writer = Writer::new(inner, history.header.clone())?;
+    for (stamp, operation, is_completion) in events {
+        let client = operation.client;
+        if is_completion {
+            // A completion names its node only after a redirect (`via`). Otherwise it is that of the
+            // invocation.
+            let node = operation.via.and(operation.node);
+            writer.complete_at(stamp, client, node, operation.via, &operation.outcome)?;
+        } else {
+            let origin =
+                if operation.is_final { Origin::Final } else { Origin::Load(operation.waited) };
+            writer.invoke(stamp, client, operation.first_node(), origin, &operation.op)?;
+        }
+    }
+    writer.finish()
+}
+
+/// Reads a history. If the trailer is missing or the last line is torn, the history has `complete:
+/// false`, and its open operations are `Info("open")`. Probes are left out.
+///
+/// # Errors
+///
+/// The file is empty, malformed, inconsistent, or of another format version.
+pub fn read(mut input: impl BufRead) -> Result<History, HistoryError> {
+    let mut bytes = Vec::new();
+    let mut reader = match read_line(&mut input, &mut bytes, 1)? {
+        Line::None => return Err(HistoryError::Empty),
+        line => Reader::begin(&bytes, line)?,
+    };
+
+    loop {
+        let number = reader.line + 1;
+        let line = read_line(&mut input, &mut bytes, number)?;
+        if line == Line::None {
+            return Ok(reader.end());
+        }
+
+        reader.line = number;
+        match parse::<AnyLine>(&bytes, number) {
+            Ok(event) => reader.add_line(event).map_err(|error| error.at(number, &bytes))?,
+            // The writer writes whole lines, so a last line without a line feed is truncated.
+            Err(_) if line == Line::Torn => return Ok(reader.end()),
+            Err(error) => return Err(error),
+        }
+    }
+}
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Line {
+    /// The end of the input.
+    None,
+    /// A line that ends with a line feed.
+    Whole,
+    /// The input ended before a line feed.
+    Torn,
+}
+
+/// Reads one line without its line feed into `bytes`.
+fn read_line(
+    input: &mut impl BufRead,
+    bytes: &mut Vec<u8>,
+    number: u64,
+) -> Result<Line, HistoryError> {
+    bytes.clear();
+    let limit = LINE_MAX as u64 + 1;
+    let count = input.by_ref().take(limit).read_until(b'\n', bytes)?;
+
+    match bytes.last() {
+        None => Ok(Line::None),
+        Some(b'\n') => {
+            bytes.pop();
+            Ok(Line::Whole)
+        }
+        Some(_) if count as u64 == limit => Err(HistoryError::at_column(
+            number,
+            LINE_MAX + 1,
+            format!("the line is longer than {LINE_MAX} bytes"),
+        )),
+        Some(_) => Ok(Line::Torn),
+    }
+}
+
+fn parse<'a, T: Deserialize<'a>>(bytes: &'a [u8], number: u64) -> Result<T, HistoryError> {
+    let text = std::str::from_utf8(bytes).map_err(|error| {
+        HistoryError::at_column(number, error.valid_up_to() + 1, "expected UTF-8".to_string())
+    })?;
+    serde_json::from_str(text).map_err(|error| {
+        // Drop serde_json's own position from the message: it is always line 1.
+        let message = error.to_string();
+        let what = match error.classify() {
+            Category::Eof => "the line ends in the middle of an event".to_string(),
+            Category::Syntax => "this line is not JSON".to_string(),
+            Category::Data | Category::Io => {
+                let what = message.split(" at line ").next().unwrap_or_default();
+                what.replace("unknown variant", "unknown name")
+            }
+        };
+        HistoryError::at_column(number, error.column().max(1), what)
+    })
+}
+
+/// An inconsistency in a well-formed event, and the field at which to report it.
+struct EventError {
+    field: &'static str,
+    what: String,
+    help: Option<&'static str>,
+}
+
+impl EventError {
+    fn at(self, line: u64, bytes: &[u8]) -> HistoryError {
+        let name = format!("\"{}\":", self.field);
+        let column = bytes.windows(name.len()).position(|window| window == name.as_bytes());
+        // Report a missing field at the start of the line.
+        let column = column.unwrap_or(0) as u64 + 1;
+        HistoryError::Malformed { line, column, what: self.what, help: self.help }
+    }
+}
+
+fn event_error<T>(field: &'static str, what: String) -> Result<T, EventError> {
+    Err(EventError { field, what, help: None })
+}
+
+/// The state of [`read`].
+struct Reader {
+    header: Header,
+    operations: Vec<Operation>,
+    complete: bool,
+    clients: FxHashMap<ClientId, ClientState>,
+    line: u64,
+    events: u64,
+    probe_events: u64,
+    last_seq: Option<u64>,
+    /// The line of the trailer, once it has been read.
+    trailer: Option<u64>,
+}
+
+enum ClientState {
+    Idle,
+    /// The client's open operation, and the line of its invocation.
+    Open(OperationId, u64),
+    /// The line on which the client invoked its open probe.
+    Probing(u64),
+    /// The line of the `info` that retired the client.
+    Retired(u64),
+}
+
+impl Reader {
+    /// Reads the header. The version comes first, because another version may have other fields.
+    fn begin(bytes: &[u8], line: Line) -> Result<Self, HistoryError> {
+        let version: VersionLine = match parse(bytes, 1) {
+            Ok(version) => version,
+            Err(_) if line == Line::Torn => return Err(HistoryError::HeaderCutOff),
+            Err(error) => return Err(error),
+        };
+        if version.history != u64::from(FORMAT_VERSION) {
+            return Err(HistoryError::Version { found: version.history });
+        }
+
+        let header: Header = parse(bytes, 1)?;
+        Ok(Reader {
+            header,
+            operations: Vec::new(),
+            complete: false,
+            clients: FxHashMap::default(),
+            line: 1,
+            events: 0,
+            probe_events: 0,
+            last_seq: None,
+            trailer: None,
+        })
+    }
+
+    /// Adds a line after the header.
+    fn add_line(&mut self, line: AnyLine) -> Result<(), EventError> {
+        if let Some(trailer) = self.trailer {
+            let what = format!("expected nothing after the trailer of line {trailer}");
+            return event_error("seq", what);
+        }
+
+        match &line.end {
+            Some(_) if line.has_event_fields() => {
+                event_error("end", "expected a trailer with the field \"end\" only".to_string())
+            }
+            Some(trailer) => self.add_trailer(trailer),
+            None => self.add_event(line),
+        }
+    }
+
+    /// Marks the history as complete, if the trailer has the right number of events.
+    fn add_trailer(&mut self, trailer: &Trailer) -> Result<(), EventError> {
+        if trailer.events != self.events {
+            let what = format!(
+                "the trailer counts {} events, but there are {}: lines are missing or \
+                 duplicated, so the history cannot be checked",
+                trailer.events, self.events
+            );
+            return event_error("end", what);
+        }
+
+        self.trailer = Some(self.line);
+        self.complete = true;
+        Ok(())
+    }
+
+    /// Adds an invocation or a completion.
+    fn add_event(&mut self, line: AnyLine) -> Result<(), EventError> {
+        let AnyLine { seq: Some(seq), us: Some(at), client: Some(client), node, via, .. } = line
+        else {
+            return event_error("", "expected \"seq\", \"us\" and \"client\"".to_string());
+        };
+        self.count_event(seq)?;
+
+        let stamp = Timestamp { seq, at };
+        let origin = line.origin();
+        let outcome = match (line.invoke, line.ok, line.fail, line.info) {
+            (Some(op), None, None, None) => return self.invoke(stamp, client, node, origin, op),
+            (None, Some(reply), None, None) => Outcome::Ok(reply),
+            (None, None, Some(why), None) => Outcome::Fail(why),
+            (None, None, None, Some(why)) => Outcome::Info(why),
+            _ => {
+                let what = "expected exactly one of \"invoke\", \"ok\", \"fail\" and \"info\"";
+                return event_error("", what.to_string());
+            }
+        };
+        self.complete(stamp, client, node, via, outcome)
+    }
+
+    /// Counts an event, if its sequence number is in range and greater than the previous one.
+    fn count_event(&mut self, seq: u64) -> Result<(), EventError> {
+        if let Some(last) = self.last_seq.filter(|last| *last >= seq) {
+            let what = format!(
+                "expected a \"seq\" greater than {last}, that of the event before, got {seq}"
+            );
+            return event_error("seq", what);
+        }
+        if seq > SEQ_MAX {
+            let what = format!("expected a \"seq\" of at most {SEQ_MAX}, got {seq}");
+            return event_error("seq", what);
+        }
+
+        self.last_seq = Some(seq);
+        self.events += 1;
+        Ok(())
+    }
+
+    /// Fails if a client may not invoke an operation now.
+    fn expect_idle(&self, client: ClientId) -> Result<(), EventError> {
+        match self.clients.get(&client) {
+            None | Some(ClientState::Idle) => Ok(()),
+            Some(ClientState::Open(_, line) | ClientState::Probing(line)) => {
+                let what = format!(
+                    "client {client} invokes an operation, but its operation of line {line} is \
+                     still open"
+                );
+                event_error("client", what)
+            }
+            Some(ClientState::Retired(line)) => {
+                let what = format!(
+                    "client {client} continues, but its operation of line {line} ended with \
+                     \"info\" and may still be running"
+                );
+                let help = Some("continue with a new client number");
+                Err(EventError { field: "client", what, help })
+            }
+        }
+    }
+
+    /// Adds the operation that a client invokes, and leaves it open. A *probe*, an operation with which the
+    /// harness examines the store, is left out of the history, and its event is only counted.
+    fn invoke(
+        &mut self,
+        invoked: Timestamp,
+        client: ClientId,
+        node: Option<NodeId>,
+        origin: Origin,
+        op: Op,
+    ) -> Result<(), EventError> {
+        self.expect_idle(client)?;
+
+        if origin == Origin::Probe {
+            self.clients.insert(client, ClientState::Probing(self.line));
+            self.probe_events += 1;
+            return Ok(());
+        }
+
+        // The header says how many gaps in the sequence numbers are due to probes. A probe's event becomes
+        // a gap only when a kept event follows it, so the count is copied here.
+        self.header.probe_events = self.probe_events;
+
+        let Ok(number) = u32::try_from(self.operations.len()) else {
+            return event_error("invoke", format!("more than {} operations", u32::MAX));
+        };
+        let id = OperationId(number);
+        self.clients.insert(client, ClientState::Open(id, self.line));
+        self.operations.push(Operation {
+            id,
+            client,
+            node,
+            via: None,
+            op,
+            is_final: origin == Origin::Final,
+            waited: origin.waited(),
+            invoked,
+            completed: None,
+            // The outcome stays unknown unless a completion follows.
+            outcome: Outcome::Info(Reason::new("open")),
+        });
+        Ok(())
+    }
+
+    /// Ends the open operation of a client. `node` answered it, after a redirect from `via` if there was
+    /// one. A *probe*, an operation with which the harness examines the store, is left out of the history,
+    /// and its event is only counted.
+    fn complete(
+        &mut self,
+        stamp: Timestamp,
+        client: ClientId,
+        node: Option<NodeId>,
+        via: Option<NodeId>,
+        outcome: Outcome,
+    ) -> Result<(), EventError> {
+        if let Some(ClientState::Probing(_)) = self.clients.get(&client) {
+            self.clients.insert(client, ClientState::Idle);
+            self.probe_events += 1;
+            return Ok(());
+        }
+
+        // The header says how many gaps in the sequence numbers are due to probes. A probe's event becomes
+        // a gap only when a kept event follows it, so the count is copied here.
+        self.header.probe_events = self.probe_events;
+
+        let Some(ClientState::Open(id, _)) = self.clients.get(&client) else {
+            let what = format!("client {client} ends an operation that it has not begun");
+            let help = Some("a line before this one may be missing");
+            return Err(EventError { field: "client", what, help });
+        };
+        let operation = &mut self.operations[id.0 as usize];
+        if let Outcome::Ok(reply) = &outcome
+            && !operation.op.is_answered_by(reply)
+        {
+            let what = format!("this reply does not fit the operation \"{}\"", operation.op);
+            return event_error("ok", what);
+        }
+
+        // An operation of unknown outcome may still be running, so its client must not begin another.
+        let after = match outcome {
+            Outcome::Info(_) => ClientState::Retired(self.line),
+            Outcome::Ok(_) | Outcome::Fail(_) => ClientState::Idle,
+        };
+        self.clients.insert(client, after);
+
+        operation.completed = Some(stamp);
+        operation.node = node.or(operation.node);
+        operation.via = via;
+        operation.outcome = outcome;
+        Ok(())
+    }
+
+    fn end(self) -> History {
+        let Reader { header, operations, complete, .. } = self;
+        History { header, operations: Operations::in_order(operations), complete }
+    }
+}
+
+#[derive(Serialize)]
+struct InvokeLine<'a> {
+    seq: u64,
+    us: Micros,
+    client: ClientId,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    node: Option<NodeId>,
+    #[serde(rename = "final", skip_serializing_if = "std::ops::Not::not")]
+    is_final: bool,
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    probe: bool,
+    #[serde(skip_serializing_if = "is_zero")]
+    waited: Micros,
+    invoke: &'a Op,
+}
+
+fn is_zero(time: &Micros) -> bool {
+    *time == Micros(0)
+}
+
+#[derive(Serialize)]
+struct CompleteLine<'a> {
+    seq: u64,
+    us: Micros,
+    client: ClientId,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    node: Option<NodeId>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    via: Option<NodeId>,
+    /// Flattens to the field `ok`, `fail` or `info`.
+    #[serde(flatten)]
+    outcome: &'a Outcome,
+}
+
+#[derive(Serialize)]
+struct TrailerLine {
+    end: Trailer,
+}
+
+#[derive(Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+struct Trailer {
+    events: u64,
+}
+
+/// The part of the header that all format versions share.
+#[derive(Deserialize)]
+struct VersionLine {
+    history: u64,
+}
+
+/// Any line after the header: an invocation, a completion or the trailer.
+#[derive(Deserialize)]
+#[serde(deny_unknown_fields)]
+struct AnyLine {
+    seq: Option<u64>,
+    us: Option<Micros>,
+    client: Option<ClientId>,
+    node: Option<NodeId>,
+    via: Option<NodeId>,
+    #[serde(rename = "final", default)]
+    is_final: bool,
+    #[serde(default)]
+    probe: bool,
+    #[serde(default)]
+    waited: Micros,
+    invoke: Option<Op>,
+    ok: Option<Reply>,
+    fail: Option<Reason>,
+    info: Option<Reason>,
+    end: Option<Trailer>,
+}
+
+impl AnyLine {
+    /// Returns whether the line has one of the main fields of an invocation or a completion.
+    fn has_event_fields(&self) -> bool {
+        let has_position = self.seq.is_some() || self.us.is_some() || self.client.is_some();
+        let has_outcome = self.ok.is_some() || self.fail.is_some() || self.info.is_some();
+        has_position || self.invoke.is_some() || has_outcome
+    }
+
+    fn origin(&self) -> Origin {
+        if self.probe {
+            Origin::Probe
+        } else if self.is_final {
+            Origin::Final
+        } else {
+            Origin::Load(self.waited)
+        }
+    }
+}

@@ -1,0 +1,788 @@
+//! The operations that workloads, targets and checkers share.
+//!
+//! A workload generates [`Op`]s, a target executes each and returns an [`Outcome`], and a checker
+//! reads both. Nothing else passes between them, so any workload runs on any target with the right
+//! [`Capability`]s.
+
+mod intern;
+pub mod lock;
+pub mod queue;
+mod siblings;
+pub mod stream;
+mod transaction;
+
+use std::fmt;
+use std::str::FromStr;
+use std::sync::{Arc, LazyLock};
+
+use serde::{Deserialize, Serialize};
+
+pub use lock::Token;
+pub use siblings::Siblings;
+pub use transaction::{Condition, Step, StepReply, Transaction};
+
+/// A key in the store. Cheap to clone.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
+#[serde(transparent)]
+pub struct Key(pub Arc<str>);
+
+impl Key {
+    /// Creates a key.
+    pub fn new(text: impl AsRef<str>) -> Self {
+        Self(Arc::from(text.as_ref()))
+    }
+
+    /// Returns the key as a string.
+    #[inline]
+    pub fn as_str(&self) -> &str {
+        &self.0
+    }
+}
+
+impl fmt::Display for Key {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(&self.0)
+    }
+}
+
+/// A stored value. Splitbrain's workloads write each value at most once, which lets the exact
+/// checkers run in near-linear time. Imported histories may repeat values, and may hold strings
+/// ([`Value::intern`]).
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
+#[serde(transparent)]
+pub struct Value(pub i64);
+
+impl fmt::Display for Value {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self.as_interned() {
+            Some(word) => f.write_str(&word),
+            None => self.0.fmt(f),
+        }
+    }
+}
+
+/// A node of the target, numbered from 1 and written `n1`.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
+#[cfg_attr(feature = "full", derive(schemars::JsonSchema))]
+#[serde(try_from = "String", into = "String")]
+#[cfg_attr(feature = "full", schemars(extend("pattern" = "^n[1-9][0-9]*$", "examples" = ["n1"])))]
+pub struct NodeId(pub u16);
+
+impl NodeId {
+    /// Returns the nodes `n1` to `n<count>`.
+    pub fn first(count: u16) -> impl Iterator<Item = NodeId> {
+        (1..=count).map(NodeId)
+    }
+}
+
+impl fmt::Display for NodeId {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "n{}", self.0)
+    }
+}
+
+impl FromStr for NodeId {
+    type Err = String;
+
+    fn from_str(text: &str) -> Result<Self, String> {
+        match text.strip_prefix('n').and_then(|digits| digits.parse().ok()) {
+            Some(number) if number > 0 => Ok(NodeId(number)),
+            _ => Err(format!("expected a node such as \"n1\", got \"{text}\"")),
+        }
+    }
+}
+
+impl TryFrom<String> for NodeId {
+    type Error = String;
+
+    fn try_from(text: String) -> Result<Self, String> {
+        text.parse()
+    }
+}
+
+impl From<NodeId> for String {
+    fn from(node: NodeId) -> String {
+        node.to_string()
+    }
+}
+
+/// A logical client (Jepsen's process), which has at most one open operation. After an
+/// [`Outcome::Info`] it continues under a new ID, because that operation may stay open forever.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
+#[serde(transparent)]
+pub struct ClientId(pub u32);
+
+impl ClientId {
+    /// The pseudo-client that writes the initial values of an imported history.
+    pub const INITIAL: ClientId = ClientId(u32::MAX);
+}
+
+impl fmt::Display for ClientId {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match *self {
+            ClientId::INITIAL => f.write_str("init"),
+            ClientId(number) => write!(f, "c{number}"),
+        }
+    }
+}
+
+/// The consistency that a read requests.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum Consistency {
+    /// The strongest read that the target offers with its settings. Checked as linearizable.
+    #[default]
+    Linearizable,
+    /// The contacted node's own state, however stale. Used to compare replicas.
+    Local,
+    /// The contacted node's state, provided that it includes everything this client has written or
+    /// read. Checked against the session guarantees.
+    Session,
+    /// The contacted node's state, provided that it is at most this many milliseconds old. Checked
+    /// as a read that may have begun that much earlier.
+    Bounded(u32),
+}
+
+/// A client's request to a store.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case", deny_unknown_fields)]
+#[expect(missing_docs, reason = "the variants document their fields")]
+pub enum Op {
+    /// Reads one key.
+    Read {
+        key: Key,
+        #[serde(default, skip_serializing_if = "is_linearizable")]
+        consistency: Consistency,
+    },
+    /// Writes one key unconditionally.
+    Write { key: Key, value: Value },
+    /// Writes one key if it has the value `expect` (`None`: if it is absent). Returns the previous
+    /// value.
+    CompareAndSet { key: Key, expect: Option<Value>, value: Value },
+    /// Removes one key.
+    Delete { key: Key },
+    /// Reads all keys with a prefix, in one snapshot.
+    List {
+        prefix: Key,
+        #[serde(default, skip_serializing_if = "is_linearizable")]
+        consistency: Consistency,
+    },
+    /// Atomically adds to a key's number. An absent key counts as 0.
+    Increment { key: Key, by: i64 },
+    /// Adds to a key's number without returning the sum. [`Op::Read`] returns the total.
+    Add { key: Key, by: i64 },
+    /// Reads all concurrent values of a key.
+    ReadSiblings {
+        key: Key,
+        #[serde(default, skip_serializing_if = "is_linearizable")]
+        consistency: Consistency,
+    },
+    /// Writes a value that replaces those of an earlier read, `seen`, and keeps all others as its
+    /// siblings. The store gets only the context of `seen`.
+    WriteSiblings { key: Key, value: Value, seen: Box<Siblings> },
+    /// Atomically appends to a key's list. An absent key is an empty list.
+    Append { key: Key, value: Value },
+    /// Reads a key's whole list.
+    ReadList {
+        key: Key,
+        #[serde(default, skip_serializing_if = "is_linearizable")]
+        consistency: Consistency,
+    },
+    /// Appends to a queue, provided that exactly `at` elements were enqueued before.
+    Enqueue { queue: Key, value: Value, at: u32 },
+    /// Removes the first element of a queue, provided that exactly `at` elements were dequeued
+    /// before.
+    Dequeue { queue: Key, at: u32 },
+    /// Reads all elements of a queue without removing them.
+    ReadQueue {
+        queue: Key,
+        #[serde(default, skip_serializing_if = "is_linearizable")]
+        consistency: Consistency,
+    },
+    /// Acquires a free lock for at least `ttl_ms` milliseconds. If `holder` already holds it,
+    /// restarts its time to live.
+    Acquire { lock: Key, holder: ClientId, ttl_ms: u32 },
+    /// Restarts a lock's time to live, if the lock is still held under `token`.
+    Renew { lock: Key, holder: ClientId, token: Token },
+    /// Releases a lock, if it is still held under `token`.
+    Release { lock: Key, holder: ClientId, token: Token },
+    /// Writes a lock-protected resource, unless the resource has seen a greater fencing token.
+    WriteGuarded { resource: Key, value: Value, token: Token },
+    /// Reads a lock-protected resource.
+    ReadGuarded {
+        resource: Key,
+        #[serde(default, skip_serializing_if = "is_linearizable")]
+        consistency: Consistency,
+    },
+    /// Returns the changes of all keys with a prefix, from the revision `from` on. It may return any
+    /// number of the first ones, and stays open for at most `wait_ms` milliseconds.
+    Watch { prefix: Key, from: u64, wait_ms: u32 },
+    /// Appends a message to a log.
+    Send { log: Key, value: Value },
+    /// Returns any number of the first messages of a log from the offset `from` on. A final poll returns
+    /// none only if there are none.
+    Poll { log: Key, from: u64 },
+    /// Executes several steps atomically.
+    Transaction(Box<Transaction>),
+    /// Executes the write `op` under an idempotency key. If the request is sent again, the store
+    /// must not repeat the write, and must return the first reply.
+    Once { request: RequestKey, op: Box<Op> },
+}
+
+/// An idempotency key: unique to one request of a run, and shared by its retries.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
+#[serde(transparent)]
+pub struct RequestKey(pub u64);
+
+impl fmt::Display for RequestKey {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "q{}", self.0)
+    }
+}
+
+fn is_linearizable(consistency: &Consistency) -> bool {
+    *consistency == Consistency::Linearizable
+}
+
+impl Op {
+    /// Returns a transaction without conditions.
+    pub fn transaction(steps: Vec<Step>) -> Op {
+        Op::Transaction(Box::new(Transaction { then: steps, ..Transaction::default() }))
+    }
+
+    /// Returns the operation's kind, for statistics. [`Op::Once`] only adds an idempotency key to another
+    /// operation, and has the kind of that one.
+    pub fn kind(&self) -> OpKind {
+        match self {
+            Op::Read { .. } => OpKind::Read,
+            Op::Write { .. } => OpKind::Write,
+            Op::CompareAndSet { .. } => OpKind::CompareAndSet,
+            Op::Delete { .. } => OpKind::Delete,
+            Op::List { .. } => OpKind::List,
+            // Both add to a number, but only `Increment` returns the sum.
+            Op::Increment { .. } => OpKind::Increment,
+            Op::Add { .. } => OpKind::Add,
+            Op::ReadSiblings { .. } => OpKind::ReadSiblings,
+            Op::WriteSiblings { .. } => OpKind::WriteSiblings,
+            Op::Append { .. } => OpKind::Append,
+            Op::ReadList { .. } => OpKind::ReadList,
+            Op::Enqueue { .. } => OpKind::Enqueue,
+            Op::Dequeue { .. } => OpKind::Dequeue,
+            Op::ReadQueue { .. } => OpKind::ReadQueue,
+            Op::Acquire { .. } => OpKind::Acquire,
+            Op::Renew { .. } => OpKind::Renew,
+            Op::Release { .. } => OpKind::Release,
+            Op::WriteGuarded { .. } => OpKind::WriteGuarded,
+            Op::ReadGuarded { .. } => OpKind::ReadGuarded,
+            Op::Watch { .. } => OpKind::Watch,
+            Op::Send { .. } => OpKind::Send,
+            Op::Poll { .. } => OpKind::Poll,
+            Op::Transaction(transaction) if transaction.is_read() => OpKind::ReadTransaction,
+            Op::Transaction(_) => OpKind::Transaction,
+            Op::Once { op, .. } => op.kind(),
+        }
+    }
+
+    /// Returns the key; for [`Op::List`] the prefix, and for a transaction the key of its first
+    /// step.
+    #[inline]
+    pub fn key(&self) -> &Key {
+        /// The key of a transaction without steps.
+        static NOTHING: LazyLock<Key> = LazyLock::new(|| Key::new(""));
+        match self {
+            Op::Read { key, .. }
+            | Op::Write { key, .. }
+            | Op::CompareAndSet { key, .. }
+            | Op::Delete { key }
+            | Op::List { prefix: key, .. }
+            | Op::Increment { key, .. }
+            | Op::Add { key, .. }
+            | Op::ReadSiblings { key, .. }
+            | Op::WriteSiblings { key, .. }
+            | Op::Append { key, .. }
+            | Op::ReadList { key, .. }
+            | Op::Enqueue { queue: key, .. }
+            | Op::Dequeue { queue: key, .. }
+            | Op::ReadQueue { queue: key, .. }
+            | Op::Acquire { lock: key, .. }
+            | Op::Renew { lock: key, .. }
+            | Op::Release { lock: key, .. }
+            | Op::Watch { prefix: key, .. }
+            | Op::Send { log: key, .. }
+            | Op::Poll { log: key, .. }
+            | Op::WriteGuarded { resource: key, .. }
+            | Op::ReadGuarded { resource: key, .. } => key,
+            Op::Transaction(transaction) => transaction.then.first().map_or(&NOTHING, Step::key),
+            Op::Once { op, .. } => op.key(),
+        }
+    }
+
+    /// Returns all keys that the operation names, possibly with repetitions. A prefix is not a key.
+    pub fn keys(&self) -> Vec<&Key> {
+        match self {
+            Op::List { .. } | Op::Watch { .. } => Vec::new(),
+            Op::Transaction(transaction) => {
+                let steps = transaction.then.iter().chain(&transaction.otherwise).map(Step::key);
+                transaction.conditions.iter().map(|Condition(key, _)| key).chain(steps).collect()
+            }
+            Op::Once { op, .. } => op.keys(),
+            other => vec![other.key()],
+        }
+    }
+
+    /// Returns the keys that the operation tried to change. Those of a refused write are among them,
+    /// because a store can be wrong about a refusal.
+    pub fn written_keys(&self, outcome: &Outcome) -> Vec<&Key> {
+        if self.is_read() || outcome.is_unmet_condition() { Vec::new() } else { self.keys() }
+    }
+
+    /// Returns the value that a single operation writes or appends; `Some(None)` for a delete.
+    pub fn written_value(&self) -> Option<Option<Value>> {
+        match *self {
+            Op::Write { value, .. }
+            | Op::CompareAndSet { value, .. }
+            | Op::Append { value, .. } => Some(Some(value)),
+            Op::Delete { .. } => Some(None),
+            _ => None,
+        }
+    }
+
+    /// Returns whether the store has confirmed that the operation changed its data.
+    pub fn is_acknowledged_write(&self, outcome: &Outcome) -> bool {
+        matches!(outcome, Outcome::Ok(_)) && !self.is_read() && !outcome.is_unmet_condition()
+    }
+
+    /// Returns whether this is a read with [`Consistency::Local`].
+    #[inline]
+    pub fn is_local(&self) -> bool {
+        matches!(
+            self,
+            Op::Read { consistency: Consistency::Local, .. }
+                | Op::List { consistency: Consistency::Local, .. }
+                | Op::ReadSiblings { consistency: Consistency::Local, .. }
+                | Op::ReadList { consistency: Consistency::Local, .. }
+                | Op::ReadQueue { consistency: Consistency::Local, .. }
+                | Op::ReadGuarded { consistency: Consistency::Local, .. }
+        )
+    }
+
+    /// Returns whether the operation is read-only.
+    #[inline]
+    pub fn is_read(&self) -> bool {
+        match self {
+            Op::Read { .. }
+            | Op::List { .. }
+            | Op::ReadSiblings { .. }
+            | Op::ReadList { .. }
+            | Op::ReadQueue { .. }
+            | Op::Watch { .. }
+            | Op::Poll { .. }
+            | Op::ReadGuarded { .. } => true,
+            Op::Transaction(transaction) => transaction.is_read(),
+            Op::Once { op, .. } => op.is_read(),
+            Op::Write { .. }
+            | Op::CompareAndSet { .. }
+            | Op::Delete { .. }
+            | Op::Increment { .. }
+            | Op::Add { .. }
+            | Op::WriteSiblings { .. }
+            | Op::Append { .. }
+            | Op::Enqueue { .. }
+            | Op::Dequeue { .. }
+            | Op::Acquire { .. }
+            | Op::Renew { .. }
+            | Op::Release { .. }
+            | Op::Send { .. }
+            | Op::WriteGuarded { .. } => false,
+        }
+    }
+
+    /// Returns whether `reply` has the right form for this operation.
+    ///
+    /// `Add`, unlike `Increment`, returns no sum. `Missed` says that a queue operation named an outdated
+    /// position and changed nothing. `Once` only adds an idempotency key to another operation.
+    pub fn is_answered_by(&self, reply: &Reply) -> bool {
+        match (self, reply) {
+            (Op::Read { .. } | Op::ReadGuarded { .. }, Reply::Read(_))
+            | (Op::Write { .. } | Op::Add { .. } | Op::WriteSiblings { .. }, Reply::Written)
+            | (Op::ReadSiblings { .. }, Reply::Siblings(_))
+            | (Op::WriteGuarded { .. }, Reply::Written | Reply::StaleToken)
+            | (Op::Acquire { .. }, Reply::Granted { .. } | Reply::Denied { .. })
+            | (Op::Renew { .. } | Op::Release { .. }, Reply::WasHeld(_))
+            | (Op::CompareAndSet { .. }, Reply::Compared { .. })
+            | (Op::Delete { .. }, Reply::Deleted)
+            | (Op::Watch { .. }, Reply::Watched(_))
+            | (Op::Send { .. }, Reply::Sent { .. })
+            | (Op::Poll { .. }, Reply::Polled(_))
+            | (Op::List { .. } | Op::ReadList { .. } | Op::ReadQueue { .. }, Reply::Listed(_))
+            | (Op::Enqueue { .. }, Reply::Enqueued | Reply::Missed { .. })
+            | (Op::Dequeue { .. }, Reply::Dequeued(_) | Reply::Missed { .. })
+            | (Op::Increment { .. }, Reply::Incremented(_))
+            | (Op::Append { .. }, Reply::Appended) => true,
+            (Op::Transaction(transaction), Reply::Transacted { succeeded, results }) => {
+                // `succeeded` says whether the conditions held, and so which of the two branches ran.
+                let steps = transaction.side(*succeeded);
+                steps.len() == results.len()
+                    && steps.iter().zip(results).all(|(step, reply)| step.is_answered_by(reply))
+            }
+            (Op::Once { op, .. }, reply) => op.is_answered_by(reply),
+            _ => false,
+        }
+    }
+}
+
+impl fmt::Display for Op {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Op::Read { key, .. } => write!(f, "read {key}"),
+            Op::Write { key, value } => write!(f, "write {key}={value}"),
+            Op::CompareAndSet { key, expect: Some(expect), value } => {
+                write!(f, "cas {key} {expect}->{value}")
+            }
+            Op::CompareAndSet { key, expect: None, value } => {
+                write!(f, "cas {key} absent->{value}")
+            }
+            Op::Delete { key } => write!(f, "delete {key}"),
+            Op::List { prefix, .. } => write!(f, "list {prefix}*"),
+            // These differ only in their reply: `Increment` returns the sum.
+            Op::Increment { key, by } | Op::Add { key, by } => write!(f, "add {by} to {key}"),
+            Op::ReadSiblings { key, .. } => write!(f, "read {key}"),
+            Op::WriteSiblings { key, value, seen } if seen.values.is_empty() => {
+                write!(f, "write {key}={value}")
+            }
+            Op::WriteSiblings { key, value, seen } => write!(f, "write {key}={value} over {seen}"),
+            Op::Append { key, value } => write!(f, "append {value} to {key}"),
+            Op::ReadList { key, .. } => write!(f, "read {key}"),
+            Op::Enqueue { queue, value, .. } => write!(f, "enqueue {value} to {queue}"),
+            Op::Dequeue { queue, .. } => write!(f, "dequeue {queue}"),
+            Op::ReadQueue { queue, .. } => write!(f, "read {queue}"),
+            Op::Acquire { lock, .. } => write!(f, "acquire {lock}"),
+            Op::Renew { lock, token, .. } => write!(f, "renew {lock} under {token}"),
+            Op::Release { lock, token, .. } => write!(f, "release {lock} under {token}"),
+            Op::WriteGuarded { resource, value, token } => {
+                write!(f, "write {resource}={value} under {token}")
+            }
+            Op::ReadGuarded { resource, .. } => write!(f, "read {resource}"),
+            Op::Watch { from, .. } => write!(f, "watch from {from}"),
+            Op::Send { log, value } => write!(f, "send {value} to {log}"),
+            Op::Poll { log, from } => write!(f, "poll {log} from {from}"),
+            Op::Transaction(transaction) => transaction.fmt(f),
+            // `request` is the idempotency key.
+            Op::Once { request, op } => write!(f, "{request}: {op}"),
+        }
+    }
+}
+
+named_enum! {
+    /// The kinds of [`Op`], in the order in which reports list them. A read-only transaction is a kind
+    /// of its own.
+    #[derive(PartialOrd, Ord, Hash, Serialize, Deserialize)]
+    #[cfg_attr(feature = "full", derive(schemars::JsonSchema))]
+    #[serde(rename_all = "kebab-case")]
+    #[expect(missing_docs, reason = "named after the variants of `Op`")]
+    pub enum OpKind {
+        Read "read",
+        Write "write",
+        CompareAndSet "compare-and-set",
+        Delete "delete",
+        List "list",
+        Increment "increment",
+        Add "add",
+        ReadSiblings "read-siblings",
+        WriteSiblings "write-siblings",
+        Append "append",
+        ReadList "read-list",
+        Transaction "transaction",
+        ReadTransaction "read-transaction",
+        Enqueue "enqueue",
+        Dequeue "dequeue",
+        ReadQueue "read-queue",
+        Acquire "acquire",
+        Renew "renew",
+        Release "release",
+        WriteGuarded "write-guarded",
+        ReadGuarded "read-guarded",
+        Watch "watch",
+        Send "send",
+        Poll "poll",
+    }
+}
+
+/// The store's response to a completed operation.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum Reply {
+    /// Answers [`Op::Read`] and [`Op::ReadGuarded`]. `None` means absent.
+    Read(Option<Value>),
+    /// Answers [`Op::Write`], [`Op::Add`], [`Op::WriteSiblings`], and an accepted
+    /// [`Op::WriteGuarded`].
+    Written,
+    /// Answers [`Op::CompareAndSet`].
+    Compared {
+        /// Whether the comparison succeeded, so that the key was written.
+        swapped: bool,
+        /// The key's previous value; `None` means absent.
+        observed: Option<Value>,
+    },
+    /// Answers [`Op::Delete`].
+    Deleted,
+    /// Answers [`Op::List`] with the values in key order, and [`Op::ReadList`] and
+    /// [`Op::ReadQueue`] with the elements from first to last. Keys are omitted because workloads
+    /// that list derive each key from its value.
+    Listed(Vec<Value>),
+    /// Answers [`Op::Increment`] with the new sum.
+    Incremented(Value),
+    /// Answers [`Op::ReadSiblings`].
+    Siblings(Box<Siblings>),
+    /// Answers [`Op::Append`].
+    Appended,
+    /// Answers [`Op::Enqueue`].
+    Enqueued,
+    /// Answers [`Op::Dequeue`]. `None` means that the queue was empty.
+    Dequeued(Option<Value>),
+    /// Answers an [`Op::Enqueue`] or [`Op::Dequeue`] whose position was outdated. Nothing was
+    /// changed.
+    Missed {
+        /// The current position, for the next attempt.
+        next: u32,
+    },
+    /// Answers a successful [`Op::Acquire`].
+    Granted {
+        /// The fencing token of the grant.
+        token: Token,
+    },
+    /// Answers an [`Op::Acquire`] of a lock that another client holds.
+    Denied {
+        /// The current holder.
+        holder: ClientId,
+        /// The current holder's token.
+        token: Token,
+    },
+    /// Answers [`Op::Renew`] and [`Op::Release`]: whether the lock was still held under the token.
+    /// If not, nothing was changed.
+    WasHeld(bool),
+    /// Answers an [`Op::WriteGuarded`] that was rejected because the resource had seen a greater
+    /// token.
+    StaleToken,
+    /// Answers [`Op::Watch`].
+    Watched(Box<stream::Watched>),
+    /// Answers [`Op::Send`].
+    Sent {
+        /// The offset of the message.
+        offset: u64,
+    },
+    /// Answers [`Op::Poll`] with the messages in order of delivery.
+    Polled(Vec<stream::Message>),
+    /// Answers [`Op::Transaction`].
+    Transacted {
+        /// Whether all conditions held, so that `then` was executed.
+        succeeded: bool,
+        /// One reply for each step of the executed branch.
+        results: Vec<StepReply>,
+    },
+}
+
+impl Reply {
+    /// Returns whether two replies to `read` show the same data. Nodes that agree may differ in the
+    /// contexts of siblings, and in the order in which they list a set.
+    pub fn has_same_data(&self, other: &Reply, read: &Op) -> bool {
+        match (self, other) {
+            (Reply::Siblings(left), Reply::Siblings(right)) => left.values == right.values,
+            (Reply::Listed(left), Reply::Listed(right)) if matches!(read, Op::List { .. }) => {
+                left == right || sorted(left) == sorted(right)
+            }
+            _ => self == other,
+        }
+    }
+}
+
+fn sorted(elements: &[Value]) -> Vec<Value> {
+    let mut elements = elements.to_vec();
+    elements.sort_unstable();
+    elements
+}
+
+/// The outcome of an operation from its client's point of view, as in Jepsen.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum Outcome {
+    /// The operation took effect between its invocation and its completion.
+    Ok(Reply),
+    /// The operation did not take effect and never will.
+    Fail(Reason),
+    /// Indeterminate: the operation may have taken effect, or may do so at any later time.
+    Info(Reason),
+}
+
+/// The defect of a response that reported success but is not a valid [`Reply`].
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum InvalidAnswer {
+    /// The response contains a value that is not an integer. Clients write only integers.
+    Value,
+    /// The response cannot be parsed, or a required field is missing or has the wrong type.
+    Form,
+}
+
+impl InvalidAnswer {
+    fn name(self) -> &'static str {
+        match self {
+            InvalidAnswer::Value => "phantom-value",
+            InvalidAnswer::Form => "malformed-answer",
+        }
+    }
+}
+
+impl Outcome {
+    /// Returns the outcome of an operation with an invalid response; see
+    /// [`Reason::invalid_answer`].
+    pub fn invalid(kind: InvalidAnswer, text: &str) -> Outcome {
+        Outcome::Info(Reason::invalid_answer(kind, text))
+    }
+
+    /// Returns the arguments of [`Outcome::invalid`], if it made this outcome.
+    #[inline]
+    pub fn as_invalid(&self) -> Option<(InvalidAnswer, &str)> {
+        match self {
+            Outcome::Info(reason) => reason.as_invalid_answer(),
+            Outcome::Ok(_) | Outcome::Fail(_) => None,
+        }
+    }
+
+    /// Returns whether the store changed nothing because a condition did not hold.
+    #[inline]
+    pub fn is_unmet_condition(&self) -> bool {
+        match self {
+            Outcome::Ok(reply) => matches!(
+                reply,
+                Reply::Compared { swapped: false, .. }
+                    | Reply::Transacted { succeeded: false, .. }
+                    | Reply::Denied { .. }
+                    | Reply::Missed { .. }
+                    | Reply::Dequeued(None)
+                    | Reply::StaleToken
+                    | Reply::WasHeld(false)
+            ),
+            Outcome::Fail(reason) => matches!(&*reason.0, Reason::MISMATCH | Reason::ABSENT),
+            Outcome::Info(_) => false,
+        }
+    }
+
+    /// Returns whether the node answered that it is not a replica of the key.
+    pub fn is_no_replica(&self) -> bool {
+        matches!(self, Outcome::Fail(reason) if &*reason.0 == Reason::NO_REPLICA)
+    }
+
+    /// Returns whether a node rejected the request, as a follower does if only the leader serves.
+    pub fn is_refusal(&self) -> bool {
+        matches!(self, Outcome::Fail(reason) if &*reason.0 != Reason::NOT_SENT)
+            && !self.is_not_offered()
+    }
+
+    /// Returns whether the operation was not sent because the description has no request for it.
+    pub fn is_not_offered(&self) -> bool {
+        matches!(self, Outcome::Fail(reason) if &*reason.0 == Reason::NOT_OFFERED)
+    }
+}
+
+/// The cause of a failed or indeterminate operation: a short kebab-case code such as `timeout` or
+/// `no-leader`. A cause has the same code in every run, so that reports can count them.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
+#[serde(transparent)]
+pub struct Reason(pub Arc<str>);
+
+impl Reason {
+    /// A compare-and-set did not match, and the store did not return the current value. Unlike
+    /// other failures, this tells something about the key's value.
+    pub const MISMATCH: &str = "mismatch";
+
+    /// A delete went to a node that does not have the key, although another node may have it.
+    pub const ABSENT: &str = "absent";
+
+    /// A local read went to a node that is not a replica of the key. This is an answer: the node is
+    /// not asked again, and not compared for that key.
+    pub const NO_REPLICA: &str = "no-replica";
+
+    /// No byte of the request reached a node.
+    pub const NOT_SENT: &str = "not-sent";
+
+    /// The description has no request for this form of the operation.
+    pub const NOT_OFFERED: &str = "not-offered";
+
+    /// Returns whether a client gives this reason when no answer of the node has arrived.
+    pub fn is_of_no_answer(&self) -> bool {
+        matches!(&*self.0, "timeout" | "connection-lost" | "driver-silent" | "driver-broken")
+    }
+
+    /// Returns the reason for a response that reported success but cannot be interpreted: the name
+    /// of `kind`, a colon, and the first 200 characters of the response.
+    ///
+    /// The outcome is [`Outcome::Info`], because the effect of the operation is unknown. The checker
+    /// `answers` reports the answer itself as an anomaly.
+    pub fn invalid_answer(kind: InvalidAnswer, text: &str) -> Self {
+        Self::new(format!("{}: {text:.200}", kind.name()))
+    }
+
+    /// Returns the arguments of [`Reason::invalid_answer`], if it made this reason.
+    pub fn as_invalid_answer(&self) -> Option<(InvalidAnswer, &str)> {
+        let (name, text) = self.0.split_once(": ")?;
+        let mut kinds = [InvalidAnswer::Value, InvalidAnswer::Form].into_iter();
+        Some((kinds.find(|kind| kind.name() == name)?, text))
+    }
+
+    /// Returns the reason without the text of an invalid response, for counting.
+    pub fn word(&self) -> Reason {
+        self.as_invalid_answer().map_or_else(|| self.clone(), |(kind, _)| Reason::new(kind.name()))
+    }
+
+    /// Creates a reason.
+    pub fn new(text: impl AsRef<str>) -> Self {
+        Self(Arc::from(text.as_ref()))
+    }
+}
+
+impl fmt::Display for Reason {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(&self.0)
+    }
+}
+
+named_enum! {
+    /// An optional feature of a target that a workload may need.
+    #[derive(PartialOrd, Ord, Hash, Serialize, Deserialize)]
+    #[cfg_attr(feature = "full", derive(schemars::JsonSchema))]
+    #[serde(rename_all = "kebab-case")]
+    pub enum Capability {
+        /// [`Op::CompareAndSet`], returning the observed value.
+        CompareAndSet "compare-and-set",
+        /// [`Op::Delete`].
+        Delete "delete",
+        /// [`Op::List`] in one snapshot.
+        AtomicList "atomic-list",
+        /// [`Consistency::Local`] reads at a node of the client's choice.
+        LocalRead "local-read",
+        /// [`Consistency::Session`] reads.
+        SessionRead "session-read",
+        /// [`Consistency::Bounded`] reads.
+        BoundedRead "bounded-read",
+        /// [`Op::Increment`], returning the sum.
+        Increment "increment",
+        /// [`Op::Add`].
+        Add "add",
+        /// [`Op::ReadSiblings`] and [`Op::WriteSiblings`].
+        Siblings "siblings",
+        /// [`Op::Append`] and [`Op::ReadList`].
+        ListAppend "list-append",
+        /// [`Op::Transaction`]; its increments and appends need those capabilities as well.
+        Transaction "transaction",
+        /// [`Op::Once`].
+        IdempotencyKey "idempotency-key",
+        /// [`Op::Acquire`], [`Op::Renew`] and [`Op::Release`].
+        Lock "lock",
+        /// [`Op::WriteGuarded`] and [`Op::ReadGuarded`].
+        FencingToken "fencing-token",
+        /// [`Op::Watch`].
+        Watch "watch",
+        /// [`Op::Send`] and [`Op::Poll`].
+        Log "log",
+    }
+}

@@ -1,0 +1,113 @@
+//! The supported file formats, and their detection from the first bytes of a file.
+
+use splitbrain_history::HistoryError;
+
+use super::{jepsen_log, plume};
+
+splitbrain_history::named_enum! {
+    /// A format of history files: the values of `--format`.
+    pub enum Format {
+        /// Splitbrain's own JSON lines; see [`splitbrain_history::jsonl`].
+        Jsonl "jsonl",
+        /// The text log of a Jepsen run.
+        JepsenLog "jepsen-log",
+        /// Jepsen's events as a sequence of EDN maps.
+        JepsenEdn "jepsen-edn",
+        /// Jepsen's events as JSON objects, in an array or in sequence, as `elle-cli` reads them.
+        JepsenJson "jepsen-json",
+        /// Jepsen's events in one EDN vector or list, as Knossos reads them.
+        Knossos "knossos",
+        /// The key-value events of Porcupine's examples.
+        PorcupineKv "porcupine-kv",
+        /// One transactional read or write per line, as Plume, PolySI and AWDIT read them.
+        Plume "plume",
+    }
+}
+
+fn first_line(text: &[u8]) -> &[u8] {
+    text.split(|byte| *byte == b'\n').next().unwrap_or_default()
+}
+
+/// Quotes the start of the first line for an error message.
+fn excerpt(text: &[u8]) -> String {
+    let line = first_line(text);
+    format!("{:?}", String::from_utf8_lossy(&line[..line.len().min(40)]))
+}
+
+fn contains(text: &[u8], part: &[u8]) -> bool {
+    text.windows(part.len()).any(|window| window == part)
+}
+
+/// Detects the format from the first bytes. All EDN formats yield [`Format::JepsenEdn`]; the EDN reader
+/// distinguishes them later.
+pub(super) fn detect(start: &[u8]) -> Result<Format, HistoryError> {
+    if start.is_empty() {
+        return Err(HistoryError::Empty);
+    }
+
+    let text = start.trim_ascii_start();
+    let is_log = || jepsen_log::is_line(first_line(text));
+    match text {
+        [b'{', members @ ..] if is_json_object(text) => detect_json_object(start, members),
+        _ if plume::is_start(text) => Ok(Format::Plume),
+        [b'[', items @ ..] if is_json_object(items.trim_ascii_start()) => Ok(Format::JepsenJson),
+        // A log line may begin with a time or a thread name in brackets.
+        [b'[', ..] if is_log() => Ok(Format::JepsenLog),
+        // "# " starts a comment in many formats, and is invalid in EDN.
+        [b'#', rest @ ..] if rest.first().is_none_or(u8::is_ascii_whitespace) => {
+            Err(HistoryError::unknown_format(excerpt(text)))
+        }
+        [b'{' | b'[' | b'(' | b';' | b'#', ..] => Ok(Format::JepsenEdn),
+        _ if text.starts_with(b"INFO") || is_log() => Ok(Format::JepsenLog),
+        _ => Err(unknown_format(start)),
+    }
+}
+
+fn is_json_object(text: &[u8]) -> bool {
+    text.strip_prefix(b"{").is_some_and(|rest| rest.trim_ascii_start().starts_with(b"\""))
+}
+
+/// Detects the format of a file that starts with a JSON object. `members` follows its brace.
+fn detect_json_object(start: &[u8], members: &[u8]) -> Result<Format, HistoryError> {
+    match history_value(members) {
+        Some([b'[', ..]) => {
+            let found = format!("the JSON object {} around the events", excerpt(start));
+            let help = "keep only the array, for example with jq .history";
+            Err(HistoryError::unknown_format(found).with_help(help))
+        }
+        // Our header begins with the format version, under the key "history".
+        Some(_) => Ok(Format::Jsonl),
+        None if contains(members, b"\"process\"") || contains(members, b"\"type\"") => {
+            Ok(Format::JepsenJson)
+        }
+        None => {
+            let found =
+                format!("the JSON object {} without \"process\" and \"type\"", excerpt(start));
+            let help = "docs/reference/checker.md says which events are supported";
+            Err(HistoryError::unknown_format(found).with_help(help))
+        }
+    }
+}
+
+/// Returns the text from the value of the first member on, if that member is named "history".
+fn history_value(members: &[u8]) -> Option<&[u8]> {
+    let after_name = members.trim_ascii_start().strip_prefix(b"\"history\"")?;
+    let value = after_name.trim_ascii_start().strip_prefix(b":")?;
+    Some(value.trim_ascii_start())
+}
+
+/// Returns the error for a file in an unknown format, with advice for the common mistakes.
+fn unknown_format(start: &[u8]) -> HistoryError {
+    if start.starts_with(b"\x1f\x8b") {
+        HistoryError::unknown_format("a gzip file").with_help("unpack it first")
+    } else if start.iter().take(64).any(|byte| *byte < b'\t' || *byte > 0xf7) {
+        let help = "convert a history.fressian or test.jepsen of Jepsen to EDN first";
+        HistoryError::unknown_format("binary data").with_help(help)
+    } else if contains(first_line(start.trim_ascii_start()), b"jepsen.") {
+        let help = "from a jepsen.log keep only the lines of jepsen.util, or use the history.edn \
+                    or history.txt beside it";
+        HistoryError::unknown_format(excerpt(start)).with_help(help)
+    } else {
+        HistoryError::unknown_format(excerpt(start))
+    }
+}

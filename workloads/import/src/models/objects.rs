@@ -1,0 +1,49 @@
+//! Rejects histories of several objects for models that support only one. Treating them as one
+//! object could produce both false passes and false failures.
+//!
+//! `:key` names an object, or the value is `[key value]` as with Jepsen's `independent`.
+
+use splitbrain_history::HistoryError;
+
+use crate::ModelName;
+use crate::edn::Edn;
+use crate::events::RawOperation;
+
+/// Fails at the first operation on a second object.
+pub(super) fn expect_one(model: ModelName, raw: &[RawOperation<'_>]) -> Result<(), HistoryError> {
+    // Sets and counters with values `[key value]` are checked per key. A queue element may be a
+    // pair too, but a request `[1 nil]` always means a key.
+    let may_be_keyed = matches!(model, ModelName::FifoQueue | ModelName::UnorderedQueue);
+    let asks_by_key = |op: &RawOperation<'_>| matches!(op.argument, Edn::Sequence([_, Edn::Nil]));
+    let are_keyed = may_be_keyed && raw.iter().any(asks_by_key);
+
+    let mut named = raw.iter().filter_map(|op| Some((op, object_of(op, are_keyed)?)));
+    let Some((_, first)) = named.next() else { return Ok(()) };
+    match named.find(|(_, object)| *object != first) {
+        None => Ok(()),
+        Some((raw, other)) => Err(several(raw, model, &first, &other)),
+    }
+}
+
+/// Returns the object that an operation names. `are_keyed` says whether pairs are `[key value]`.
+fn object_of<'t>(raw: &RawOperation<'t>, are_keyed: bool) -> Option<Edn<'t>> {
+    match raw.argument {
+        Edn::Sequence([key, _]) if are_keyed => Some(*key),
+        _ => raw.key,
+    }
+}
+
+/// Returns the error for an operation on a second object.
+pub(super) fn several(
+    raw: &RawOperation<'_>,
+    model: ModelName,
+    first: &Edn<'_>,
+    other: &Edn<'_>,
+) -> HistoryError {
+    let what = format!(
+        "expected operations on one object, as the model {} knows only one, got {first} and \
+         {other}",
+        model.name()
+    );
+    raw.position.malformed(what).with_help("put the operations of each into a file of its own")
+}

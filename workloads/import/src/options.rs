@@ -1,0 +1,194 @@
+//! Options for the cases in which a file's format leaves the meaning open.
+//!
+//! Each case has a flag. A file whose meaning depends on a flag is refused until the flag is given.
+
+use std::cell::OnceCell;
+use std::fmt;
+use std::str::FromStr;
+
+use splitbrain_history::HistoryError;
+use splitbrain_history::level::Level;
+
+use crate::{Format, ModelName};
+
+/// The caller's knowledge about a file. By default, everything is detected.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct ReadOptions {
+    /// `--format`; otherwise detected from the first bytes.
+    pub format: Option<Format>,
+    /// `--model`; otherwise detected from the operations.
+    pub model: Option<ModelName>,
+    /// `--initial`.
+    pub initial: Option<String>,
+    /// `--nil-read`.
+    pub nil_read: Option<NilRead>,
+    /// `--order`.
+    pub order: Option<EventOrder>,
+    /// `--sessions`.
+    pub sessions: Option<Sessions>,
+    /// `--ok-false`.
+    pub ok_false: Option<OkFalse>,
+    /// `--written`.
+    pub written: Option<Written>,
+    /// `--pairs`.
+    pub pairs: Option<Pairs>,
+    /// `--ignore-field`: the unknown fields of events that do not change what an operation means.
+    pub ignored_fields: Vec<String>,
+    /// `--consistency`. A file need not settle what this level does not depend on, such as real time.
+    pub level: Option<Level>,
+}
+
+/// The values of one flag.
+pub(crate) trait Choice: Copy + fmt::Display + 'static {
+    const FLAG: &str;
+    /// Describes a line that needs the flag.
+    const WHAT: &str;
+    /// The first value is the default. An error offers the first two.
+    const ALL: &[Self];
+
+    fn given(options: &ReadOptions) -> Option<Self>;
+}
+
+macro_rules! choices {
+    ($(
+        $(#[$doc:meta])* $name:ident, $field:ident, $flag:literal, $what:literal
+        { $($(#[$meaning:meta])* $variant:ident $word:literal,)* }
+    )*) => {$(
+        $(#[$doc])*
+        #[derive(Clone, Copy, Debug, PartialEq, Eq)]
+        pub enum $name { $($(#[$meaning])* $variant,)* }
+
+        impl Choice for $name {
+            const FLAG: &str = $flag;
+            const WHAT: &str = $what;
+            const ALL: &[Self] = &[$($name::$variant,)*];
+
+            fn given(options: &ReadOptions) -> Option<Self> {
+                options.$field
+            }
+
+        }
+
+        impl fmt::Display for $name {
+            fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+                f.pad(match self { $($name::$variant => $word,)* })
+            }
+        }
+
+        impl FromStr for $name {
+            type Err = String;
+
+            fn from_str(text: &str) -> Result<Self, String> {
+                match text {
+                    $($word => Ok($name::$variant),)*
+                    _ => Err(format!("expected {}, got \"{text}\"", [$($word,)*].join(" or "))),
+                }
+            }
+        }
+    )*};
+}
+
+choices! {
+    /// The meaning of a successful read of `nil`.
+    NilRead, nil_read, "--nil-read", "a read is answered with nil" {
+        /// The key was absent, the set empty, or the counter 0.
+        Absent "absent",
+        /// The result is unknown, as in Knossos.
+        Unknown "unknown",
+    }
+    /// The source of the event order.
+    EventOrder, order, "--order", ":time contradicts the order of the lines" {
+        /// The order of the lines.
+        Lines "lines",
+        /// `:time`. An operation that ends when another process begins one overlaps with that.
+        Time "time",
+    }
+    /// The grouping of operations into sessions.
+    Sessions, sessions, "--sessions",
+    "an operation has no invocation, so it may or may not overlap the one before it" {
+        /// One session per process. Without invocations, an operation begins when its process's
+        /// previous one ends.
+        Process "process",
+        /// One session per process. Without invocations, an operation begins when that of the
+        /// previous line ends.
+        Serial "serial",
+        /// No sessions: each operation has its own client.
+        None "none",
+        /// A process starts a new session after each indeterminate operation, as if it reconnected.
+        UntilInfo "until-info",
+    }
+    /// The meaning of `:ok` with the value `false` for a compare-and-set or an acquire.
+    OkFalse, ok_false, "--ok-false", "an acquire is answered with false" {
+        /// The store rejected the request because the value differed or the lock was held.
+        Refused "refused",
+        /// The request had no effect, for any reason, as with `:fail`.
+        Failed "failed",
+    }
+    /// The event that has the written value, if invocation and completion differ.
+    Written, written, "--written",
+    "a write is answered with another value than it was invoked with" {
+        /// The invocation. The completion has something else, such as a revision.
+        Invocation "invocation",
+        /// The completion.
+        Completion "completion",
+    }
+    /// The meaning of `[a b]` as the value of a register operation.
+    Pairs, pairs, "--pairs",
+    "a read names no key and is answered with a pair" {
+        /// A key and a value, as with Jepsen's `independent`.
+        Keys "keys",
+        /// A single value of the only register.
+        Values "values",
+    }
+}
+
+/// The caller's options, and the first ambiguity that they do not settle.
+pub(crate) struct Choices<'r> {
+    pub(crate) options: &'r ReadOptions,
+    ambiguity: OnceCell<HistoryError>,
+}
+
+impl<'r> Choices<'r> {
+    pub(crate) fn new(options: &'r ReadOptions) -> Self {
+        Choices { options, ambiguity: OnceCell::new() }
+    }
+
+    /// Returns the given or default value.
+    pub(crate) fn get<C: Choice>(&self) -> C {
+        C::given(self.options).unwrap_or(C::ALL[0])
+    }
+
+    /// Like [`Choices::get`], for a line whose meaning depends on the value. Without the flag, the file is refused.
+    pub(crate) fn ask<C: Choice>(&self, line: u64) -> C {
+        if C::given(self.options).is_none() {
+            self.refuse(line, C::WHAT, C::FLAG, [C::ALL[0], C::ALL[1]]);
+        }
+        self.get()
+    }
+
+    /// Refuses the file, because a line has a different meaning under each of two values of a flag.
+    pub(crate) fn refuse(
+        &self,
+        line: u64,
+        what: &'static str,
+        flag: &'static str,
+        values: [impl ToString; 2],
+    ) {
+        self.ambiguity.get_or_init(|| HistoryError::Ambiguous {
+            line,
+            what,
+            flag,
+            values: values.map(|value| value.to_string()),
+        });
+    }
+
+    /// Returns whether the level depends on the order between different clients' events.
+    pub(crate) fn needs_real_time(&self) -> bool {
+        self.options.level.is_none_or(Level::needs_real_time)
+    }
+
+    /// Fails if the file was ambiguous. This waits for the end, because a syntax error is the more useful message.
+    pub(crate) fn finish(self) -> Result<(), HistoryError> {
+        self.ambiguity.into_inner().map_or(Ok(()), Err)
+    }
+}

@@ -1,0 +1,38 @@
+//! Refuses bounded staleness for a file without times in nanoseconds.
+//!
+//! With a larger unit, the whole history would seem shorter than the bound, and every stale read would pass.
+
+use splitbrain_history::level::Level;
+use splitbrain_history::operation::ClientId;
+use splitbrain_history::{History, HistoryError, Micros};
+
+use super::Remark;
+
+/// No round trip to a store is faster.
+const FASTEST: Micros = Micros(20);
+
+/// Fails if the history's level has a time bound, and its times cannot be trusted.
+pub(crate) fn expect_known(history: &History, remarks: &[Remark]) -> Result<(), HistoryError> {
+    let Some(bound) = history.header.consistency.and_then(Level::max_age) else { return Ok(()) };
+    let problem = if remarks.contains(&Remark::NoTimes) {
+        "the file has no times in a known unit"
+    } else if is_implausibly_fast(history, bound) {
+        ":time does not look like nanoseconds"
+    } else {
+        return Ok(());
+    };
+
+    let error = HistoryError::incompatible(format!("{problem}, so staleness cannot be measured"));
+    Err(error.with_help("give each invocation and completion a :time in nanoseconds"))
+}
+
+fn is_implausibly_fast(history: &History, bound: Micros) -> bool {
+    let of_clients = history.operations.iter().filter(|op| op.client != ClientId::INITIAL);
+    let times: Vec<_> =
+        of_clients.filter_map(|op| Some((op.invoked.at, op.completed?.at))).collect();
+    let first = times.iter().map(|(began, _)| *began).min().unwrap_or_default();
+
+    let too_fast = times.iter().filter(|(began, ended)| *ended < *began + FASTEST).count();
+    2 * too_fast > times.len()
+        && times.iter().all(|(_, ended)| ended.saturating_sub(first) <= bound)
+}

@@ -1,0 +1,226 @@
+//! The `bank` workload: transfers between accounts, and reads of all accounts, whose total must
+//! never change.
+//!
+//! A transfer is a conditional transaction on the two balances that were last seen. If they have
+//! changed, it only reads them. Balances may become negative.
+//!
+//! Losing a whole transfer keeps the total right. So each transfer also writes a *receipt*, a key of its
+//! own with the value 0, which the final reads must find.
+
+use std::collections::BTreeSet;
+
+use rand::RngExt;
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+use splitbrain_history::operation::{
+    Capability, ClientId, Condition, Consistency, Key, Op, OpKind, Outcome, Reply, Step, StepReply,
+    Transaction, Value,
+};
+use splitbrain_history::seed::{Seed, Stream};
+
+use super::{Generator, Workload};
+
+/// Parameters of the `bank` workload.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields, rename_all = "kebab-case", default)]
+pub struct BankSpec {
+    /// The number of accounts, from 2 to 64, named from `a0`. Each starts with 100.
+    pub accounts: u8,
+    /// The percentage of operations that read all accounts, from 1 to 99.
+    pub reads: u8,
+}
+
+impl Default for BankSpec {
+    fn default() -> Self {
+        BankSpec { accounts: 8, reads: 40 }
+    }
+}
+
+/// The maximum number of accounts. One transaction reads them all, and the built-in store and etcd
+/// allow 128 steps.
+const ACCOUNTS_MAX: u8 = 64;
+
+/// The initial balance of each account.
+const OPENING: i64 = 100;
+
+/// The maximum amount of a transfer.
+const AMOUNT_MAX: i64 = 5;
+
+impl Workload for BankSpec {
+    fn describe(&self) -> String {
+        format!("bank, {} accounts", self.accounts)
+    }
+
+    fn validate(&self) -> Result<(), String> {
+        let accounts = u32::from(self.accounts);
+        super::in_ranges(&[
+            ("accounts", accounts, 2, u32::from(ACCOUNTS_MAX), "one read covers all accounts"),
+            ("reads", u32::from(self.reads), 1, 99, "both transfers and reads are needed"),
+        ])
+    }
+
+    fn needs(&self) -> Vec<Capability> {
+        vec![Capability::Transaction]
+    }
+
+    fn kinds(&self) -> Vec<OpKind> {
+        vec![OpKind::Transaction, OpKind::ReadTransaction]
+    }
+
+    fn generator(&self, seed: Seed) -> Box<dyn Generator + Send> {
+        let balances = vec![None; usize::from(self.accounts)];
+        Box::new(BankGenerator {
+            spec: self.clone(),
+            random: seed.stream("workload"),
+            balances,
+            transfers: 0,
+        })
+    }
+
+    /// Only linearizable reads can use a transaction; local reads go account by account.
+    fn final_reads(&self, written: &BTreeSet<Key>, consistency: Consistency) -> Vec<Op> {
+        let read = |key: &Key| Op::Read { key: key.clone(), consistency };
+        if consistency == Consistency::Local {
+            return written.iter().map(read).collect();
+        }
+
+        let accounts: BTreeSet<Key> = self.keys().collect();
+        written.difference(&accounts).map(read).chain([self.read_all()]).collect()
+    }
+}
+
+impl BankSpec {
+    fn read_all(&self) -> Op {
+        let then = self.keys().map(Step::Read).collect();
+        Op::transaction(then)
+    }
+
+    fn keys(&self) -> impl Iterator<Item = Key> + use<> {
+        (0..usize::from(self.accounts)).map(key)
+    }
+}
+
+fn key(account: usize) -> Key {
+    Key::new(format!("a{account}"))
+}
+
+/// Returns the account with this key; `None` for a receipt.
+fn account_of(key: &Key) -> Option<usize> {
+    key.as_str().strip_prefix('a')?.parse().ok()
+}
+
+struct BankGenerator {
+    spec: BankSpec,
+    random: Stream,
+    /// The last observed balance of each account.
+    balances: Vec<Option<Value>>,
+    transfers: u64,
+}
+
+impl BankGenerator {
+    /// Returns the transaction that opens all accounts unless they exist.
+    fn open(&self) -> Op {
+        let opened = self.spec.keys().map(|key| Step::Write(key, Value(OPENING)));
+        Op::Transaction(Box::new(Transaction {
+            conditions: self.spec.keys().map(|key| Condition(key, None)).collect(),
+            then: opened.collect(),
+            otherwise: self.spec.keys().map(Step::Read).collect(),
+        }))
+    }
+
+    /// Returns a transfer between two random accounts; `None` if a balance is not known.
+    fn transfer(&mut self) -> Option<Op> {
+        let count = self.balances.len();
+        let from = self.random.random_range(0..count);
+        let to = (from + self.random.random_range(1..count)) % count;
+        let from_balance = self.balances[from]?;
+        let to_balance = self.balances[to]?;
+        let amount = self.random.random_range(1..=AMOUNT_MAX);
+
+        self.transfers += 1;
+        let receipt = Key::new(format!("{}-{}", key(from), self.transfers));
+        Some(Op::Transaction(Box::new(Transaction {
+            conditions: vec![
+                Condition(key(from), Some(from_balance)),
+                Condition(key(to), Some(to_balance)),
+            ],
+            then: vec![
+                Step::Write(key(from), Value(from_balance.0 - amount)),
+                Step::Write(key(to), Value(to_balance.0 + amount)),
+                Step::Write(receipt, Value(0)),
+            ],
+            otherwise: vec![Step::Read(key(from)), Step::Read(key(to))],
+        })))
+    }
+}
+
+impl Generator for BankGenerator {
+    fn next(&mut self, _client: ClientId) -> Option<Op> {
+        if self.random.random_range(0..100) < self.spec.reads {
+            return Some(self.spec.read_all());
+        }
+        Some(self.transfer().unwrap_or_else(|| self.open()))
+    }
+
+    fn completed(&mut self, _client: ClientId, op: &Op, outcome: &Outcome) {
+        let Op::Transaction(transaction) = op else { return };
+        let Outcome::Ok(Reply::Transacted { succeeded, results }) = outcome else { return };
+
+        for (step, result) in transaction.side(*succeeded).iter().zip(results) {
+            let seen = match (step, result) {
+                (Step::Write(_, value), _) => Some(*value),
+                (_, StepReply::Read(value)) => *value,
+                _ => continue,
+            };
+            if let Some(account) = account_of(step.key())
+                && let Some(balance) = self.balances.get_mut(account)
+            {
+                *balance = seen;
+            }
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::collections::BTreeMap;
+
+    use super::*;
+
+    #[test]
+    fn transfers_of_one_client_preserve_the_total() {
+        let spec = BankSpec::default();
+        let mut generator = spec.generator(Seed(2));
+        let mut store: BTreeMap<Key, Value> = BTreeMap::new();
+        let mut transfers = 0;
+        for _ in 0..500 {
+            let op = generator.next(ClientId(0)).unwrap();
+            let Op::Transaction(transaction) = &op else { panic!("expected a transaction") };
+            let holds = |condition: &Condition| store.get(&condition.0).copied() == condition.1;
+            let succeeded = transaction.conditions.iter().all(holds);
+            let mut results = Vec::new();
+            for step in transaction.side(succeeded) {
+                results.push(match step {
+                    Step::Write(key, value) => {
+                        store.insert(key.clone(), *value);
+                        StepReply::Done
+                    }
+                    step => StepReply::Read(store.get(step.key()).copied()),
+                });
+            }
+            transfers += u32::from(succeeded && !op.is_read());
+            let outcome = Outcome::Ok(Reply::Transacted { succeeded, results });
+            generator.completed(ClientId(0), &op, &outcome);
+        }
+        assert!(transfers > 200, "{transfers}");
+        assert_eq!(store.values().map(|value| value.0).sum::<i64>(), 800);
+    }
+
+    #[test]
+    fn invalid_parameters_are_rejected() {
+        insta::assert_snapshot!(
+            BankSpec { accounts: 1, ..Default::default() }.validate().unwrap_err(),
+            @"accounts: expected 2 to 64 (one read covers all accounts), got 1"
+        );
+    }
+}

@@ -1,0 +1,313 @@
+//! The writes with which a workload ends. They show whether the keys that it has retired are still writable.
+
+use std::cmp::Reverse;
+use std::collections::{BTreeMap, BTreeSet};
+use std::ops::Range;
+
+use splitbrain_history::operation::{
+    ClientId, Condition, Key, NodeId, Op, Outcome, Reply, RequestKey, Step, StepReply, Token,
+    Transaction, Value,
+};
+use splitbrain_history::{History, Kind, Micros, Operation};
+
+/// Rewrites use values from here on, which no generator reaches.
+pub const FIRST_VALUE: i64 = 1_000_000_000;
+
+/// The latest attempt to write a key.
+#[derive(Clone, Debug)]
+pub struct LastWrite {
+    /// The request.
+    pub op: Op,
+    /// Its outcome.
+    pub outcome: Outcome,
+    /// The node to which the load sent it.
+    pub node: NodeId,
+    key: Key,
+    kind: Kind,
+}
+
+/// Returns whether a rewrite with this outcome needs no successor. Only a lock holder has a newer token.
+pub fn is_done(outcome: &Outcome) -> bool {
+    match outcome {
+        Outcome::Ok(reply) => *reply == Reply::StaleToken || !outcome.is_unmet_condition(),
+        Outcome::Fail(_) | Outcome::Info(_) => false,
+    }
+}
+
+/// Chooses up to `count` keys that the `faults` are most likely to have left locked.
+///
+/// Of the keys last written during a fault, every second one is left alone. Such a write may exist only in
+/// memory, and a rewrite would hide that from the final restart.
+pub fn choose(history: &History, faults: &[Range<Micros>], count: usize) -> Vec<LastWrite> {
+    let mut chosen = Vec::new();
+    let mut during_faults = 0;
+    for (key, write) in by_suspicion(history, faults) {
+        if is_done(&write.outcome) && faults.iter().any(|fault| fault.contains(&write.invoked.at)) {
+            during_faults += 1;
+            if during_faults % 2 == 1 {
+                continue;
+            }
+        }
+        chosen.extend(LastWrite::new(history, key, write));
+        if chosen.len() == count {
+            break;
+        }
+    }
+
+    use_compare_and_set(history, &mut chosen);
+    chosen
+}
+
+/// Lets every second rewrite of a register be a compare-and-set, if the load had any. Few retired keys end with
+/// one, and a blind write can repair a key that refuses it.
+fn use_compare_and_set(history: &History, chosen: &mut [LastWrite]) {
+    let is_swap = |operation: &&Operation| {
+        matches!(operation.reply(), Some(Reply::Compared { swapped: true, .. }))
+    };
+    let Some(swap) = history.operations.iter().find(is_swap) else { return };
+
+    for last in chosen.iter_mut().skip(1).step_by(2) {
+        if let (&Op::Write { value, .. }, Outcome::Ok(_)) = (&last.op, &last.outcome) {
+            last.op = Op::CompareAndSet { key: last.key.clone(), expect: None, value };
+            last.outcome = swap.outcome.clone();
+        }
+    }
+}
+
+/// Returns the keys with their last writes. It takes turns among several lists: the keys whose last write
+/// failed, and for each fault the keys written around its start and around its end.
+fn by_suspicion<'h>(
+    history: &'h History,
+    faults: &[Range<Micros>],
+) -> Vec<(&'h Key, &'h Operation)> {
+    let mut writes = Vec::from_iter(last_writes(history));
+    writes.sort_by_key(|(_, write)| Reverse(write.id));
+
+    let mut turns = BTreeMap::new();
+    let mut add_list = |interval: usize, keys: Vec<&'h Key>| {
+        for (index, key) in keys.into_iter().enumerate() {
+            let turn = turns.entry(key).or_insert(usize::MAX);
+            *turn = (index * interval).min(*turn);
+        }
+    };
+    let failed = writes.iter().filter(|(_, write)| !is_done(&write.outcome));
+    add_list(2, failed.map(|(key, _)| *key).collect());
+    for fault in faults {
+        // Most faults do their damage when they begin, so that list gets twice as many turns.
+        add_list(1, keys_around(history, fault.start));
+        add_list(2, keys_around(history, fault.end));
+    }
+
+    writes.sort_by_key(|(key, _)| turns.get(key).copied().unwrap_or(usize::MAX));
+    writes
+}
+
+/// Returns the keys written around the last acknowledged write before `time`, the nearest first. If a fault
+/// stopped the store, that write shows when.
+fn keys_around(history: &History, time: Micros) -> Vec<&Key> {
+    const DISTANCE_MAX: usize = 1_000;
+
+    let all = &history.operations;
+    let earlier = &all[..all.partition_point(|operation| operation.invoked.at < time)];
+    let last = earlier
+        .iter()
+        .rposition(|write| write.op.is_acknowledged_write(&write.outcome))
+        .unwrap_or(0);
+
+    let mut nearby =
+        Vec::from_iter(last.saturating_sub(DISTANCE_MAX)..all.len().min(last + DISTANCE_MAX));
+    nearby.sort_by_key(|index| index.abs_diff(last));
+    let writes = nearby.into_iter().map(|index| &all[index]).filter(|write| !write.op.is_read());
+    writes.flat_map(keys_under_test).collect()
+}
+
+/// Returns each key's last write. If the last one at some node failed, that takes precedence.
+fn last_writes(history: &History) -> BTreeMap<&Key, &Operation> {
+    // A node need not support a kind of write that it has never acknowledged.
+    let writes = || history.operations.iter().filter(|write| !write.op.is_read());
+    let acknowledged = writes().filter(|write| is_done(&write.outcome));
+    let supported: BTreeSet<_> = acknowledged.map(|write| (write.node, write.op.kind())).collect();
+
+    let mut last = BTreeMap::new();
+    let mut seen = BTreeSet::new();
+    for write in writes().rev().filter(|write| supported.contains(&(write.node, write.op.kind()))) {
+        for key in keys_under_test(write) {
+            let chosen = last.entry(key).or_insert(write);
+            let is_last_at_node = seen.insert((key, write.node));
+            let is_refused =
+                is_last_at_node && write.outcome.is_refusal() && is_done(&chosen.outcome);
+            // Only the greatest fencing token can still write.
+            if token(write) > token(chosen) || (is_refused && token(write) == token(chosen)) {
+                *chosen = write;
+            }
+        }
+    }
+    last
+}
+
+fn token(write: &Operation) -> Option<Token> {
+    if let Op::WriteGuarded { token, .. } = write.op { Some(token) } else { None }
+}
+
+/// Returns the keys that a write has changed or may have left locked.
+fn keys_under_test(write: &Operation) -> Vec<&Key> {
+    let outcome = &write.outcome;
+    let is_unsent = matches!(outcome, Outcome::Fail(_)) && !outcome.is_refusal();
+    if is_unsent || outcome.is_unmet_condition() || outcome.is_no_replica() {
+        return Vec::new();
+    }
+
+    match &write.op {
+        // The acquire stands for the lock.
+        Op::Renew { .. } | Op::Release { .. } => Vec::new(),
+        Op::Transaction(appends) if appends.conditions.is_empty() => appends
+            .then
+            .iter()
+            .filter(|step| matches!(step, Step::Append(..)))
+            .map(Step::key)
+            .collect(),
+        // A sharded store may refuse a transfer between two shards by design.
+        Op::Transaction(_) if outcome.is_refusal() => Vec::new(),
+        op => vec![op.key()],
+    }
+}
+
+impl LastWrite {
+    /// Returns `None` if the workload must not write the key again: it adds an element or does a job once.
+    fn new(history: &History, key: &Key, write: &Operation) -> Option<LastWrite> {
+        let kind = &history.header.kind;
+        let Operation { mut op, outcome, node, .. } = write.clone();
+        let is_done_job = *kind == Kind::Jobs && outcome == Outcome::Ok(Reply::Appended);
+        if *kind == Kind::Set || is_done_job {
+            return None;
+        }
+
+        // A store may refuse a write that has not seen the current version of its key.
+        if let Op::WriteSiblings { seen, .. } = &mut op
+            && let Some(Reply::Siblings(current)) = last_final_reply(history, key)
+        {
+            seen.clone_from(current);
+        }
+        Some(LastWrite { op, outcome, node: node?, key: key.clone(), kind: kind.clone() })
+    }
+
+    /// Returns a write of the same key that should take effect, if possible of the same kind. `value` must
+    /// be new.
+    pub fn successor(&self, client: ClientId, value: Value) -> Option<Op> {
+        let key = self.key.clone();
+        let reply = if let Outcome::Ok(reply) = &self.outcome { Some(reply) } else { None };
+        let was_refused = self.outcome.is_refusal() && !self.outcome.is_unmet_condition();
+
+        Some(match (&self.op, reply) {
+            (
+                &Op::CompareAndSet { value: held, .. },
+                Some(Reply::Compared { swapped: true, .. }),
+            )
+            | (Op::CompareAndSet { .. }, Some(&Reply::Compared { observed: Some(held), .. })) => {
+                Op::CompareAndSet { key, expect: Some(held), value }
+            }
+            (&Op::CompareAndSet { expect, .. }, _) if was_refused => {
+                Op::CompareAndSet { key, expect, value }
+            }
+            // A watcher could not tell two deletes of one key apart.
+            (Op::Delete { .. }, _) if was_refused && self.kind != Kind::Watch => Op::Delete { key },
+            (Op::Write { .. } | Op::CompareAndSet { .. } | Op::Delete { .. }, _) => {
+                Op::Write { key, value }
+            }
+
+            (Op::Increment { .. } | Op::Add { .. }, _) => self.op.clone(),
+            (Op::WriteSiblings { seen, .. }, _) => {
+                Op::WriteSiblings { key, value, seen: seen.clone() }
+            }
+            (Op::Append { .. }, _) => Op::Append { key, value },
+            (Op::Send { .. }, _) => Op::Send { log: key, value },
+
+            (Op::Enqueue { .. }, Some(&Reply::Missed { next })) => {
+                Op::Enqueue { queue: key, value, at: next }
+            }
+            (&Op::Enqueue { at, .. } | &Op::Dequeue { at, .. }, _) => {
+                Op::Enqueue { queue: key, value, at: at + u32::from(reply.is_some()) }
+            }
+
+            (&Op::Acquire { ttl_ms, .. }, _) => Op::Acquire { lock: key, holder: client, ttl_ms },
+            (&Op::WriteGuarded { token, .. }, _) => {
+                Op::WriteGuarded { resource: key, value, token }
+            }
+
+            (Op::Once { .. }, _) if self.kind == Kind::Jobs => self.op.clone(),
+            (Op::Once { .. }, _) => {
+                let request = RequestKey(value.0.unsigned_abs());
+                Op::Once { request, op: Box::new(Op::Append { key, value }) }
+            }
+
+            (Op::Transaction(appends), _) if appends.conditions.is_empty() => {
+                Op::transaction(vec![Step::Append(key, value)])
+            }
+            (Op::Transaction(transfer), _) => empty_transfer(transfer, reply, value)?,
+            _ => return None,
+        })
+    }
+}
+
+fn last_final_reply<'h>(history: &'h History, key: &Key) -> Option<&'h Reply> {
+    let reads = history.operations.iter().rev().take_while(|read| read.is_final);
+    reads.filter(|read| read.op.key() == key).find_map(Operation::reply)
+}
+
+/// Returns a transfer of nothing between the accounts of `last`. A mismatch reports their current balances.
+fn empty_transfer(last: &Transaction, reply: Option<&Reply>, number: Value) -> Option<Op> {
+    let mut conditions = last.conditions.clone();
+    if let Some(Reply::Transacted { succeeded: false, results }) = reply {
+        for (Condition(_, balance), result) in conditions.iter_mut().zip(results) {
+            if let StepReply::Read(held) = result {
+                *balance = *held;
+            }
+        }
+    }
+
+    let mut then = Vec::new();
+    for Condition(account, balance) in &conditions {
+        then.push(Step::Write(account.clone(), (*balance)?));
+    }
+    let receipt = Key::new(format!("{}-{number}", conditions[0].0));
+    then.push(Step::Write(receipt, Value(0)));
+    Some(Op::Transaction(Box::new(Transaction {
+        conditions,
+        then,
+        otherwise: last.otherwise.clone(),
+    })))
+}
+
+#[cfg(test)]
+mod tests {
+    use splitbrain_history::{Header, Origin, Timestamp, jsonl};
+
+    use super::*;
+
+    /// Returns an acknowledged write of the key `rT` at each time T.
+    fn writes_at(times: &[u64]) -> History {
+        let mut writer = jsonl::Writer::new(Vec::new(), Header::new("register", 1)).unwrap();
+        for (index, &time) in (0_u64..).zip(times) {
+            let stamp = |step: u64| Timestamp { seq: 2 * index + step, at: Micros(time) };
+            let op = Op::Write { key: Key::new(format!("r{time}")), value: Value(time as i64) };
+            writer
+                .invoke(stamp(0), ClientId(0), Some(NodeId(1)), Origin::Load(Micros(0)), &op)
+                .unwrap();
+            writer
+                .complete_at(stamp(1), ClientId(0), None, None, &Outcome::Ok(Reply::Written))
+                .unwrap();
+        }
+        jsonl::read(&writer.finish().unwrap()[..]).unwrap()
+    }
+
+    #[test]
+    fn keys_near_a_fault_are_chosen_but_half_of_those_within_it_are_spared() {
+        let history = writes_at(&[10, 99, 102, 103, 104, 105, 500]);
+        let fault = Micros(100)..Micros(200);
+
+        let chosen = choose(&history, &[fault], 4);
+
+        let keys: Vec<&str> = chosen.iter().map(|write| write.key.as_str()).collect();
+        assert_eq!(keys, ["r99", "r10", "r104", "r103"]);
+    }
+}
