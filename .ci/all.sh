@@ -44,8 +44,8 @@ select_suites() {
 try_all_random_cases() {
   local programs program
   mapfile -t programs < <(grep -F src/lib.rs "$SPLITBRAIN_CI_JOB/compilation.log" |
-    grep -oE 'target/debug/deps/(consistency_checker|splitbrain_node|splitbrain_workloads)-[0-9a-f]+')
-  [ "${#programs[@]}" = 3 ] || { echo "expected three test programs, got ${programs[*]}"; return 1; }
+    grep -oE 'target/debug/deps/(consistency_checker|splitbrain_(import|node|runner|workloads))-[0-9a-f]+')
+  [ "${#programs[@]}" = 5 ] || { echo "expected five test programs, got ${programs[*]}"; return 1; }
 
   for program in "${programs[@]}"; do SPLITBRAIN_LONG_TESTS=1 "$program" --quiet || return; done
 }
@@ -73,7 +73,8 @@ try_release() {
 start "other lints" bash -c 'beside_step "long tests" bash -c lint_other_workspaces'
 start "all random cases" bash -c 'beside_step "long tests" bash -c try_all_random_cases'
 
-test_step "long tests" cargo test --workspace --locked --test harness -- --ignored --skip the_release_gate
+mapfile -t long_tests < <(sed -n 's/^test \(.*\) \.\.\. ignored, long$/\1/p' "$out/tests.log")
+step "long tests" cargo test --workspace --locked --no-fail-fast --tests -- --ignored --exact "${long_tests[@]}"
 
 select_suites
 suites_step "conformance of the drivers" 3 "${conformance[@]}"

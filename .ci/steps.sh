@@ -66,7 +66,7 @@ test_step() { # name, command...
   step "$@"
   while read -r name reason; do
     skip "${name%:}" "$reason"
-  done < <(sed -n 's/.*SKIPPED \([a-z]*: \)/\1/p' "$out/$1.log" | sort -u)
+  done < <(sed -n 's/.* ignored, needs \([a-z]*: \)/\1/p' "$out/$1.log" | sort -u)
 }
 
 # Runs suites of real stores as one step.

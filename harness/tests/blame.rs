@@ -16,6 +16,7 @@ fn streaming(fault: &str, victim: &str) -> Toy {
 }
 
 #[test]
+#[cfg_attr(not(long_tests), ignore = "long")]
 fn a_response_that_a_kill_cuts_short_is_unknown() {
     streaming("kill", "node: n1").ends(PASS, &["connection-lost"]);
 }
@@ -59,12 +60,9 @@ fn an_undeclared_exit_after_a_heal_is_a_crash() {
 }
 
 #[test]
+#[cfg_attr(not(has_namespaces), ignore = "needs namespaces: user namespaces")]
 #[cfg_attr(not(long_tests), ignore = "long")]
 fn an_exit_on_a_full_results_disk_is_not_a_crash() {
-    if !crate::namespaces::are_possible("mount") {
-        return;
-    }
-
     // When the store is stopped, its wrapper fills the disk and exits at once.
     let fill_blocks = "fallocate -l 190M full";
     let fill_inodes = "i=0; while true >full$i; do i=$((i+1)); done; rm full?";

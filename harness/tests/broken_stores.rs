@@ -166,12 +166,24 @@ pub(crate) fn ends(
         let lines = String::from_utf8_lossy(&checked.stdout);
         assert_eq!(checked.status.code(), Some(code), "{lines}");
         assert!(!lines.contains("in the run; now"), "{lines}");
+        record(&directory.join("runs/latest/only"), code);
     }
     let normalized = report.split_whitespace().collect::<Vec<_>>().join(" ");
     for part in expected {
         assert!(normalized.contains(part), "no {part:?} in\n{report}");
     }
     normalized
+}
+
+/// Keeps a run for `scripts/dev/record-toy-runs.py`, under the test's name and the exit code that it expects.
+fn record(run: &std::path::Path, code: i32) {
+    let Ok(directory) = std::env::var("SPLITBRAIN_RECORD_RUNS") else { return };
+    let test = std::thread::current().name().unwrap_or("unnamed").replace("::", "-");
+    let mut names = (1..).map(|number| format!("{directory}/{test}-{number}.{code}"));
+    let copy = names.find(|name| !fs::exists(name).unwrap()).unwrap();
+    if run.is_dir() {
+        assert!(Command::new("cp").arg("-r").arg(run).arg(copy).status().unwrap().success());
+    }
 }
 
 #[test]
@@ -266,6 +278,7 @@ fn a_driver_keeps_its_connection_after_an_unknown_outcome() {
 }
 
 #[test]
+#[cfg_attr(not(long_tests), ignore = "long")]
 fn a_failed_backup_hides_no_violation() {
     let failing = || Toy::new().target("backup: \"false\"").run("backup: 1s");
     failing().flaw("stale-reads").ends(FAIL, &["stale read"]);
@@ -308,6 +321,7 @@ fn a_long_outage_breaks_the_default_bound_of_progress_even_if_it_ends() {
 }
 
 #[test]
+#[cfg_attr(not(long_tests), ignore = "long")]
 fn a_store_that_is_read_only_after_a_restart_fails() {
     let killed = || {
         let toy = Toy::new().flaw("read-only-after-restart");

@@ -72,13 +72,11 @@ fn calls_within_a_node_and_an_idle_connection_are_no_bypass() {
 }
 
 #[test]
+#[cfg_attr(not(has_namespaces), ignore = "needs namespaces: user namespaces")]
 #[cfg_attr(not(long_tests), ignore = "long")]
 fn a_daemon_that_a_command_leaves_behind_is_a_bypass() {
     // The first connects while its command still runs. Only a proxy can see the connections of the second.
-    let mut cases = vec![(pair(), "lasting")];
-    if crate::namespaces::are_possible("net") {
-        cases.push((Toy::new().nodes(2).run("duration: 3s"), "short"));
-    }
+    let cases = [(pair(), "lasting"), (Toy::new().nodes(2).run("duration: 3s"), "short")];
     for (toy, way) in cases {
         let daemon = format!("python3 \"{SCRIPT}\" {way} - {{n1.client}} &");
         toy.target(&format!("files: {{ daemon.sh: '{daemon} sleep 0.3' }}"))

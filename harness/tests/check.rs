@@ -129,8 +129,8 @@ fn the_report_mentions_an_index_that_does_not_order_the_events() {
     history own.edn
 
     FAIL  not strict-serializable: 1 future read
-          levels of consistency: read-uncommitted, but not causal and not read-committed: a read
-          returned a value before its write began
+          levels of consistency: read-uncommitted, but not read-committed: a read returned a value
+          before its write began
           if the store promises less, check that: --consistency read-uncommitted
 
       workload    append, 2 clients
@@ -174,7 +174,7 @@ fn several_files_have_one_line_each_and_the_worst_code() {
     insta::assert_snapshot!(stdout, @"
     pass     right.edn  knossos, register
     fail     register.edn  linearizable: 1 stale read (knossos, register); still sequential
-    unknown  cut.edn  linearizable: the history is cut off; no violation was found in the part that is there
+    unknown  cut.edn  linearizable: the history is cut off after 1 operation: its trailer is missing; no violation was found in the part that is there
 
     exit 1: a violation was proven
     ");
@@ -212,53 +212,10 @@ const OURS: &str = r#"{"history":1,"workload":"register","nodes":3}
 {"seq":3,"us":4000,"client":1,"ok":"written"}
 {"seq":4,"us":9000,"client":2,"node":"n2","invoke":{"read":{"key":"r1"}}}
 {"seq":5,"us":9500,"client":2,"ok":{"read":1}}
-{"end":{"events":6}}
+{"seq":6,"us":9600,"client":2,"node":"n2","final":true,"invoke":{"read":{"key":"r1"}}}
+{"seq":7,"us":9700,"client":2,"ok":{"read":2}}
+{"end":{"events":8}}
 "#;
-
-#[test]
-fn a_witness_is_written_only_for_a_pass() {
-    let directory = directory();
-    let (code, stdout, stderr) =
-        check(directory.path(), &["right.edn", "--witness", "order.jsonl"]);
-    assert_eq!(code, 0, "{stdout}{stderr}");
-    let row = "  witness     order.jsonl: 4 operations in 1 order, verified";
-    assert!(stdout.contains(row), "{stdout}");
-    let order = fs::read_to_string(directory.path().join("order.jsonl")).unwrap();
-    assert_eq!(order.lines().count(), 5, "{order}");
-    assert!(order.starts_with("{\"witness\":1,\"model\":\"register\","), "{order}");
-    let (code, stdout, _) = check(directory.path(), &["register.edn", "--witness", "none.jsonl"]);
-    assert_eq!(code, 1, "{stdout}");
-    assert!(stdout.contains("  witness     not written: "), "{stdout}");
-    assert!(!directory.path().join("none.jsonl").exists());
-    let unread = "0 :invoke :write 1\n0 :ok :write 1\n1 :invoke :read nil\n1 :info :read nil\n";
-    fs::write(directory.path().join("unread.txt"), unread).unwrap();
-    let (code, stdout, _) = check(directory.path(), &["unread.txt", "--witness", "none.jsonl"]);
-    assert_eq!(code, 3, "{stdout}");
-    assert!(!directory.path().join("none.jsonl").exists(), "{stdout}");
-    let (code, _, stderr) = check(directory.path(), &["right.edn", "right.edn", "--witness", "x"]);
-    assert_eq!(code, 2, "{stderr}");
-    assert!(stderr.contains("--witness needs exactly one history"), "{stderr}");
-}
-
-#[test]
-fn an_export_keeps_the_verdict_and_an_unsupported_history_is_refused() {
-    let directory = directory();
-    fs::write(directory.path().join("ours.jsonl"), OURS).unwrap();
-    let export = ["ours.jsonl", "--export", "jepsen-edn", "ours.edn"];
-    let (code, stdout, stderr) = check(directory.path(), &export);
-    assert_eq!(code, 1, "{stdout}{stderr}");
-    assert!(stdout.contains("  export      ours.edn: jepsen-edn, 3 operations"), "{stdout}");
-    let (code, stdout, _) = check(directory.path(), &["ours.edn", "--initial", "0"]);
-    assert_eq!(code, 1, "{stdout}");
-    assert!(stdout.contains("1 stale read"), "{stdout}");
-    let (code, _, stderr) = check(directory.path(), &["ours.jsonl", "--export", "csv", "ours.csv"]);
-    assert_eq!(code, 2, "{stderr}");
-    let export = ["strings.txt", "--export", "jepsen-edn", "strings.edn"];
-    let (code, _, stderr) = check(directory.path(), &export);
-    assert_eq!(code, 2, "{stderr}");
-    assert!(stderr.contains("expected a history of registers"), "{stderr}");
-    assert!(!directory.path().join("strings.edn").exists());
-}
 
 #[test]
 fn a_history_is_checked_against_a_given_consistency_level() {
@@ -269,9 +226,8 @@ fn a_history_is_checked_against_a_given_consistency_level() {
         ("bounded-staleness=4ms", 1),
         ("bounded-staleness=5ms", 0),
         ("consistent-prefix", 0),
-        ("k-atomicity=2", 0),
         ("monotonic-reads", 0),
-        ("k-atomicity=1", 2),
+        ("bounded-staleness=0s", 2),
     ] {
         let (code, stdout, stderr) = judged(level);
         assert_eq!(code, expected, "{level}: {stdout}{stderr}");
@@ -279,11 +235,11 @@ fn a_history_is_checked_against_a_given_consistency_level() {
     let (_, stdout, _) = judged("bounded-staleness=4ms");
     assert!(stdout.contains("Even if reads can be 4ms old"), "{stdout}");
     assert!(stdout.contains("FAIL  not bounded-staleness=4ms: "), "{stdout}");
-    let (_, stdout, _) = judged("k-atomicity=2");
-    assert!(stdout.contains("PASS  k-atomicity=2: "), "{stdout}");
+    let (_, stdout, _) = judged("bounded-staleness=5ms");
+    assert!(stdout.contains("PASS  bounded-staleness=5ms: "), "{stdout}");
     let (code, _, stderr) =
         check(directory.path(), &["strings.txt", "--consistency", "monotonic-reads"]);
-    assert_eq!(code, 3, "{stderr}");
+    assert_eq!(code, 2, "{stderr}");
 }
 
 #[test]
@@ -328,32 +284,24 @@ fn the_directory_of_a_jepsen_test_is_found_through_its_link() {
 }
 
 #[test]
-fn an_ambiguous_file_is_undecided_until_an_option_resolves_it() {
+fn an_ambiguous_file_is_refused_until_an_option_resolves_it() {
     let log = "0 :invoke :write 1\n0 :ok :write 1\n1 :invoke :read nil\n1 :ok :read 1\n\
                1 :invoke :read nil\n1 :ok :read nil\n";
     let directory = directory();
     fs::write(directory.path().join("nil.txt"), log).unwrap();
-    let (code, stdout, _) = check(directory.path(), &["nil.txt"]);
-    assert_eq!(code, 3);
-    insta::assert_snapshot!(stdout, @"
-    history nil.txt
-
-    UNDECIDED  the verdict depends on how the file is read. In line 6 a read is answered with nil; say
-               what is meant with --nil-read absent or --nil-read unknown
-
-      model       register
-      format      jepsen-log
-      operations  3
-      reading     with --nil-read absent it fails: stale-read: c0 wrote register=1, acknowledged at
-                  0.002 s; c1 found register absent from 0.005 s to 0.006 s, although register has had a
-                  value since 1 was written.
-      reading     with --nil-read unknown it passes
-
-    exit 3: no violation was found, but there is too little evidence to pass
-    ");
+    let (code, _, stderr) = check(directory.path(), &["nil.txt"]);
+    assert_eq!(code, 2);
+    assert!(
+        stderr.contains("line 6 can be read in two ways") && stderr.contains("--nil-read absent"),
+        "{stderr}"
+    );
     assert_eq!(check(directory.path(), &["nil.txt", "--nil-read", "absent"]).0, 1);
     assert_eq!(check(directory.path(), &["nil.txt", "--nil-read", "unknown"]).0, 0);
     let mut piped = Command::new("sh");
-    piped.args(["-c", r#"cat nil.txt | "$0" check /dev/stdin"#, env!("CARGO_BIN_EXE_splitbrain")]);
-    assert_eq!(piped.current_dir(directory.path()).output().unwrap().status.code(), Some(3));
+    piped.args([
+        "-c",
+        r#"cat nil.txt | "$0" check /dev/stdin --nil-read absent"#,
+        env!("CARGO_BIN_EXE_splitbrain"),
+    ]);
+    assert_eq!(piped.current_dir(directory.path()).output().unwrap().status.code(), Some(1));
 }

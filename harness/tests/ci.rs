@@ -176,7 +176,7 @@ fn the_github_action_summarizes_a_search() {
     let mut runner = Runner::with(STORES[1].0);
     let (code, log) = runner.run_action("explore 'my-store.yaml' --budget 10s --no-shrink");
 
-    // So short a search can end with any verdict.
+    // This is about the summary. So short a search may not reach a verdict.
     assert!([0, 1, 3].contains(&code), "{log}");
     let report = runner.read("runs/latest/report.txt");
     assert!(!report.is_empty() && runner.read("summary").contains(report.trim()), "{log}");
@@ -193,6 +193,7 @@ fn the_github_action_refuses_a_damaged_archive() {
 }
 
 #[test]
+#[cfg_attr(not(long_tests), ignore = "long")]
 fn an_empty_part_counts_as_done() {
     let runner = Runner::with(STORES[0].0);
     let splitbrain = |arguments: &str| {

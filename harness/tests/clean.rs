@@ -150,24 +150,21 @@ fn start_traced(directory: &Path) -> KillOnDrop {
 }
 
 #[test]
+#[cfg_attr(not(has_ptrace), ignore = "needs ptrace: x86-64, and permission to trace")]
 #[cfg_attr(not(long_tests), ignore = "long")]
 fn no_traced_process_survives_a_killed_harness() {
-    if crate::traced::can_trace() {
-        let directory = tempfile::tempdir().unwrap();
-        let mut harness = start_traced(directory.path());
+    let directory = tempfile::tempdir().unwrap();
+    let mut harness = start_traced(directory.path());
 
-        let seen = family(harness.0.id());
-        harness.0.kill().unwrap();
-        all_end(&seen, "a killed harness");
-    }
+    let seen = family(harness.0.id());
+    harness.0.kill().unwrap();
+    all_end(&seen, "a killed harness");
 }
 
 #[test]
+#[cfg_attr(not(has_ptrace), ignore = "needs ptrace: x86-64, and permission to trace")]
 #[cfg_attr(not(long_tests), ignore = "long")]
 fn a_killed_tracer_ends_the_run_and_is_not_blamed_on_the_store() {
-    if !crate::traced::can_trace() {
-        return;
-    }
     let directory = tempfile::tempdir().unwrap();
     let mut harness = start_traced(directory.path());
 
@@ -234,11 +231,9 @@ fn an_external_node_is_resumed_if_the_harness_is_killed() {
 }
 
 #[test]
+#[cfg_attr(not(has_namespaces), ignore = "needs namespaces: user namespaces")]
 #[cfg_attr(not(long_tests), ignore = "long")]
 fn no_network_namespace_outlives_the_harness() {
-    if !crate::namespaces::are_possible("net") {
-        return;
-    }
     let directory = tempfile::tempdir().unwrap();
     let target = "{ like: store, links: namespaces }";
     let mut harness = KillOnDrop(start(directory.path(), target));
@@ -398,12 +393,10 @@ fn a_closed_terminal_interrupts_the_run_and_the_report_is_written() {
 /// Uses a small tmpfs in a mount namespace, which needs no privilege where user namespaces are
 /// allowed.
 #[test]
+#[cfg_attr(not(has_namespaces), ignore = "needs namespaces: user namespaces")]
 #[cfg_attr(not(long_tests), ignore = "long")]
 fn a_full_disk_ends_the_run_as_environment_and_nothing_survives() {
     let own_mounts = ["--user", "--map-root-user", "--mount"];
-    if !crate::namespaces::are_possible("mount") {
-        return;
-    }
     let directory = tempfile::tempdir().unwrap();
     std::fs::create_dir(directory.path().join("runs")).unwrap();
     std::fs::write(directory.path().join("busy.yaml"), busy("store")).unwrap();

@@ -93,11 +93,9 @@ fn an_upgrade_to_a_non_executable_file_is_refused_before_anything_starts() {
 
 /// A valid suite on an unsuitable machine is not a usage error.
 #[test]
+#[cfg_attr(not(has_namespaces), ignore = "needs namespaces: user namespaces")]
 fn disk_faults_without_the_device_they_need_end_as_environment() {
     let own_mounts = ["--user", "--map-root-user", "--mount"];
-    if !crate::namespaces::are_possible("mount") {
-        return;
-    }
     let directory = tempfile::tempdir().unwrap();
     let target = "run: sleep 100 {client} {peer} {data}\nhttp:\n  read: { GET: \"/{key}\" }\n  \
                   write: { PUT: \"/{key}\", body: \"{value}\" }\n";

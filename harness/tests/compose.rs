@@ -2,7 +2,7 @@
 //! SPLITBRAIN_TEST_ENGINE (see scripts/dev/engine.sh). The harness itself runs as the user `nobody`.
 
 use std::fs;
-use std::io::{BufRead as _, BufReader, Write as _};
+use std::io::{BufRead as _, BufReader};
 use std::os::unix::fs::PermissionsExt as _;
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
@@ -23,16 +23,10 @@ struct Engine {
 }
 
 impl Engine {
-    fn start() -> Option<Engine> {
-        let is_root = nix::unistd::geteuid().is_root();
-        let packages = std::env::var_os("SPLITBRAIN_TEST_ENGINE");
-        let (true, Some(packages), Some(etcd)) = (is_root, packages, crate::etcd::program()) else {
-            let line = "SKIPPED compose: it needs root, etcd and SPLITBRAIN_TEST_ENGINE; see scripts/dev/engine.sh";
-            // The test runner would capture `eprintln!`.
-            let mut stderr = std::io::stderr();
-            writeln!(stderr, "{line}").unwrap();
-            return None;
-        };
+    fn start() -> Engine {
+        let packages =
+            std::env::var_os("SPLITBRAIN_TEST_ENGINE").expect("see scripts/dev/engine.sh");
+        let etcd = crate::etcd::program().expect("etcd is installed");
         let directory = tempfile::tempdir().unwrap();
         fs::set_permissions(directory.path(), fs::Permissions::from_mode(0o777)).unwrap();
         fs::copy(SPLITBRAIN, directory.path().join("splitbrain")).unwrap();
@@ -49,7 +43,7 @@ impl Engine {
         BufReader::new(script.stdout.as_mut().unwrap()).read_line(&mut image).unwrap();
         assert!(image.starts_with("sha256:"), "the engine did not start");
         let inside = children(script.id()).remove(0).to_string();
-        Some(Engine { script, inside, directory })
+        Engine { script, inside, directory }
     }
 
     fn path(&self, name: &str) -> PathBuf {
@@ -155,8 +149,9 @@ runs:
 "#;
 
 #[test]
+#[cfg_attr(not(has_compose), ignore = "needs compose: see scripts/dev/engine.sh")]
 fn faults_hit_containers_and_only_our_leftovers_are_removed() {
-    let Some(engine) = Engine::start() else { return };
+    let engine = Engine::start();
     fs::write(engine.path("sender.yaml"), WITH_SENDER).unwrap();
     fs::write(engine.path("suite.yaml"), SUITE).unwrap();
     engine.output("docker volume create theirs");
@@ -176,9 +171,10 @@ fn faults_hit_containers_and_only_our_leftovers_are_removed() {
 }
 
 #[test]
+#[cfg_attr(not(has_compose), ignore = "needs compose: see scripts/dev/engine.sh")]
 #[cfg_attr(not(long_tests), ignore = "long")]
 fn an_address_that_a_container_gives_itself_makes_a_cut_undecided() {
-    let Some(engine) = Engine::start() else { return };
+    let engine = Engine::start();
     let (only_the_cut, _) = SUITE.split_once("      - kill").unwrap();
     fs::write(engine.path("sender.yaml"), WITH_VIRTUAL_IP).unwrap();
     fs::write(engine.path("suite.yaml"), only_the_cut).unwrap();
@@ -189,17 +185,19 @@ fn an_address_that_a_container_gives_itself_makes_a_cut_undecided() {
 }
 
 #[test]
+#[cfg_attr(not(has_compose), ignore = "needs compose: see scripts/dev/engine.sh")]
 #[cfg_attr(not(long_tests), ignore = "long")]
 fn the_switch_between_containers_behaves_like_a_bridge() {
-    let Some(engine) = Engine::start() else { return };
+    let engine = Engine::start();
     crate::probes::write_to(engine.directory.path());
     engine.output("/usr/bin/python3 compare.py compose ./splitbrain");
 }
 
 #[test]
+#[cfg_attr(not(has_compose), ignore = "needs compose: see scripts/dev/engine.sh")]
 #[cfg_attr(not(long_tests), ignore = "long")]
 fn nothing_is_left_after_the_harness_is_killed() {
-    let Some(engine) = Engine::start() else { return };
+    let engine = Engine::start();
     let written = engine.output("./splitbrain init --compose compose.yaml");
     assert!(written.contains("3 nodes were started"), "{written}");
     let mut harness =

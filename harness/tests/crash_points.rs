@@ -5,7 +5,6 @@ use std::path::Path;
 use std::process::Command;
 
 use crate::broken_stores::{FAIL, PASS, Toy, UNDECIDED};
-use crate::triggers::can_intercept;
 
 /// Runs the program, and asserts its exit code and parts of its output with normalized whitespace.
 #[track_caller]
@@ -36,10 +35,8 @@ fn toy() -> Toy {
 }
 
 #[test]
+#[cfg_attr(not(has_seccomp), ignore = "needs seccomp: Linux 5.19")]
 fn a_sweep_finds_the_one_point_after_which_a_node_does_not_start() {
-    if !can_intercept() {
-        return;
-    }
     let rows = ["1 first-start write of identity FAIL", "2 first-start write of log.jsonl pass"];
     let directory = sweep(toy().flaw("empty-identity"), "first-start", FAIL, &rows);
     let replay = "replay runs/latest/1-first-start-kill";
@@ -47,28 +44,24 @@ fn a_sweep_finds_the_one_point_after_which_a_node_does_not_start() {
 }
 
 #[test]
+#[cfg_attr(not(has_seccomp), ignore = "needs seccomp: Linux 5.19")]
 #[cfg_attr(not(long_tests), ignore = "long")]
 fn a_correct_store_passes_and_the_report_says_what_was_not_tried() {
-    if can_intercept() {
-        let expected = ["1 load write of log.jsonl pass pass", "Loss of power was not tried"];
-        sweep(toy(), "load", PASS, &expected);
-    }
+    let expected = ["1 load write of log.jsonl pass pass", "Loss of power was not tried"];
+    sweep(toy(), "load", PASS, &expected);
 }
 
 #[test]
+#[cfg_attr(not(has_seccomp), ignore = "needs seccomp: Linux 5.19")]
 #[cfg_attr(not(long_tests), ignore = "long")]
 fn a_sweep_without_a_point_does_not_pass() {
-    if can_intercept() {
-        sweep(Toy::new(), "load", UNDECIDED, &["load has no file operation of its own"]);
-    }
+    sweep(Toy::new(), "load", UNDECIDED, &["load has no file operation of its own"]);
 }
 
 #[test]
+#[cfg_attr(not(has_seccomp), ignore = "needs seccomp: Linux 5.19")]
 #[cfg_attr(not(long_tests), ignore = "long")]
 fn a_known_crash_point_passes_only_beside_one_that_was_verified() {
-    if !can_intercept() {
-        return;
-    }
     let known =
         "explore: { known: [{ symptoms: [came-back, no-crash, settled], issue: number-7 }] }";
     let toy = || toy().flaw("empty-identity").target(known);

@@ -176,6 +176,7 @@ fn text_of_suite(name: &str) -> Option<String> {
 
 /// These commands are only planned, because not every machine has the stores.
 #[test]
+#[cfg_attr(not(long_tests), ignore = "long")]
 fn every_suite_that_the_documents_run_by_name_exists_and_takes_their_options() {
     let kinds = crate::suites::kinds();
     let mut parsed = BTreeMap::new();

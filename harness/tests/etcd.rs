@@ -1,7 +1,6 @@
 //! Tests against a real etcd. They are skipped if etcd is missing; CI installs it.
 
 use std::fs;
-use std::io::Write;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
@@ -14,23 +13,10 @@ pub(crate) fn program() -> Option<PathBuf> {
     Package::parse("etcd").program().or_else(|| on_path.find(|program| program.is_file()))
 }
 
-fn is_installed() -> bool {
-    let installed = program().is_some();
-    if !installed {
-        let line = "SKIPPED etcd: it is not installed; run `splitbrain install etcd`";
-        // The test runner would capture `eprintln!`.
-        let mut stderr = std::io::stderr();
-        writeln!(stderr, "{line}").unwrap();
-    }
-    installed
-}
-
 #[test]
+#[cfg_attr(not(has_etcd), ignore = "needs etcd: run `splitbrain install etcd`")]
 #[cfg_attr(not(long_tests), ignore = "long")]
 fn etcd_survives_a_partition_of_its_leader_and_its_status_shows_it() {
-    if !is_installed() {
-        return;
-    }
     let directory = tempfile::tempdir().unwrap();
     let root = Path::new(env!("CARGO_MANIFEST_DIR"));
     let output = Command::new(env!("CARGO_BIN_EXE_splitbrain"))
@@ -70,11 +56,9 @@ fn etcd_survives_a_partition_of_its_leader_and_its_status_shows_it() {
 }
 
 #[test]
+#[cfg_attr(not(has_etcd), ignore = "needs etcd: run `splitbrain install etcd`")]
 #[cfg_attr(not(long_tests), ignore = "long")]
 fn a_store_is_reached_over_tls_and_with_a_login() {
-    if !is_installed() {
-        return;
-    }
     let directory = tempfile::tempdir().unwrap();
     let mut command = Command::new(env!("CARGO_BIN_EXE_splitbrain"));
     let output = command.args(["run", "etcd-tls"]).current_dir(directory.path()).output().unwrap();

@@ -80,6 +80,7 @@ fn a_slot_that_stays_frozen_fails_liveness_while_its_group_serves() {
 }
 
 #[test]
+#[cfg_attr(not(long_tests), ignore = "long")]
 fn a_node_that_restarts_without_its_replica_does_not_pass() {
     let forgets = (
         "slots = json.load(file)",

@@ -4,7 +4,6 @@
 //! connection to a port that the description does not know.
 
 use crate::broken_stores::{COMMAND, ENVIRONMENT, PASS, Toy, UNDECIDED};
-use crate::namespaces::are_possible;
 
 const SCRIPT: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/harness/tests/data_channel.py");
 
@@ -23,12 +22,9 @@ fn with_data_channel(host: &str, fault: &str, check: &str) -> Toy {
 }
 
 #[test]
+#[cfg_attr(not(has_namespaces), ignore = "needs namespaces: user namespaces")]
 #[cfg_attr(not(long_tests), ignore = "long")]
 fn data_that_goes_directly_to_another_node_is_partitioned() {
-    if !are_possible("net") {
-        return;
-    }
-
     for host in ["{client.host}", "{client.ipv6}"] {
         with_data_channel(host, CUT, "silent")
             .ends(PASS, &["nothing passed", "network packet switch"]);
@@ -36,20 +32,17 @@ fn data_that_goes_directly_to_another_node_is_partitioned() {
 }
 
 #[test]
+#[cfg_attr(not(has_namespaces), ignore = "needs namespaces: user namespaces")]
 #[cfg_attr(not(long_tests), ignore = "long")]
 fn lost_packets_make_the_sender_retransmit() {
-    if are_possible("net") {
-        let loss = "packet: { links: [n2->n1], loss: 20%, duplicate: 20%, at: 500ms, for: 2500ms }";
-        with_data_channel("{client.host}", loss, "retransmitted").ends(PASS, &["TCP packets: "]);
-    }
+    let loss = "packet: { links: [n2->n1], loss: 20%, duplicate: 20%, at: 500ms, for: 2500ms }";
+    with_data_channel("{client.host}", loss, "retransmitted").ends(PASS, &["TCP packets: "]);
 }
 
 #[test]
+#[cfg_attr(not(has_namespaces), ignore = "needs namespaces: user namespaces")]
 #[cfg_attr(not(long_tests), ignore = "long")]
 fn a_store_that_needs_a_service_of_the_machine_gets_proxies_or_the_cause() {
-    if !are_possible("net") {
-        return;
-    }
     let service = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
     let port = service.local_addr().unwrap().port();
     let code = format!(
@@ -65,24 +58,20 @@ fn a_store_that_needs_a_service_of_the_machine_gets_proxies_or_the_cause() {
 }
 
 #[test]
+#[cfg_attr(not(has_namespaces), ignore = "needs namespaces: user namespaces")]
 #[cfg_attr(not(long_tests), ignore = "long")]
 fn a_packet_fault_without_packets_has_no_effect() {
-    if are_possible("net") {
-        // The followers talk only to n1.
-        Toy::new()
-            .nodes(3)
-            .run("faults: [{ packet: { links: [n2->n3], loss: 50%, at: 500ms, for: 500ms } }]")
-            .ends(UNDECIDED, &["NO EFFECT: of 0 packets, none was dropped"]);
-    }
+    // The followers talk only to n1.
+    Toy::new()
+        .nodes(3)
+        .run("faults: [{ packet: { links: [n2->n3], loss: 50%, at: 500ms, for: 500ms } }]")
+        .ends(UNDECIDED, &["NO EFFECT: of 0 packets, none was dropped"]);
 }
 
 #[test]
+#[cfg_attr(not(has_namespaces), ignore = "needs namespaces: user namespaces")]
 #[cfg_attr(not(long_tests), ignore = "long")]
 fn a_node_that_looks_for_its_peer_at_localhost_is_not_blamed() {
-    if !are_possible("net") {
-        return;
-    }
-
     for host in ["127.0.0.1", "::1"] {
         Toy::new()
             .nodes(2)
@@ -95,37 +84,37 @@ fn a_node_that_looks_for_its_peer_at_localhost_is_not_blamed() {
 }
 
 #[test]
+#[cfg_attr(not(has_namespaces), ignore = "needs namespaces: user namespaces")]
 #[cfg_attr(not(long_tests), ignore = "long")]
 fn nodes_can_be_given_the_real_addresses_of_their_peers() {
-    if are_possible("net") {
-        Toy::new()
-            .nodes(2)
-            .command(&COMMAND.replace("others.dial", "others.peer"))
-            .run("duration: 4s")
-            .run(&format!("faults: [{{ {CUT} }}]"))
-            .ends(PASS, &["nothing passed"]);
-    }
+    Toy::new()
+        .nodes(2)
+        .command(&COMMAND.replace("others.dial", "others.peer"))
+        .run("duration: 4s")
+        .run(&format!("faults: [{{ {CUT} }}]"))
+        .ends(PASS, &["nothing passed"]);
 }
 
 #[test]
+#[cfg_attr(not(has_namespaces), ignore = "needs namespaces: user namespaces")]
 fn datagrams_are_lost_duplicated_and_reordered() {
-    if are_possible("net") {
-        let script = concat!(env!("CARGO_MANIFEST_DIR"), "/harness/tests/packets.py");
-        let fault = "links: [n2->n1], loss: 15%, duplicate: 15%, reorder: 15%, hold: 50ms";
-        Toy::new()
-            .nodes(2)
-            .target(&format!(
-                "sidecars: {{ udp: 'python3 \"{script}\" {{node}} {{n1.folder}} {{n1.peer}}' }}"
-            ))
-            .target("after: ['test -s {n1.folder}/arrived']")
-            .run("duration: 3s")
-            .run(&format!("faults: [{{ packet: {{ {fault}, at: 500ms, for: 1s }} }}]"))
-            .run(&format!("checks: {{ udp: 'python3 \"{script}\" check {{n1.folder}} -' }}"))
-            .ends(PASS, &["UDP packets: "]);
-    }
+    let script = concat!(env!("CARGO_MANIFEST_DIR"), "/harness/tests/packets.py");
+    let fault = "links: [n2->n1], loss: 15%, duplicate: 15%, reorder: 15%, hold: 50ms";
+    Toy::new()
+        .nodes(2)
+        .target(&format!(
+            "sidecars: {{ udp: 'python3 \"{script}\" {{node}} {{n1.folder}} {{n1.peer}}' }}"
+        ))
+        .target("after: ['test -s {n1.folder}/arrived']")
+        .run("duration: 3s")
+        .run(&format!("faults: [{{ packet: {{ {fault}, at: 500ms, for: 1s }} }}]"))
+        .run(&format!("checks: {{ udp: 'python3 \"{script}\" check {{n1.folder}} -' }}"))
+        .ends(PASS, &["UDP packets: "]);
 }
 
 #[test]
+#[cfg_attr(not(has_namespaces), ignore = "needs namespaces: user namespaces")]
+#[cfg_attr(not(long_tests), ignore = "long")]
 fn nodes_that_call_each_other_at_abstract_sockets_get_the_cause() {
     const LISTEN_AND_CALL: &str = r"
 import socket, sys, time
@@ -136,9 +125,6 @@ while not time.sleep(0.1):
     if socket.socket(socket.AF_UNIX).connect_ex('\0' + sys.argv[2]) == 0:
         open(sys.path[0] + '/connected', 'w')
 ";
-    if !are_possible("net") {
-        return;
-    }
     let calling = |peer| {
         Toy::new()
             .nodes(2)

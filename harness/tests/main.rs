@@ -1,5 +1,10 @@
 //! Tests of the harness against real processes, files and sockets.
 
+#![allow(
+    unused_attributes,
+    reason = "a test can be ignored for several reasons; the first is shown"
+)]
+
 mod alongside;
 mod architecture;
 mod audit;
@@ -30,7 +35,6 @@ mod isolation;
 mod key_reference;
 mod layers;
 mod load;
-mod namespaces;
 mod network;
 mod no_harm;
 mod probes;

@@ -35,8 +35,7 @@ runs:
 
 fn run(directory: &Path, arguments: &[&str]) -> String {
     let (code, stdout, stderr) = splitbrain(directory, arguments);
-    // Accept any verdict: a busy machine may leave too little evidence.
-    assert!(matches!(code, 0 | 1 | 3), "{stdout}\n{stderr}");
+    assert_eq!(code, 0, "{stdout}\n{stderr}");
     stdout
 }
 

@@ -92,7 +92,7 @@ fn a_replay_needs_no_summary() {
     let path = copy.path().to_str().unwrap();
     let arguments = ["replay", path, "--out", "copied", "--quiet"];
     let (code, stdout, stderr) = splitbrain(directory(), &arguments);
-    assert!([0, 1, 3].contains(&code), "{stdout}\n{stderr}");
+    assert_eq!(code, 1, "{stdout}\n{stderr}");
     assert!(line(&stdout, "binary").ends_with("is not known"), "{stdout}");
 }
 
@@ -126,12 +126,10 @@ fn a_suite_can_be_repeated_split_into_parts_and_merged() {
                  - { name: one, workload: set }\n- { name: two, workload: register }\n";
     fs::write(directory().join("two.yaml"), suite).unwrap();
     let run = ["run", "two.yaml", "--quiet", "--part"];
-    let mut codes = Vec::new();
     for (part, out) in [("1/2", "one"), ("2/2", "two")] {
         let options = [part, "--repeat", "2", "--seed", "7", "--out", out];
         let (code, stdout, stderr) = splitbrain(directory(), &[&run[..], &options].concat());
-        assert!([0, 3].contains(&code), "{stdout}\n{stderr}");
-        codes.push(code);
+        assert_eq!(code, 0, "{stdout}\n{stderr}");
     }
     for (name, exists) in [("two-1", true), ("two-2", true), ("one-1", false), ("two", false)] {
         assert_eq!(directory().join("two/latest").join(name).is_dir(), exists, "{name}");
@@ -139,7 +137,7 @@ fn a_suite_can_be_repeated_split_into_parts_and_merged() {
 
     let merge = ["merge", "two/latest", "one/latest", "--out", "whole"];
     let (code, stdout, stderr) = splitbrain(directory(), &merge);
-    assert_eq!(Some(&code), codes.iter().max(), "{stdout}\n{stderr}");
+    assert_eq!(code, 0, "{stdout}\n{stderr}");
     let whole = newest(&directory().join("whole"));
     let whole = whole.to_str().unwrap();
     let (code, report, stderr) = splitbrain(directory(), &["report", whole]);

@@ -4,7 +4,7 @@ use std::fs;
 
 use crate::broken_stores::{FAIL, PASS, Toy, UNDECIDED};
 use crate::crash_points::ends;
-use crate::traced::{Server, can_trace};
+use crate::traced::Server;
 
 const ENVIRONMENT: i32 = 4;
 
@@ -17,40 +17,34 @@ fn stall(function: &str) -> String {
 }
 
 #[test]
+#[cfg_attr(not(has_ptrace), ignore = "needs ptrace: x86-64, and permission to trace")]
 fn only_a_thread_that_is_late_between_a_check_and_its_use_shows_the_race() {
-    if can_trace() {
-        server(&stall("act_in")).run(FAIL, "SIGABRT");
-        server(&stall("prepare"))
-            .run(PASS, "stopped at the entry of prepare, and 1 of 1 other threads");
-    }
+    server(&stall("act_in")).run(FAIL, "SIGABRT");
+    server(&stall("prepare"))
+        .run(PASS, "stopped at the entry of prepare, and 1 of 1 other threads");
 }
 
 #[test]
+#[cfg_attr(not(has_ptrace), ignore = "needs ptrace: x86-64, and permission to trace")]
 #[cfg_attr(not(long_tests), ignore = "long")]
 fn a_function_that_does_not_run_has_no_effect_and_an_unknown_one_is_an_error() {
-    if can_trace() {
-        server(&stall("never_called")).run(UNDECIDED, "no thread of n1 entered never_called");
-        server(&stall("misspelled")).run(ENVIRONMENT, "has no function `misspelled`");
-    }
+    server(&stall("never_called")).run(UNDECIDED, "no thread of n1 entered never_called");
+    server(&stall("misspelled")).run(ENVIRONMENT, "has no function `misspelled`");
 }
 
 #[test]
+#[cfg_attr(not(has_ptrace), ignore = "needs ptrace: x86-64, and permission to trace")]
 #[cfg_attr(not(long_tests), ignore = "long")]
 fn a_kill_ends_a_stall() {
-    if can_trace() {
-        let stall = "{ stall: { node: n1, function: act_in, at: 1s, for: 50s } }";
-        let kill =
-            "{ kill: { node: n1, trigger: { event: fault-active, match: stall }, for: 100ms } }";
-        server(&format!("{stall}, {kill}")).run(PASS, "then fault");
-    }
+    let stall = "{ stall: { node: n1, function: act_in, at: 1s, for: 50s } }";
+    let kill = "{ kill: { node: n1, trigger: { event: fault-active, match: stall }, for: 100ms } }";
+    server(&format!("{stall}, {kill}")).run(PASS, "then fault");
 }
 
 #[test]
+#[cfg_attr(not(has_ptrace), ignore = "needs ptrace: x86-64, and permission to trace")]
 #[cfg_attr(not(long_tests), ignore = "long")]
 fn a_sweep_names_the_function_of_the_race_and_a_replay_aims_at_it() {
-    if !can_trace() {
-        return;
-    }
     let server = server("");
     let sweep = "explore suite.yaml --stall-points --first --jobs 2";
     ends(server.path(), sweep, FAIL, &["fails at act_in (random)", ": random at act_in how often"]);
@@ -62,46 +56,38 @@ fn a_sweep_names_the_function_of_the_race_and_a_replay_aims_at_it() {
 }
 
 #[test]
+#[cfg_attr(not(has_ptrace), ignore = "needs ptrace: x86-64, and permission to trace")]
 #[cfg_attr(not(long_tests), ignore = "long")]
 fn a_sweep_passes_only_if_it_has_tried_a_function() {
-    if can_trace() {
-        let server = server("");
-        let sweep =
-            |pattern| format!("explore suite.yaml --stall-points --rounds 1 --functions {pattern}");
+    let server = server("");
+    let sweep =
+        |pattern| format!("explore suite.yaml --stall-points --rounds 1 --functions {pattern}");
 
-        ends(server.path(), &sweep("prepare --functions fin*sh"), PASS, &["random 2 2 0 0 0 0"]);
-        ends(
-            server.path(),
-            &sweep("never_called"),
-            UNDECIDED,
-            &["none of the selected functions runs"],
-        );
-    }
+    ends(server.path(), &sweep("prepare --functions fin*sh"), PASS, &["random 2 2 0 0 0 0"]);
+    ends(
+        server.path(),
+        &sweep("never_called"),
+        UNDECIDED,
+        &["none of the selected functions runs"],
+    );
 }
 
 #[test]
+#[cfg_attr(not(has_ptrace), ignore = "needs ptrace: x86-64, and permission to trace")]
 #[cfg_attr(not(long_tests), ignore = "long")]
 fn a_part_without_points_passes_if_another_part_has_them() {
-    if can_trace() {
-        let server = server("");
-        let sweep = "explore suite.yaml --stall-points --rounds 1 --functions prepare --seed 1";
+    let server = server("");
+    let sweep = "explore suite.yaml --stall-points --rounds 1 --functions prepare --seed 1";
 
-        ends(server.path(), &format!("{sweep} --part 1/2"), PASS, &[]);
-        ends(server.path(), &format!("{sweep} --part 2/2"), PASS, &[]);
-    }
+    ends(server.path(), &format!("{sweep} --part 1/2"), PASS, &[]);
+    ends(server.path(), &format!("{sweep} --part 2/2"), PASS, &[]);
 }
 
 #[test]
+#[cfg_attr(not(has_ptrace), ignore = "needs ptrace: x86-64, and permission to trace")]
 #[cfg_attr(not(long_tests), ignore = "long")]
 fn a_store_in_python_is_refused() {
-    if can_trace() {
-        let directory = tempfile::tempdir().unwrap();
-        fs::write(directory.path().join("suite.yaml"), Toy::new().write_to(&directory)).unwrap();
-        ends(
-            directory.path(),
-            "explore suite.yaml --stall-points",
-            ENVIRONMENT,
-            &["runs on Python"],
-        );
-    }
+    let directory = tempfile::tempdir().unwrap();
+    fs::write(directory.path().join("suite.yaml"), Toy::new().write_to(&directory)).unwrap();
+    ends(directory.path(), "explore suite.yaml --stall-points", ENVIRONMENT, &["runs on Python"]);
 }

@@ -172,13 +172,8 @@ runs:
     let observed = came_back["outcome"].to_string();
     assert!(observed.contains("n2 did not answer for 15 s"), "{observed}");
 
-    // Other tests can starve this run. The missed time limit then proves nothing, but is no pass either.
-    if observed.contains("the machine was overloaded for") {
-        assert!(matches!(output.status.code(), Some(1 | 3)), "{report}");
-    } else {
-        assert_eq!(output.status.code(), Some(1), "{report}");
-        assert!(run["why"].as_str().unwrap().contains("n2 did not answer for 15 s"), "{report}");
-    }
+    assert_eq!(output.status.code(), Some(1), "{report}");
+    assert!(run["why"].as_str().unwrap().contains("n2 did not answer for 15 s"), "{report}");
 
     let faults = run["faults"].as_array().unwrap();
     assert_eq!(faults.len(), 2, "{report}");

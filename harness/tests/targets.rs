@@ -370,8 +370,8 @@ fn a_known_anomaly_passes_and_one_that_is_gone_fails() {
     for (bug, code) in [("stale-follower-read", 0), ("", 1)] {
         let suite = format!(
             "suite: known\ntarget: {{ store: {{ bug: \"{bug}\" }} }}\nruns:\n- name: reads\n  \
-             workload: {{ set: {{ by-key: true }} }}\n  duration: 4s\n  rate: 100\n  \
-             faults: [{{ delay: {{ node: follower, by: 120ms, at: 1s, for: 2s }} }}]\n  \
+             workload: {{ set: {{ by-key: true }} }}\n  duration: 8s\n  rate: 100\n  \
+             faults: [{{ delay: {{ node: follower, by: 120ms, at: 1s, for: 6s }} }}]\n  \
              known: {{ anomaly: stale-read, issue: \"https://example.org/issues/7\" }}\n"
         );
         run(directory.path(), &suite, code, &["known"]);
@@ -441,11 +441,9 @@ fn without_namespaces(directory: &Path) -> (i32, String) {
 
 /// The nodes know each other by their listen addresses, and all use the same ports.
 #[test]
+#[cfg_attr(not(has_namespaces), ignore = "needs namespaces: user namespaces")]
 #[cfg_attr(not(long_tests), ignore = "long")]
 fn links_between_nodes_in_namespaces_can_be_cut() {
-    if !crate::namespaces::are_possible("net") {
-        return;
-    }
     let directory = tempfile::tempdir().unwrap();
     let command = "\"{splitbrain}\" node --id {node} --cluster {cluster} --profile raft --data-dir {data} \
                    --client-listen {client} --peer-listen {peer} --peer={others.node}={others.peer}...";

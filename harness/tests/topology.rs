@@ -34,9 +34,6 @@ fn a_service_has_the_named_ports_too() {
 
 /// Runs two nodes that send each other numbered datagrams, and checks what arrived at each.
 fn with_datagrams(fault: &str, at_n1: &str, at_n2: &str, expected: &[&str]) {
-    if !crate::namespaces::are_possible("net") {
-        return;
-    }
     let script = format!("python3 \"{SCRIPT}\"");
     Toy::new()
         .nodes(2)
@@ -53,6 +50,7 @@ fn with_datagrams(fault: &str, at_n1: &str, at_n2: &str, expected: &[&str]) {
 }
 
 #[test]
+#[cfg_attr(not(has_namespaces), ignore = "needs namespaces: user namespaces")]
 #[cfg_attr(not(long_tests), ignore = "long")]
 fn a_one_way_partition_drops_datagrams_in_one_direction() {
     let fault = "{ partition: { links: [n2->n1], at: 1s, for: 1500ms } }";
@@ -60,6 +58,7 @@ fn a_one_way_partition_drops_datagrams_in_one_direction() {
 }
 
 #[test]
+#[cfg_attr(not(has_namespaces), ignore = "needs namespaces: user namespaces")]
 #[cfg_attr(not(long_tests), ignore = "long")]
 fn a_delay_makes_datagrams_late_and_loses_none() {
     let fault = "{ delay: { node: n2, by: 300ms, at: 1s, for: 1500ms } }";
@@ -67,6 +66,7 @@ fn a_delay_makes_datagrams_late_and_loses_none() {
 }
 
 #[test]
+#[cfg_attr(not(has_namespaces), ignore = "needs namespaces: user namespaces")]
 #[cfg_attr(not(long_tests), ignore = "long")]
 fn a_packet_fault_drops_datagrams_in_one_direction() {
     let fault = "{ packet: { links: [n2->n1], loss: 40%, at: 1s, for: 1500ms } }";

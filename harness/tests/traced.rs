@@ -1,21 +1,10 @@
 //! A store for the tests of the tracer: a C program that only listens, and a driver that has the data.
 
 use std::fs;
-use std::io::Write as _;
 use std::path::Path;
 use std::process::Command;
 
-use splitbrain_tracer as tracer;
 use tempfile::TempDir;
-
-/// Returns whether this machine can trace nodes, and reports it if not.
-pub(crate) fn can_trace() -> bool {
-    let Some(why) = tracer::unavailable() else { return true };
-    // The test runner would capture `eprintln!`.
-    let mut stderr = std::io::stderr();
-    writeln!(stderr, "SKIPPED ptrace: {why}").unwrap();
-    false
-}
 
 /// A directory with the compiled `server`, and `suite.yaml`.
 pub(crate) struct Server(TempDir);

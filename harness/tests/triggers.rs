@@ -1,9 +1,6 @@
 //! Faults that begin on events, against `toy_store.py`.
 
-use std::io::Write as _;
 use std::process::Command;
-
-use splitbrain_testbed::local::intercept;
 
 use crate::broken_stores::{ENVIRONMENT, FAIL, PASS, Toy, UNDECIDED, USAGE};
 
@@ -12,20 +9,10 @@ fn with_faults(faults: &str) -> Toy {
     toy.run("duration: 6s").run(&format!("faults: [{faults}]"))
 }
 
-pub(crate) fn can_intercept() -> bool {
-    let Some(why) = intercept::unavailable() else { return true };
-    // The test runner would capture `eprintln!`.
-    let mut stderr = std::io::stderr();
-    writeln!(stderr, "SKIPPED seccomp: {why}").unwrap();
-    false
-}
-
 #[test]
+#[cfg_attr(not(has_seccomp), ignore = "needs seccomp: Linux 5.19")]
 #[cfg_attr(not(long_tests), ignore = "long")]
 fn a_kill_at_a_held_write_finds_a_store_that_acknowledges_first() {
-    if !can_intercept() {
-        return;
-    }
     let trigger = "{ event: file-write, match: 'log.*', nth: 3, delay: 1s }";
     let kill = format!("kill: {{ node: source, trigger: {trigger}, for: 100ms }}");
     with_faults(&kill).ends(PASS, &["trigger: n1 began the write of log.jsonl at"]);
@@ -33,21 +20,19 @@ fn a_kill_at_a_held_write_finds_a_store_that_acknowledges_first() {
 }
 
 #[test]
+#[cfg_attr(not(has_seccomp), ignore = "needs seccomp: Linux 5.19")]
 #[cfg_attr(not(long_tests), ignore = "long")]
 fn a_system_call_can_be_delayed() {
-    if can_intercept() {
-        with_faults("syscall: { trigger: { event: file-write }, for: 300ms }")
-            .ends(PASS, &["effect: the write of log.jsonl waited for"]);
-    }
+    with_faults("syscall: { trigger: { event: file-write }, for: 300ms }")
+        .ends(PASS, &["effect: the write of log.jsonl waited for"]);
 }
 
 #[test]
+#[cfg_attr(not(has_seccomp), ignore = "needs seccomp: Linux 5.19")]
 #[cfg_attr(not(long_tests), ignore = "long")]
 fn a_trigger_that_never_fires_makes_the_run_undecided() {
-    if can_intercept() {
-        with_faults("kill: { node: n1, trigger: { event: file-write, match: other }, for: 1s }")
-            .ends(UNDECIDED, &["on file-write `other`, but saw 0 matching events"]);
-    }
+    with_faults("kill: { node: n1, trigger: { event: file-write, match: other }, for: 1s }")
+        .ends(UNDECIDED, &["on file-write `other`, but saw 0 matching events"]);
 }
 
 #[test]
@@ -72,11 +57,9 @@ fn a_trigger_that_never_fires_is_undecided_beside_other_faults_and_in_a_replay()
 }
 
 #[test]
+#[cfg_attr(not(has_seccomp), ignore = "needs seccomp: Linux 5.19")]
 #[cfg_attr(not(long_tests), ignore = "long")]
 fn a_node_can_be_crashed_during_its_first_start() {
-    if !can_intercept() {
-        return;
-    }
     let trigger = "{ during: first-start, event: file-write }";
     let kill = format!("kill: {{ node: source, trigger: {trigger}, for: 100ms }}");
     with_faults(&kill).run("stop: after-faults").ends(PASS, &["began the write of log.jsonl"]);
@@ -85,11 +68,10 @@ fn a_node_can_be_crashed_during_its_first_start() {
 
 /// The results go to a small tmpfs in a mount namespace, and a second process fills it.
 #[test]
+#[cfg_attr(not(has_namespaces), ignore = "needs namespaces: user namespaces")]
+#[cfg_attr(not(has_seccomp), ignore = "needs seccomp: Linux 5.19")]
 #[cfg_attr(not(long_tests), ignore = "long")]
 fn a_fault_of_the_first_start_keeps_its_record_if_the_disk_fills_up() {
-    if !can_intercept() || !crate::namespaces::are_possible("mount") {
-        return;
-    }
     let directory = tempfile::tempdir().unwrap();
     let trigger = "{ during: first-start, event: file-write }";
     let kill = format!("kill: {{ node: source, trigger: {trigger}, for: 3s }}");

@@ -1,49 +1,54 @@
 #!/usr/bin/env bash
-# Measures build times: compiling a fresh clone of HEAD, running the tests, and rebuilding after a one-line
-# change. The limits assume two idle cores and downloaded dependencies.
+# Measures building and testing in fresh clones of some commits, one after the other. Use an idle machine.
 #
-# Usage: scripts/bench/build.sh [--no-tests]      --no-tests skips the tests, which take minutes
-# Exit 1 if a limit is exceeded.
+# Usage: [STEPS="run test edit install"] scripts/bench/build.sh [COMMIT...]      by default 2db3b3c6 and HEAD
+#
+# The last column compares each time with the first commit's. `test` and `edit` need `run` before them.
 set -eu
 cd "$(dirname "$0")/../.."
-tests=yes
-if [ "${1:-}" = --no-tests ]; then tests=; fi
+root=$PWD
+[ $# -gt 0 ] || set -- 2db3b3c6 HEAD
+scratch=$(mktemp -d)
+trap 'rm -rf "$scratch"' EXIT
+declare -A baseline
+failed=0
 
-clone=$(mktemp -d)
-log=$(mktemp)
-trap 'rm -rf "$clone" "$log"' EXIT
-git clone --quiet . "$clone"
-cargo fetch --locked --quiet
-cd "$clone"
-missed=0
-
-row() { # what, measured, bar, unit
-  local verdict=met
-  if [ "$2" -gt "$3" ]; then verdict=MISSED missed=1; fi
-  printf '%-62s %5d %-2s  bar %4d  %s\n' "$1" "$2" "$4" "$3" "$verdict"
-}
-
-timed() { # command...: sets `seconds`
-  local began=$SECONDS
-  "$@" >"$log" 2>&1 || { tail -n 40 "$log"; exit 1; }
+timed() { # what, command...
+  local began=$SECONDS seconds
+  "${@:2}" >"$scratch/log" 2>&1 || { failed=1; echo "$1 failed:"; tail -n 20 "$scratch/log"; }
   seconds=$((SECONDS - began))
+  : "${baseline[$1]:=$((seconds > 0 ? seconds : 1))}"
+  printf '%-10s %-34s %5d s  %3d %%\n' "$commit" "$1" "$seconds" $((100 * seconds / ${baseline[$1]}))
 }
 
-timed cargo build --locked
-row 'cargo run -- run, until the gate begins' "$seconds" 240 s
+# Changes the first sentence that a file formats.
+edit() {
+  sed -i '0,/format!("/s//&edited /' "$1"
+  if git diff --quiet -- "$1"; then echo "$1 formats no sentence" && exit 1; fi
+}
 
-timed cargo test --workspace --locked --no-run
-compiled=$seconds
-row 'cargo test --workspace after it, until the first test runs' "$compiled" 240 s
-if [ -n "$tests" ]; then
-  timed cargo test --workspace --locked
-  row 'cargo test --workspace, whole' "$((compiled + seconds))" 540 s
-fi
+for commit in "$@"; do
+  git clone --quiet "$root" "$scratch/clone"
+  cd "$scratch/clone"
+  git checkout --quiet "$(git -C "$root" rev-parse "$commit")"
+  cargo fetch --locked --quiet
 
-# The first call compiles dependencies with the features that this crate alone asks for.
-timed cargo test -p splitbrain-workloads --lib --locked
-sed -i '0,/^pub fn check(.*{$/s//&\n    std::hint::black_box(0);/' workloads/checker/src/types/counter/mod.rs
-if git diff --quiet; then echo 'no line was changed: has checker/counter.rs another form?'; exit 1; fi
-timed cargo test -p splitbrain-workloads --lib --locked
-row 'one line of a checker changed, until its unit tests have run' "$seconds" 20 s
-exit "$missed"
+  for step in ${STEPS:-run test edit install}; do
+    case $step in
+      run) timed 'cargo run -- run' cargo run --locked -- run ;;
+      test) timed 'cargo test --workspace' cargo test --locked --workspace --no-fail-fast ;;
+      install) timed 'cargo install --path .' cargo install --locked --path . --force --root "$scratch" ;;
+      edit)
+        edit harness/src/cli/run.rs
+        timed 'rebuild after editing the CLI' cargo build --locked
+        edit reports/src/text/run.rs
+        timed 'rebuild after editing a report' cargo build --locked
+        ;;
+      *) echo "unknown step $step" && exit 2 ;;
+    esac
+  done
+
+  cd "$root"
+  rm -rf "$scratch/clone"
+done
+exit "$failed"

@@ -26,14 +26,14 @@ seconds=${1:-60}
 shift || true
 models=("$@")
 [ $# -gt 0 ] || models=(register set repeats residue list transactions idempotent-retry counter queue unique-ids bank sessions
-  old-reads key-value multi-register mutex sums fifo-queue unordered-queue set-with-remove lock parsers)
+  old-reads key-value multi-register mutex sums fifo-queue unordered-queue lock parsers)
 record=${FUZZ_RECORD:-target/proofs/fuzz-checker.txt}
 batch=${BATCH:-20000}
 mkdir -p "$(dirname "$record")"
 touch "$record"
 for model in "${models[@]}"; do
   package=consistency-checker
-  [ "$model" != parsers ] || package=splitbrain-workloads
+  [ "$model" != parsers ] || package=splitbrain-import
   tests=$(cargo test --release --quiet -p $package --lib --no-run --message-format json |
     sed -n 's/.*"executable":"\([^"]*\)".*/\1/p' | tail -n 1)
   end=$((SECONDS + seconds))

@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # Records the runs of reports/judge/tests/runs/record.yaml as cases for the judge's tests. Use an idle machine.
-# Afterwards, run `SPLITBRAIN_UPDATE_SAMPLES=1 cargo test -p splitbrain-reports`, and read the diff.
+# Afterwards, run `SPLITBRAIN_UPDATE_SAMPLES=1 cargo test -p splitbrain-judge`, and read the diff.
 #
 # Usage: [SPLITBRAIN=PROGRAM] scripts/dev/record-runs.sh [ARGUMENTS OF `splitbrain run`]
 set -eu -o pipefail

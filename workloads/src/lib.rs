@@ -2,6 +2,8 @@
 //!
 //! To add a workload, implement [`Workload`] in a new file, and add a row to `workloads!` below, a [`Kind`] of
 //! the same name, and its checkers in the checker crate's `check/table.rs`.
+//!
+//! Start with `register.rs`.
 
 mod append;
 mod bank;

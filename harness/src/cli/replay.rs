@@ -152,8 +152,8 @@ fn print_rate(args: &Args, symptom: &Symptom, finished: &[RunRecord], took: Micr
         number: finished.len() as u64,
         planned: args.runs.into(),
         run,
-        failed: rate::shows(&symptom, run),
-        so_far: rate::share(&symptom, finished),
+        failed: rate::shows(symptom, run),
+        so_far: rate::share(symptom, finished),
         took,
     };
     args.output.note(&text::repetition(&line, &style::file(args.output.style)));

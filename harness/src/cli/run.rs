@@ -86,7 +86,17 @@ pub(super) fn main(args: &Args, verbose: bool) -> CommandResult {
         return database::main(&args.database, &args.suite, args.seed, &args.output, verbose);
     }
 
-    with_pool(1, &|pool| run_suites(args, verbose, pool))
+    with_pool(jobs(args), &|pool| run_suites(args, verbose, pool))
+}
+
+/// Returns the number of runs at a time. The built-in gate's runs mostly wait. Any other suite may have heavy
+/// nodes or gates on latency, and interleaved logs would be unreadable.
+fn jobs(args: &Args) -> u32 {
+    if !args.suite.is_empty() || !args.hosts.is_empty() || tracing::enabled!(tracing::Level::INFO) {
+        return 1;
+    }
+    let processors = std::thread::available_parallelism().map_or(1, usize::from);
+    processors.min(5) as u32 + 1
 }
 
 /// Runs the suites one after the other, and returns the exit code of the worst result.
@@ -177,7 +187,7 @@ fn prepare(
     }
 
     let runs = plan_runs(&suite, args.repeat, seed, kinds)?;
-    let targets = Targets::open(&runs, 1)?;
+    let targets = Targets::open(&runs, jobs(args))?;
     Ok(PlannedSuite {
         name: suite.suite,
         sha256,

@@ -6,6 +6,9 @@
 //! There are four hosts: [`local`] for processes on this machine, [`ssh`] for processes on other machines,
 //! [`compose`] for containers, and `external` for nodes that another program has started. [`Placement`]
 //! chooses among them.
+//!
+//! Below these, [`target`] describes and calls the store, [`results`] owns the run directory, and [`config`]
+//! reads YAML. Start with `cluster/create.rs`.
 
 pub mod clock;
 pub mod cluster;

@@ -11,7 +11,7 @@ use proptest::strategy::ValueTree as _;
 use proptest::test_runner::TestRunner;
 
 use super::operations::{FileOperation, Operation, Program, sequences};
-use super::{is_possible, script};
+use super::script;
 
 const ON_THE_LAYER: &str = "SPLITBRAIN_TEST_ON_THE_LAYER";
 
@@ -47,10 +47,11 @@ fn run_on_the_layer(directory: &Path) {
 }
 
 #[test]
+#[cfg_attr(not(has_fuse), ignore = "needs fuse: access to /dev/fuse")]
 fn a_program_cannot_tell_the_layer_from_a_plain_directory() {
     if env::var_os(ON_THE_LAYER).is_some() {
         runner().run(&(sequences(), 1..12usize), compare).unwrap();
-    } else if is_possible() {
+    } else {
         run_on_the_layer(tempfile::tempdir().unwrap().path());
     }
 }
@@ -70,12 +71,10 @@ fn compare((operations, stride): (Vec<Operation>, usize)) -> Result<(), TestCase
 }
 
 #[test]
+#[cfg_attr(not(has_fuse), ignore = "needs fuse: access to /dev/fuse")]
 fn a_power_failure_restores_the_state_of_the_last_sync() {
     if env::var_os(ON_THE_LAYER).is_some() {
         return change_after_a_sync();
-    }
-    if !is_possible() {
-        return;
     }
 
     let temporary = tempfile::tempdir().unwrap();

@@ -3,9 +3,6 @@
 use std::fs;
 use std::process::Command;
 
-use splitbrain_testbed::local::intercept;
-
-use super::is_possible;
 use crate::broken_stores::{ENVIRONMENT, FAIL, Toy, UNDECIDED};
 
 /// Returns a store that never syncs, and so fails a power cut. Each start first runs a line of shell.
@@ -19,20 +16,16 @@ fn unsynced_store(line: &str) -> Toy {
 }
 
 #[test]
+#[cfg_attr(not(has_fuse), ignore = "needs fuse: access to /dev/fuse")]
 fn a_killed_layer_is_not_a_crash_of_the_store() {
-    if !is_possible() {
-        return;
-    }
     let on_restart = "[ ! -e started ] || kill -9 $(ls -t disk/layer-*.log | head -n 1 | tr -dc 0-9); touch started";
 
     unsynced_store(on_restart).ends(ENVIRONMENT, &["the file layer of n1 failed: it was killed"]);
 }
 
 #[test]
+#[cfg_attr(not(has_fuse), ignore = "needs fuse: access to /dev/fuse")]
 fn an_error_of_the_layer_goes_to_its_own_log() {
-    if !is_possible() {
-        return;
-    }
     let directory = tempfile::tempdir().unwrap();
     fs::write(directory.path().join("orders"), "not JSON").unwrap();
 
@@ -48,29 +41,27 @@ fn an_error_of_the_layer_goes_to_its_own_log() {
 }
 
 #[test]
+#[cfg_attr(not(has_fuse), ignore = "needs fuse: access to /dev/fuse")]
+#[cfg_attr(not(has_seccomp), ignore = "needs seccomp: Linux 5.19")]
+#[cfg_attr(not(long_tests), ignore = "long")]
 fn a_failure_after_an_unsupported_call_names_the_call() {
-    if is_possible() && intercept::unavailable().is_none() {
-        unsynced_store("fallocate -l 8192 data/x").ends(FAIL, &["lost-write"]);
-        unsynced_store("fallocate -l 8192 data/x; fallocate --collapse-range -l 4096 data/x")
-            .ends(ENVIRONMENT, &["does not support fallocate(FALLOC_FL_COLLAPSE_RANGE)"]);
-        unsynced_store("touch x; mv x data/x").ends(ENVIRONMENT, &["rename() into or out of"]);
-    }
+    unsynced_store("fallocate -l 8192 data/x").ends(FAIL, &["lost-write"]);
+    unsynced_store("fallocate -l 8192 data/x; fallocate --collapse-range -l 4096 data/x")
+        .ends(ENVIRONMENT, &["does not support fallocate(FALLOC_FL_COLLAPSE_RANGE)"]);
+    unsynced_store("touch x; mv x data/x").ends(ENVIRONMENT, &["rename() into or out of"]);
 }
 
 #[test]
+#[cfg_attr(not(has_fuse), ignore = "needs fuse: access to /dev/fuse")]
 fn a_power_cut_does_not_count_if_the_data_is_behind_a_link() {
-    if is_possible() {
-        // The store works in `volume`, while something else keeps changing the real data directory.
-        let line = "mkdir -p volume; ln -sfn ../volume data/volume; while date >>data/log; do sleep 0.1; done & cd volume";
-        unsynced_store(line).ends(UNDECIDED, &["the load wrote to nodes/n1/volume/"]);
-    }
+    // The store works in `volume`, while something else keeps changing the real data directory.
+    let line = "mkdir -p volume; ln -sfn ../volume data/volume; while date >>data/log; do sleep 0.1; done & cd volume";
+    unsynced_store(line).ends(UNDECIDED, &["the load wrote to nodes/n1/volume/"]);
 }
 
 #[test]
+#[cfg_attr(not(has_fuse), ignore = "needs fuse: access to /dev/fuse")]
 fn a_store_may_have_more_files_than_the_layer_has_descriptors() {
-    if !is_possible() {
-        return;
-    }
     let directory = tempfile::tempdir().unwrap();
     let script = "cd data; exec 3>held; seq 500 | xargs touch; echo kept >&3; cat * && rm *";
 

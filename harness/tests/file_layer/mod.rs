@@ -7,19 +7,8 @@ mod failures;
 mod operations;
 mod power_cut;
 
-use std::io::Write as _;
 use std::path::Path;
 use std::process::{Command, Output};
-
-use splitbrain_testbed::target::disk;
-
-fn is_possible() -> bool {
-    let Some(why) = disk::cannot_mount() else { return true };
-    // The test runner would capture `eprintln!`.
-    let mut stderr = std::io::stderr();
-    writeln!(stderr, "SKIPPED fuse: {why}").unwrap();
-    false
-}
 
 /// Runs a shell script in a data directory under the file layer.
 fn script(directory: &Path, text: &str) -> Output {

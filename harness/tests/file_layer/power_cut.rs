@@ -8,16 +8,12 @@ use std::process::Command;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::{fs, thread};
 
-use splitbrain_testbed::local::intercept;
-
-use super::{is_possible, script};
+use super::script;
 use crate::broken_stores::{FAIL, Toy, UNDECIDED};
 
 #[test]
+#[cfg_attr(not(has_fuse), ignore = "needs fuse: access to /dev/fuse")]
 fn a_power_failure_loses_unsynced_changes() {
-    if !is_possible() {
-        return;
-    }
     let temporary = tempfile::tempdir().unwrap();
     let directory = temporary.path();
     fs::create_dir(directory.join("orders")).unwrap();
@@ -40,10 +36,9 @@ fn a_power_failure_loses_unsynced_changes() {
 }
 
 #[test]
+#[cfg_attr(not(has_fuse), ignore = "needs fuse: access to /dev/fuse")]
+#[cfg_attr(not(has_seccomp), ignore = "needs seccomp: Linux 5.19")]
 fn a_node_creates_its_data_directory_and_keeps_what_syncfs_has_synced() {
-    if !is_possible() || intercept::unavailable().is_some() {
-        return;
-    }
     let initialize = "mkdir data && echo kept >data/meta && sync -f data/meta";
     let script = format!(r#"[ -e data ] || ({initialize}); grep kept data/meta && exec "$@""#);
 
@@ -57,11 +52,9 @@ fn a_node_creates_its_data_directory_and_keeps_what_syncfs_has_synced() {
 }
 
 #[test]
+#[cfg_attr(not(has_fuse), ignore = "needs fuse: access to /dev/fuse")]
 #[cfg_attr(not(long_tests), ignore = "long")]
 fn a_sync_before_the_load_keeps_the_files_of_the_first_start_but_not_those_of_the_load() {
-    if !is_possible() {
-        return;
-    }
     let toy = || {
         let toy = Toy::new().flaw("data-directory").flaw("empty-identity");
         toy.run("duration: 4s").run("faults: [{ disk-loss: { node: n1, at: 1s, for: 100ms } }]")
@@ -72,11 +65,9 @@ fn a_sync_before_the_load_keeps_the_files_of_the_first_start_but_not_those_of_th
 }
 
 #[test]
+#[cfg_attr(not(has_fuse), ignore = "needs fuse: access to /dev/fuse")]
 #[cfg_attr(not(long_tests), ignore = "long")]
 fn a_power_cut_that_begins_during_a_restart_does_not_cancel_the_previous_one() {
-    if !is_possible() {
-        return;
-    }
     let first = "{ disk-loss: { node: n1, at: 1s, for: 200ms } }";
     let second = "{ disk-loss: { node: n1, at: 1100ms, for: 3s } }";
 
@@ -88,13 +79,14 @@ fn a_power_cut_that_begins_during_a_restart_does_not_cancel_the_previous_one() {
 }
 
 #[test]
+#[cfg_attr(not(has_fuse), ignore = "needs fuse: access to /dev/fuse")]
 fn a_program_on_the_file_layer_can_listen_on_a_unix_socket() {
     const LISTENING: &str = "SPLITBRAIN_TEST_LISTENS_UNDER_THE_LAYER";
     if std::env::var_os(LISTENING).is_some() {
         let listener = UnixListener::bind("socket").unwrap();
         UnixStream::connect("socket").unwrap().write_all(b"hello").unwrap();
         assert_eq!(std::io::read_to_string(listener.accept().unwrap().0).unwrap(), "hello");
-    } else if is_possible() {
+    } else {
         let temporary = tempfile::tempdir().unwrap();
         fs::create_dir(temporary.path().join("orders")).unwrap();
         let this = std::env::current_exe().unwrap();
@@ -110,13 +102,11 @@ fn a_program_on_the_file_layer_can_listen_on_a_unix_socket() {
 const UNDER_THE_LAYER: &str = "SPLITBRAIN_TEST_UNDER_THE_LAYER";
 
 #[test]
+#[cfg_attr(not(has_fuse), ignore = "needs fuse: access to /dev/fuse")]
 #[cfg_attr(not(long_tests), ignore = "long")]
 fn a_write_is_visible_while_other_threads_open_the_file() {
     if std::env::var_os(UNDER_THE_LAYER).is_some() {
         return write_while_others_open_and_read(Path::new("data/log"));
-    }
-    if !is_possible() {
-        return;
     }
     let temporary = tempfile::tempdir().unwrap();
     fs::create_dir(temporary.path().join("orders")).unwrap();

@@ -2,13 +2,11 @@
 //! nftables rules. The table is in `compare.py`. `compose.rs` has the test for containers.
 
 use std::fs;
-use std::io::Write as _;
 use std::os::unix::fs::PermissionsExt as _;
 use std::path::Path;
 use std::process::Command;
 
 use crate::hosts::on_hosts;
-use crate::namespaces::are_possible;
 
 const SPLITBRAIN: &str = env!("CARGO_BIN_EXE_splitbrain");
 
@@ -37,28 +35,16 @@ fn in_namespaces() -> Command {
 }
 
 #[test]
+#[cfg_attr(not(has_bridge), ignore = "needs bridge: user namespaces, ip and nft")]
+#[cfg_attr(not(long_tests), ignore = "long")]
 fn the_table_is_that_of_a_real_bridge() {
-    let trial = in_namespaces()
-        .args(["sh", "-c", "ip link add type bridge && nft add table ip t"])
-        .output();
-    if !trial.is_ok_and(|trial| trial.status.success()) {
-        // The test runner would capture `eprintln!`.
-        let mut stderr = std::io::stderr();
-        return writeln!(
-            stderr,
-            "SKIPPED namespaces: the reference bridge needs namespaces, ip and nft"
-        )
-        .unwrap();
-    }
-
     succeeds(in_namespaces().args(["python3", "compare.py", "bridge"]));
 }
 
 #[test]
+#[cfg_attr(not(has_namespaces), ignore = "needs namespaces: user namespaces")]
 fn the_switch_behaves_like_a_bridge() {
-    if are_possible("net") {
-        succeeds(Command::new("python3").args(["compare.py", "switch", SPLITBRAIN]));
-    }
+    succeeds(Command::new("python3").args(["compare.py", "switch", SPLITBRAIN]));
 }
 
 #[test]
@@ -68,6 +54,7 @@ fn the_proxies_behave_like_a_bridge_or_say_where_they_do_not() {
 }
 
 #[test]
+#[cfg_attr(not(has_ssh), ignore = "needs ssh: root, sshd and ip")]
 #[cfg_attr(not(long_tests), ignore = "long")]
 fn hosts_behave_like_a_bridge_or_say_where_they_do_not() {
     let directory = tempfile::tempdir().unwrap();

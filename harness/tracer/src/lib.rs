@@ -7,6 +7,8 @@
 //!
 //! Each traced node has one tracer for the whole run, so its clocks stay wrong across restarts. The tracer is
 //! a child of the harness, and so gets none of the node's signals. The kernel kills the node if it ends.
+//!
+//! Start with `client.rs`. The testbed also uses [`channel`] to reach its other helper processes.
 
 pub mod channel;
 mod client;

@@ -5,7 +5,6 @@ mod hostile;
 mod rig;
 
 use std::fs;
-use std::io::Write;
 use std::process::{Command, Stdio};
 use std::sync::mpsc;
 
@@ -502,13 +501,8 @@ fn a_lock_holder_leads_under_its_token_and_serves_no_stale_read_after_its_lease(
 }
 
 #[test]
+#[ignore = "it needs etcd on PATH; `.ci/run` runs it"]
 fn a_lock_holder_in_etcd_serves_no_stale_read_after_its_lease() {
-    if Command::new("etcd").arg("--version").output().is_err() {
-        let line = "SKIPPED etcd: it is not on PATH; install it: sudo apt-get install etcd-server";
-        // The test runner would capture `eprintln!`.
-        writeln!(std::io::stderr(), "{line}").expect("stderr takes a line");
-        return;
-    }
     // This kills etcd and removes its directory when dropped.
     let mut service = Cluster {
         address: address_of_its_own(),

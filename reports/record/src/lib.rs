@@ -1,6 +1,8 @@
 //! The formats of a run directory: the events of a run, and the results in `summary.json`.
 //!
 //! The harness writes the events. The judge turns them into results, which the reports and CI read.
+//!
+//! Start with [`Event`] and [`RunRecord`]. [`units`], [`page`] and [`Diagnostic`] format text for all crates.
 
 /// Implements `Serialize` and `Deserialize` through `Display` and `FromStr`.
 macro_rules! serde_as_string {

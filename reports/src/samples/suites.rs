@@ -4,7 +4,7 @@
 
 use std::collections::BTreeMap;
 
-use consistency_checker::check::{Options, check, check_run};
+use consistency_checker::check::{check_run, summary};
 use consistency_checker::linearizable::list;
 use consistency_checker::recheck::brute_force;
 use consistency_checker::transactions;
@@ -249,11 +249,7 @@ fn run(
     };
     let recheck = second_opinion(&history, &judgements);
     let levels = (spec.result == RunResult::Fail)
-        .then(|| {
-            check(&history, None, Options { summarize_levels: true, ..Options::default() })
-                .unwrap()
-                .levels
-        })
+        .then(|| summary::of_judgements(&history, &judgements))
         .flatten();
 
     let record = RunRecord {
@@ -556,9 +552,7 @@ pub(crate) fn stale_read_checked(style: &Style) -> String {
     builder.write_unknown(5, 3, "r4", 9, 18_500_000, 19_500_000, "timeout");
     let history = builder.history();
     let judgements = check_run(&history).judgements;
-    let levels = check(&history, None, Options { summarize_levels: true, ..Options::default() })
-        .unwrap()
-        .levels;
+    let levels = summary::of_judgements(&history, &judgements);
     let recheck = second_opinion(&history, &judgements);
     let history_report = HistoryReport {
         file: "stale.jsonl",
@@ -595,9 +589,7 @@ pub(crate) fn read_skew_checked(style: &Style) -> String {
     transaction(0, 3, vec![read("l0", &[16, 17]), read("l1", &[18])], 1_402_000, 1_406_000);
     let history = builder.history();
     let judgements = [list::check(&history), transactions::check(&history, Default::default())];
-    let levels = check(&history, None, Options { summarize_levels: true, ..Options::default() })
-        .unwrap()
-        .levels;
+    let levels = summary::of_judgements(&history, &judgements);
     let recheck = second_opinion(&history, &judgements);
     let history_report = HistoryReport {
         file: "skew.jsonl",

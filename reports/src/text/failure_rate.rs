@@ -80,10 +80,10 @@ pub fn failure_rate(report: &FailureRate<'_>, style: &Style) -> String {
     let title = format!("{symptom} in {of}, {jobs} at a time, {seeds}");
     let mut lines = table::wrapped("REPLAY  ", &title);
 
-    if suite.runs.iter().all(|run| rate::shows(&symptom, run).is_none()) {
+    if suite.runs.iter().all(|run| rate::shows(symptom, run).is_none()) {
         lines.push("  no run was decided, so the failure rate is unknown".to_string());
     } else {
-        lines.push(format!("  failed {}", rate::share(&symptom, &suite.runs)));
+        lines.push(format!("  failed {}", rate::share(symptom, &suite.runs)));
     }
     for (label, text) in details(report) {
         lines.extend(table::wrapped(&format!("  {label:14}  "), &text));
@@ -110,7 +110,7 @@ fn details(report: &FailureRate<'_>) -> Vec<(&'static str, String)> {
     }
 
     let undecided: Vec<&RunRecord> =
-        suite.runs.iter().filter(|run| rate::shows(&symptom, run).is_none()).collect();
+        suite.runs.iter().filter(|run| rate::shows(symptom, run).is_none()).collect();
     if let Some(first) = undecided.first() {
         let runs = units::counted(undecided.len() as u64, "run");
         rows.push(("not decided", format!("{runs}, not counted: {}", first.why)));
@@ -127,7 +127,7 @@ fn details(report: &FailureRate<'_>) -> Vec<(&'static str, String)> {
     }
 
     let failed: Vec<&RunRecord> =
-        suite.runs.iter().filter(|run| rate::shows(&symptom, run) == Some(true)).collect();
+        suite.runs.iter().filter(|run| rate::shows(symptom, run) == Some(true)).collect();
     if !failed.is_empty() {
         rows.push(("failed runs", directories(&failed)));
     }

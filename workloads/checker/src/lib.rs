@@ -36,6 +36,10 @@
 //!
 //! A [`Model`] is checked for linearizability. See there for an example, and [`NondeterministicModel`] for
 //! calls that can lead to several states.
+//!
+//! # Reading the source
+//!
+//! Start with `check/mod.rs`, the entry point for every history, and `check/table.rs`.
 
 // The pages of the hidden modules are for readers of the source.
 #![allow(rustdoc::private_intra_doc_links)]

@@ -20,6 +20,9 @@
 //!
 //! An invocation with `"final":true` is a final read. One with `"probe":true` is another operation of the
 //! harness, which the checkers do not judge; see [`Origin`].
+//!
+//! Start with [`History`] and [`operation::Op`]. [`level`] defines the consistency levels, [`verdict`] has the
+//! results of checkers, and `seed` has reproducible random streams.
 
 #[macro_use]
 pub mod names;

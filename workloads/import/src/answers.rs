@@ -92,7 +92,9 @@ impl ResponseSummary {
         // An update of unknown outcome that names no value may have written any.
         self.record_unknown_effect(raw, choices.get());
 
-        self.has_deletes |= raw.function == "cas" && new_value(&raw.argument) == Some(Edn::Nil);
+        self.has_deletes |= raw.function == "cas"
+            && raw.end != Completion::Fail
+            && new_value(&raw.argument) == Some(Edn::Nil);
 
         match (raw.function, raw.end) {
             ("txn", _) => self.reconcile_transaction(raw, choices, arena)?,

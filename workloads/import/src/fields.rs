@@ -2,6 +2,7 @@
 
 use splitbrain_history::HistoryError;
 
+use super::edn::Edn;
 use super::forms::{Event, Position};
 
 /// Fields that only say where and how an operation ran, in lower case and without punctuation.
@@ -25,6 +26,10 @@ pub(crate) fn expect_known(
     event: &Event<'_>,
     ignored: &[String],
 ) -> Result<(), HistoryError> {
+    if let Some(mark) = event.is_final.filter(|mark| !matches!(mark, Edn::Bool(_) | Edn::Nil)) {
+        return Err(position.malformed(format!("expected true or false as :final?, got {mark}")));
+    }
+
     let is_ignored =
         |field: &[u8]| ignored.iter().any(|name| name.trim_start_matches(':').as_bytes() == field);
     let mut fields = event.other_fields.iter();

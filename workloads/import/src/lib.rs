@@ -3,6 +3,8 @@
 //! Files in Jepsen's formats pass through three stages. `forms` splits the input into EDN, JSON or log events.
 //! `events` pairs invocations with completions. `models` detects the data type and converts the pairs to
 //! operations.
+//!
+//! Start with [`read`], which returns one history or an error.
 
 mod answers;
 mod clients;

@@ -85,7 +85,7 @@ pub fn first_anomaly(
     directory: &RunDirectory,
     symptom: &Symptom,
 ) -> Option<Micros> {
-    if rate::shows(&symptom, run) != Some(true) {
+    if rate::shows(symptom, run) != Some(true) {
         return None;
     }
     let history = read_history(&directory.of_workload(run).history()).ok()?;

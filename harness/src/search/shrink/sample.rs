@@ -66,7 +66,7 @@ impl Strategy for Sampler<'_> {
 
     fn assess(&mut self, _log: &Log, run: &mut FinishedRun) -> Files {
         // A plan that has become too small to test anything has lost the failure.
-        run.trial.result = match rate::was_observed(&self.symptom, &run.record) {
+        run.trial.result = match rate::was_observed(self.symptom, &run.record) {
             Some(true) => RunResult::Fail,
             Some(false) => RunResult::Pass,
             None => RunResult::Undecided,

@@ -76,7 +76,7 @@ impl Target {
         let request =
             self.description().status.owner.as_ref().ok_or("the target has no `owner`")?;
         let stored =
-            self.key_prefix(topology).map_or_else(|| key.clone(), |prefix| prefix.add(key));
+            self.key_prefix(topology).map_or_else(|| key.clone(), |prefix| prefix.prepend_to(key));
         let answer = self.ask_about(Some(&stored), request, topology, node, None, limit).await?;
 
         let at = request.group.as_deref().unwrap_or("/group");

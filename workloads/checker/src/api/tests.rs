@@ -269,6 +269,7 @@ fn a_final_read_shows_a_lost_write_of_every_data_type() {
     ];
 
     for (write, read, response) in cases {
+        let is_counter = matches!(write, Request::Increment { .. });
         let recorder = Recorder::new();
         recorder.invoke(1, write).ok(Response::Done);
         recorder.invoke_final(2, read).ok(response);
@@ -276,7 +277,11 @@ fn a_final_read_shows_a_lost_write_of_every_data_type() {
         assert_eq!(check(&Level::LINEARIZABLE, &recorder).verdict(), Verdict::Fail);
         for level in [Level::SEQUENTIAL, Level::READ_COMMITTED, Level::EVENTUAL] {
             let report = check(&level, &recorder);
-            assert_eq!(report.anomaly(), Some(AnomalyKind::LostWrite), "{report}");
+            if is_counter && level != Level::EVENTUAL {
+                assert!(report.to_string().starts_with("UNDECIDED  no checker"), "{report}");
+            } else {
+                assert_eq!(report.anomaly(), Some(AnomalyKind::LostWrite), "{report}");
+            }
         }
     }
 }

@@ -11,7 +11,7 @@ use splitbrain_history::level::{EVENTUAL, Level, REGULAR};
 use splitbrain_history::names::counted;
 use splitbrain_history::operation::{Outcome, Reply, Value};
 use splitbrain_history::verdict::{Anomaly, AnomalyKind, Judgement, Verdict};
-use splitbrain_history::{History, Operation, OperationId};
+use splitbrain_history::{History, Kind, Operation, OperationId};
 
 use super::final_reads::{
     FinalOutcome, FinalReads, ObjectId, Replicas, UnansweredFinals, result_for,
@@ -28,10 +28,12 @@ pub const NAME: &str = "agreement";
 /// Returns whether this checker applies. It does not if the history has final reads but no local
 /// ones, because not every store can read from a single node. `eventual` always needs it.
 pub(crate) fn is_asked(history: &History) -> bool {
-    // Without nodes, each client's final read stands for one. The strongest level already compares those.
+    // Without nodes, each client's final read stands for one. The strongest level already compares those,
+    // except in a bank, where it checks only the totals.
     if history.header.nodes == 0 {
         let is_weak = |level: Level| !level.is_strongest() && *level.spec != REGULAR;
-        return history.header.consistency.is_some_and(is_weak);
+        let is_bank = matches!(history.header.kind, Kind::Bank | Kind::SolventBank);
+        return is_bank || history.header.consistency.is_some_and(is_weak);
     }
 
     let mut finals = history.operations.iter().filter(|operation| operation.is_final).peekable();
@@ -100,7 +102,7 @@ fn compare_all(
                 .any(|read| result_for(read, object.key) != result_for(reads[0], object.key))
             {
                 doubt = Some(format!(
-                    "the final reads of {} differ, in transactions with several steps",
+                    "the final reads of key {} differ, in transactions with several steps",
                     object.key
                 ));
             }

@@ -133,6 +133,7 @@ fn repeated_values_deletes_and_silent_refusals_agree_with_the_brute_force() {
 }
 
 #[test]
+#[ignore = "long"]
 fn a_search_over_budget_is_undecided_and_reports_where() {
     let mut lines = "c1 n1 10-20 write r1=0\nc1 n1 30-40 write r1=0\n".to_string();
     // Every value is left as often as it is reached, so the last value must equal the first. Trying

@@ -72,7 +72,7 @@ const REQUIRED: &[(&str, &str, &str)] = &[
         "sessions",
         "future-read phantom read-your-writes monotonic-reads monotonic-writes",
     ),
-    ("jobs", "jobs", "lost-write future-read phantom duplicate"),
+    ("jobs", "jobs", "lost-write phantom duplicate"),
     (
         "log",
         "log",

@@ -31,6 +31,7 @@ pub(super) fn operation(
     raw: &RawOperation<'_>,
     keys: &mut Keys,
 ) -> Result<(Op, Outcome), HistoryError> {
+    super::objects::expect_no_argument(raw)?;
     match raw.function {
         "read" => read_accounts(raw, keys),
         "transfer" => transfer(raw, keys),
@@ -65,8 +66,8 @@ fn read_accounts(raw: &RawOperation<'_>, keys: &mut Keys) -> Result<(Op, Outcome
 /// Converts a transfer to a transaction of two increments.
 fn transfer(raw: &RawOperation<'_>, keys: &mut Keys) -> Result<(Op, Outcome), HistoryError> {
     let field = |name: &str| raw.argument.get(name);
-    let (Some(from), Some(to), Some(Edn::Int(amount))) =
-        (field("from"), field("to"), field("amount"))
+    let (Some(from), Some(to), Some(Edn::Int(amount)), Edn::Map([_, _, _])) =
+        (field("from"), field("to"), field("amount"), raw.argument)
     else {
         let what = "a transfer such as {:from 1, :to 0, :amount 5}";
         return Err(raw.malformed(what, &raw.argument));

@@ -64,57 +64,23 @@ fn each_access<'o>(operations: &'o [Operation], mut take: impl FnMut(Access<'o>)
     }
 }
 
-/// When a read began, relative to the end of another access.
-#[derive(Clone, Copy, PartialEq, Eq)]
-enum Began {
-    Before,
-    After,
-}
-
-/// Finds the first read of `value` that began `Before` or `After` (as `wanted`) the earliest end of a
-/// reference access to its register, and returns the line of its completion. An access is a successful read
-/// or write, and `is_reference` selects the reference accesses. If there is none, every read is `Before`.
-///
-/// For example, with the writes of 0 as the reference, a read of 0 that began `Before` may have seen an
-/// initial value.
-fn first_read(
-    operations: &[Operation],
-    value: Option<Value>,
-    wanted: Began,
-    is_reference: impl Fn(&Access<'_>) -> bool,
-) -> Option<u64> {
-    // For each register, the earliest end of a reference access.
-    let mut reference_end: FxHashMap<&Key, u64> = FxHashMap::default();
-    let mut found = None;
-
-    // Operations are sorted by invocation, so all that ended before a read began are visited before
-    // it.
-    each_access(operations, |access| {
-        if found.is_some() {
-            return;
-        }
-        let Some(ended) = access.operation.ended() else { return };
-
-        if is_reference(&access) {
-            let earliest = reference_end.entry(access.key).or_insert(ended);
-            *earliest = ended.min(*earliest);
-        } else if !access.is_write && access.value == value {
-            let began = match reference_end.get(access.key) {
-                Some(earliest) if *earliest < access.operation.invoked.seq => Began::After,
-                _ => Began::Before,
-            };
-            if began == wanted {
-                found = Some(line(ended));
-            }
-        }
-    });
-    found
-}
-
 /// Returns the line of the first nil read that the register's initial absence cannot explain. All
 /// other nil reads can be linearized first, so their meaning does not matter.
 pub(super) fn late_nil_read(operations: &[Operation]) -> Option<u64> {
-    first_read(operations, None, Began::After, |access| access.value.is_some())
+    let mut has_value_since: FxHashMap<&Key, u64> = FxHashMap::default();
+    let mut found = None;
+
+    // Operations are sorted by invocation, so all that ended before a read began are visited before it.
+    each_access(operations, |Access { operation, key, value, .. }| {
+        let Some(ended) = operation.ended() else { return };
+        if value.is_some() {
+            let since = has_value_since.entry(key).or_insert(ended);
+            *since = ended.min(*since);
+        } else if has_value_since.get(key).is_some_and(|since| *since < operation.invoked.seq) {
+            found.get_or_insert(line(ended));
+        }
+    });
+    found
 }
 
 /// Infers the initial value when `--initial` is not given. `has_nil_reads` also counts reads whose
@@ -134,44 +100,50 @@ pub(super) fn infer(
         return Some("0");
     }
 
-    // A read of 0 that began before a write of 0 ended may have seen an initial value.
-    let writes_zero = |access: &Access<'_>| access.is_write && access.value == Some(ZERO);
     if (!has_nil_reads || choices.options.nil_read.is_some())
-        && let Some(line) = first_read(operations, Some(ZERO), Began::Before, writes_zero)
-            .or_else(|| first_unanswered_swap_from_zero(operations, writes_zero))
+        && let Some(line) = unexplained_zero(operations)
     {
-        choices.refuse(
-            line,
-            "a register holds 0 before a write of 0 was acknowledged",
-            "--initial",
-            ["nil", "0"],
-        );
+        choices.refuse(line, "it needs a 0 that no client had sent", "--initial", ["nil", "0"]);
     }
     None
 }
 
-/// Returns the line of the first unanswered compare-and-set from 0 that began before a write of 0 to its
-/// register had ended. It may have found an initial value.
-fn first_unanswered_swap_from_zero(
-    operations: &[Operation],
-    writes_zero: impl Fn(&Access<'_>) -> bool,
-) -> Option<u64> {
-    let mut zero_from: FxHashMap<&Key, u64> = FxHashMap::default();
-    each_access(operations, |access| {
-        if let Some(ended) = access.operation.ended()
-            && writes_zero(&access)
+/// Returns the line of an operation that found 0, or may have, although only an initial value could explain that.
+fn unexplained_zero(operations: &[Operation]) -> Option<u64> {
+    let mut first_sent: FxHashMap<&Key, u64> = FxHashMap::default();
+    for write in operations.iter().filter(|write| !matches!(write.outcome, Outcome::Fail(_))) {
+        for key in keys_set_to_zero(&write.op) {
+            first_sent.entry(key).or_insert(write.invoked.seq);
+        }
+    }
+
+    let mut found = None;
+    each_access(operations, |Access { operation, key, value, is_write }| {
+        if !is_write
+            && value == Some(ZERO)
+            && first_sent.get(key).is_none_or(|sent| operation.ended() < Some(*sent))
         {
-            let earliest = zero_from.entry(access.key).or_insert(ended);
-            *earliest = ended.min(*earliest);
+            found = found.or(operation.ended());
         }
     });
 
-    let swap = operations.iter().find(|operation| {
-        let Op::CompareAndSet { key, expect: Some(ZERO), .. } = &operation.op else { return false };
-        let is_early = zero_from.get(key).is_none_or(|ended| operation.invoked.seq < *ended);
-        is_early && matches!(operation.outcome, Outcome::Info(_))
-    })?;
-    Some(line(swap.invoked.seq))
+    let mut unanswered = operations.iter().filter(|swap| swap.ended().is_none());
+    let swap = unanswered.find(|swap| matches!(&swap.op, Op::CompareAndSet { key, expect: Some(ZERO), .. } if !first_sent.contains_key(key)));
+    found.or(swap.map(|swap| swap.invoked.seq)).map(line)
+}
+
+fn keys_set_to_zero(op: &Op) -> Vec<&Key> {
+    match op {
+        Op::Transaction(transaction) => transaction
+            .then
+            .iter()
+            .filter(|step| matches!(step, Step::Write(_, ZERO)))
+            .map(Step::key)
+            .collect(),
+        Op::CompareAndSet { expect: Some(ZERO), .. } => Vec::new(),
+        Op::Write { key, value: ZERO } | Op::CompareAndSet { key, value: ZERO, .. } => vec![key],
+        _ => Vec::new(),
+    }
 }
 
 /// Prepends a write of the initial value to every key.

@@ -67,6 +67,7 @@ pub(crate) fn read(
     if choices.options.initial.is_some() {
         expect_initial_applies(model)?;
     }
+    collected.raw.iter().try_for_each(objects::expect_no_argument)?;
     // Of the models whose operations are still raw, only these support several objects named by `:key`.
     if !matches!(model, ModelName::KeyValue | ModelName::Mutex) {
         objects::expect_one(model, &collected.raw)?;

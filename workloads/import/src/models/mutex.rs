@@ -5,7 +5,7 @@
 //! {:process 0, :type :ok, :f :release, :value nil}
 //! ```
 //!
-//! With several locks, `:key` names one, or the value is a word or `[key value]`.
+//! With several locks, `:key` names one, or the value is `[key value]`.
 //!
 //! A value may be a fencing token: a number, or a map with only `:fence` or `:token`. The model has no tokens,
 //! so a history in which they are out of order cannot pass.
@@ -31,6 +31,7 @@ pub(super) fn history(
         Some(other) => return Err(initial::invalid_value("free or held, for a mutex", other)),
     };
 
+    expect_clear_names(raw)?;
     let mut all = calls(Mutex { held }, raw, |raw| call(raw, keys))?;
     all.no_pass_reason = stale_token(raw)?;
     Ok(all)
@@ -50,12 +51,28 @@ fn call(raw: &RawOperation<'_>, keys: &mut Keys) -> Result<ModelCall<Mutex>, His
     Ok(Some((Input { key: keys.or_only(lock_of(raw)), action }, raw.is_ok().then_some(()))))
 }
 
+/// Fails if only some operations name their lock, or if they have different words as arguments. Such words may
+/// name locks or owners.
+fn expect_clear_names(raw: &[RawOperation<'_>]) -> Result<(), HistoryError> {
+    let mut words = raw
+        .iter()
+        .filter(|raw| matches!(raw.argument.split_key().1, Edn::Text(_) | Edn::Keyword(_)));
+    let other_word = words.next().and_then(|first| {
+        words.find(|raw| raw.argument.split_key().1 != first.argument.split_key().1)
+    });
+    let other_form =
+        raw.iter().find(|other| lock_of(other).is_some() != lock_of(&raw[0]).is_some());
+
+    let Some(unclear) = other_word.or(other_form) else { return Ok(()) };
+    let error = unclear.malformed(
+        "each operation to name its lock as :key or [key nil], or none",
+        &unclear.argument,
+    );
+    Err(error.with_help("remove the names of owners, which the model mutex does not check"))
+}
+
 fn lock_of<'t>(raw: &RawOperation<'t>) -> Option<Edn<'t>> {
-    let name = match raw.argument {
-        Edn::Text(_) | Edn::Keyword(_) => Some(raw.argument),
-        other => other.split_key().0,
-    };
-    raw.key.or(name).or(raw.answer().and_then(|answer| answer.split_key().0))
+    raw.key.or(raw.argument.split_key().0).or(raw.answer().and_then(|answer| answer.split_key().0))
 }
 
 /// Describes the first acquire whose token is not greater than the previous holder's, or the first release
@@ -94,7 +111,8 @@ fn token(raw: &RawOperation<'_>) -> Result<Option<i64>, HistoryError> {
             Ok(Some(*token))
         }
         Edn::Nil | Edn::Bool(_) => Ok(None),
-        word if Some(word) == lock_of(raw) || is_acknowledgement(&word) => Ok(None),
+        Edn::Text(_) | Edn::Keyword(_) if value == raw.argument => Ok(None),
+        word if is_acknowledgement(&word) => Ok(None),
         Edn::Map([(_, Edn::Bool(true))]) => Ok(None),
         _ => Err(raw.malformed(EXPECTED, &value)),
     };

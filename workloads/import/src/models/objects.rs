@@ -25,6 +25,17 @@ pub(super) fn expect_one(model: ModelName, raw: &[RawOperation<'_>]) -> Result<(
     }
 }
 
+/// Fails if a successful request that takes no argument has one, apart from its key or a copy of its result.
+pub(super) fn expect_no_argument(raw: &RawOperation<'_>) -> Result<(), HistoryError> {
+    let takes_none = matches!(raw.function, "read" | "get" | "dequeue" | "drain" | "generate");
+    let is_blank =
+        matches!(raw.argument, Edn::Nil | Edn::Text("") | Edn::Sequence([] | [_, Edn::Nil]));
+    if takes_none && !is_blank && raw.answer().is_some_and(|answer| answer != raw.argument) {
+        return Err(raw.malformed("nil or [key nil] as the argument", &raw.argument));
+    }
+    Ok(())
+}
+
 /// Returns the object that an operation names. `are_keyed` says whether pairs are `[key value]`.
 fn object_of<'t>(raw: &RawOperation<'t>, are_keyed: bool) -> Option<Edn<'t>> {
     match raw.argument {

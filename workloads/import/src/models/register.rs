@@ -120,6 +120,11 @@ impl RegisterConverter {
         pairs: Pairs,
     ) -> Result<(Option<Edn<'t>>, Edn<'t>), HistoryError> {
         let seen = raw.answer().unwrap_or(Edn::Nil);
+        let has_second_key =
+            raw.function == "read" && !raw.repeats_result && raw.argument.split_key().0.is_some();
+        if raw.key.is_some() && has_second_key {
+            return Err(raw.malformed("either :key or [key nil], not both", &raw.argument));
+        }
         if raw.key.is_some() || pairs == Pairs::Values {
             return Ok((raw.key, if raw.function == "read" { seen } else { raw.argument }));
         }
@@ -188,7 +193,9 @@ impl RegisterConverter {
 fn expect_no_hidden_key(raw: &RawOperation<'_>, value: Edn<'_>) -> Result<(), HistoryError> {
     let names_key = |(field, _): &(Edn<'_>, Edn<'_>)| matches!(field, Edn::Keyword(name) | Edn::Text(name) if is_one_of(name.as_bytes(), &KEY_FIELDS));
     let has_key_field = matches!(value, Edn::Map(fields) if fields.iter().any(names_key));
-    let has_argument = raw.function == "read" && raw.is_ok() && raw.argument != Edn::Nil;
+    // Knossos allows a number as a placeholder for the result.
+    let has_argument =
+        raw.function == "read" && raw.is_ok() && !matches!(raw.argument, Edn::Nil | Edn::Int(_));
     if !has_key_field && !has_argument {
         return Ok(());
     }

@@ -16,7 +16,7 @@ use super::*;
 
 /// Reads a history of registers in any format.
 pub(crate) fn read_registers(input: &mut dyn BufRead) -> Result<(History, Format), HistoryError> {
-    match open(input, &ReadOptions::default())? {
+    match open(input, &ReadOptions { nil_read: Some(NilRead::Absent), ..ReadOptions::default() })? {
         (ParsedHistory::Operations(history), format) => Ok((history, format)),
         (other, _) => panic!("{other:?}"),
     }
@@ -43,7 +43,7 @@ fn tagged_records_with_crlf_and_a_byte_order_mark_are_read() {
         #jepsen.history.Op{:index 1, :time 9, :type :info, :process :nemesis, :f :start-partition, \
         :value [:isolated {\"n1\" #{\"n2\"}}]}\r\n\
         #jepsen.history.Op{:index 2, :time 9, :type :ok, :process 0, :f :write, :value 3, \
-        :error #object[java.net.ConnectException 0x1f \"refused\"], :rate ##NaN, :at #inst \"2026\"}\r\n";
+        :error #object[java.net.ConnectException 0x1f \"refused\"], :latency ##NaN, :debug #inst \"2026\"}\r\n";
     for text in [records.to_string(), format!("\u{feff}{records}")] {
         let (history, format) = open(&mut text.as_bytes(), &ReadOptions::default()).unwrap();
         assert_eq!((format, history.model()), (Format::JepsenEdn, ModelName::Register));
@@ -211,7 +211,8 @@ fn formats_and_models_are_detected_and_converted() {
         // The registers of the transactions start at 0, which only an explicit `knossos` format
         // implies.
         let format = file.contains(":txn").then_some(Format::Knossos);
-        let options = ReadOptions { format, ..ReadOptions::default() };
+        let options =
+            ReadOptions { format, nil_read: Some(NilRead::Absent), ..ReadOptions::default() };
         let (parsed, format) = open(&mut file.as_bytes(), &options).unwrap();
         let assessment = assess(&parsed);
         let anomaly = assessment.decisive().and_then(|judgement| judgement.anomalies.first());
@@ -340,7 +341,7 @@ fn inconsistent_events_are_reported_with_line_and_column() {
     line 2, column 1: :read does not match the :write that was invoked in line 1
     line 2, column 1: expected :invoke, :ok, :fail or :info as :type, got :maybe
     line 1, column 1: expected two values, [from to], got :cas 3
-    line 1, column 1: expected a function of a known model (read, write, cas, delete; get, put, append; txn; init; insert; acquire, release; add, broadcast, remove; transfer; inc; enqueue, dequeue, drain; generate; send, poll; add-job, run-job; watch), got :frobnicate
+    line 1, column 1: expected a function of a known model (read, write, cas, delete; get, put, append; txn; insert; acquire, release; add, broadcast; transfer; enqueue, dequeue, drain; generate; send, poll), got :frobnicate
     line 1, column 1: expected an event with :key, got :put
     line 1, column 1: expected a number or a name as :process, got [1]
     the history is empty: expected at least one event

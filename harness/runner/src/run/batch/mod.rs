@@ -1,6 +1,7 @@
 //! A batch is the set of runs of one command: they share a directory, targets and a summary.
 
 pub(crate) mod hosts;
+mod in_order;
 pub mod machine;
 pub mod merge;
 pub mod selection;
@@ -23,6 +24,7 @@ pub use targets::{OpenTarget, Targets};
 use splitbrain_testbed::clock::micros;
 use splitbrain_testbed::results::directory::SuiteDirectory;
 
+use self::in_order::InOrder;
 use super::by_hand::Prompt;
 use super::pool::job::Job;
 use super::pool::{FinishedJob, Pool};
@@ -140,6 +142,7 @@ impl Batch<'_> {
         progress: Arc<dyn Progress>,
     ) -> anyhow::Result<SuiteRecord> {
         progress.batch_begins(plans);
+        let progress = InOrder::new(progress);
         let first_index = earlier.len();
         let planned = earlier.len() + plans.len();
         self.save(earlier.clone(), planned)?;
@@ -163,7 +166,9 @@ impl Batch<'_> {
                 Err(error) => return Err(error),
             };
 
-            progress.run_ends(&record, took);
+            let ended = record.clone();
+            progress.update(index, move |shown| shown.run_ends(&ended, took));
+            progress.finish(index);
             records.insert(first_index + index, record);
             self.save(records.values().cloned().collect(), planned)?;
         }
@@ -176,11 +181,19 @@ impl Batch<'_> {
         plan: &PlannedRun,
         number: usize,
         total: usize,
-        progress: &Arc<dyn Progress>,
+        progress: &Arc<InOrder>,
     ) -> Job {
         let job = self.job(plan.clone(), &self.directory);
-        progress.run_begins(number, total, plan, &job.target_record);
-        Job { listener: listener(progress.clone()), ..job }
+        let plan = plan.clone();
+        let target = job.target_record.clone();
+        progress.update(number - 1, move |shown| shown.run_begins(number, total, &plan, &target));
+
+        let progress = progress.clone();
+        let listener: Listener = Box::new(move |at, event, ok| {
+            let event = event.cloned();
+            progress.update(number - 1, move |shown| shown.event(at, event.as_ref(), ok));
+        });
+        Job { listener, ..job }
     }
 
     /// Returns the record of a run whose job ended with an error of the environment.

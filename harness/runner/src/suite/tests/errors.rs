@@ -10,6 +10,7 @@ use std::{env, fs};
 
 use rand::RngExt;
 use splitbrain_history::seed::Seed;
+use splitbrain_history::testing::long_tests;
 
 use super::{kinds, parsed};
 use crate::suite::parse;
@@ -98,7 +99,7 @@ fn no_text_makes_the_reader_panic() {
     const INSERTED: [char; 14] =
         ['{', '}', '[', '\n', '\r', '\t', ' ', ':', '0', 'ü', '"', '&', '*', '|'];
     let (kinds, mut rng) = (kinds(), Seed(1).stream("mutations"));
-    for _ in 0..1500 {
+    for _ in 0..long_tests::cases(1500) {
         let mut chars: Vec<char> = include_str!("everything.yaml").chars().collect();
         for _ in 0..rng.random_range(1..4) {
             let at = rng.random_range(0..chars.len());

@@ -1,6 +1,7 @@
 //! Tests of planning, and of writing a plan as a suite.
 
 use splitbrain_history::seed::Seed;
+use splitbrain_history::testing::long_tests;
 use splitbrain_record::Purpose;
 use splitbrain_testbed::config::units::Time;
 
@@ -30,7 +31,7 @@ fn a_written_suite_reads_back_to_an_equal_one() {
 
 #[test]
 fn a_written_plan_plans_to_the_same_run_whatever_the_seed_of_the_replay() {
-    for seed in 0..SEEDS {
+    for seed in 0..long_tests::cases(SEEDS as usize) as u64 {
         for run in plan(&everything(), seed) {
             let text = write(&run.to_suite("replayed"), &[]);
             let replayed = plan(&parsed(&text), seed + 1);
@@ -193,7 +194,7 @@ fn a_plan_file_is_a_suite_with_concrete_times() {
 fn random_suites_survive_writing_reading_and_planning() {
     use rand::RngExt;
     let mut rng = Seed(7).stream("suites");
-    for _ in 0..SEEDS {
+    for _ in 0..long_tests::cases(SEEDS as usize) as u64 {
         let secs = rng.random_range(5..60_u32);
         let nodes = rng.random_range(3..=9_u16);
         let mut text = format!(

@@ -23,13 +23,13 @@ impl KeyPrefix {
     }
 
     /// Returns the key under which the store holds `key`.
-    pub fn add(self, key: &Key) -> Key {
+    pub fn prepend_to(self, key: &Key) -> Key {
         Key::new(format!("sb{:08x}-{key}", self.0))
     }
 
     /// Returns a key of the store without the prefix; `None` if it is not of this run.
     pub fn remove(self, key: &Key) -> Option<Key> {
-        key.as_str().strip_prefix(self.add(&Key::new("")).as_str()).map(Key::new)
+        key.as_str().strip_prefix(self.prepend_to(&Key::new("")).as_str()).map(Key::new)
     }
 
     /// Returns the number under which the store sees an idempotency key. The store may remember those of
@@ -64,7 +64,7 @@ impl KeyPrefix {
             | Op::Send { log: key, .. }
             | Op::Poll { log: key, .. }
             | Op::WriteGuarded { resource: key, .. }
-            | Op::ReadGuarded { resource: key, .. } => *key = self.add(key),
+            | Op::ReadGuarded { resource: key, .. } => *key = self.prepend_to(key),
             Op::Transaction(transaction) => self.add_to_transaction(transaction),
             Op::Once { request, op } => {
                 request.0 = self.add_to_idempotency_key(request.0);
@@ -75,7 +75,7 @@ impl KeyPrefix {
 
     fn add_to_transaction(self, transaction: &mut Transaction) {
         for Condition(key, _) in &mut transaction.conditions {
-            *key = self.add(key);
+            *key = self.prepend_to(key);
         }
 
         for step in transaction.then.iter_mut().chain(&mut transaction.otherwise) {
@@ -85,7 +85,7 @@ impl KeyPrefix {
             | Step::Delete(key)
             | Step::Increment(key, _)
             | Step::Append(key, _)) = step;
-            *key = self.add(key);
+            *key = self.prepend_to(key);
         }
     }
 }
@@ -164,7 +164,7 @@ mod tests {
             otherwise: vec![Step::Read(key.clone())],
         }));
         prefix.add_to(&mut op);
-        let stored = prefix.add(&key);
+        let stored = prefix.prepend_to(&key);
         assert_eq!(op.keys(), [&stored; 3]);
         assert_eq!(prefix.remove(&stored), Some(key));
         assert_eq!(KeyPrefix::for_cluster("another").remove(&stored), None);

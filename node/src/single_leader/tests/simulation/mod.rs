@@ -488,6 +488,7 @@ fn without_durable_votes_two_leaders_share_an_epoch() {
 }
 
 #[test]
+#[ignore = "long"]
 fn without_durable_acceptances_two_leaders_of_one_epoch_are_agreed_on() {
     are_caught(&["election=paxos", "durable-vote=off"], "election safety");
 }

@@ -71,6 +71,7 @@ fn an_election_by_half_of_the_votes_is_found() {
 }
 
 #[test]
+#[ignore = "long"]
 fn overlapping_changes_of_members_are_found() {
     let (bug, settings) = (Bug::ChangeTwiceAtOnce, settings("raft", &[]));
     let parameters = |seed| ScheduleParameters::of(seed).with_changes_of_members();
@@ -78,6 +79,7 @@ fn overlapping_changes_of_members_are_found() {
 }
 
 #[test]
+#[ignore = "long"]
 fn overlapping_changes_of_members_are_found_while_disks_are_lost() {
     let (bug, settings) = (Bug::ChangeTwiceAtOnce, settings("raft", &[]));
     let parameters =
@@ -86,6 +88,7 @@ fn overlapping_changes_of_members_are_found_while_disks_are_lost() {
 }
 
 #[test]
+#[ignore = "long"]
 fn an_election_of_the_longer_log_is_found() {
     is_found(Bug::LongerLogWins, SNAPSHOTS, 3000, "leader completeness");
 }

@@ -1,0 +1,68 @@
+//! Shows the progress of parallel runs as if they ran one after another.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+use parking_lot::Mutex;
+
+use super::Progress;
+
+type Update = Box<dyn FnOnce(&dyn Progress) + Send>;
+
+/// Passes on the updates of the oldest unfinished run, and holds back those of later runs.
+pub(super) struct InOrder {
+    progress: Arc<dyn Progress>,
+    state: Mutex<State>,
+}
+
+#[derive(Default)]
+struct State {
+    /// The index of the run that is being shown.
+    shown: usize,
+    held: BTreeMap<usize, Vec<Update>>,
+    finished: BTreeSet<usize>,
+}
+
+impl InOrder {
+    pub(super) fn new(progress: Arc<dyn Progress>) -> Arc<InOrder> {
+        Arc::new(InOrder { progress, state: Mutex::default() })
+    }
+
+    pub(super) fn update(&self, run: usize, update: impl FnOnce(&dyn Progress) + Send + 'static) {
+        let mut state = self.state.lock();
+        if run == state.shown {
+            update(&*self.progress);
+        } else {
+            state.held.entry(run).or_default().push(Box::new(update));
+        }
+    }
+
+    /// Records that a run has no further updates.
+    pub(super) fn finish(&self, run: usize) {
+        let State { shown, held, finished } = &mut *self.state.lock();
+        finished.insert(run);
+        while finished.contains(shown) {
+            *shown += 1;
+            for update in held.remove(shown).unwrap_or_default() {
+                update(&*self.progress);
+            }
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_run_that_ends_early_waits_for_its_turn() {
+        let order = InOrder::new(Arc::new(()));
+        let (sender, shown) = std::sync::mpsc::channel();
+        for run in [2, 1, 0] {
+            let sender = sender.clone();
+            order.update(run, move |_| sender.send(run).unwrap());
+            order.finish(run);
+        }
+        assert_eq!(Vec::from_iter(shown.try_iter()), [0, 1, 2]);
+    }
+}
