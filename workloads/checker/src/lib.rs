@@ -43,6 +43,8 @@
 
 // The pages of the hidden modules are for readers of the source.
 #![allow(rustdoc::private_intra_doc_links)]
+// Some helpers serve only the second checker.
+#![cfg_attr(not(feature = "recheck"), allow(dead_code))]
 
 mod api;
 
