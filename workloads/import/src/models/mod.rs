@@ -34,6 +34,7 @@ use consistency_checker::check::ModelHistory;
 use consistency_checker::final_state::final_reads::{FinalOutcome, UnansweredFinals};
 use consistency_checker::search::model::{Call, CallOf, Calls, Model, ONLY_KEY};
 use rustc_hash::{FxHashMap, FxHashSet};
+use splitbrain_history::level::Level;
 use splitbrain_history::operation::{Key, Op, Outcome, Reason, Reply, Value};
 use splitbrain_history::{
     Header, History, HistoryError, Kind, Micros, Operation, OperationId, Operations, Timestamp,
@@ -80,7 +81,7 @@ pub(crate) fn read(
     answers.expect_known_effects()?;
 
     let mut parsed = convert(collected, initial, remarks)?;
-    if let Some(why) = answers.no_pass_reason() {
+    if let Some(why) = answers.no_pass_reason().or(unprovable_level(model, choices.options.level)) {
         parsed = parsed.without_pass(why).ok_or(HistoryError::incompatible(why))?;
     }
     if let Some(error) = cut_off {
@@ -89,6 +90,15 @@ pub(crate) fn read(
         parsed = parsed.into_truncated().ok_or(error)?;
     }
     Ok((parsed, format))
+}
+
+/// Returns why a model's histories can only refute the requested level.
+fn unprovable_level(model: ModelName, level: Option<Level>) -> Option<&'static str> {
+    let is_bank = matches!(model, ModelName::Bank | ModelName::BankWithDebts);
+    (is_bank && level.is_some()).then_some(
+        "a bank's balances can refute a consistency level, but not prove it; omit --consistency \
+         to check only the balances",
+    )
 }
 
 /// Detects the format of a file that has been read completely.
@@ -159,7 +169,6 @@ fn ambiguous_nil_read(
 fn convert(
     collected: CollectedOperations<'_>,
     initial: Option<&str>,
-
     remarks: &mut Vec<Remark>,
 ) -> Result<ParsedHistory, HistoryError> {
     let CollectedOperations { model, mut raw, operations, mut keys, .. } = collected;
