@@ -60,6 +60,16 @@ lint_other_workspaces() {
 }
 export -f try_all_random_cases lint_other_workspaces
 
+try_ticket_shop() {
+  local shop=workloads/examples/ticket-shop
+  micromamba create -q -y -p "$out/python" --override-channels -c conda-forge python=3.12 pip &&
+    "$out/python/bin/pip" install -q -r $shop/requirements.txt || return
+
+  local run=(env "PATH=$out/python/bin:$PATH" "$SPLITBRAIN" run "$shop/suite.yaml" --out "$out/shop" --only)
+  "${run[@]}" synchronous || return
+  ! "${run[@]}" asynchronous && grep -q 'assertion failed: no ticket is sold twice' "$out/shop/latest/report.txt"
+}
+
 try_release() {
   step "release archive" env PROFILE=dev scripts/release.sh "$out/packages"
   if [ -z "${SPLITBRAIN_TEST_ENGINE:-}" ] || [ "$(id -u)" != 0 ] || ! provide kubectl kubernetes-client; then
@@ -80,6 +90,7 @@ select_suites
 suites_step "conformance of the drivers" 3 "${conformance[@]}"
 suites_step "stores" 3 "${suites[@]}"
 suites_step "stores that run alone" 1 "${alone[@]}"
+step "ticket shop" try_ticket_shop
 step "mutation matrix" scripts/dev/matrix.sh --covering --out "$out/matrix"
 
 collect "other lints"

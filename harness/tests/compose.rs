@@ -8,6 +8,8 @@ use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
 use std::time::{Duration, Instant};
 
+use crate::own_workload::{ASSERTING_NODE, RUNS_WITH_RESTART};
+
 const SPLITBRAIN: &str = env!("CARGO_BIN_EXE_splitbrain");
 
 fn root() -> &'static Path {
@@ -241,4 +243,24 @@ fn the_examples_are_valid_and_impossible_faults_are_refused() {
         let (is_valid, errors) = validate(example, from, to);
         assert!(!is_valid && errors.contains(expected), "{to}: {errors}");
     }
+}
+
+#[test]
+#[cfg_attr(not(has_compose), ignore = "needs compose: see scripts/dev/engine.sh")]
+#[cfg_attr(not(long_tests), ignore = "long")]
+fn commands_reach_a_container_and_its_assertions_come_back() {
+    let engine = Engine::start();
+    let project = serde_json::json!({ "services": { "db": {
+        "image": "etcd-example",
+        "entrypoint": ["bash", "-c", ASSERTING_NODE.replace('$', "$$"), "node"],
+        "command": "etcd --listen-client-urls http://0.0.0.0:2379 --advertise-client-urls http://db:2379",
+        "expose": ["2379"],
+    } } });
+    let target = "{ compose: compose.yaml, services: [db], ready: { GET: /health } }";
+    fs::write(engine.path("compose.yaml"), project.to_string()).unwrap();
+    fs::write(engine.path("suite.yaml"), format!("suite: s\ntarget: {target}{RUNS_WITH_RESTART}"))
+        .unwrap();
+
+    engine.output("./splitbrain run suite.yaml");
+    assert_eq!(engine.objects(), "");
 }

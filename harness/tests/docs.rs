@@ -308,6 +308,15 @@ fn a_split_brain_by_hand_loses_a_write_as_its_page_says() {
     assert_eq!(execute(&fs::read_to_string(root().join("docs/guides/by-hand.md")).unwrap()), 2);
 }
 
+#[test]
+#[cfg_attr(not(long_tests), ignore = "long")]
+fn a_script_gets_its_verdict_as_its_page_says() {
+    assert_eq!(
+        execute(&fs::read_to_string(root().join("docs/guides/your-workload.md")).unwrap()),
+        1
+    );
+}
+
 /// The two tests of all pages check the commands of Splitbrain itself.
 #[test]
 fn every_concept_has_a_command() {

@@ -3,6 +3,8 @@
 use std::path::Path;
 use std::process::Command;
 
+use crate::own_workload::{ASSERTING_NODE, BARE_TARGET, RUNS_WITH_RESTART};
+
 #[test]
 #[cfg_attr(not(has_ssh), ignore = "needs ssh: root, sshd and ip")]
 fn faults_work_on_hosts_and_nothing_outlives_a_run() {
@@ -21,4 +23,17 @@ pub(crate) fn on_hosts(directory: &Path, command: &[&str]) {
     let [stdout, stderr] =
         [&output.stdout, &output.stderr].map(|text| String::from_utf8_lossy(text));
     assert!(output.status.success(), "{stdout}\n{stderr}");
+}
+
+#[test]
+#[cfg_attr(not(has_ssh), ignore = "needs ssh: root, sshd and ip")]
+#[cfg_attr(not(long_tests), ignore = "long")]
+fn commands_reach_a_host_and_its_assertions_come_back() {
+    let directory = tempfile::tempdir().unwrap();
+    let files = serde_json::json!({ "node.sh": ASSERTING_NODE });
+    let target =
+        BARE_TARGET.replace("run: '", &format!("files: {files}, run: 'sh {{folder}}/node.sh "));
+    let suite = format!("suite: s\nhosts: [a]\ntarget: {target}{RUNS_WITH_RESTART}");
+    std::fs::write(directory.path().join("suite.yaml"), suite).unwrap();
+    on_hosts(directory.path(), &[env!("CARGO_BIN_EXE_splitbrain"), "run", "suite.yaml"]);
 }

@@ -37,6 +37,7 @@ mod layers;
 mod load;
 mod network;
 mod no_harm;
+mod own_workload;
 mod probes;
 mod replay;
 mod routing;

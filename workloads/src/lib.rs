@@ -10,6 +10,7 @@ mod bank;
 mod bounded_reads;
 #[cfg(test)]
 mod checked;
+mod commands;
 mod counter;
 mod deletes;
 mod idempotent_retry;
@@ -94,6 +95,7 @@ workloads! {
     Watch(watch::WatchSpec) "writes and deletes, and watches that must show each change once, in order",
     Log(log::LogSpec) "sends of messages to logs, and polls from an offset",
     Jobs(jobs::JobsSpec) "workers crash while they hold the lease of a job; each job must be done once",
+    Commands(commands::CommandsSpec) "your own scripts or programs, judged by their assertions",
 }
 
 /// The behavior of a workload, implemented by its parameters.
@@ -179,6 +181,11 @@ impl WorkloadSpec {
         }
     }
 
+    /// Returns whether the user's commands are the load, so that there is no history to check.
+    pub fn is_commands(&self) -> bool {
+        matches!(self, WorkloadSpec::Commands(_))
+    }
+
     /// Returns the workload as it runs on a target with these capabilities.
     pub fn adapted(&self, capabilities: &[Capability]) -> WorkloadSpec {
         match self {
@@ -236,7 +243,7 @@ mod tests {
                 serde_json::from_value(serde_json::json!({ name: {} })).unwrap();
             assert_eq!(spec.validate(), Ok(()));
             assert_eq!(spec.name(), name);
-            assert!(!spec.first_reads(Consistency::Linearizable).is_empty(), "{name}");
+            assert_eq!(spec.first_reads(Consistency::Linearizable).is_empty(), spec.is_commands());
         }
     }
 

@@ -4,7 +4,7 @@ use std::process::ExitCode;
 
 use clap::Parser;
 use splitbrain_matrix::runner;
-use splitbrain_matrix::store::{driver, server};
+use splitbrain_matrix::store::{client, driver, server};
 
 /// The mutation test of the harness.
 #[derive(Parser)]
@@ -15,6 +15,10 @@ enum Command {
     Node(server::Args),
     /// Run the driver of the test store.
     Driver,
+    /// Write keys, as a command of a workload.
+    Write,
+    /// Check that the keys on standard input exist.
+    Verify,
 }
 
 fn main() -> anyhow::Result<ExitCode> {
@@ -22,5 +26,7 @@ fn main() -> anyhow::Result<ExitCode> {
         Command::Run(args) => runner::main(&args),
         Command::Node(args) => server::main(args),
         Command::Driver => driver::main(),
+        Command::Write => client::write(),
+        Command::Verify => client::verify(),
     }
 }

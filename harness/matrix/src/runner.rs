@@ -54,7 +54,8 @@ enum Outcome {
 /// No cell is selected, `splitbrain` is not beside this program, or a file cannot be written.
 pub fn main(args: &Args) -> anyhow::Result<ExitCode> {
     // The slow variants come first, so that the other cells fill their waits.
-    let tables = [variants::cells(), flaws::cells()].map(|cells| select(args, cells));
+    let tables = [variants::cells(), flaws::cells(), cells::commands::cells(&env::current_exe()?)]
+        .map(|cells| select(args, cells));
     let outcomes = run_all(args, tables.iter().flatten().collect())?;
     for cells in tables.iter().filter(|cells| !cells.is_empty()) {
         println!("{}", render(cells, &outcomes));
@@ -151,11 +152,10 @@ fn run_splitbrain(cell: &Cell, directory: &Path, arguments: [&str; 2]) -> anyhow
         .stderr(screen);
     let status = command.status().with_context(|| format!("cannot run {}", program.display()))?;
 
-    // A store without a flaw must pass (0), and one with a flaw must fail (1).
-    let outcome = match (status.code(), cell.settings.flaw) {
-        (Some(0), None) | (Some(1), Some(_)) => Outcome::Right,
-        (Some(3), _) => Outcome::Undecided,
-        (code, _) => Outcome::Wrong(code),
+    let outcome = match status.code() {
+        Some(code) if code == cell.exit_code => Outcome::Right,
+        Some(3) => Outcome::Undecided,
+        code => Outcome::Wrong(code),
     };
     if let Outcome::Wrong(_) = outcome {
         let screen = fs::read_to_string(path)?;

@@ -32,6 +32,10 @@ pub(super) struct Args {
     #[arg(long = "url", value_name = "URL", help = url_help(),
           conflicts_with_all = ["only", "part", "repeat", "set", "hosts", "stop_on_violation"])]
     pub(super) urls: Vec<String>,
+    /// Also run the commands in this directory, which get the URLs as SPLITBRAIN_URL_1 and so on
+    #[arg(long, value_name = "DIR", requires = "urls")]
+    commands: Option<String>,
+
     /// Shell command that causes a failover; it runs once, under load
     #[arg(long, value_name = "COMMAND", requires = "urls")]
     inject: Option<String>,
@@ -73,7 +77,8 @@ pub(super) fn main(
         batch.directory.link_as_latest().context("cannot link `latest` to the new results")?;
 
         eprint(&format!(
-            "the test uses only tables or keys whose names begin with {}, and removes them at its end",
+            "{} uses only tables or keys whose names begin with {}, and removes them at its end",
+            if test.commands.is_some() { "apart from your commands, the test" } else { "the test" },
             test.name
         ));
         let summary = batch.run(std::slice::from_ref(&plan), output.progress())?;
@@ -88,9 +93,11 @@ pub(super) fn main(
 
 /// Prints what each run says about the database.
 fn print_answers(directory: &SuiteDirectory, summary: &SuiteRecord) {
-    for run in &summary.runs {
+    for run in
+        summary.runs.iter().flat_map(|run| run.workloads()).filter(|run| run.commands.is_empty())
+    {
         // A run that could not begin has no history.
-        if let Ok(history) = read_history(&directory.run(&run.directory).history())
+        if let Ok(history) = read_history(&directory.run(&run.directory).of_workload(run).history())
             && let Some(answer) = text::database_answer(run, &history)
         {
             print(&format!("\n{answer}"));
@@ -121,6 +128,7 @@ fn define_test(args: &Args, stores: &[PathBuf]) -> Result<Test, Failure> {
         name: format!("splitbrain_{:08x}", sources::random_seed().0 as u32),
         urls: (1..).zip(&args.urls).map(define_url).collect(),
         failover,
+        commands: args.commands.clone(),
     })
 }
 

@@ -209,6 +209,10 @@ fn explain_workload(name: &str, summary: &str) -> String {
     let mut text = paragraph(&format!("workload {name}: "), summary) + "\n";
     // Every parameter has a default, so the empty map gives the default workload.
     if let Ok(spec) = config::from_json::<WorkloadSpec>(&json!({ name: {} })) {
+        if spec.is_commands() {
+            return text
+                + "  workload: { commands: { in: DIRECTORY } }\n  workload: { commands: { run: pytest tests } }\n\nGuide: docs/guides/your-workload.md\n";
+        }
         text += &describe_default_workload(&spec);
     }
     text + "\nParameters: docs/reference/keys.md\n"

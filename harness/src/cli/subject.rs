@@ -5,6 +5,7 @@ use std::path::{Path, PathBuf};
 use serde_json::{Value as Json, json};
 use splitbrain_history::level::Level;
 use splitbrain_history::seed::Seed;
+use splitbrain_record::Diagnostic;
 use splitbrain_runner::suite::settings::{self, Assignment};
 use splitbrain_runner::suite::{self, Suite};
 use splitbrain_testbed::config::Document;
@@ -24,6 +25,10 @@ pub(super) struct SubjectArgs {
     /// With a suite: name of the run to start from; by default its first run
     #[arg(long, value_name = "NAME")]
     only: Option<String>,
+    /// Use the commands in this directory as the workload, on the target's default settings
+    #[arg(long, value_name = "DIR", conflicts_with = "only")]
+    commands: Option<PathBuf>,
+
     /// Override a setting of the store, such as nodes=5; see `splitbrain list targets`
     #[arg(long, value_name = "NAME=VALUE")]
     set: Vec<Assignment>,
@@ -41,7 +46,15 @@ impl SubjectArgs {
         kinds: &KnownTargets,
     ) -> Result<(Subject, Seed), Failure> {
         let is_suite = is_suite(&self.target, kinds);
-        let suite = if is_suite {
+        let suite = if let Some(directory) = &self.commands {
+            if is_suite {
+                return Err(Failure::usage(Diagnostic::new(
+                    "--commands needs a target, but got a suite",
+                    "write `workload: { commands: { in: DIR } }` in the suite instead",
+                )));
+            }
+            self.suite_of_commands(directory, kinds)?
+        } else if is_suite {
             let (loaded, _) = sources::load_one(Some(&self.target), seed)?;
             self.adapt(loaded, kinds)?
         } else {
@@ -52,13 +65,26 @@ impl SubjectArgs {
         let plan = sources::plan_one(&suite, seed, self.only.as_deref())?;
 
         let settings = self.set.iter().map(|assignment| assignment.name().to_string()).collect();
-        Ok((Subject::new(plan, Given { is_suite, settings }, kinds)?, seed))
+        Ok((
+            Subject::new(
+                plan,
+                Given { is_suite: is_suite || self.commands.is_some(), settings },
+                kinds,
+            )?,
+            seed,
+        ))
     }
 
     /// Returns a suite with one run, whose workload is the first that the target supports.
     fn suite_of_target(&self, kinds: &KnownTargets) -> Result<Suite, Failure> {
         let run = json!({ "target": self.target.display().to_string() });
         suite_with_any_workload("explore", &run, kinds, &|suite| self.adapt(suite, kinds))
+    }
+
+    fn suite_of_commands(&self, directory: &Path, kinds: &KnownTargets) -> Result<Suite, Failure> {
+        let run = json!({ "target": self.target.display().to_string(), "clients": 3 });
+        let workload = json!({ "commands": { "in": directory.display().to_string() } });
+        self.adapt(suite_with_workload("explore", &run, workload, kinds)?, kinds)
     }
 
     /// Applies `--set` and `--consistency` to every run.

@@ -48,7 +48,7 @@ fn without_expired(mut bugs: Vec<KnownFinding>) -> Vec<KnownFinding> {
 
 fn as_finding(bug: &KnownBug) -> KnownFinding {
     KnownFinding {
-        symptoms: vec![bug.anomaly.name().to_string()],
+        symptoms: vec![bug.anomaly.to_string()],
         under: Vec::new(),
         log: None,
         issue: bug.issue.clone(),

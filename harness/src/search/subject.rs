@@ -206,7 +206,9 @@ impl Variant {
     pub(super) fn check_workload(&self, workload: &WorkloadSpec) -> Result<(), String> {
         let capabilities = self.description.capabilities();
         let adapted = workload.adapted(&capabilities);
-        if !adapted.needs().iter().all(|need| capabilities.contains(need)) {
+        if !self.description.has_client()
+            || !adapted.needs().iter().all(|need| capabilities.contains(need))
+        {
             return Err("the target lacks an operation".to_string());
         }
 
@@ -228,6 +230,24 @@ impl Variant {
     pub(super) fn first_supported(&self, choices: &serde_json::Value) -> Option<WorkloadSpec> {
         let choices: Vec<WorkloadSpec> = from_json(choices).expect("these are workloads");
         choices.into_iter().find(|workload| self.check_workload(workload).is_ok())
+    }
+
+    /// Returns the number of clients for a plan that would like `wanted`. Each client of the user's commands
+    /// is a process, so their number stays.
+    pub(super) fn clients(&self, wanted: u16) -> u16 {
+        if self.base.workload.is_commands() { self.base.clients } else { wanted }
+    }
+
+    /// Makes the user's commands, if there are any, the workload of a sweep's plan. The sweep's own workload
+    /// runs alongside, because its faults wait for acknowledged writes.
+    pub(super) fn with_commands(&self, mut plan: PlannedRun) -> PlannedRun {
+        if self.base.workload.is_commands() {
+            let own = std::mem::replace(&mut plan.workload, self.base.workload.clone());
+            plan.alongside = if own.is_commands() { Vec::new() } else { vec![own] };
+            plan.clients =
+                self.base.clients.max(self.base.target.nodes) * (1 + plan.alongside.len() as u16);
+        }
+        plan
     }
 
     /// Describes the target with its settings, and its level.

@@ -3,6 +3,7 @@
 //! A fault proves its effect only with the observing methods. The result of a change proves nothing: the
 //! tests also run every fault on a testbed that ignores all changes, where it must report "no effect".
 
+use std::sync::Arc;
 use std::time::Duration;
 
 use async_trait::async_trait;
@@ -15,6 +16,7 @@ use super::host::files::{DataChange, DataDir, FileName, Listing, LogPosition};
 use super::host::{ExitStatus, ProcessInfo, ProcessSample, Program, Replacement};
 use super::network::Links;
 use super::status::ClusterStatus;
+use crate::command_client::CommandClient;
 use crate::target::description::files::{FilePattern, FileRole};
 use crate::target::description::request::Request;
 use crate::target::description::task::Task;
@@ -184,6 +186,11 @@ pub trait Testbed: Send + Sync {
 
     /// Returns the processes that all nodes share, such as a lock service.
     fn services(&self) -> Vec<NodeId> {
+        Vec::new()
+    }
+
+    /// Returns the clients that run the user's commands.
+    fn command_clients(&self) -> Vec<Arc<CommandClient>> {
         Vec::new()
     }
 

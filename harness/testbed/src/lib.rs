@@ -10,8 +10,10 @@
 //! Below these, [`target`] describes and calls the store, [`results`] owns the run directory, and [`config`]
 //! reads YAML. Start with `cluster/create.rs`.
 
+pub mod assertions;
 pub mod clock;
 pub mod cluster;
+pub mod command_client;
 pub mod compose;
 pub mod config;
 pub mod events;

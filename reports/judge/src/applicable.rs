@@ -20,6 +20,10 @@ pub fn not_applicable(setup: &RunSetup) -> Vec<Check> {
     if setup.needs_operator {
         rule_out(CheckName::Serving, "the description has `final-write: false`");
     }
+
+    if setup.workload.is_commands() {
+        return checks;
+    }
     if setup.restart == Restart::Nothing {
         rule_out(CheckName::Durable, "no final restart");
     }

@@ -88,12 +88,14 @@ pub fn exit_reason(code: ExitCode, runs: &[RunRecord], planned: usize) -> String
 fn describe_failures(runs: &[RunRecord]) -> Vec<String> {
     let failed = || runs.iter().filter(|run| run.result == RunResult::Fail);
     let is_canary = |run: &RunRecord| run.expect != Expect::Pass;
+    let is_violation =
+        |run: &RunRecord| run.verdict == Verdict::Fail || run.main_incident().is_some();
 
     let mut failures = Vec::new();
-    if failed().any(|run| !is_canary(run) && run.verdict == Verdict::Fail) {
+    if failed().any(|run| !is_canary(run) && is_violation(run)) {
         failures.push("a violation was proven".to_string());
     }
-    if failed().any(|run| !is_canary(run) && run.verdict != Verdict::Fail) {
+    if failed().any(|run| !is_canary(run) && !is_violation(run)) {
         failures.push("a gate failed".to_string());
     }
     if failed().any(is_canary) {

@@ -28,12 +28,10 @@ const LIVENESS: [CheckName; 3] = [Settled, Progress, Serving];
 
 /// Returns the expectation of a suite's run.
 pub(crate) fn of_run(setup: &RunSetup) -> Expectation {
-    let mut expectation = match &setup.expectation {
-        Expect::Pass => Expectation::default(),
-        Expect::Fail(kind) | Expect::FailWithoutFaults(kind) => expecting(Symptom::Anomaly(*kind)),
-        Expect::FailCheck(name) => expecting(Symptom::Check(User(name.clone()))),
-    };
-    expectation.must_break.extend(setup.known.iter().map(|bug| Symptom::Anomaly(bug.anomaly)));
+    let expected = setup.expectation.anomaly().map(Symptom::Anomaly);
+    let expected = expected.or(setup.expectation.check().map(Symptom::Check));
+    let mut expectation = expected.map(expecting).unwrap_or_default();
+    expectation.must_break.extend(setup.known.iter().map(|bug| bug.anomaly.clone()));
     expectation.may_break.extend(setup.may_break.iter().cloned());
     for kind in
         setup.may_break.iter().filter_map(Symptom::anomaly).chain(setup.expectation.anomaly())
@@ -41,6 +39,9 @@ pub(crate) fn of_run(setup: &RunSetup) -> Expectation {
         expectation.may_break.extend(consequences_of(kind, setup));
     }
 
+    if setup.workload.is_commands() && setup.expectation != Expect::Pass {
+        expectation.optional.extend([Drivers, Assertions]);
+    }
     if let Expect::FailWithoutFaults(_) = setup.expectation {
         expectation.optional.extend([FaultsTookEffect, AnyFault]);
     }

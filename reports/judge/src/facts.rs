@@ -3,8 +3,9 @@
 use splitbrain_history::operation::NodeId;
 use splitbrain_history::{History, Micros};
 use splitbrain_record::{
-    Backup, Cause, Convergence, Event, EventRecord, ExitCause, FaultRecord, LiveCheckRecord,
-    Outcome, Phase, ProcessChange, RegionsRecord, RunSetup, Settling, UserCheckRecord, WorkerExit,
+    Assertion, Backup, Cause, CommandKind, Convergence, Event, EventRecord, Execution, ExitCause,
+    FaultRecord, LiveCheckRecord, Outcome, Phase, ProcessChange, RegionsRecord, RunSetup, Settling,
+    UserCheckRecord, WorkerExit,
 };
 
 use crate::checks::network::Network;
@@ -36,6 +37,11 @@ pub(crate) struct Facts<'a> {
     /// Whether the audit reached its deadline, which interrupts it.
     pub is_audit_overdue: bool,
     pub user_checks: Vec<UserCheckRecord>,
+    pub commands: &'a [(String, CommandKind)],
+    pub executions: Vec<&'a Execution>,
+    /// Each report with the time at which it was read.
+    pub assertions: Vec<(Micros, &'a Assertion)>,
+    pub malformed_assertion: Option<&'a str>,
     pub backup: Option<&'a Backup>,
     pub regions: Option<&'a RegionsRecord>,
     pub network: Network<'a>,
@@ -88,6 +94,10 @@ impl<'a> Facts<'a> {
             restart_failure: None,
             is_audit_overdue: false,
             user_checks: Vec::new(),
+            commands: &[],
+            executions: Vec::new(),
+            assertions: Vec::new(),
+            malformed_assertion: None,
             backup: None,
             regions: None,
             network: Network::collect(setup, events),
@@ -131,6 +141,11 @@ impl<'a> Facts<'a> {
             }
             Event::Check(check) => self.user_checks.push(check.clone()),
             Event::Backup(backup) => self.backup = Some(backup),
+
+            Event::Commands(commands) => self.commands = commands,
+            Event::Executed(execution) => self.executions.push(execution),
+            Event::Assertion(report) => self.assertions.push((record.us, report)),
+            Event::MalformedAssertion(why) => self.malformed_assertion = Some(why),
 
             Event::Regions(regions) => self.regions = Some(regions),
             Event::ViolationFound(violation) => self.live_check.violation = Some(violation.clone()),
@@ -188,6 +203,11 @@ impl<'a> Facts<'a> {
             "the server of {node} ended with {status} behind its supervisor; start it directly to \
              learn whether that is a crash"
         ));
+    }
+
+    /// Returns whether the workload records operations. The user's commands do not.
+    pub(crate) fn has_history(&self) -> bool {
+        !self.setup.workload.is_commands()
     }
 
     /// Returns the period of the load, which is empty if the load never began.

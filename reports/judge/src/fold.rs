@@ -42,8 +42,15 @@ pub(crate) fn decided(record: RunRecord) -> RunRecord {
 
 fn why_broken(check: &Check, expectation: &Expectation) -> String {
     let Check { name, rule, outcome, .. } = check;
-    if name.is_gate() {
-        return format!("gate {name}: required {rule}, measured {}", outcome.text());
+    match name {
+        CheckName::Assertion(message) => {
+            return format!("assertion \"{message}\" {}", outcome.text());
+        }
+        CheckName::Command(_) | CheckName::RequiredAssertions => return outcome.text().to_string(),
+        _ if name.is_gate() => {
+            return format!("gate {name}: required {rule}, measured {}", outcome.text());
+        }
+        _ => {}
     }
     if expectation.must_break.is_empty() {
         return outcome.text().to_string();
@@ -63,6 +70,8 @@ fn why_unknown(check: &Check, cause: Cause) -> String {
             CheckName::Completed
             | CheckName::Network
             | CheckName::FaultsTookEffect
+            | CheckName::Command(_)
+            | CheckName::AssertionLines
             | CheckName::Trial,
             _,
         ) => text.to_string(),
@@ -80,6 +89,9 @@ fn why_missing(symptom: &Symptom, record: &RunRecord) -> String {
         );
     }
     match symptom {
+        Symptom::Check(name) if record.check(name).is_none() => {
+            format!("{name} was expected to fail, but was never evaluated")
+        }
         Symptom::Check(name) => format!("{name} held, but was expected to fail"),
         _ if record.faults.is_empty() => format!("no {symptom} was found"),
         _ => format!("no {symptom} was found although every fault took effect"),
@@ -92,6 +104,7 @@ fn why_passed(record: &RunRecord) -> String {
     }
 
     let why = match record.expectation.must_break.first() {
+        None if !record.commands.is_empty() => "every assertion and every gate held".to_string(),
         None => "every checker and every gate passed".to_string(),
         Some(Symptom::Check(name)) => format!("{name} failed, as predicted"),
         Some(symptom) => format!("found {symptom}, as predicted"),

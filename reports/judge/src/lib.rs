@@ -25,6 +25,7 @@ pub mod wording;
 mod workloads;
 
 pub use applicable::not_applicable;
+pub use checks::assertions::{assertion_coverage, with_required_assertions};
 pub use checks::baseline::against_baseline;
 pub use checks::controls::with_controls;
 pub use checks::evidence::successes_required;
@@ -44,8 +45,8 @@ use splitbrain_record::{
 
 use self::facts::Facts;
 use crate::checks::{
-    audit, built_in, checkers, completed, effect, evidence, gates, instruments, invariants,
-    prediction, progress, serving, user_checks,
+    assertions, audit, built_in, checkers, command_evidence, commands, completed, effect, evidence,
+    gates, instruments, invariants, prediction, progress, serving, user_checks,
 };
 use crate::measure::fault_coverage::{self, Hit};
 use crate::measure::main_anomaly::main_anomaly;
@@ -98,11 +99,11 @@ fn evaluate_all(events: &[EventRecord], history: &History) -> Result<Evaluation,
     // Of several checks that could be the reason for the result, the first is named.
     let mut checks = vec![completed::check(&run, &judgements)];
     checks.extend(checkers::checks(&run, &judgements, main_kind, recheck.as_ref()));
+    checks.extend(assertions::checks(&run));
+    checks.extend(commands::checks(&run));
     checks.extend(all_gates(&run, proven));
     checks.extend(run.network.check());
-    checks.extend(evidence::of_load(&run));
-    checks.extend(evidence::of_plan(&run, &hits));
-    checks.extend(audit::evidence(&run, proven));
+    checks.extend(all_evidence(&run, &hits, proven));
 
     let ruled_out = not_applicable(run.setup);
     checks.retain(|check| ruled_out.iter().all(|other| other.name != check.name));
@@ -152,11 +153,22 @@ fn all_gates(run: &Facts<'_>, judgements: &[Judgement]) -> Vec<Check> {
     checks.extend(built_in::gates(run));
     checks.extend(run.setup.gates.iter().map(|gate| gates::check(gate, run, judgements)));
     checks.extend(progress::gate(run));
-    checks.push(serving::gate(run));
+    if run.has_history() {
+        checks.push(serving::gate(run));
+    }
     checks.extend(run.setup.checks.iter().map(|name| user_checks::check(name, run)));
     checks.extend(prediction::caused_by_fault(run, judgements));
     checks.extend(prediction::known_bugs(run));
     checks
+}
+
+fn all_evidence(run: &Facts<'_>, hits: &[Hit], judgements: &[Judgement]) -> Vec<Check> {
+    let of_plan = evidence::of_plan(run, hits);
+    if run.has_history() {
+        [evidence::of_load(run), of_plan, audit::evidence(run, judgements)].concat()
+    } else {
+        [command_evidence::checks(run), of_plan].concat()
+    }
 }
 
 /// Returns the faults with their effects and their measures.
@@ -167,6 +179,10 @@ fn measured_faults(run: &Facts<'_>, judgements: &[Judgement]) -> Vec<FaultRecord
         ..fault.clone()
     };
     let faults = &Vec::from_iter(run.faults.iter().map(with_effect));
+
+    if !run.has_history() {
+        return faults.clone();
+    }
 
     let Facts { history, events, .. } = *run;
     measure::measured_faults(MeasureInput { history, load: run.load(), events, faults, judgements })
@@ -193,6 +209,9 @@ fn record_measurements(run: Facts<'_>, hits: &[Hit]) -> RunRecord {
     RunRecord {
         load: load.length(),
         load_began: load.from,
+        commands: commands::stats(&run),
+        incidents: [assertions::incidents(&run), commands::incidents(&run)].concat(),
+        assertions: assertions::coverage(&run),
         user_checks: run.user_checks,
         recovery: measure::longest_recovery(&run.faults),
         unavailability: measure::longest_outage(&run.faults),

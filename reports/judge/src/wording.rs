@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use splitbrain_history::Micros;
 use splitbrain_history::operation::NodeId;
 use splitbrain_history::verdict::{AnomalyKind, Judgement};
 use splitbrain_record::{Convergence, FaultRecord, process_name, units};
@@ -99,9 +100,48 @@ pub fn found(judgements: &[Judgement]) -> BTreeMap<AnomalyKind, u64> {
 pub fn fault(fault: &FaultRecord) -> String {
     let victims: Vec<String> = fault.victims.iter().map(|node| victim(fault, *node)).collect();
     match &victims[..] {
+        [] if fault.kind == "client" => {
+            format!("fault {} ({} of a client)", fault.id.0, fault.form)
+        }
         [] => format!("fault {} ({})", fault.id.0, fault.kind),
         _ => format!("fault {} ({} of {})", fault.id.0, fault.kind, row(&victims)),
     }
+}
+
+/// Formats a time with its faults: `at 3.200 s, during fault 1 (kill of n2)`.
+pub(crate) fn when(at: Micros, faults: &[FaultRecord]) -> String {
+    format!("at {}, {}", units::moment(at), faults_at(at, faults))
+}
+
+/// Names the faults that were active at a time or, if none was, the last one before it.
+pub fn faults_at(at: Micros, faults: &[FaultRecord]) -> String {
+    let begun = || faults.iter().filter(|fault| fault.began().is_some_and(|began| began <= at));
+
+    let active = begun().filter(|fault| fault.healed.is_none_or(|healed| healed > at));
+    let active = Vec::from_iter(active.map(fault));
+    if !active.is_empty() {
+        return format!("during {}", row(&active));
+    }
+
+    match begun().filter_map(|fault| Some((fault.healed?, fault))).max_by_key(|(healed, _)| *healed)
+    {
+        Some((healed, last)) => {
+            format!("{} after {} was healed", units::duration(at - healed), fault(last))
+        }
+        None => "before any fault".to_string(),
+    }
+}
+
+/// Quotes the first of these assertion messages, and counts the rest.
+pub fn messages(messages: &[String]) -> String {
+    const QUOTED_MAX: usize = 10;
+
+    let mut items =
+        Vec::from_iter(messages.iter().take(QUOTED_MAX).map(|message| format!("\"{message}\"")));
+    if messages.len() > QUOTED_MAX {
+        items.push(format!("{} more", messages.len() - QUOTED_MAX));
+    }
+    row(&items)
 }
 
 /// Formats a victim of a fault: `n1`, `the leader n3`, or `the leader n3 of g1`.

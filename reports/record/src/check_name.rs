@@ -23,6 +23,10 @@ macro_rules! check_names {
             Gate(Metric),
             /// A user check, written `check:NAME`.
             User(String),
+            /// An assertion, written `assert:MESSAGE`.
+            Assertion(String),
+            /// The exit codes of a command in the user's workload, written `command:NAME`.
+            Command(String),
             $($(#[$gate_doc])* $gate,)*
             $($(#[$evidence_doc])* $evidence,)*
         }
@@ -41,6 +45,8 @@ macro_rules! check_names {
                     CheckName::Invariant(invariant) => f.pad(invariant.name()),
                     CheckName::Gate(metric) => f.pad(metric.name()),
                     CheckName::User(name) => f.pad(&format!("check:{name}")),
+                    CheckName::Assertion(message) => f.pad(&format!("assert:{message}")),
+                    CheckName::Command(name) => f.pad(&format!("command:{name}")),
                     $(CheckName::$gate => f.pad($gate_name),)*
                     $(CheckName::$evidence => f.pad($evidence_name),)*
                 }
@@ -65,12 +71,20 @@ check_names! {
         CausedByFault "caused-by-fault",
         /// No known bug is past its date.
         KnownBugs "known-bugs",
+        /// Each assertion that the suite requires held in some run.
+        RequiredAssertions "required-assertions",
     }
     evidence {
         /// The run took place as planned, to its end.
         Completed "completed",
         /// The network carried the nodes' traffic, and none evaded the faults.
         Network "network",
+        /// Every assertion line could be read.
+        AssertionLines "assertion-lines",
+        /// A driver command reached the store and succeeded.
+        Drivers "drivers",
+        /// An assertion or a final command was evaluated.
+        Assertions "assertions",
         /// Each kind of operation succeeded.
         Operations "operations",
         /// Compare-and-sets both swapped and mismatched.
@@ -111,6 +125,16 @@ check_names! {
 }
 
 impl CheckName {
+    /// Parses a name that begins with `check:`, `assert:` or `command:`.
+    pub fn user_defined(text: &str) -> Option<CheckName> {
+        match text.split_once(':')? {
+            ("check", name) => Some(CheckName::User(name.to_string())),
+            ("assert", message) => Some(CheckName::Assertion(message.to_string())),
+            ("command", name) => Some(CheckName::Command(name.to_string())),
+            _ => None,
+        }
+    }
+
     /// Returns whether this is one of [`CheckName::EVIDENCE`].
     pub fn is_evidence(&self) -> bool {
         Self::EVIDENCE.contains(self)
@@ -127,8 +151,8 @@ impl FromStr for CheckName {
 
     /// Takes any unlisted name for a checker's, because checkers can be named after a consistency level.
     fn from_str(text: &str) -> Result<CheckName, Infallible> {
-        if let Some(name) = text.strip_prefix("check:") {
-            return Ok(CheckName::User(name.to_string()));
+        if let Some(name) = CheckName::user_defined(text) {
+            return Ok(name);
         }
 
         let mut listed = [Self::BUILT_IN, Self::EVIDENCE].concat();

@@ -5,9 +5,9 @@ use splitbrain_history::Micros;
 use splitbrain_history::operation::{Key, NodeId};
 
 use super::{
-    Bypass, Decrease, EarlyViolation, FaultId, FaultRecord, GroupId, Leadership, Link,
-    NetworkFinding, RegionsRecord, ReplicaComparison, ReplicaRecord, RunSetup, StopRecord,
-    UserCheckRecord,
+    Assertion, Bypass, CommandKind, Decrease, EarlyViolation, Execution, FaultId, FaultRecord,
+    GroupId, Leadership, Link, NetworkFinding, RegionsRecord, ReplicaComparison, ReplicaRecord,
+    RunSetup, StopRecord, UserCheckRecord,
 };
 
 /// One line of `events.jsonl`.
@@ -191,6 +191,14 @@ pub enum Event {
     RestartFailed(String),
     /// The audit reached its deadline before it was done.
     AuditTimedOut,
+    /// The user's workload has these commands.
+    Commands(Vec<(String, CommandKind)>),
+    /// One of them ended.
+    Executed(Execution),
+    /// A process reported an assertion. Repeated reports of the same state are left out.
+    Assertion(Assertion),
+    /// The first assertion line that could not be read, with its file and the reason.
+    MalformedAssertion(String),
     /// A user's check ended.
     Check(UserCheckRecord),
     /// Traffic bypassed the proxies at some time during the load.

@@ -22,9 +22,11 @@ macro_rules! serde_as_string {
     };
 }
 
+mod assertion;
 mod bypass;
 mod check;
 mod check_name;
+mod command;
 mod convergence;
 mod coverage;
 mod criteria;
@@ -48,9 +50,11 @@ pub mod testing;
 pub mod units;
 mod user_check;
 
+pub use assertion::*;
 pub use bypass::*;
 pub use check::*;
 pub use check_name::*;
+pub use command::*;
 pub use convergence::*;
 pub use coverage::*;
 pub use criteria::*;

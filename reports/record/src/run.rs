@@ -10,8 +10,9 @@ use splitbrain_history::operation::{Key, NodeId, OpKind, Reason};
 use splitbrain_history::verdict::{AnomalyKind, Judgement, Verdict};
 
 use super::{
-    Check, CheckEnd, CheckName, Convergence, CoverageRecord, Expect, Expectation, FaultRecord,
-    Interval, Leaders, Purpose, RunSetup, TargetRecord, UserCheckRecord,
+    AssertionCoverage, Check, CheckEnd, CheckName, CommandStats, Convergence, CoverageRecord,
+    Expect, Expectation, FaultRecord, Incident, Interval, Leaders, Purpose, RunSetup, TargetRecord,
+    UserCheckRecord,
 };
 
 /// The results of one run.
@@ -64,6 +65,15 @@ pub struct RunRecord {
     /// The exit status and the output of each user check that ran.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub user_checks: Vec<UserCheckRecord>,
+    /// The commands of the user's workload.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub commands: Vec<CommandStats>,
+    /// The circumstances of each assertion or command that did not hold.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub incidents: Vec<Incident>,
+    /// The assertions that held, and those that should.
+    #[serde(default, skip_serializing_if = "AssertionCoverage::is_empty")]
+    pub assertions: AssertionCoverage,
     /// The operations by kind.
     pub operations: Vec<OperationStats>,
     /// The latency over all kinds of operation.
@@ -134,6 +144,9 @@ impl RunRecord {
             levels: None,
             checks: Vec::new(),
             user_checks: Vec::new(),
+            commands: Vec::new(),
+            incidents: Vec::new(),
+            assertions: Default::default(),
             operations: Vec::new(),
             latency: LatencyRecord::default(),
             shed: 0,
@@ -187,6 +200,15 @@ impl RunRecord {
     /// Returns the kind of anomaly with which a report leads; see [`Expectation::main_kind`].
     pub fn main_kind(&self) -> Option<AnomalyKind> {
         self.expectation.main_kind(&self.judgements)
+    }
+
+    /// Returns the first failed assertion or command, preferring one that the run does not expect.
+    pub fn main_incident(&self) -> Option<&Incident> {
+        let failures = self.incidents.iter().filter_map(|incident| {
+            let check = self.check(&incident.check).filter(|check| check.outcome.is_broken())?;
+            Some((incident, self.expectation.accepts(check)))
+        });
+        failures.min_by_key(|(_, is_expected)| *is_expected).map(|(incident, _)| incident)
     }
 
     /// Returns the user checks that did not hold.

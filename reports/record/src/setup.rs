@@ -13,7 +13,7 @@ use splitbrain_history::operation::NodeId;
 use splitbrain_history::verdict::AnomalyKind;
 use splitbrain_workloads::WorkloadSpec;
 
-use super::{Day, Gate, Invariant, KnownBug, Requirement, Symptom};
+use super::{CheckName, Day, Gate, Invariant, KnownBug, Requirement, Symptom};
 
 /// The setup of a run.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -90,6 +90,9 @@ pub struct RunSetup {
     /// The required fault coverage.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub require: Vec<Requirement>,
+    /// The messages of the assertions that must hold in some run of the suite.
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    pub required_assertions: BTreeSet<String>,
     /// The known bugs of the target.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub known: Vec<KnownBug>,
@@ -172,11 +175,17 @@ pub enum Expect {
     Fail(AnomalyKind),
     /// This anomaly occurs even without a fault.
     FailWithoutFaults(AnomalyKind),
-    /// The check with this name fails.
+    /// This check fails: one of `checks`, `assert:MESSAGE` or `command:NAME`.
     FailCheck(String),
 }
 
 impl Expect {
+    /// Returns the check that is expected to fail.
+    pub fn check(&self) -> Option<CheckName> {
+        let Expect::FailCheck(name) = self else { return None };
+        Some(CheckName::user_defined(name).unwrap_or_else(|| CheckName::User(name.clone())))
+    }
+
     /// Returns the expected anomaly.
     pub fn anomaly(&self) -> Option<AnomalyKind> {
         match self {

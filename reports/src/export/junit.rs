@@ -96,6 +96,10 @@ fn details(suite: &SuiteRecord, run: &RunRecord) -> String {
         let Check { name, rule, outcome, .. } = check;
         lines.push(format!("{name}: required {rule}, observed {}", outcome.text()));
     }
+    for incident in &run.incidents {
+        let facts = incident.location.iter().chain(&incident.details).chain(&incident.output);
+        lines.extend(facts.map(|line| format!("{}: {line}", incident.process)));
+    }
     for check in run.missed_user_checks() {
         lines.extend(check.output.iter().map(|line| format!("{}: {line}", check.name)));
     }

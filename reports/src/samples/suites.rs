@@ -254,6 +254,9 @@ fn run(
 
     let record = RunRecord {
         user_checks: Vec::new(),
+        commands: Vec::new(),
+        incidents: Vec::new(),
+        assertions: Default::default(),
         leaders: Default::default(),
         convergence: None,
         name: spec.name.into(),

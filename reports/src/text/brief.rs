@@ -6,8 +6,8 @@ use splitbrain_record::{
 };
 
 use super::{
-    RunDetail, answer, findings, gates, next, operations, regions, run, summary, table, theme,
-    timeline, words,
+    RunDetail, answer, assertions, findings, gates, next, operations, regions, run, summary, table,
+    theme, timeline, words,
 };
 
 /// The number of failed runs that are shown. Further ones usually have the same cause.
@@ -137,6 +137,9 @@ fn failed(suite: &SuiteRecord, detail: &dyn Fn(&RunRecord) -> Option<RunDetail>)
 /// Renders the sections that show why a run did not pass.
 fn cause(run: &RunRecord, detail: Option<&RunDetail>) -> Vec<String> {
     let mut lines = run::shown_counterexample(run, detail);
+    for workload in run.workloads() {
+        lines.extend(assertions::incidents(workload, summary::leading_incident(run)));
+    }
 
     // Gates and evidence have no meaning in an aborted run.
     if run.result != RunResult::Environment {

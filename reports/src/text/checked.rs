@@ -12,6 +12,9 @@ pub(super) fn lines(runs: &[&RunRecord]) -> Vec<String> {
     let runs: &[&RunRecord] = &Vec::from_iter(runs.iter().flat_map(|run| run.workloads()));
 
     let mut checked = distinct(runs.iter().flat_map(|run| checkers(run)));
+    checked.extend(held(runs, "assertion", |name| matches!(name, CheckName::Assertion(_))));
+    let commands = held(runs, "command", |name| matches!(name, CheckName::Command(_)));
+    checked.extend(commands.map(|commands| format!("the exit codes of {commands}")));
     checked.extend(durable(runs));
     checked.extend(with_share("replicas equal", runs, has_equal_replicas));
     checked.extend(with_share("serving", runs, is_serving));
@@ -22,12 +25,23 @@ pub(super) fn lines(runs: &[&RunRecord]) -> Vec<String> {
     }
 
     let mut lines = Vec::new();
-    for (label, items) in [("Checked", checked), ("Not checked", unchecked)] {
+    for (label, items) in [
+        ("Checked", checked),
+        ("Not checked", unchecked),
+        ("Never run", super::commands::never_run(runs)),
+    ] {
         if !items.is_empty() {
             lines.push(format!("{label}: {}.", items.join(", ")));
         }
     }
     lines
+}
+
+/// Counts the distinct checks of one kind that held.
+fn held(runs: &[&RunRecord], noun: &str, is_wanted: fn(&CheckName) -> bool) -> Option<String> {
+    let held = runs.iter().flat_map(|run| &run.checks).filter(|check| check.outcome.is_held());
+    let names = BTreeSet::from_iter(held.map(|check| &check.name).filter(|name| is_wanted(name)));
+    (!names.is_empty()).then(|| units::counted(names.len() as u64, noun))
 }
 
 fn passed(run: &RunRecord) -> impl Iterator<Item = &Judgement> {
@@ -41,8 +55,13 @@ fn checkers(run: &RunRecord) -> impl Iterator<Item = String> {
 
 /// Returns `None` unless all runs lost nothing. A run can pass with a loss that is a known bug.
 fn durable(runs: &[&RunRecord]) -> Option<String> {
+    let runs = Vec::from_iter(runs.iter().filter(|run| run.commands.is_empty()));
+    if runs.is_empty() {
+        return None;
+    }
+
     let mut verified = 0;
-    for run in runs {
+    for run in &runs {
         verified += passed(run).find_map(Judgement::verified_writes)?.verified;
     }
 
@@ -57,7 +76,8 @@ fn has_equal_replicas(run: &RunRecord) -> bool {
 }
 
 fn is_serving(run: &RunRecord) -> bool {
-    run.has_held(&CheckName::Serving)
+    // A driver that ignores errors succeeds without being served.
+    run.commands.is_empty() && run.has_held(&CheckName::Serving)
 }
 
 /// Returns the checks that do not apply, and the ways in which the network differed from a real one.

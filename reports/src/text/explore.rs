@@ -8,7 +8,7 @@ use splitbrain_history::Micros;
 use splitbrain_record::{RunResult, page, units};
 
 use super::finding::{self, Finding};
-use super::{Style, next, table, theme, words};
+use super::{Style, assertions, next, table, theme, words};
 
 /// One finished run of the search.
 #[derive(Clone, Copy, Debug)]
@@ -72,6 +72,8 @@ pub struct ExploreReport {
     pub findings: Vec<Finding>,
     /// The number of plans that showed each known bug.
     pub known: BTreeMap<String, usize>,
+    /// The messages of the assertions that should hold at least once, but held in no run.
+    pub never_held: Vec<String>,
     /// The first runs that were undecided or did not start.
     pub undecided_runs: Vec<KeptRun>,
     /// The command that began the search; `None` for merged parts.
@@ -191,6 +193,7 @@ pub struct KeptRun {
 pub fn explore(report: &ExploreReport, style: &Style) -> String {
     let mut lines = [head(report), coverage(report), not_tried(report), undecided(report)].concat();
 
+    lines.extend(assertions::never_held(&report.never_held));
     for (issue, plans) in &report.known {
         let plans = units::counted(*plans as u64, "plan");
         lines.extend(table::paragraph("KNOWN  ", &format!("{issue} in {plans}")));

@@ -5,7 +5,7 @@ use std::cmp::Ordering;
 use splitbrain_history::verdict::{AnomalyKind, Judgement};
 use splitbrain_record::{Check, Outcome, RunRecord, RunResult, units};
 
-use super::{table, words};
+use super::{assertions, table, words};
 
 /// Renders the verdict and summary of each checker, and with `counts` also its counters.
 pub(super) fn checkers(judgements: &[Judgement], counts: bool) -> Vec<String> {
@@ -90,7 +90,7 @@ pub(super) fn not_held(run: &RunRecord) -> Vec<String> {
 
 /// Every gate with its rule and what was observed.
 pub(super) fn gates(run: &RunRecord) -> Vec<String> {
-    [gate_table(run, run.gates()), output_of_checks(run)].concat()
+    [gate_table(run, run.gates()), output_of_checks(run), assertions::incidents(run, None)].concat()
 }
 
 /// Quotes the output of the user's checks that did not hold.

@@ -7,9 +7,11 @@
 //! The text is for people and may change. Programs should read `summary.json`.
 
 pub(crate) mod answer;
+mod assertions;
 mod axis;
 mod brief;
 mod checked;
+mod commands;
 mod counterexample;
 mod coverage;
 mod crash_points;

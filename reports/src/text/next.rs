@@ -30,7 +30,7 @@ pub(super) fn run(suite: &SuiteRecord, run: &RunRecord) -> Vec<String> {
         if run.result != RunResult::Environment {
             add("  how often     ", format!("splitbrain replay {folder} -n 20"));
         }
-        if run.verdict == Verdict::Fail {
+        if run.verdict == Verdict::Fail || run.main_incident().is_some() {
             add("  shrink plan   ", format!("splitbrain shrink {folder}"));
         }
         let node = only_victim(run).map_or(String::new(), |node| format!("/{node}"));

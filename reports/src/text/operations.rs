@@ -7,11 +7,15 @@ use splitbrain_history::{History, Micros};
 use splitbrain_judge::measure::availability;
 use splitbrain_record::{LatencyRecord, RunRecord, units};
 
-use super::{table, words};
+use super::{commands, table, words};
 
 /// Renders the section OPERATIONS: a row for each kind of operation, a row for all kinds together if
 /// there are several, and the reasons for the errors.
 pub(super) fn section(run: &RunRecord) -> Vec<String> {
+    if !run.commands.is_empty() {
+        return commands::section(run);
+    }
+
     let mut lines = vec![String::new(), format!("OPERATIONS  {}", load(run))];
     if run.operations.is_empty() {
         lines.push("  none: no client sent an operation".to_string());
@@ -91,6 +95,9 @@ pub(super) fn load(run: &RunRecord) -> String {
         None => "as fast as possible".to_string(),
     };
     let clients = units::counted(run.clients.into(), "client");
+    if !run.commands.is_empty() {
+        return format!("{clients}, for {}", units::duration(run.load));
+    }
     format!(
         "{clients}, {pace}, for {}, timeout {}",
         units::duration(run.load),

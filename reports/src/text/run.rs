@@ -163,7 +163,7 @@ fn workload(run: &RunRecord) -> String {
 /// Summarizes how much the run tested: its operations, its faults, and the state at its end.
 fn evidence(run: &RunRecord) -> String {
     let ok = units::count(words::successes(run));
-    let all = units::counted(words::operations(run), "operation");
+    let all = units::counted(words::operations(run), words::unit_of_load(&[run]));
     let mut parts = vec![format!("{ok} of {all} ok")];
 
     let (seen, planned) = words::faults_seen(run);

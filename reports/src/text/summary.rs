@@ -4,11 +4,14 @@
 use std::collections::BTreeMap;
 
 use splitbrain_history::verdict::AnomalyKind;
+use splitbrain_judge::assertion_coverage;
 use splitbrain_judge::violation;
-use splitbrain_record::{Expect, Opinion, Purpose, RunRecord, RunResult, SuiteRecord, page, units};
+use splitbrain_record::{
+    CheckName, Expect, Incident, Opinion, Purpose, RunRecord, RunResult, SuiteRecord, page, units,
+};
 
 use super::words::{self, CountRange};
-use super::{RunDetail, UnfinishedSuite, checked, findings, table};
+use super::{RunDetail, UnfinishedSuite, assertions, checked, findings, table};
 
 /// The number of failed runs that the summary describes.
 const DESCRIBED_MAX: usize = 3;
@@ -102,6 +105,7 @@ pub(super) fn verdict(
     if suite.result == RunResult::Fail && !words::was_stopped(suite) {
         lines.extend(failures(suite, detail));
     }
+    lines.extend(assertions::never_held(&assertion_coverage(&suite.runs).never_held()));
     lines
 }
 
@@ -131,6 +135,8 @@ fn failure(suite: &SuiteRecord, run: &RunRecord, detail: Option<RunDetail>) -> V
         _ => None,
     };
 
+    let answers = answers.or_else(|| Some(assertions::answers(run, leading_incident(run)?)));
+
     let mut lines = Vec::new();
     for (question, answer) in answers.unwrap_or_else(|| vec![("what", run.why.clone())]) {
         for (index, line) in answer.lines().enumerate() {
@@ -142,6 +148,13 @@ fn failure(suite: &SuiteRecord, run: &RunRecord, detail: Option<RunDetail>) -> V
     let replay = format!("splitbrain replay {}", words::directory(suite, run));
     lines.extend(page::command("    again   ", &replay));
     lines
+}
+
+/// Returns the assertion or command that [`failure`] describes. An anomaly takes precedence.
+pub(super) fn leading_incident(run: &RunRecord) -> Option<&Incident> {
+    let incident = run.main_incident()?;
+    let is_unexpected = !run.expectation.accepts(run.check(&incident.check)?);
+    (is_unexpected && words::found(&run.judgements).is_empty()).then_some(incident)
 }
 
 /// The table of runs.
@@ -449,8 +462,9 @@ fn tests_passed(tests: &[&RunRecord]) -> String {
     let successes: u64 = tests.iter().map(|run| words::successes(run)).sum();
     let faults = under_faults(tests);
 
-    // A run that passes with an anomaly lists it as a known bug.
-    let with_known_bugs = tests.iter().filter(|run| !words::found(&run.judgements).is_empty());
+    let with_known_bugs = tests
+        .iter()
+        .filter(|run| run.workloads().any(|workload| workload.has_held(&CheckName::KnownBugs)));
     let (outcome, known) = match with_known_bugs.count() as u64 {
         0 => ("passed", String::new()),
         runs => (
@@ -463,7 +477,7 @@ fn tests_passed(tests: &[&RunRecord]) -> String {
         "{} {outcome} {}: {}{faults}.{known}",
         words::targets(tests),
         units::counted(tests.len() as u64, "run"),
-        units::counted(successes, "successful operation"),
+        units::counted(successes, &format!("successful {}", words::unit_of_load(tests))),
     )];
     lines.extend(checked::lines(tests));
     lines.join("\n")

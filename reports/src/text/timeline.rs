@@ -10,9 +10,9 @@ use splitbrain_judge::measure::cluster::NodeState;
 use splitbrain_judge::measure::group_timeline::{GroupRow, GroupState};
 use splitbrain_judge::measure::groups::Groups;
 use splitbrain_judge::measure::timeline::{Difference, Span, Timeline};
-use splitbrain_record::{Convergence, GroupId, RunRecord, page, units};
+use splitbrain_record::{CheckName, Convergence, GroupId, RunRecord, page, units};
 
-use super::{RunDetail, table, theme, words};
+use super::{RunDetail, commands, table, theme, words};
 
 /// Columns for the scales at the right.
 const SCALE: usize = 22;
@@ -37,13 +37,18 @@ pub(super) fn section(run: &RunRecord, detail: &RunDetail) -> Vec<String> {
 fn render(run: &RunRecord, detail: &RunDetail, title_prefix: &str) -> Vec<String> {
     // A row has two blanks before its label and one after it.
     let columns = page::width() - 3 - LABEL - SCALE;
-    let timeline =
-        Timeline::new(&detail.history, &detail.events, &run.faults, window(run), columns);
+    let timeline = Timeline::new(
+        &detail.history,
+        &detail.events,
+        &run.faults,
+        with_commands(window(run), detail),
+        columns,
+    );
     if timeline.columns.is_empty() {
         return Vec::new();
     }
 
-    let mut lines = title(&timeline, title_prefix);
+    let mut lines = title(run, &timeline, title_prefix);
     lines.extend(axis(&timeline));
 
     // The faults, and the state of the cluster.
@@ -59,9 +64,23 @@ fn render(run: &RunRecord, detail: &RunDetail, title_prefix: &str) -> Vec<String
     lines.extend(differences(&timeline));
 
     // What the clients saw.
-    lines.push(throughput(&timeline));
+    if run.commands.is_empty() {
+        lines.push(throughput(&timeline));
+    }
+    for command in run.commands.iter().filter(|command| command.executions > 0) {
+        let (label, rest) = command.name.split_once('_').unwrap_or((&command.name, ""));
+        let glyphs = commands::timeline_row(&command.name, &detail.events, &timeline);
+        let note = table::shortened(rest.trim_start_matches("driver_"), SCALE - 2);
+        lines.push(with_note(row(label, &glyphs), &note));
+    }
     lines.extend(latency(&timeline));
     lines.extend(anomalies(run, detail, &timeline));
+    let failed =
+        run.incidents.iter().filter(|incident| matches!(incident.check, CheckName::Assertion(_)));
+    lines.extend(marks(
+        "assertion",
+        &Vec::from_iter(failed.filter_map(|incident| timeline.column_of(incident.at))),
+    ));
     lines
 }
 
@@ -81,15 +100,28 @@ pub(crate) fn window(run: &RunRecord) -> Window {
     Window { from, to: load_ended.max(healed).max(Micros(converged)) }
 }
 
+/// Widens a window to include the first and the final commands.
+fn with_commands(mut window: Window, detail: &RunDetail) -> Window {
+    for execution in commands::executions(&detail.events) {
+        window.from = window.from.min(Micros(execution.began.0 / 1_000_000 * 1_000_000));
+        // A command's last assertions are read just after its end.
+        window.to = window.to.max(execution.ended + Micros(100_000));
+    }
+    window
+}
+
 fn row(label: &str, columns: &str) -> String {
     format!("  {:LABEL$} {columns}", table::shortened(label, LABEL))
 }
 
 /// Renders an empty line and the title, with the length of a column and the legend.
-fn title(timeline: &Timeline, prefix: &str) -> Vec<String> {
+fn title(run: &RunRecord, timeline: &Timeline, prefix: &str) -> Vec<String> {
     let mut legend = node_legend(timeline);
     if !timeline.groups.is_empty() {
         legend.push_str(&group_legend(timeline));
+    }
+    if !run.commands.is_empty() {
+        legend.push_str(commands::LEGEND);
     }
 
     let column = timeline.column.as_secs_f64();

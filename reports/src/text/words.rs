@@ -227,7 +227,9 @@ fn finding_without_anomaly(run: &RunRecord) -> String {
 
     match gate_names(run, Outcome::is_broken).first() {
         Some(gate) if run.result == RunResult::Fail => format!("broken gate {gate}"),
-        _ if run.verdict == Verdict::Unknown => "undecided".to_string(),
+        _ if run.verdict == Verdict::Unknown && run.result != RunResult::Pass => {
+            "undecided".to_string()
+        }
         _ => "nothing".to_string(),
     }
 }
@@ -245,6 +247,10 @@ pub(super) fn outage(outage: Option<Interval>) -> String {
 
 /// Names a user's check that failed: the expected one, or else the first.
 pub(super) fn failed_check(run: &RunRecord) -> Option<String> {
+    if let Some(incident) = run.main_incident() {
+        return Some(format!("failed {}", incident.check));
+    }
+
     let failed = run.user_checks.iter().filter(|check| check.end == CheckEnd::Exited(1));
     let check = failed.min_by_key(|check| run.expect != Expect::FailCheck(check.name.clone()))?;
     Some(format!("failed check {}", check.name))
@@ -252,12 +258,19 @@ pub(super) fn failed_check(run: &RunRecord) -> Option<String> {
 
 /// All operations of a run that had an outcome, final reads left out.
 pub(super) fn operations(run: &RunRecord) -> u64 {
-    run.operations.iter().map(|kind| kind.ok + kind.fail + kind.info).sum()
+    let operations = run.operations.iter().map(|kind| kind.ok + kind.fail + kind.info);
+    operations.chain(run.commands.iter().map(|command| command.executions)).sum()
 }
 
 /// The operations of a run that succeeded, without the final reads. Only these test a promise.
 pub(super) fn successes(run: &RunRecord) -> u64 {
-    run.operations.iter().map(|kind| kind.ok).sum()
+    let operations = run.operations.iter().map(|kind| kind.ok);
+    operations.chain(run.commands.iter().map(|command| command.ok)).sum()
+}
+
+/// Returns what [`operations`] and [`successes`] count in these runs.
+pub(super) fn unit_of_load(runs: &[&RunRecord]) -> &'static str {
+    if runs.iter().any(|run| run.commands.is_empty()) { "operation" } else { "command" }
 }
 
 /// Returns the number of faults that took effect, and the number planned.

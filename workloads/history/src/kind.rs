@@ -58,6 +58,7 @@ kinds! {
     Log "log",
     LogWithDuplicates "log-with-duplicates",
     Jobs "jobs",
+    Commands "commands",
     // Only importers produce the following kinds.
     SolventBank "solvent-bank",
     RwRegister "rw-register",

@@ -19,6 +19,7 @@ pub fn cells() -> Vec<Cell> {
                     row: vec![workload_name.to_string(), name(model)],
                     column: flaw.map_or("correct".to_string(), name),
                     settings: Settings { model, flaw, variant: None },
+                    exit_code: i32::from(flaw.is_some()),
                     run: run_with_fault(&workload, model, flaw),
                 });
             }
@@ -32,7 +33,7 @@ pub fn columns() -> impl Iterator<Item = Option<Flaw>> {
     [None].into_iter().chain(Flaw::value_variants().iter().copied().map(Some))
 }
 
-/// Returns every workload with its defaults, and the forms that other checkers judge.
+/// Returns every built-in workload with its defaults, and the forms that other checkers judge.
 pub fn workloads() -> Vec<(&'static str, WorkloadSpec)> {
     let defaults = WORKLOADS.map(|(name, _)| (name, json!({ name: {} })));
     let forms = [
@@ -43,7 +44,7 @@ pub fn workloads() -> Vec<(&'static str, WorkloadSpec)> {
     ];
 
     let parse = |(name, spec)| (name, serde_json::from_value(spec).expect("the parameters exist"));
-    defaults.into_iter().chain(forms).map(parse).collect()
+    defaults.into_iter().filter(|(name, _)| *name != "commands").chain(forms).map(parse).collect()
 }
 
 /// Returns the promise of a model; `None` for the strongest level.
@@ -134,6 +135,7 @@ fn harmless_for(workload: &WorkloadSpec, flaw: Flaw) -> Option<Exclusion> {
         Set(_) => &[IDEMPOTENT, (KeyStaysOut, "no key is ever written again")],
         Bank(_) => &[IDEMPOTENT, (StaleReads, STALE_IS_ALLOWED)],
         Queue(_) => &[IDEMPOTENT, NO_READS],
+        Commands(_) => unreachable!("`cells/commands.rs` has its cells"),
         Jobs(_) | Watch(_) => &[NO_READS],
         Log(_) => &[
             (StaleReads, STALE_IS_ALLOWED),

@@ -3,6 +3,7 @@
 //! [`flaws`] matches on the enum of workloads without a wildcard, and the table of [`variants`] has the
 //! length of the registry of faults. So a new workload or fault does not compile until it has its cells.
 
+pub mod commands;
 pub mod flaws;
 pub mod variants;
 
@@ -25,8 +26,10 @@ pub struct Cell {
     pub row: Vec<String>,
     /// A flaw or a variant.
     pub column: String,
-    /// The store. The run must not pass if that has a flaw, and must not fail otherwise.
+    /// The store.
     pub settings: Settings,
+    /// The right exit code. A run may also be undecided now and then.
+    pub exit_code: i32,
     /// The run, as in a suite.
     pub run: Result<Json, Exclusion>,
 }

@@ -21,6 +21,7 @@ pub fn cells() -> Vec<Cell> {
                     flaw: None,
                     variant: Some(variant),
                 },
+                exit_code: 0,
                 run: run_with_fault(kind.name, variant),
             });
         }
@@ -78,6 +79,7 @@ fn parameters() -> [(&'static str, Result<Json, Exclusion>); KINDS.len()] {
         ("pause", on("leader")),
         ("slow", Ok(json!({ "node": "leader", "stopped": "40ms", "running": "20ms" }))),
         ("stall", Ok(json!({ "node": "leader", "function": "store::replica::" }))),
+        ("client", Err("it hits no node; the rows `commands` have it")),
         ("promote", Err(FIXED)),
         ("membership", Err(FIXED)),
         ("partition", Ok(json!({ "isolate": "leader" }))),

@@ -4,6 +4,7 @@
 //! there is no election. A leader replicates whole values, which is the hardest case for the harness: any
 //! later write repairs a damaged key.
 
+pub mod client;
 mod data;
 pub mod driver;
 mod log_file;

@@ -108,6 +108,8 @@ registry! {
         "slow nodes down: stop and continue them many times a second",
     process::stall::Stall.node = "stall":
         "stop a thread at a function and freeze its process; that thread returns late",
+    process::client::Client = "client":
+        "kill, pause or cut off one running command of your own workload",
     admin::promote::Promote.node = "promote":
         "tell a node to become the leader, as an operator would",
     admin::membership::Membership.node = "membership":

@@ -4,7 +4,7 @@ use anyhow::Context as _;
 use splitbrain_history::operation::NodeId;
 use splitbrain_record::{CheckEnd, Event, UserCheckRecord};
 use splitbrain_testbed::local::command::TimedOut;
-use splitbrain_testbed::results::{nofollow, secret};
+use splitbrain_testbed::results::{logs, nofollow, secret};
 
 use super::ActiveRun;
 use crate::suite::checks::{Check, CheckSpec};
@@ -61,8 +61,7 @@ impl ActiveRun<'_> {
         let topology = self.cluster.topology();
         let first = NodeId(1);
 
-        // The path of a node's directory, `RUN/nodes/n1`, has no character that needs quoting.
-        let run = topology.nodes[&first].folder.ancestors().nth(2).context("no run directory")?;
+        let run = topology.run_directory();
         let addresses: Vec<String> = NodeId::first(self.target.nodes())
             .map(|node| topology.nodes[&node].client.to_string())
             .collect();
@@ -80,9 +79,8 @@ impl ActiveRun<'_> {
 }
 
 /// Returns the end of a command's output, without characters that would control a terminal.
-fn last_lines(output: &str) -> Vec<String> {
-    let printable = |c: char| if c.is_control() { ' ' } else { c };
-    let line = |line: &str| line.chars().take(LINE_LENGTH_MAX).map(printable).collect();
+pub(super) fn last_lines(output: &str) -> Vec<String> {
+    let line = |line: &str| logs::printable(line, LINE_LENGTH_MAX);
     let mut lines: Vec<String> = output.lines().rev().take(LINES_MAX).map(line).collect();
     lines.reverse();
     lines

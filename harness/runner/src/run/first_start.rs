@@ -78,8 +78,7 @@ impl ActiveRun<'_> {
 
         // Without a load, the faults of the load never begin, so they are recorded as pending.
         if !matches!(is_serving, Ok(true)) {
-            let of_load = self.plan.faults.iter().filter(|fault| !fault.start.is_in_first_start());
-            faults.extend(of_load.map(|fault| FaultRecord::pending(fault.id, fault.fault.kind())));
+            faults.extend(self.pending_faults());
         }
         self.record_ended_faults(std::mem::take(faults));
         is_serving

@@ -13,6 +13,7 @@ pub(crate) mod backup;
 pub mod batch;
 pub mod by_hand;
 mod checks;
+mod commands;
 pub mod evaluate;
 mod first_start;
 mod fixed_ports;
@@ -33,9 +34,11 @@ use parking_lot::Mutex;
 use splitbrain_history::Header;
 use splitbrain_history::operation::Op;
 use splitbrain_record::{Event, FaultRecord, Phase, RunSetup};
+use splitbrain_workloads::WorkloadSpec;
 use tokio::sync::watch;
 
 use self::by_hand::{ByHand, Prompt};
+use self::commands::CommandLoad;
 use self::fixed_ports::PortLock;
 use self::load::SharedGenerator;
 use self::load::clients::ClientPool;
@@ -128,7 +131,8 @@ async fn begin<'a>(
     }
 
     recording.events.emit(Event::Phase(Phase::Start));
-    let starting = start_cluster(plan, &target, processes, &recording, &interrupt, is_observed);
+    let starting =
+        start_cluster(plan, &target, processes.clone(), &recording, &interrupt, is_observed);
     let (cluster, ports) = match starting.await {
         Ok(started) => started,
         Err(error) => return Ok((recording, Err(error))),
@@ -140,7 +144,14 @@ async fn begin<'a>(
         alongside.push(ActiveRun::new(plan, recording, &target, &cluster, clock, &interrupt));
     }
     let first = ActiveRun::new(plan, &recording, &target, &cluster, clock, &interrupt);
-    let run = ActiveRun { alongside, by_hand: prompt.map(ByHand::new), _ports: ports, ..first };
+    let mut run = ActiveRun { alongside, by_hand: prompt.map(ByHand::new), _ports: ports, ..first };
+
+    if let WorkloadSpec::Commands(spec) = &plan.workload {
+        match CommandLoad::new(spec, &run, processes) {
+            Ok(commands) => run.commands = Some(commands),
+            Err(error) => return Ok((recording, cluster.stop().await.and(Err(error)))),
+        }
+    }
     Ok((recording, Ok(run)))
 }
 
@@ -235,11 +246,13 @@ struct ActiveRun<'a> {
     cluster: Arc<Cluster>,
     clients: Arc<ClientPool>,
     generator: SharedGenerator,
+    /// `Some` if the workload is the user's own.
+    commands: Option<CommandLoad>,
     /// A write of the preflight, to a key outside the workload.
     scratch_write: Mutex<Option<Op>>,
     /// The other workloads on the same cluster. Empty except in the run that drives the phases.
     alongside: Vec<ActiveRun<'a>>,
-    /// `Some` if the user's commands take the place of the load.
+    /// `Some` if commands at a prompt take the place of the load.
     by_hand: Option<ByHand>,
     /// Keeps other runs from using the fixed ports of the cluster.
     _ports: Vec<PortLock>,
@@ -284,8 +297,19 @@ impl<'a> ActiveRun<'a> {
             scratch_write: Mutex::default(),
             alongside: Vec::new(),
             by_hand: None,
+            commands: None,
             _ports: Vec::new(),
         }
+    }
+
+    /// Returns the workloads that record a history.
+    fn built_in_workloads(&self) -> impl Iterator<Item = &ActiveRun<'a>> {
+        self.workloads().filter(|workload| workload.commands.is_none())
+    }
+
+    /// Returns the workload that the live check, the backup and the faults' conditions observe.
+    fn observed(&self) -> &ActiveRun<'a> {
+        self.built_in_workloads().next().unwrap_or(self)
     }
 
     /// Returns this workload, and then those that run alongside it.

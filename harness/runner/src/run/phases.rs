@@ -1,5 +1,6 @@
 //! The sequence of phases of a run, from a started cluster to a stopped one.
 
+use std::convert::Infallible;
 use std::pin::pin;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -45,11 +46,16 @@ impl ActiveRun<'_> {
             result = self.run_phases(&mut unfinished) => result,
             never = starvation::watch(&self.events) => match never {},
             never = self.watch_data() => match never {},
+            never = self.watch_assertions() => match never {},
             full = self.cluster.runs_out_of_space() => Err(full),
             error = self.cluster.supervise() => Err(error),
             error = self.cluster.fails() => Err(error),
         };
         self.wind_up(unfinished).await;
+        let finished = match &self.commands {
+            Some(commands) => commands.finish().await,
+            None => Ok(()),
+        };
 
         let monitored = self.record_network().await;
         let fetched = self.cluster.fetch_logs().await;
@@ -60,14 +66,46 @@ impl ActiveRun<'_> {
         self.record_logged_crashes().await;
 
         // An error of the testbed comes first, because it explains errors of the phases.
-        stopped.and(fetched).and(result).and(monitored)
+        stopped.and(fetched).and(result).and(finished).and(monitored)
+    }
+
+    async fn watch_assertions(&self) -> Infallible {
+        let of_nodes = self.cluster.watch_assertions();
+        match &self.commands {
+            Some(commands) => tokio::join!(of_nodes, commands.watch()).0,
+            None => of_nodes.await,
+        }
+    }
+
+    /// Runs the `first_` command of the user's workload. Returns `false` if there can be no load.
+    async fn run_first_command(&self) -> anyhow::Result<bool> {
+        let Some(commands) = &self.commands else { return Ok(true) };
+
+        let mut succeeded = false;
+        self.unless_interrupted(async {
+            commands.run_first().await.map(|is_ok| succeeded = is_ok)
+        })
+        .await?;
+        if !succeeded {
+            self.record_ended_faults(self.pending_faults());
+        }
+
+        self.cluster.read_assertions(false).await;
+        self.cluster.assertions().begin_load();
+        Ok(succeeded)
+    }
+
+    /// Returns the records of the load's faults, for a load that never begins.
+    pub(super) fn pending_faults(&self) -> Vec<FaultRecord> {
+        let of_load = self.plan.faults.iter().filter(|fault| !fault.start.is_in_first_start());
+        of_load.map(|fault| FaultRecord::pending(fault.id, fault.fault.kind())).collect()
     }
 
     /// Goes from the started cluster to the end of the user's checks. `unfinished` always says what is
     /// left to wind up, because this future may be dropped at any `await`.
     async fn run_phases(&self, unfinished: &mut CleanupState) -> anyhow::Result<()> {
         let is_serving = self.await_serving(unfinished).await?;
-        if !is_serving {
+        if !is_serving || !self.run_first_command().await? {
             return Ok(());
         }
 
@@ -82,7 +120,9 @@ impl ActiveRun<'_> {
 
         // If the run is to stop at an anomaly, the live check looks for it in the growing history.
         let wanted = self.plan.stop.trigger(&self.plan.expect);
-        let live_check = LiveCheck::start(self.directory.history(), wanted, self.events.clone());
+        let observed = self.observed();
+        let live_check =
+            LiveCheck::start(observed.directory.history(), wanted, observed.events.clone());
         let before_load = self.cluster.status().borrow().clone();
         let load_began = Instant::now();
         match &self.by_hand {
@@ -112,6 +152,9 @@ impl ActiveRun<'_> {
     pub(super) async fn close_connections(&self) -> anyhow::Result<()> {
         for workload in self.workloads() {
             workload.clients.close_connections().await?;
+        }
+        if let Some(commands) = &self.commands {
+            commands.close_connections().await?;
         }
         Ok(())
     }
@@ -274,21 +317,25 @@ impl ActiveRun<'_> {
         let routers: Vec<Arc<Router>> = loads.iter().map(|load| load.router.clone()).collect();
 
         let (stop, is_stopped) = watch::channel(false);
-        let drive = |load: Load| load.drive(plan.duration.duration(), is_stopped.clone());
-        let mut clients = pin!(try_join_all(loads.into_iter().map(drive)));
+        let drives = self
+            .workloads()
+            .zip(loads)
+            .map(|(workload, load)| workload.drive(load, is_stopped.clone()));
+        let mut clients = pin!(try_join_all(Vec::from_iter(drives)));
 
         // Sampling and adjusting never end; they are polled only so that they run.
-        let schedule =
-            async { tokio::join!(self.run_faults(injection), self.back_up_under_load()).0 };
+        let schedule = async {
+            tokio::join!(self.run_faults(injection), self.observed().back_up_under_load()).0
+        };
         tokio::select! {
             shed = &mut clients => return shed,
-            never = self.sample_replicas() => match never {},
+            never = self.observed().sample_replicas() => match never {},
             never = self.adjust_load_to_faults(&routers) => match never {},
             ended = schedule => ended?,
             // A run that records the nodes' functions needs its load only for that.
             recorded = self.record_functions(), if plan.records_functions => recorded?,
             // During the stop, `clients` is not polled and starts no operation.
-            kind = live_check.proven() => self.stop_early(kind).await?,
+            kind = live_check.proven() => self.observed().stop_early(kind).await?,
             () = self.interrupted() => {}
         }
 
@@ -296,10 +343,23 @@ impl ActiveRun<'_> {
         clients.await
     }
 
+    /// Runs this workload until `stop` becomes true. Returns the number of shed arrivals.
+    async fn drive(&self, load: Load, stop: watch::Receiver<bool>) -> anyhow::Result<u64> {
+        let Some(commands) = &self.commands else {
+            return load.drive(self.plan.duration.duration(), stop).await;
+        };
+        tokio::select! {
+            driven = commands.drive(&stop) => driven?,
+            () = self.interrupted() => {}
+        }
+        Ok(0)
+    }
+
     /// Lets the faults run for the planned duration, heals them, and waits until there is enough evidence.
     async fn run_faults(&self, injection: &mut Injection) -> anyhow::Result<()> {
         // A run with a backup does not stop after its faults, because the backup must be made under load.
-        let stops_after_faults = self.plan.stop == Stop::AfterFaults && self.plan.backup.is_none();
+        let stops_after_faults =
+            self.plan.stop == Stop::AfterFaults && self.observed().plan.backup.is_none();
         tokio::select! {
             () = tokio::time::sleep(self.plan.duration.duration()) => {}
             () = self.outcome_is_certain(injection.ended(), injection.failed()), if stops_after_faults => {}
@@ -338,7 +398,9 @@ impl ActiveRun<'_> {
         let plan = self.plan;
         let mut workers = Vec::new();
         let nodes = self.target.client_nodes();
-        for node in nodes.iter().cycle().take(plan.clients.into()) {
+        // The user's commands have clients of their own.
+        let clients = if self.commands.is_some() { 0 } else { plan.clients };
+        for node in nodes.iter().cycle().take(clients.into()) {
             workers.push(self.clients.worker(*node).await?);
         }
 
@@ -439,12 +501,13 @@ impl ActiveRun<'_> {
 
     /// Starts to inject the faults of `plan`, whose times count from now.
     pub(super) fn inject_plan(&self, plan: &FaultPlan) -> Injection {
-        let recorder = self.clients.recorder.clone();
+        let clients = &self.observed().clients;
+        let recorder = clients.recorder.clone();
         let injector = Injector {
             testbed: self.cluster.clone(),
             status: self.cluster.status(),
             acknowledged: Box::new(move |node| recorder.acknowledged(node)),
-            acknowledgements: self.clients.acknowledgements.clone(),
+            acknowledgements: clients.acknowledgements.clone(),
             events: self.events.clone(),
             clock: self.clock,
         };

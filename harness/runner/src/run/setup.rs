@@ -68,13 +68,14 @@ fn described_setup(plan: &PlannedRun, description: &Description, record: TargetR
         restart: audit::planned_restart(plan, description),
         needs_operator: description.admin.final_write == Some(false),
         faults: plan.faults.len(),
-        has_backup: plan.backup.is_some(),
+        has_backup: first_workload.backup.is_some(),
         expectation: plan.expect.clone(),
         may_break: plan.may_break.clone(),
-        gates: plan.gates.iter().copied().collect(),
+        gates: first_workload.gates.iter().copied().collect(),
         liveness: plan.liveness.map(|bound| micros(bound.duration())),
         checks: plan.checks.keys().cloned().collect(),
         require: plan.require.clone(),
-        known: plan.known.clone(),
+        required_assertions: plan.required_assertions.clone(),
+        known: first_workload.known,
     }
 }

@@ -26,6 +26,8 @@ pub struct Test {
     pub urls: Vec<String>,
     /// `None` for a test without a fault.
     pub failover: Option<Failover>,
+    /// The directory of the user's own commands, which run beside the built-in workload.
+    pub commands: Option<String>,
 }
 
 /// The user's own failover.
@@ -64,10 +66,15 @@ pub fn parse_observe(text: &str) -> Result<Time, String> {
 ///
 /// If the store cannot be tested by URL, or the test is invalid.
 pub fn suite(test: &Test, kinds: &KnownTargets) -> Result<Suite, String> {
-    let run = match &test.failover {
+    let mut run = match &test.failover {
         None => isolation_run(),
         Some(failover) => failover_run(failover),
     };
+    if let Some(directory) = &test.commands {
+        run["alongside"] = json!([run["workload"].take()]);
+        run["workload"] = json!({ "commands": { "in": directory } });
+    }
+
     let suite = json!({ "suite": test.store, "target": target(test)?, "runs": [run] });
 
     super::parse("--url", &super::write(&suite, &[]), kinds).map_err(|error| error.to_string())
@@ -152,8 +159,13 @@ mod tests {
 
             for failover in [None, Some(failover)] {
                 let urls = vec!["{env.FIRST}".to_string(), "{env.SECOND}".to_string()];
-                let test =
-                    Test { store: store.to_string(), name: "own".to_string(), urls, failover };
+                let test = Test {
+                    store: store.to_string(),
+                    name: "own".to_string(),
+                    urls,
+                    failover,
+                    commands: None,
+                };
                 suite(&test, &KnownTargets::default())
                     .unwrap_or_else(|why| panic!("{store}: {why}"));
             }

@@ -28,11 +28,14 @@ pub mod scenarios;
 pub mod schema;
 pub mod settings;
 pub mod stop;
+pub mod template;
 #[doc(hidden)]
 pub mod testing;
 #[cfg(test)]
 mod tests;
 pub mod validate;
+
+use std::collections::BTreeSet;
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
@@ -95,6 +98,10 @@ pub struct Suite {
     /// The load of every run that does not set its own, and the checks of every run.
     #[serde(default, skip_serializing_if = "is_default")]
     pub defaults: Defaults,
+    /// The messages of the assertions that must hold in at least one run, or `"*"` for every one that is
+    /// declared. Other "sometimes" assertions that never held are only listed.
+    #[serde(default, rename = "require-assertions", skip_serializing_if = "BTreeSet::is_empty")]
+    pub require_assertions: BTreeSet<String>,
     /// The runs, at most 200, in the order of execution.
     pub runs: Vec<Run>,
 }
@@ -281,6 +288,13 @@ impl Run {
         Some(capabilities)
     }
 
+    /// Returns the first workload that records a history. The gates and the backup refer to it.
+    fn built_in_workload(&self) -> Option<&WorkloadSpec> {
+        std::iter::once(&self.workload)
+            .chain(&self.alongside)
+            .find(|workload| !workload.is_commands())
+    }
+
     /// Returns whether the run has neither faults nor a mix.
     pub fn is_fault_free(&self) -> bool {
         self.faults.is_empty() && self.mix.is_none()
@@ -310,6 +324,7 @@ pub fn parse(file: &str, text: &str, kinds: &KnownTargets) -> Result<Suite, Docu
     let mut suite = document.read::<Suite>(&format);
 
     if let Some(suite) = &mut suite {
+        anchor_commands(suite, file);
         let written = suite.target.clone();
         match complete_targets(suite, &document, kinds) {
             Ok(()) => report_problems(&mut document, suite, written.as_ref(), kinds),
@@ -318,6 +333,17 @@ pub fn parse(file: &str, text: &str, kinds: &KnownTargets) -> Result<Suite, Docu
         }
     }
     document.finish(suite)
+}
+
+/// Makes the directories of the user's commands absolute, so that a saved plan finds them from anywhere.
+fn anchor_commands(suite: &mut Suite, file: &str) {
+    let parent = std::path::Path::new(file).parent().filter(|parent| parent.is_dir());
+    for run in &mut suite.runs {
+        if let WorkloadSpec::Commands(spec) = &mut run.workload {
+            let directory = parent.unwrap_or(".".as_ref()).join(&spec.directory);
+            spec.directory = directory.canonicalize().unwrap_or(directory);
+        }
+    }
 }
 
 /// Validates a suite, and adds the problems to its document. `written` is its target before `like` was resolved.

@@ -148,7 +148,10 @@ pub(super) fn check_suite(suite: &SuiteDirectory, args: &Args) -> CommandResult 
         });
     }
     // The result of a canary also depends on that of its control.
-    let runs = judge::with_controls(rejudged);
+    let mut runs = judge::with_controls(rejudged);
+    if summary.planned.is_none() && summary.part.is_none() {
+        runs = judge::with_required_assertions(runs);
+    }
 
     let mut lines = String::new();
     let mut results = Vec::new();

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use serde::{Deserialize, Serialize};
 use splitbrain_history::Micros;
-use splitbrain_record::{Effect, FaultRecord, RunRecord, RunResult, Symptom};
+use splitbrain_record::{AssertionCoverage, Effect, FaultRecord, RunRecord, RunResult, Symptom};
 use splitbrain_reports::text::ExploreStep;
 use splitbrain_testbed::FileCall;
 use splitbrain_testbed::config::units::Time;
@@ -41,6 +41,9 @@ pub struct Trial {
     pub file_calls: Option<BTreeSet<FileCall>>,
     /// What went wrong, apart from known bugs.
     pub failure: Option<Failure>,
+    /// The assertions that held, and those that should.
+    #[serde(default, skip_serializing_if = "AssertionCoverage::is_empty")]
+    pub assertions: AssertionCoverage,
     /// The known bugs that it showed, by their `issue`.
     pub known: Vec<String>,
     /// If it passed: the patterns of the log lines that no passing run had before.
@@ -105,6 +108,7 @@ impl Trial {
             failover: None,
             file_calls: None,
             failure: None,
+            assertions: AssertionCoverage::default(),
             known: Vec::new(),
             new_patterns: Vec::new(),
         }
@@ -119,6 +123,7 @@ impl Trial {
             name: record.name.clone(),
             is_complete: record.load > Micros(0) && has_effect && !has_skipped,
             latency: record.latency.p50,
+            assertions: splitbrain_judge::assertion_coverage(std::slice::from_ref(record)),
             ..Trial::new(plan, record.result, record.why.clone())
         }
     }

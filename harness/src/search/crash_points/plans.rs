@@ -191,6 +191,7 @@ impl<'a> Planner<'a> {
             ..self.base.clone()
         };
 
+        let plan = self.subject.variants[0].with_commands(plan);
         let mut suite = plan.to_suite(&plan.name);
         let run = &mut suite.runs[0];
         run.faults = from_json(&json!(faults)).map_err(usage)?;

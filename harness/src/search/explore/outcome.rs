@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use splitbrain_history::Micros;
 use splitbrain_history::seed::Seed;
 use splitbrain_judge::ExitCode;
-use splitbrain_record::{RunResult, SuiteRecord};
+use splitbrain_record::{AssertionCoverage, RunResult, SuiteRecord};
 use splitbrain_reports::text::{
     ExploreReport, Finding, KeptRun, Obstacle, Offer, OfferedPart, PartCoverage,
 };
@@ -124,12 +124,17 @@ pub(super) fn report(
         offer,
         findings,
         known: count_known_bugs(log),
+        never_held: assertions(log).never_held(),
         undecided_runs: kept_runs(&undecided, directory),
         command: log.header.command.clone(),
         directory: directory.path().display().to_string(),
         exit: (ExitCode::from_result(result) as u8, reason),
     };
     (report, result)
+}
+
+fn assertions(log: &Log) -> AssertionCoverage {
+    AssertionCoverage::sum(log.trials.iter().map(|trial| &trial.assertions))
 }
 
 /// Returns the number of plans that have shown each known bug, by its issue.
@@ -199,8 +204,19 @@ fn decide(
         return (trial.result, format!("{}: {}", trial.name, trial.why));
     }
 
+    // Another part of the search may reach a required assertion.
+    let (_, machines) = log.header.part;
+    let missing = if machines > 1 { Vec::new() } else { assertions(log).missing() };
+
     match doubt.or_else(|| lack_of_evidence(log, offer, findings)) {
         Some(doubt) => (RunResult::Undecided, doubt.to_string()),
+        None if !missing.is_empty() => (
+            RunResult::Fail,
+            format!(
+                "a required assertion held in no run: {}",
+                splitbrain_judge::wording::messages(&missing)
+            ),
+        ),
         None if log.trials.iter().all(|trial| trial.known.is_empty()) => {
             (RunResult::Pass, "no plan broke a promise".to_string())
         }

@@ -129,6 +129,17 @@ parts:
       choose: *measuring
       faults: [{ partition: { isolate: n1, scope: $widest-scope, at: 1s, for: 10s } }]
 
+    # The leader loses its followers just before it dies, so the operator promotes one that lags.
+    - name: lagging-promotion
+      weight: 8
+      needs: [manual-failover]
+      only: { size: [cluster] }
+      choose: { duration: [6E + 10s] }
+      faults:
+        - partition: { isolate: leader, scope: peers, at: 2s, until: { trigger: { event: fault-healed, match: promote } } }
+        - kill: { node: source, trigger: { event: fault-active, match: partition, delay: 1s }, until: { trigger: { event: fault-healed, match: partition } } }
+        - promote: { node: follower, trigger: { event: fault-active, match: kill }, for: 2E }
+
     # The messages of the leader are slow, and then lost. So it hears from a successor that knows less.
     - name: successor-knows-less
       weight: 2

@@ -104,6 +104,7 @@ impl Space {
         let kinds = &self.subject.kinds;
         let mut suite = self.subject.variants[0].base.to_suite(&run.name);
         suite.consistency = None;
+        suite.require_assertions.clone_from(&self.subject.variants[0].base.required_assertions);
         suite.runs = vec![run];
         if let Some(problem) = validate::validate(&suite, kinds).first() {
             return Err(problem.message.clone());
@@ -155,7 +156,7 @@ impl Space {
         let timeout = draw_timeout(draw, calibration, duration)?;
         Ok(Run {
             target: Some(target),
-            clients: Some(value::<u16>(draw, "clients")?.min(CLIENTS_MAX)),
+            clients: Some(variant.clients(value::<u16>(draw, "clients")?.min(CLIENTS_MAX))),
             rate: Some(value(draw, "rate")?),
             duration: Some(duration),
             timeout: Some(timeout),

@@ -153,7 +153,7 @@ fn observations(record: &RunRecord) -> Vec<Observation> {
     for gate in record.gates().filter(|gate| is_symptom(gate, record.result)) {
         all.push(Observation {
             symptom: Symptom::Check(gate.name.clone()),
-            what: format!("gate {}: {}", gate.name, gate.outcome.text()),
+            what: describe_gate(gate, record),
             fatal_line: None,
         });
     }
@@ -170,6 +170,18 @@ fn observations(record: &RunRecord) -> Vec<Observation> {
         all.push(Observation { symptom: Symptom::Anything, what, fatal_line: None });
     }
     all
+}
+
+fn describe_gate(gate: &Check, record: &RunRecord) -> String {
+    let observed = gate.outcome.text();
+    let CheckName::Assertion(message) = &gate.name else {
+        return format!("gate {}: {observed}", gate.name);
+    };
+
+    let incident = record.incidents.iter().find(|incident| incident.check == gate.name);
+    let details =
+        incident.and_then(|incident| incident.details.as_ref()).map(|json| format!(": {json}"));
+    format!("assertion \"{message}\" {observed}{}", details.unwrap_or_default())
 }
 
 /// Returns whether a gate is a symptom of a workload that has this result.

@@ -1,5 +1,6 @@
 //! The cluster's implementation of [`Testbed`].
 
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use anyhow::{Context as _, anyhow, bail, ensure};
@@ -12,6 +13,7 @@ use splitbrain_tracer::{ClocksRead, Stall, TraceCall};
 use super::Cluster;
 use super::launch::append;
 use super::replication::ReplicationWait;
+use crate::command_client::CommandClient;
 use crate::host::breakpoints::Breakpoints;
 use crate::host::files::{DataChange, DataDir, FileName, Listing, LogPosition, NodeFile};
 use crate::host::{ExitStatus, ProcessInfo, Program, Replacement, Signal, run_line, with_pid};
@@ -224,6 +226,10 @@ impl Testbed for Cluster {
         let shared =
             self.target.sidecars().into_iter().filter(|(_, process)| process.parent.is_none());
         shared.map(|(service, _)| service).collect()
+    }
+
+    fn command_clients(&self) -> Vec<Arc<CommandClient>> {
+        self.command_clients.lock().clone()
     }
 
     fn parent(&self, process: NodeId) -> NodeId {

@@ -11,6 +11,8 @@ use tokio::sync::RwLock;
 
 use super::exits::ExitLog;
 use super::{Cluster, ClusterSpec, addresses};
+use crate::assertions::Assertions;
+use crate::assertions::files::NodeTails;
 use crate::compose::ComposeHost;
 use crate::events::EventLog;
 use crate::external::ExternalHost;
@@ -93,7 +95,12 @@ impl Cluster {
             links.change(&[link], LinkChange::SetDistance(distance)).await?;
         }
 
+        let tails =
+            topology.nodes.keys().map(|node| (*node, NodeTails::new(directory.node(*node))));
         Ok(Cluster {
+            assertions: Arc::new(Assertions::new(events.clone())),
+            assertion_files: Arc::new(Mutex::new(tails.collect())),
+            command_clients: Mutex::default(),
             poller: StatusPoller::new(spec.polling, target.description().timeouts().status),
             target,
             topology,

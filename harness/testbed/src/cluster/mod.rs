@@ -1,6 +1,8 @@
 //! The cluster of one run. It joins a target, a host, the network and the status poller.
 
 mod addresses;
+mod assertions;
+mod command_clients;
 mod control;
 mod create;
 mod database;
@@ -42,6 +44,9 @@ use super::network::{AllLinks, ClientProxy, LinkProfile, Links as _, Proxies};
 use super::ssh::HostName;
 use super::status::{ClusterStatus, StatusPoller};
 use super::watchdog::{self, Watchdog};
+use crate::assertions::Assertions;
+use crate::assertions::files::NodeTails;
+use crate::command_client::CommandClient;
 use crate::results::directory::RunDirectory;
 use crate::status::Polling;
 use crate::target::disk::DiskControl;
@@ -72,6 +77,9 @@ pub struct Cluster {
     directory: RunDirectory,
     events: Arc<EventLog>,
     exits: Arc<ExitLog>,
+    assertions: Arc<Assertions>,
+    assertion_files: Arc<Mutex<BTreeMap<NodeId, NodeTails>>>,
+    command_clients: Mutex<Vec<Arc<CommandClient>>>,
     /// Whether the nodes run under tracers.
     is_traced: bool,
     /// Whether the driver may have created tables or keys in a database at `urls`.
@@ -228,6 +236,7 @@ impl Cluster {
         }
         self.proxies.shutdown().await;
         self.host.disconnect().await;
+        self.read_assertions(true).await;
 
         if let Err(error) = self.directory.erase_secrets() {
             tracing::warn!("a secret may be left in {}: {error}", self.directory.path().display());

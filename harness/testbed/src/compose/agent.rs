@@ -18,6 +18,7 @@ use splitbrain_tracer::channel::frame::{self, Heartbeat, MARKER, Sender};
 use splitbrain_tracer::channel::{self, Message};
 
 use super::addresses::AddedAddresses;
+use super::assertions::Volume;
 use super::message::{ComposeCall, NodeProcesses, ProcessCall};
 use super::wiring;
 use crate::host::ProcessInfo;
@@ -50,7 +51,12 @@ fn serve(mut input: impl Read, mut output: impl Write + Send + 'static) -> anyho
 
     writeln!(output, "{MARKER}started")?;
     let sender = Sender::start(output, Heartbeat::On)?;
-    let mut agent = Agent { switch: None, main: None, added: AddedAddresses::subscribe()? };
+    let mut agent = Agent {
+        switch: None,
+        main: None,
+        added: AddedAddresses::subscribe()?,
+        assertions: Volume::new(),
+    };
     loop {
         let (channel::NumberedCall { number, call }, _) = match frame::receive(&mut input) {
             Err(error) if error.kind() == ErrorKind::UnexpectedEof => return Ok(()),
@@ -106,6 +112,7 @@ struct Agent {
     /// The first process of the node's container at its latest start.
     main: Option<ProcessStat>,
     added: AddedAddresses,
+    assertions: Volume,
 }
 
 impl Agent {
@@ -126,6 +133,8 @@ impl Agent {
                 let switch = self.switch.as_ref().context("this container has no switch")?;
                 call.execute(switch).now_or_never().expect("a switch never waits")?
             }
+            ComposeCall::RotateAssertions => json!(self.assertions.rotate()?),
+            ComposeCall::ReadAssertions => json!(self.assertions.next_chunk()),
             ComposeCall::Backoff => json!(own_backoff()?),
             ComposeCall::Processes(call) => json!(self.control_processes(call)?),
         })

@@ -18,6 +18,7 @@ use tokio::sync::{OnceCell, watch};
 use tokio::task::spawn_blocking;
 use tokio::time::timeout;
 
+use super::assertions::Copier;
 use super::engine::Cleanup;
 use super::links::Agents;
 use super::message::{ComposeCall, NodeProcesses, ProcessCall};
@@ -68,6 +69,7 @@ pub(crate) struct ComposeHost {
     on_start: Box<dyn Fn(NodeId, u32) + Send + Sync>,
     on_exit: Arc<dyn Fn(Exit) + Send + Sync>,
     agents: Arc<Agents>,
+    assertions: Mutex<Option<Copier>>,
     /// The services that are neither nodes nor dependencies. They end with the agent of the switch.
     others: Vec<String>,
     /// Holds the derived Compose file, in which variables are replaced by possibly secret values.
@@ -147,7 +149,9 @@ impl ComposeHost {
             }
         };
 
+        let agents = Arc::new(agents);
         Ok(ComposeHost {
+            assertions: Mutex::new(Some(Copier::start(agents.clone(), files.0.clone()))),
             target,
             topology,
             files,
@@ -155,7 +159,7 @@ impl ComposeHost {
             events,
             on_start: Box::new(on_start),
             on_exit: Arc::new(on_exit),
-            agents: Arc::new(agents),
+            agents,
             others,
             private,
             is_up: OnceCell::new(),
@@ -237,6 +241,7 @@ impl ComposeHost {
         let finished = finished.with_context(|| format!("the container of {node} did not end"))?;
 
         self.topology.nodes[&node].mark_log_start();
+        self.agents.of_nodes[&node].call::<()>(ComposeCall::RotateAssertions).await?;
         self.docker(&["start", &self.container(node)], ENGINE_TIMEOUT).await?;
         Ok(finished)
     }
@@ -475,6 +480,11 @@ impl Host for ComposeHost {
             self.save_logs(&[]).await;
         } else if !self.others.is_empty() {
             self.save_logs(&self.others).await;
+        }
+
+        let copier = self.assertions.lock().take().expect("the host shuts down once");
+        if let Err(error) = copier.finish().await {
+            self.lost.set(format!("cannot copy the nodes' assertions: {error:#}")).ok();
         }
 
         let lost = self.lost.get().cloned();

@@ -19,6 +19,10 @@ pub(super) enum ComposeCall {
     AddedAddresses,
     /// Run the switch between these interfaces.
     StartSwitch(Vec<(NodeId, Interface)>),
+    /// Give the node's next start a new assertion file.
+    RotateAssertions,
+    /// Returns the next new bytes of an assertion file, if there are any.
+    ReadAssertions,
     /// A call to the switch.
     Links(LinksCall),
     /// Returns the longest time until a connection of the node retransmits.

@@ -8,6 +8,7 @@
 
 mod addresses;
 pub mod agent;
+mod assertions;
 mod connection;
 mod engine;
 mod host;

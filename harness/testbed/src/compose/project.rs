@@ -180,7 +180,9 @@ impl Project {
             for network in keys(&agent["networks"]) {
                 switch["networks"][network] = json!({});
             }
-            agents.push(add_agent(&mut model, &member.node, run.agent_of(&member.node), agent));
+            let agent = add_agent(&mut model, &member.node, run.agent_of(&member.node), agent);
+            super::assertions::add_volume(&mut model, &member.service, &agent.service, run.creator);
+            agents.push(agent);
         }
         let switch = add_agent(&mut model, SWITCH, run.agent_of(SWITCH), switch);
 

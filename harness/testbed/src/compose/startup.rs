@@ -12,6 +12,7 @@ use tokio::task::spawn_blocking;
 use super::connection::{self, Connection};
 use super::engine;
 use super::links::Agents;
+use super::message::ComposeCall;
 use super::project::{AgentService, Derived, Member, Project, RunProject};
 use crate::target::{Target, Topology};
 
@@ -80,6 +81,9 @@ impl ProjectPlan {
         let of_nodes = topology.nodes.keys().copied().zip(started).collect();
         let agents = Agents { of_nodes, switch };
         agents.connect().await?;
+        for agent in agents.of_nodes.values() {
+            agent.call::<()>(ComposeCall::RotateAssertions).await?;
+        }
         Ok(StartedProject { agents, others: derived.others })
     }
 

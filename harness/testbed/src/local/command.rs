@@ -174,7 +174,7 @@ impl Commands {
 }
 
 /// Returns the exit code that a shell would report: 128 + N after a death by signal N.
-fn shell_exit_code(status: ExitStatus) -> u16 {
+pub fn shell_exit_code(status: ExitStatus) -> u16 {
     match status {
         ExitStatus::Code(code) => u16::try_from(code).unwrap_or(u16::MAX),
         ExitStatus::Signal(signal) => 128 + u16::try_from(signal).unwrap_or(0),

@@ -23,6 +23,7 @@ use super::process::{Process, ProcessError, ProcessSpec, Processes, Purpose};
 use super::process_table::{ProcessStat, Root};
 use super::tracers::{self, Tracers};
 use super::{intercept, limits};
+use crate::assertions;
 use crate::events::EventLog;
 use crate::host::breakpoints::{Breakpoints, FileCall};
 use crate::host::files::NodeFiles;
@@ -316,7 +317,12 @@ impl LocalHost {
         let LocalFiles(run) = &self.files;
         let is_first_start = self.latest(node).is_none();
         let mut command = self.target.command(node, &self.topology, is_first_start)?;
-        let env = self.target.environment(node, &self.topology);
+        let mut env = self.target.environment(node, &self.topology);
+        let own = run
+            .open_node(node)
+            .and_then(|directory| assertions::files::create_for_start(&directory))
+            .with_context(|| format!("cannot create {node}'s assertion file"))?;
+        env.extend(assertions::files::environment(&absolute(run.node(node).join(own))?));
         if let Some(replacement) = replacement
             && let Some(program) = command.first_mut()
         {

@@ -7,7 +7,7 @@ use std::path::{Path, PathBuf};
 use serde::{Deserialize, Serialize};
 use splitbrain_history::operation::NodeId;
 
-use super::process_table::Root;
+use super::process_table::{DIRECTORY_VARIABLE, Root};
 use super::stopping::StopRequest;
 use crate::host::ExitStatus;
 
@@ -87,19 +87,27 @@ pub struct ProcessSpec {
 }
 
 impl ProcessSpec {
-    /// Returns the process's own directory. Only nodes have one.
-    pub(super) fn directory(&self) -> &Path {
+    /// Gives a command a directory of its own, by which its daemons are recognized.
+    pub fn with_directory(mut self, directory: &Path) -> ProcessSpec {
+        self.env.insert(DIRECTORY_VARIABLE.to_string(), directory.display().to_string());
+        self
+    }
+
+    /// Returns the process's own directory, if it has one.
+    pub(super) fn directory(&self) -> Option<&Path> {
         match self.purpose {
-            Purpose::Node(_) => &self.cwd,
-            Purpose::Worker(_) | Purpose::Command => Path::new(""),
+            Purpose::Node(_) => Some(&self.cwd),
+            Purpose::Worker(_) | Purpose::Command => {
+                self.env.get(DIRECTORY_VARIABLE).map(Path::new)
+            }
         }
     }
 
     /// Returns the data that identifies the descendants, once the process has the ID `pid`.
     pub(super) fn root(&self, pid: u32, reaper: u32) -> Root {
-        match self.purpose {
-            Purpose::Node(_) => Root { pid, directory: self.cwd.clone(), reaper: Some(reaper) },
-            Purpose::Worker(_) | Purpose::Command => Root::alone(pid),
+        match self.directory() {
+            Some(directory) => Root { pid, directory: directory.into(), reaper: Some(reaper) },
+            None => Root::alone(pid),
         }
     }
 }

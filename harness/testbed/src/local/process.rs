@@ -160,6 +160,23 @@ impl Processes {
         self.prepare(spec).await?.run().await
     }
 
+    /// Kills whatever the commands with a [directory](ProcessSpec::with_directory) below this one have left
+    /// running.
+    pub async fn kill_leftovers(&self, directory: &Path) -> Result<(), ProcessError> {
+        let root = Root { directory: directory.into(), ..Root::alone(self.reaper_pid()) };
+        let deadline = Instant::now() + TIMEOUT;
+        while Instant::now() < deadline {
+            let mut left = ProcessTable::read().family(root.pid);
+            left.retain(|process| !process.is_dead() && root.includes_orphan(process.pid));
+            if left.is_empty() {
+                return Ok(());
+            }
+            left.iter().for_each(|process| process.signal(Signal::SIGKILL));
+            tokio::time::sleep(Duration::from_millis(5)).await;
+        }
+        Err(ProcessError::NotEmpty)
+    }
+
     /// Replaces the exit callback. It runs before any waiter is woken, so when [`Process::kill`]
     /// returns, the callback has seen the exit.
     pub fn on_exit(&self, listener: impl FnMut(Exit) + Send + 'static) {
@@ -247,6 +264,11 @@ impl Process {
     /// Passes the exit of one of its descendants to the exit callback.
     pub(super) fn report_worker(&self, exit: Exit) {
         self.connection.on_exit()(exit);
+    }
+
+    /// Returns whether its whole process group has exited.
+    pub fn is_gone(&self) -> bool {
+        self.state.borrow().gone
     }
 
     /// Returns the exit status, or `None` while the process runs.
@@ -359,7 +381,8 @@ impl Process {
         })
     }
 
-    fn is_stopped(&self) -> bool {
+    /// Returns whether no member of its family can run.
+    pub fn is_stopped(&self) -> bool {
         self.family().iter().all(ProcessStat::is_stopped)
     }
 

@@ -17,8 +17,8 @@ use procfs::process::{Process, Status};
 use super::limits;
 use crate::host::ProcessInfo;
 
-/// The environment variable that holds a node's directory in all of its processes. It is empty in
-/// commands and drivers.
+/// The environment variable that holds a node's directory in all of its processes. A workload's commands
+/// have it too. It is empty in other commands and in drivers.
 pub(super) const DIRECTORY_VARIABLE: &str = "SPLITBRAIN_FOLDER";
 
 /// The fields of `/proc/<pid>/stat` that the harness uses.
@@ -183,7 +183,7 @@ impl Root {
 
     /// Returns whether an orphan belongs to this node: by its environment or, if it has cleared that, by
     /// its working directory.
-    fn includes_orphan(&self, pid: u32) -> bool {
+    pub(super) fn includes_orphan(&self, pid: u32) -> bool {
         let Some(process) = open(pid) else { return false };
         let environment = process.environ().unwrap_or_default();
         let Some(directory) = environment.get(OsStr::new(DIRECTORY_VARIABLE)).map(Path::new) else {
@@ -193,7 +193,7 @@ impl Root {
         // A script that sets the variable may know the directory through a symbolic link.
         let real = |path: &Path| path.canonicalize().ok();
         let is_same = || real(directory).is_some_and(|path| Some(path) == real(&self.directory));
-        directory == self.directory
+        directory.starts_with(&self.directory)
             || directory.file_name() == self.directory.file_name() && is_same()
     }
 }

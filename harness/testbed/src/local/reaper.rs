@@ -136,7 +136,7 @@ struct Child {
 }
 
 impl Child {
-    /// Returns whether this is a command or a driver. Only the root of a node names the reaper.
+    /// Returns whether this is a command or a driver. A workload's commands are treated like nodes.
     fn is_command(&self) -> bool {
         self.root.reaper.is_none()
     }
@@ -436,7 +436,7 @@ fn spawn_launcher(spec: &ProcessSpec, release: UnixStream) -> Result<u32, String
         .arg(&spec.program)
         .args(&spec.args)
         .envs(&spec.env)
-        .env(DIRECTORY_VARIABLE, spec.directory())
+        .env(DIRECTORY_VARIABLE, spec.directory().unwrap_or(Path::new("")))
         .current_dir(&spec.cwd)
         .stdin(Stdio::from(std::os::fd::OwnedFd::from(release)))
         .stdout(append(&spec.stdout)?)

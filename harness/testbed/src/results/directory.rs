@@ -9,6 +9,7 @@
 //!     plan.yaml  history.jsonl  events.jsonl
 //!     counterexample.txt  minimal.jsonl          on a failure
 //!     alongside-watch/                           the history and events of a further workload
+//!     commands/00001-first_setup.py/  scratch/   the files of the user's own workload
 //!     nodes/n1/{stdout.log,stderr.log,data/}
 //!     nodes/n1/frozen/                           if it was stopped early
 //!     nodes/n4/                                  the same of what runs beside the nodes,
@@ -26,7 +27,7 @@ use std::{fs, io};
 use anyhow::Context as _;
 use chrono::NaiveDateTime;
 use splitbrain_history::operation::NodeId;
-use splitbrain_record::RunRecord;
+use splitbrain_record::{Execution, RunRecord};
 
 use super::abandoned::{self, InUseGuard};
 use super::nofollow::{self, Dir};
@@ -284,7 +285,10 @@ impl RunDirectory {
 
     /// Overwrites secrets in all files that the store, its commands or its driver wrote.
     pub(crate) fn erase_secrets(&self) -> io::Result<()> {
-        secret::erase(self.path(), &[NODES, "after.log", "tasks.log", "driver.log"])
+        secret::erase(
+            self.path(),
+            &[NODES, Execution::PARENT, "scratch", "after.log", "tasks.log", "driver.log"],
+        )
     }
 
     /// The resolved plan, a suite of one run.

@@ -4,6 +4,8 @@ use std::fs::File;
 use std::io::{self, BufRead as _, BufReader, Read as _, Seek as _, SeekFrom, Write as _};
 use std::path::Path;
 
+use rustix::fs::{FallocateFlags, fallocate};
+
 use super::nofollow::{self, Access, Dir};
 
 /// The names of the logs in the directory of a node.
@@ -47,20 +49,42 @@ pub(crate) fn next_chunk(log: &Path, offset: u64) -> Vec<u8> {
     bytes
 }
 
+/// Returns the start of a foreign text, without secrets or characters that would control a terminal.
+pub fn printable(text: &str, characters_max: usize) -> String {
+    let masked = super::secret::masked(text);
+    masked.chars().take(characters_max).map(|c| if c.is_control() { ' ' } else { c }).collect()
+}
+
 /// Cuts each log in the directory of a stopped node down to its last [`KEPT`] bytes.
 pub(super) fn trim(node: &Dir) -> io::Result<()> {
-    for log in LOGS {
-        let Ok(mut file) = node.file(log, Access::Read) else { continue };
-        let excess = file.metadata()?.len().saturating_sub(KEPT);
-        if excess == 0 {
-            continue;
-        }
+    LOGS.iter().try_for_each(|log| trim_to(node, log, KEPT))
+}
 
-        file.seek(SeekFrom::Start(excess))?;
-        node.replace(Path::new(log), |mut trimmed| {
-            writeln!(trimmed, "[splitbrain removed the first {excess} bytes of this log]")?;
-            io::copy(&mut file, &mut trimmed).map(drop)
-        })?;
+/// Cuts a finished log in `directory` down to its last `kept` bytes.
+pub fn trim_file(directory: &Path, log: &str, kept: u64) -> io::Result<()> {
+    trim_to(&Dir::open(directory)?, log, kept)
+}
+
+fn trim_to(directory: &Dir, log: &str, kept: u64) -> io::Result<()> {
+    let Ok(mut file) = directory.file(log, Access::Read) else { return Ok(()) };
+    let excess = file.metadata()?.len().saturating_sub(kept);
+    if excess == 0 {
+        return Ok(());
+    }
+
+    file.seek(SeekFrom::Start(excess))?;
+    directory.replace(Path::new(log), |mut trimmed| {
+        writeln!(trimmed, "[splitbrain removed the first {excess} bytes of this log]")?;
+        io::copy(&mut file, &mut trimmed).map(drop)
+    })
+}
+
+/// Frees the disk space of all but the last `kept` bytes of a log that is still being written.
+pub fn free_start(log: &Path, kept: u64) -> io::Result<()> {
+    let excess = log.metadata()?.len().saturating_sub(kept);
+    if excess > 0 {
+        let flags = FallocateFlags::PUNCH_HOLE | FallocateFlags::KEEP_SIZE;
+        fallocate(nofollow::open(log, Access::Update)?, flags, 0, excess)?;
     }
     Ok(())
 }

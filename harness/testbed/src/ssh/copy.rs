@@ -13,6 +13,7 @@ use splitbrain_tracer::channel::Message;
 use splitbrain_tracer::channel::frame::Sender;
 
 use super::message::Report;
+use crate::assertions::files::{self, NodeTails};
 use crate::results::directory::RunDirectory;
 use crate::results::nofollow::{Access, Dir};
 use crate::results::{logs, sparse};
@@ -27,12 +28,20 @@ pub(super) struct Copier {
     sender: Sender,
     /// How many bytes of each log have been sent.
     sent: Mutex<BTreeMap<(NodeId, &'static str), u64>>,
+    assertions: Mutex<BTreeMap<NodeId, NodeTails>>,
 }
 
 impl Copier {
     pub(super) fn new(directory: RunDirectory, nodes: &[NodeId], sender: Sender) -> Copier {
         let logs = nodes.iter().flat_map(|node| LOGS.map(|log| ((*node, log), 0)));
-        Copier { directory, sender, sent: Mutex::new(logs.collect()) }
+        let tails =
+            nodes.iter().map(|node| (*node, NodeTails::new(directory.node(*node)))).collect();
+        Copier {
+            directory,
+            sender,
+            sent: Mutex::new(logs.collect()),
+            assertions: Mutex::new(tails),
+        }
     }
 
     /// Sends what the nodes have printed since the last call.
@@ -52,6 +61,17 @@ impl Copier {
                 }
                 self.send(Report::Log(node, log.into()), &added)?;
                 *offset += added.len() as u64;
+            }
+        }
+        Ok(self.send_assertions()?)
+    }
+
+    fn send_assertions(&self) -> io::Result<()> {
+        for (node, tails) in self.assertions.lock().iter_mut() {
+            for (start, tail) in tails.all() {
+                // The copy's reader waits for the end of an unfinished line.
+                tail.chunks(true)
+                    .try_for_each(|lines| self.send(Report::Assertions(*node, start), &lines))?;
             }
         }
         Ok(())
@@ -74,7 +94,7 @@ impl Copier {
         for (entry, kind) in root.dir(below)?.list()? {
             let name = below.join(entry);
             let is_log = LOGS.iter().any(|log| name == Path::new(log));
-            if kind.is_dir() {
+            if kind.is_dir() && name != Path::new(files::OF_NODE) {
                 self.send_tree(node, root, &name, sent)?;
             } else if kind.is_file() && !is_log {
                 self.send_file(node, root, &name, sent)?;
@@ -111,6 +131,7 @@ pub(super) fn receive(directory: &RunDirectory, report: Report, bytes: &[u8]) ->
         Report::Log(node, name) => {
             directory.open_node(node)?.file(name, Access::Append)?.write_all(bytes)
         }
+        Report::Assertions(node, start) => files::append(&directory.open_node(node)?, start, bytes),
         Report::File { node, name, length, mode } => {
             let root = directory.open_node(node)?;
             root.create_dir_all(name.parent().unwrap_or(Path::new("")))?;

@@ -190,6 +190,11 @@ impl Names<'_> {
         template::replace(text, |placeholder| self.text_of(placeholder))
     }
 
+    /// Expands a variable's value, as in `host={all.client.host} user=me`.
+    pub(super) fn variable(&self, text: &str) -> String {
+        self.text(&self.with_lists_in_words(text, true))
+    }
+
     /// Expands a template once per item of the lists in it.
     pub(super) fn expand(&self, text: &str) -> Vec<String> {
         self.copies(text).iter().map(|copy| self.text(copy)).collect()

@@ -241,6 +241,11 @@ impl Target {
         self.programs.environment().clone().into_iter().chain(topology.environment()).collect()
     }
 
+    /// Expands the value of a command's environment variable. A word with a list is repeated with commas.
+    pub fn variable(&self, text: &str, topology: &Topology) -> String {
+        self.names(topology, NodeId(1)).variable(text)
+    }
+
     /// Expands a command line template for a node.
     pub fn argv(
         &self,

@@ -152,6 +152,15 @@ impl Topology {
         self.password.iter().map(|password| (PASSWORD_VARIABLE.into(), password.clone())).collect()
     }
 
+    /// Returns an absolute path to the run directory that needs no quoting.
+    pub fn run_directory(&self) -> &std::path::Path {
+        self.nodes[&NodeId(1)]
+            .folder
+            .ancestors()
+            .nth(2)
+            .expect("a node's directory is RUN/nodes/n1")
+    }
+
     /// Returns the node that a sidecar belongs to. For any other process, returns that process.
     pub fn parent(&self, process: NodeId) -> NodeId {
         self.sidecars.get(&process).and_then(|sidecar| sidecar.parent).unwrap_or(process)

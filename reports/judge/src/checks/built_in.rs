@@ -70,7 +70,7 @@ fn settled(run: &Facts<'_>) -> Check {
 /// last reads, which can agree by chance. A suite's own gate `convergence` replaces this one.
 fn converged(run: &Facts<'_>) -> Option<Check> {
     let has_own_gate = run.setup.gates.iter().any(|gate| gate.metric == Metric::Convergence);
-    if has_own_gate || !run.setup.reads_locally {
+    if has_own_gate || !run.setup.reads_locally || !run.has_history() {
         return None;
     }
     let timeout = run.setup.convergence_timeout?;

@@ -11,6 +11,10 @@ use crate::violation;
 /// Returns each checker's judgement. The last reads show the final state only if the replicas had the time and
 /// the network to reach it.
 pub(crate) fn judgements(run: &Facts<'_>) -> Vec<Judgement> {
+    if !run.has_history() {
+        return Vec::new();
+    }
+
     let mut judgements = check_run(run.history).judgements;
     for judgement in judgements.iter_mut().filter(|judgement| needs_final_reads(&judgement.checker))
     {

@@ -20,6 +20,10 @@ pub(crate) fn of(fault: &FaultRecord, run: &Facts<'_>, has_anomaly: bool) -> Eff
         return fault.effect.clone();
     };
     if fault.needs_client_evidence {
+        // Only a history shows that. Validation ensures that commands have a workload alongside to judge it.
+        if !run.has_history() {
+            return fault.effect.clone();
+        }
         return failover::effect(run.history, run.events, began);
     }
 
@@ -36,7 +40,9 @@ fn idle_victims(fault: &FaultRecord, run: &Facts<'_>) -> Option<String> {
     hit.retain(|_, members| fault.victims.iter().any(|victim| members.contains(victim)));
 
     let (group, _) = hit.first_key_value()?;
-    let is_idle = !fault.is_task() && hit.keys().all(|group| without_keys.contains(group));
+    let is_idle = run.has_history()
+        && !fault.is_task()
+        && hit.keys().all(|group| without_keys.contains(group));
     is_idle.then(|| format!("its group {group} holds no key of the load; hit a group that does"))
 }
 

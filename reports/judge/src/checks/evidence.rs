@@ -61,15 +61,20 @@ pub(crate) fn of_load(run: &Facts<'_>) -> Vec<Check> {
 /// Returns the requirements on the rest of the plan. `hits` are the faults that took effect.
 pub(crate) fn of_plan(run: &Facts<'_>, hits: &[Hit]) -> Vec<Check> {
     let Facts { setup, history, faults, .. } = run;
-    let mut checks = Vec::from_iter(groups(history, &run.groups, faults));
+    let mut checks = Vec::new();
+    if run.has_history() {
+        checks.extend(groups(history, &run.groups, faults));
+    }
 
     if !faults.is_empty() {
         checks.extend(schedule::checks(faults, run.live_check.stopped.is_some()));
     }
-    // A fault that was healed before the load began cannot overlap with any request.
-    let is_in_load = |fault: &&FaultRecord| fault.healed.is_none_or(|at| at >= run.load().from);
-    checks.extend(traffic(history, &Vec::from_iter(faults.iter().filter(is_in_load).cloned())));
-    checks.extend(served(run));
+    if run.has_history() {
+        // A fault that was healed before the load began cannot overlap with any request.
+        let is_in_load = |fault: &&FaultRecord| fault.healed.is_none_or(|at| at >= run.load().from);
+        checks.extend(traffic(history, &Vec::from_iter(faults.iter().filter(is_in_load).cloned())));
+        checks.extend(served(run));
+    }
     checks.extend(setup.require.iter().map(|required| covered(required, hits)));
 
     if setup.has_backup {

@@ -1,10 +1,13 @@
 //! The checks of a run. Each is held, broken, unknown or not applicable, and nothing edits it afterwards.
 
+pub(crate) mod assertions;
 pub(crate) mod audit;
 pub(crate) mod baseline;
 pub(crate) mod built_in;
 pub(crate) mod check_crash;
 pub(crate) mod checkers;
+pub(crate) mod command_evidence;
+pub(crate) mod commands;
 pub(crate) mod completed;
 pub(crate) mod controls;
 pub(crate) mod effect;

@@ -22,6 +22,10 @@ const BOUND_OF_EACH: Micros = Micros(3_000_000);
 
 /// Evaluates the gate, if it applies.
 pub(crate) fn gate(run: &Facts<'_>) -> Option<Check> {
+    if !run.has_history() {
+        return None;
+    }
+
     let setup = run.setup;
     let bound = setup.liveness.or_else(|| setup.promises_progress.then(|| default_bound(run)))?;
     let condition = match setup.leaders {

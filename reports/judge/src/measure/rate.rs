@@ -8,7 +8,7 @@ use std::fmt;
 
 use splitbrain_history::verdict::Verdict;
 use splitbrain_history::{History, Micros};
-use splitbrain_record::{Check, RunRecord, RunResult, Symptom};
+use splitbrain_record::{Check, CheckName, RunRecord, RunResult, Symptom};
 
 use super::main_anomaly::main_anomaly;
 
@@ -18,7 +18,10 @@ pub fn symptom_of(run: &RunRecord) -> Symptom {
     if let Some(shown) = main_anomaly(&run.judgements, run.main_kind()) {
         return Symptom::Anomaly(shown.anomaly.kind);
     }
-    run.gates().flat_map(Check::symptoms).next().unwrap_or(Symptom::Anything)
+    let symptoms = run.gates().flat_map(Check::symptoms);
+    let is_known =
+        |symptom: &Symptom| run.result == RunResult::Fail && run.expectation.allows(symptom);
+    symptoms.min_by_key(is_known).unwrap_or(Symptom::Anything)
 }
 
 /// How many runs show the symptom, of those that decided.
@@ -56,6 +59,12 @@ fn was_observed_by_workload(symptom: &Symptom, run: &RunRecord) -> Option<bool> 
 
     let ended_by_others = matches!(run.result, RunResult::Environment | RunResult::HarnessBug);
     let is_undecided = match symptom {
+        // An assertion that is not reached has no check, and commands have no checkers.
+        Symptom::Check(CheckName::Assertion(_)) | Symptom::Anything
+            if run.result == RunResult::Pass =>
+        {
+            false
+        }
         Symptom::Check(name) => !run.has_held(name),
         // Another kind of anomaly decides, too: the checkers have seen all of the history.
         Symptom::Anomaly(_) | Symptom::Anything => run.verdict == Verdict::Unknown,

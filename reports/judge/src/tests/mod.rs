@@ -3,6 +3,7 @@
 //! Each directory has `events.jsonl`, `history.jsonl` and `expected.txt`. To add a case, copy a run
 //! there and run the tests with `SPLITBRAIN_UPDATE_SAMPLES=1`, which writes `expected.txt`.
 
+mod commands;
 mod properties;
 
 use std::fs;

@@ -56,6 +56,9 @@ pub enum Unsupported {
     /// The history names a workload that this version lacks.
     #[error("unknown workload \"{0}\": expected one of {known}", known = Kind::NAMES.join(", "))]
     DataType(String),
+    /// The user's commands record no operations.
+    #[error("the workload `commands` records no operations; check the run's directory instead")]
+    Commands,
     /// The data type has checkers, but not for this level.
     #[error("no checker decides {level} for {data_type} histories; choose one of {}", supported.join(", "))]
     Level {
@@ -79,8 +82,10 @@ impl Unsupported {
 /// Returns the checkers of a data type at a level, in the order of their judgements. `None` is the strongest
 /// level.
 pub fn checkers(kind: &Kind, level: Option<Level>) -> Result<Vec<Checker>, Unsupported> {
-    if let Kind::Unknown(name) = kind {
-        return Err(Unsupported::DataType(name.clone()));
+    match kind {
+        Kind::Unknown(name) => return Err(Unsupported::DataType(name.clone())),
+        Kind::Commands => return Err(Unsupported::Commands),
+        _ => {}
     }
     let level = level.unwrap_or(Level::STRICT_SERIALIZABLE);
     row(kind, level)
@@ -202,7 +207,7 @@ pub fn for_kind(kind: &Kind) -> &'static [Checker] {
         Kind::Jobs => &[JOBS, LOCK, LOST_APPENDS, AGREEMENT],
         Kind::SolventBank => &[SOLVENT_BANK, LOST_TRANSFERS, AGREEMENT],
         Kind::RwRegister => &[RW_REGISTERS, LOST_TRANSACTIONS, AGREEMENT],
-        Kind::Unknown(_) => &[],
+        Kind::Commands | Kind::Unknown(_) => &[],
     }
 }
 

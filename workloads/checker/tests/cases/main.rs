@@ -115,7 +115,10 @@ fn no_level_means_the_strongest() {
     {
         let results =
             [None, Some("strict-serializable")].map(|level| case.check(&case.file(), level));
-        if let [Ok(unnamed), Ok(named)] = results {
+        // A bank passes only if no level is claimed for it.
+        if let [Ok(unnamed), Ok(named)] = results
+            && unnamed.assessment.judgements.iter().all(|judgement| judgement.checker != "bank")
+        {
             assert_eq!(unnamed.assessment.judgements, named.assessment.judgements, "{}", case.name);
         }
     }

@@ -1,5 +1,6 @@
 //! Faults that end, pause or replace processes.
 
+pub(crate) mod client;
 pub(crate) mod kill;
 pub(crate) mod pause;
 pub(crate) mod rolling_restart;

@@ -37,6 +37,7 @@ pub(super) use self::restart::planned_restart;
 use splitbrain_testbed::status::ClusterStatus;
 
 use super::ActiveRun;
+use super::commands::CommandLoad;
 use super::evaluate::read_history;
 use crate::suite::stop::is_provable_early;
 
@@ -59,8 +60,9 @@ impl ActiveRun<'_> {
     /// status before the load, which lasted for `load`.
     pub(super) async fn audit(&self, before: &ClusterStatus, load: Duration) -> anyhow::Result<()> {
         // A slow store has written less, so the time for reading its data is in proportion to the load.
-        let limit =
-            4 * (load + self.catch_up_timeout()) + self.target.description().timeouts().start;
+        let limit = 4 * (load + self.catch_up_timeout())
+            + self.target.description().timeouts().start
+            + self.commands.as_ref().map_or(Duration::ZERO, CommandLoad::time_for_finals);
         let deadline = timeout(2 * limit, self.sleep_unstarved(self.clock.now(), limit));
         tokio::select! {
             result = self.run_stages(before) => result?,
@@ -73,7 +75,9 @@ impl ActiveRun<'_> {
     async fn run_stages(&self, before: &ClusterStatus) -> anyhow::Result<()> {
         self.events.emit(Event::Phase(Phase::Quiesce));
         self.run_stage(Stage::Healed, before).await?;
-        let mut known: Vec<AnomalyKind> = self.plan.known.iter().map(|bug| bug.anomaly).collect();
+        let Some(built_in) = self.built_in_workloads().next() else { return Ok(()) };
+        let mut known =
+            Vec::from_iter(built_in.plan.known.iter().filter_map(|bug| bug.anomaly.anomaly()));
         if self.has_failed(&known).await? {
             return Ok(());
         }
@@ -104,6 +108,15 @@ impl ActiveRun<'_> {
 
     /// Runs one stage for this workload.
     async fn examine(&self, stage: Stage, before: &ClusterStatus) -> anyhow::Result<()> {
+        // Final commands may change the data, so they run only once.
+        if let Some(commands) = &self.commands {
+            if stage == Stage::Healed {
+                self.settle(stage, before).await;
+                commands.run_finals().await?;
+            }
+            return Ok(());
+        }
+
         let keys = match stage {
             Stage::Healed | Stage::Restarted => self.clients.recorder.written_keys(),
             Stage::Rewritten => self.rewrite_keys().await?,
@@ -178,7 +191,7 @@ impl ActiveRun<'_> {
 
     /// Returns whether the cluster has not settled or does not serve, or a history has an anomaly that is not `tolerated`.
     async fn has_failed(&self, tolerated: &[AnomalyKind]) -> anyhow::Result<bool> {
-        for workload in self.workloads() {
+        for workload in self.built_in_workloads() {
             if workload.events.any(|event| matches!(event, Event::Settling(Settling::Never { .. })))
             {
                 return Ok(true);

@@ -26,7 +26,7 @@ impl ActiveRun<'_> {
     pub(in crate::run) async fn sample_replicas(&self) -> Infallible {
         let is_benchmark = self.plan.rate.per_second().is_none();
         let converges = convergence_timeout(self.plan, self.target.description()).is_some();
-        if is_benchmark || !converges || !self.target.reads_locally() {
+        if is_benchmark || !converges || !self.target.reads_locally() || self.commands.is_some() {
             return std::future::pending().await;
         }
 

@@ -220,6 +220,10 @@ fn merge_summaries(parts: &[StoredPart], directory: &Path) -> SuiteRecord {
     let planned = runs.len() + missing_runs.len();
     let incomplete_parts = describe_incomplete_parts(parts);
 
+    if missing_runs.is_empty() {
+        runs = judge::with_required_assertions(runs);
+    }
+
     let part_results = parts.iter().map(|part| part.summary.result);
     let mut result = judge::worst(runs.iter().map(|run| run.result).chain(part_results));
     if !missing_runs.is_empty() || !incomplete_parts.is_empty() {

@@ -237,8 +237,11 @@ impl Batch<'_> {
     pub fn summarize(&self, runs: Vec<RunRecord>, planned: usize) -> SuiteRecord {
         let Origin { name, suite_sha256, seed, command, started, part, repeat, has_answer, .. } =
             self.origin.clone();
-        let runs = judge::with_controls(runs);
+        let mut runs = judge::with_controls(runs);
         let is_incomplete = runs.len() < planned;
+        if runs.len() == planned && part.is_none() {
+            runs = judge::with_required_assertions(runs);
+        }
 
         // An empty part has nothing left to do. `merge` checks that the parts together ran the whole suite.
         let is_empty_part = part.is_some() && planned == 0;

@@ -155,8 +155,8 @@ fn open_files_of(run: &PlannedRun, target: &Target) -> u64 {
     const PER_RUN: u64 = 128;
 
     let nodes = u64::from(target.nodes() + target.spares());
-    let redirects = target.description().client.redirect.is_some();
-    let proxies = u64::from(run.clients) * if redirects { nodes } else { 1 };
+    let reaches_all = target.description().client.redirect.is_some() || run.workload.is_commands();
+    let proxies = u64::from(run.clients) * if reaches_all { nodes } else { 1 };
     PER_RUN + proxies * PER_PROXY + nodes * nodes * PER_PAIR
 }
 

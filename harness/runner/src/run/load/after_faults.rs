@@ -30,7 +30,14 @@ impl ActiveRun<'_> {
 
     /// Waits until the healed store has served enough of this workload, or has had its time for that.
     async fn await_recovery(&self) {
-        tokio::time::timeout(self.settle_timeout(), self.await_writes(WRITES)).await.ok();
+        let served = async {
+            match &self.commands {
+                // The first round of commands may have begun before the heal.
+                Some(commands) => commands.await_successes(2 * u64::from(self.plan.clients)).await,
+                None => self.await_writes(WRITES).await,
+            }
+        };
+        tokio::time::timeout(self.settle_timeout(), served).await.ok();
     }
 
     async fn await_crash(&self) {

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use splitbrain_history::{History, Operations};
+use splitbrain_history::{History, Operations, Timestamp};
 use splitbrain_judge::lacks_load;
 use splitbrain_judge::measure::serving::{self, Service};
 use splitbrain_record::{Event, EventRecord};
@@ -35,9 +35,13 @@ impl Evidence {
 /// Ends the open operations of a running load, which would otherwise look like an outage without end.
 fn ended_now(history: History) -> History {
     let mut operations = history.operations.into_vec();
-    let now = operations.last().map(|last| last.invoked);
-    for operation in &mut operations {
-        operation.completed = operation.completed.or(now);
+    let at = operations.last().map(|last| last.invoked.at).unwrap_or_default();
+    let used = operations.iter().map(|operation| operation.completed.unwrap_or(operation.invoked));
+    let next_seq = used.map(|stamp| stamp.seq + 1).max().unwrap_or(0);
+
+    let open = operations.iter_mut().filter(|operation| operation.completed.is_none());
+    for (operation, seq) in open.zip(next_seq..) {
+        operation.completed = Some(Timestamp { seq, at });
     }
     History { operations: Operations::in_order(operations), ..history }
 }
@@ -45,6 +49,11 @@ fn ended_now(history: History) -> History {
 impl ActiveRun<'_> {
     /// Waits until more load would not change the result, or the load has had its time.
     pub(in crate::run) async fn await_evidence(&self) -> anyhow::Result<()> {
+        if let Some(commands) = &self.commands {
+            tokio::time::timeout(self.settle_timeout(), commands.await_successes(1)).await.ok();
+            return Ok(());
+        }
+
         let from = self.clock.now();
         let began = Instant::now();
         // To prove that a node does not serve, several operations must time out after its deadline.

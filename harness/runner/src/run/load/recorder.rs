@@ -100,6 +100,13 @@ impl Recorder {
         load.written.extend(op.written_keys(outcome).into_iter().cloned());
     }
 
+    /// Counts a successful driver command as one write that `node` has acknowledged.
+    pub(crate) fn count_command(&self, node: NodeId) {
+        let mut load = self.load.lock();
+        load.succeeded += 1;
+        *load.acknowledged.entry(node).or_default() += 1;
+    }
+
     /// Returns the number of writes of the load that one node, or any node, has acknowledged.
     pub(crate) fn acknowledged(&self, node: Option<NodeId>) -> u64 {
         let acknowledged = &self.load.lock().acknowledged;

@@ -49,7 +49,7 @@ impl ActiveRun<'_> {
         }
 
         let try_all = async {
-            for workload in self.workloads() {
+            for workload in self.built_in_workloads() {
                 workload.try_operations().await?;
             }
             Ok(())

@@ -91,6 +91,8 @@ pub struct PlannedRun {
     pub backup: Option<Time>,
     /// The situations that the faults must hit.
     pub require: Vec<Requirement>,
+    /// The assertions that must hold in some run of the suite. A saved plan leaves them out.
+    pub required_assertions: BTreeSet<String>,
     /// The condition that ends the run.
     pub stop: Stop,
     /// The known bugs of the target.
@@ -159,6 +161,11 @@ pub fn expand(
         let supporting = supporting_runs(&main, &mut planned);
         planned.push(main);
         planned.extend(supporting);
+    }
+
+    // A run that is left out could be the one that reaches them.
+    if !suite.runs.iter().all(|run| pattern.matches(&run.name)) {
+        planned.iter_mut().for_each(|run| run.required_assertions.clear());
     }
 
     if planned.is_empty()
@@ -303,6 +310,7 @@ fn plan(
         liveness: run.liveness,
         backup: run.backup,
         require: run.require.clone(),
+        required_assertions: suite.require_assertions.clone(),
         known: run.known.clone(),
         stop: run.stop,
         expect: run.expect.clone(),
@@ -404,6 +412,7 @@ impl PlannedRun {
             regions: None,
             hosts: self.hosts.clone(),
             defaults: Defaults::default(),
+            require_assertions: BTreeSet::new(),
             runs: vec![Run {
                 name: self.name.clone(),
                 target: Some(self.target.clone()),

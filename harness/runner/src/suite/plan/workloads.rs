@@ -11,7 +11,7 @@ impl PlannedRun {
     /// first is that of `workload`, and only it has the gates, checks, backup, requirements and known bugs.
     pub fn by_workload(&self) -> Vec<PlannedRun> {
         let count = 1 + self.alongside.len() as u16;
-        let first = PlannedRun {
+        let mut first = PlannedRun {
             alongside: Vec::new(),
             clients: self.clients.div_ceil(count),
             rate: match self.rate {
@@ -33,6 +33,16 @@ impl PlannedRun {
                 known: Vec::new(),
                 ..first.clone()
             });
+        }
+
+        // The user's commands have no history, so whatever needs one passes to the next workload.
+        if first.workload.is_commands()
+            && let Some(next) = plans.first_mut()
+        {
+            next.gates = std::mem::take(&mut first.gates);
+            next.backup = first.backup.take();
+            next.known =
+                first.known.extract_if(.., |bug| bug.anomaly.anomaly().is_some()).collect();
         }
         plans.insert(0, first);
         plans

@@ -1,6 +1,6 @@
 //! Validates the user's checks, and a canary's reference to one.
 
-use splitbrain_record::Expect;
+use splitbrain_record::CheckName;
 use splitbrain_testbed::config::{Path, Problems};
 use splitbrain_testbed::target::description::keys;
 use splitbrain_testbed::target::loading::problems::NameChecker;
@@ -25,12 +25,12 @@ pub(super) fn check(
         check_definition(problems, &parent.key("checks").key(name), name, check, known);
     }
 
-    if let Expect::FailCheck(name) = &run.expect
+    if let Some(CheckName::User(name)) = &run.expect.check()
         && !checks.contains_key(name)
     {
         problems
             .add(path.key("expect"), format!("the run has no check `{name}`"))
-            .help("name one of `checks` in the run or in `defaults`");
+            .help("name one of `checks` in the run or in `defaults`, or write `assert:MESSAGE` or `command:NAME`");
     }
 }
 

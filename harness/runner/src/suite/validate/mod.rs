@@ -1,6 +1,7 @@
 //! Validates a suite: finds all errors that its types alone do not rule out.
 
 mod checks;
+mod commands;
 mod mix;
 mod overlap;
 mod regions;
@@ -189,6 +190,7 @@ fn check_run_on_target(
         let placeholders = NameChecker { description, spec, switches };
         target::check_commands(problems, path, run, &placeholders);
         checks::check(problems, path, suite, run, &placeholders);
+        commands::check(problems, path, run, &placeholders);
     }
 
     regions::check(problems, path, suite, run, spec, description);
@@ -251,11 +253,12 @@ fn check_backup(
     duration: Time,
 ) {
     let Some(at) = run.backup else { return };
+    let Some(workload) = run.built_in_workload() else { return };
 
     let (label, help) = if at >= duration {
         (format!("it would begin at {at}, when the load has ended"), "make it earlier")
-    } else if !backup::can_answer(&run.workload.first_reads(Default::default())) {
-        let label = format!("a copy cannot answer the final reads of `{}`", run.workload.name());
+    } else if !backup::can_answer(&workload.first_reads(Default::default())) {
+        let label = format!("a copy cannot answer the final reads of `{}`", workload.name());
         (label, "choose the workload `set` or `register`")
     } else if description.is_some_and(|known| known.admin.backup.is_none()) {
         let label = format!("the description of {} has no `backup` command", target.kind);
@@ -310,19 +313,25 @@ fn obstacle_in_run(metric: Metric, run: &Run, level: Option<Level>) -> Option<Ga
         });
     }
 
+    let Some(workload) = run.built_in_workload() else {
+        let needs_history = !matches!(metric, Metric::LeaderChanges | Metric::Lag);
+        let label = "it needs a history, but your commands record none".to_string();
+        return needs_history.then_some(GateObstacle { label, help: commands::ADD_ALONGSIDE });
+    };
+
     if metric.needs_lost_writes() {
-        let finds_lost_writes = table::checkers(&run.workload.kind(), level)
+        let finds_lost_writes = table::checkers(&workload.kind(), level)
             .unwrap_or_default()
             .iter()
             .any(|checker| checker.name == "lost-write");
         if !finds_lost_writes {
             return Some(GateObstacle {
-                label: format!("the workload `{}` has no checker lost-write", run.workload.name()),
+                label: format!("the workload `{}` has no checker lost-write", workload.name()),
                 help: "choose another workload, or remove the gate",
             });
         }
         // Below linearizability, a lost write to a register can go unnoticed if another overwrites it.
-        if matches!(run.workload, WorkloadSpec::Register(_))
+        if matches!(workload, WorkloadSpec::Register(_))
             && let Some(level) = level
             && !level.is_strongest()
         {

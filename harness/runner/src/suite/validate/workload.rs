@@ -50,6 +50,13 @@ pub(super) fn check_needs(
     target: &TargetSpec,
     description: &Description,
 ) {
+    if !description.has_client() && !workload.is_commands() {
+        let message =
+            format!("the workload `{}` needs a target with `http` or a `driver`", workload.name());
+        problems.add(path.clone(), message).help("describe how to read and write, or run your own client code with the workload `commands`");
+        return;
+    }
+
     let capabilities = description.capabilities();
     for lacking in workload.needs().into_iter().filter(|need| !capabilities.contains(need)) {
         let message = format!(

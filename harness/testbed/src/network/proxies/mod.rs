@@ -431,12 +431,28 @@ impl Proxies {
 
     /// Opens a proxy for one client of `node`. It uses the links `client->node` and `node->client`.
     pub fn client_proxy(&self, node: NodeId) -> Result<ClientProxy, NetworkError> {
+        self.open_client_proxy(node, self.ports(node)?.client, ListenerKind::Host)
+    }
+
+    /// Like [`Proxies::client_proxy`], for the user's commands and any address of `node`.
+    pub fn command_proxy(
+        &self,
+        node: NodeId,
+        upstream: SocketAddr,
+    ) -> Result<ClientProxy, NetworkError> {
+        self.open_client_proxy(node, upstream, ListenerKind::Commands)
+    }
+
+    fn open_client_proxy(
+        &self,
+        node: NodeId,
+        upstream: SocketAddr,
+        kind: ListenerKind,
+    ) -> Result<ClientProxy, NetworkError> {
         // The node may have become ready a moment ago. The next poll reports a lasting error.
         self.shared.upstreams.refresh().ok();
 
-        let upstream = self.ports(node)?.client;
         let dialler = Some(Party::Clients);
-        let kind = ListenerKind::Host;
         let config = ListenerConfig { dialler, acceptor: node, upstream, kind };
         let forwarded = Arc::new(AtomicU64::new(0));
         let proxy = self.listen(config, forwarded.clone())?;
@@ -506,7 +522,9 @@ impl Proxies {
     ) -> Result<Proxy, NetworkError> {
         let what = config.name();
         let address = match config.kind {
-            ListenerKind::Host => self.shared.address.port(what.clone())?,
+            ListenerKind::Host | ListenerKind::Commands => {
+                self.shared.address.port(what.clone())?
+            }
             // In these cases the proxy impersonates the node.
             ListenerKind::Admin | ListenerKind::Remote => config.upstream,
         };

@@ -42,6 +42,9 @@ pub(crate) struct ListenerConfig {
 pub(crate) enum ListenerKind {
     /// On the host, where any process can connect, so the source must be identified.
     Host,
+    /// On the host, for the user's commands. They are too short-lived to be looked up in the process
+    /// table, so any process of the same user counts as a client.
+    Commands,
     /// On the host, in front of a node with its own namespace, for status requests and commands.
     /// Faults do not affect it, and other users of the machine are not admitted.
     Admin,
@@ -76,6 +79,8 @@ pub(crate) struct Proxy {
     pub(crate) address: SocketAddr,
     pub(crate) acceptor: NodeId,
     commands: mpsc::Sender<Command>,
+    /// Whether its connections carry nothing for now, whatever their links allow.
+    pub(super) is_stalled: watch::Sender<bool>,
 }
 
 #[derive(Debug)]
@@ -97,12 +102,15 @@ impl Proxy {
         address: SocketAddr,
     ) -> io::Result<Proxy> {
         let (commands, inbox) = mpsc::channel(4);
-        let proxy = Proxy { address, acceptor: config.acceptor, commands };
+        let is_stalled = watch::Sender::new(false);
+        let proxy =
+            Proxy { address, acceptor: config.acceptor, commands, is_stalled: is_stalled.clone() };
 
         let socket = ListenSocket::bind(address)?;
         let node_listens = shared.upstreams.watch(config.upstream);
         let is_used_by_acceptor = AtomicBool::new(false);
-        let handler = Arc::new(Handler { shared, config, forwarded, is_used_by_acceptor });
+        let handler =
+            Arc::new(Handler { shared, config, forwarded, is_used_by_acceptor, is_stalled });
         let mut listener = Listener {
             socket,
             node_listens,
@@ -186,7 +194,9 @@ impl Listener {
     /// A listener treats all its callers alike, so a cut applies to it only if it applies to all of them.
     fn update(&mut self) -> io::Result<()> {
         let callers = self.handler.callers();
-        let may_cut = self.handler.config.kind == ListenerKind::Host && !callers.is_empty();
+        let may_cut =
+            matches!(self.handler.config.kind, ListenerKind::Host | ListenerKind::Commands)
+                && !callers.is_empty();
 
         if may_cut && callers.iter().all(LinkPair::rejects) {
             let was_listening = self.socket.refuse()?;
@@ -248,6 +258,7 @@ struct Handler {
     forwarded: Arc<AtomicU64>,
     /// Whether the acceptor connects to itself here, which no cut may prevent.
     is_used_by_acceptor: AtomicBool,
+    is_stalled: watch::Sender<bool>,
 }
 
 impl Handler {
@@ -313,6 +324,7 @@ impl Handler {
             dialler,
             acceptor,
             address: self.config.upstream,
+            is_stalled: self.is_stalled.clone(),
         };
         if let Err(error) = connection::forward(stream, &upstream, links, &self.forwarded).await {
             self.shared.note_failure(&self.config.name(), &error);
@@ -334,7 +346,7 @@ impl Handler {
         };
 
         match self.config.kind {
-            ListenerKind::Host => self.admit_on_host(identity),
+            ListenerKind::Host | ListenerKind::Commands => self.admit_on_host(identity),
             ListenerKind::Admin | ListenerKind::Remote => self.admit_at_node(identity),
         }
     }
@@ -382,22 +394,21 @@ impl Handler {
 
     /// Identifies the process that has connected from `caller` to this listener at `here`.
     ///
-    /// A listener of any kind but `Host` stands in for the real address of a node, and admits no other
-    /// users of the machine. For their processes, this returns `None`.
+    /// Only a `Host` listener admits other users of the machine. Elsewhere this returns `None` for them.
     async fn identify(
         &self,
         caller: SocketAddrV4,
         here: SocketAddrV4,
     ) -> io::Result<Option<PeerIdentity>> {
         let ListenerConfig { dialler: likely, kind, .. } = self.config;
-        let is_at_node = kind != ListenerKind::Host;
-        if is_at_node && !is_own_user(caller, here).await? {
+        let is_private = kind != ListenerKind::Host;
+        if is_private && !is_own_user(caller, here).await? {
             return Ok(None);
         }
 
         // Where the harness itself may connect, try its own sockets before the slow search of processes.
-        let may_be_harness = is_at_node || likely == Some(Party::Clients);
-        if may_be_harness && is_own_socket(caller, here) {
+        let may_be_harness = is_private || likely == Some(Party::Clients);
+        if kind == ListenerKind::Commands || (may_be_harness && is_own_socket(caller, here)) {
             return Ok(Some(PeerIdentity::Known(Party::Clients)));
         }
 

@@ -31,6 +31,9 @@ pub enum Scope {
 /// The scope of the commands of faults.
 pub const FAULT: Scope = Scope::Node(&["pid"]);
 
+/// The scope of the user's own workload.
+pub const WORKLOAD: Scope = Scope::Node(&["scratch"]);
+
 /// The scope of the user's checks.
 pub const CHECK: Scope = Scope::Node(&["run"]);
 

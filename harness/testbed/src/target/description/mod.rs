@@ -113,8 +113,17 @@ impl Description {
         config::parse("target", text).map(|(description, _)| description)
     }
 
+    /// Returns whether it says how to send operations. Without that, only the user's commands can test it.
+    pub fn has_client(&self) -> bool {
+        self.client.driver.is_some() || !self.client.http.is_empty()
+    }
+
     /// Returns the operations and read levels that the store's clients support.
     pub fn capabilities(&self) -> Vec<Capability> {
+        if !self.has_client() {
+            return Vec::new();
+        }
+
         // With many leaders every node answers from its own data, so an ordinary read is local.
         let is_always_local = self.general.leaders == Leaders::Many;
         if self.client.driver.is_some() {

@@ -177,7 +177,7 @@ impl Validator<'_> {
 
         let ClientSpec { http, driver, .. } = &description.client;
         let has_registers = http.contains_key(&OpKind::Read) && http.contains_key(&OpKind::Write);
-        if driver.is_none() && !has_registers {
+        if driver.is_none() && !http.is_empty() && !has_registers {
             self.add(&["http"], "a target needs `http` with `read` and `write`, or a `driver`");
         }
     }

@@ -1,0 +1,2 @@
+#!/bin/sh
+exec "$MATRIX" verify <"$SPLITBRAIN_SCRATCH/keys"

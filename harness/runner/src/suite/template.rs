@@ -1,0 +1,203 @@
+//! Finds the commands of the user's workload: a directory in the layout of an Antithesis test template, or a
+//! single command line.
+
+use std::ffi::OsString;
+use std::fs::File;
+use std::io::Read as _;
+use std::os::unix::fs::PermissionsExt as _;
+use std::path::{Path, PathBuf};
+
+use splitbrain_record::page::quoted;
+use splitbrain_record::{CommandKind, Diagnostic};
+use splitbrain_testbed::config::one_of;
+use splitbrain_testbed::target::template::names as placeholders;
+use splitbrain_workloads::CommandsSpec;
+
+/// One command of a workload.
+#[derive(Clone, Debug)]
+pub struct Command {
+    /// The name of its file, or of the script or program in its command line.
+    pub name: String,
+    /// When it runs.
+    pub kind: CommandKind,
+}
+
+/// Returns the commands, sorted by kind and name.
+///
+/// # Errors
+///
+/// If there is no driver, or a command could not be executed.
+pub fn commands(spec: &CommandsSpec) -> Result<Vec<Command>, Diagnostic> {
+    let entries = spec.directory.read_dir().map_err(|error| {
+        let message = format!("cannot read the directory {}: {error}", spec.directory.display());
+        Diagnostic::new(
+            message,
+            "`in` is relative to the suite's file; for a single script, write `run: ./SCRIPT`",
+        )
+    })?;
+    if let Some(line) = &spec.run {
+        return of_line(line, spec);
+    }
+
+    let mut commands = Vec::new();
+    for entry in entries.flatten().filter(|entry| !entry.path().is_dir()) {
+        let name = entry.file_name().to_string_lossy().into_owned();
+        if let Some(kind) = kind_of(&name, &entry.path())? {
+            check_executable(&entry.path(), spec)?;
+            commands.push(Command { name, kind });
+        }
+    }
+    commands.sort_by_key(|command| (command.kind, command.name.clone()));
+
+    if !commands.iter().any(|command| command.kind.is_driver()) {
+        return Err(Diagnostic::new(
+            format!("{} has no command that generates load", spec.directory.display()),
+            "name an executable `parallel_driver_NAME`, `serial_driver_NAME` or `singleton_driver_NAME`, or give a command line in `run`",
+        ));
+    }
+    Ok(commands)
+}
+
+/// A command line is the load, and also its own final check.
+fn of_line(line: &str, spec: &CommandsSpec) -> Result<Vec<Command>, Diagnostic> {
+    let words = shlex::split(line).unwrap_or_default();
+    let Some(program) = words.first() else {
+        return Err(Diagnostic::new(
+            "`run` is not a command line",
+            "give a program and its arguments, and close every quote",
+        ));
+    };
+    if let Some(path) = locate(program, spec, "`run`")? {
+        check_executable(&path, spec)?;
+    }
+
+    // `python3 orders.py` is better known by its script.
+    let script = words.iter().take(2).find(|word| spec.directory.join(word).is_file());
+    let name = script.unwrap_or(program).rsplit('/').next().unwrap_or_default();
+    Ok([CommandKind::SerialDriver, CommandKind::Eventually]
+        .map(|kind| Command { name: name.into(), kind })
+        .into())
+}
+
+/// Returns the kind that a file's prefix names. A misspelled prefix is an error, because it would silently
+/// drop a check.
+fn kind_of(name: &str, path: &Path) -> Result<Option<CommandKind>, Diagnostic> {
+    let is_backup = name.ends_with('~') || name.starts_with(['.', '#']);
+    if is_backup {
+        return Ok(None);
+    }
+    if let Some((_, kind)) =
+        CommandKind::PREFIXES.iter().find(|(prefix, _)| name.starts_with(prefix))
+    {
+        return Ok(Some(*kind));
+    }
+
+    let prefixes = CommandKind::PREFIXES.map(|(prefix, _)| prefix);
+    let resembles = |prefix: &&str| name.to_lowercase().starts_with(&prefix[..5]);
+    if prefixes.iter().any(resembles) && is_executable(path) {
+        let help =
+            format!("{}; begin its name with `helper_` if it is not a command", one_of(&prefixes));
+        return Err(Diagnostic::new(
+            format!("{name} has no known prefix, so it would never run"),
+            help,
+        ));
+    }
+    Ok(None)
+}
+
+fn is_executable(path: &Path) -> bool {
+    path.metadata().is_ok_and(|file| file.is_file() && file.permissions().mode() & 0o111 != 0)
+}
+
+/// Checks what execve(2) will need: the executable bit, a known format, and a script's interpreter.
+fn check_executable(path: &Path, spec: &CommandsSpec) -> Result<(), Diagnostic> {
+    let name = path.file_name().unwrap_or_default().display().to_string();
+    if !is_executable(path) {
+        let help = format!("run `chmod +x {}`", quoted(&path.display().to_string()));
+        return Err(Diagnostic::new(format!("{name} is not executable"), help));
+    }
+
+    // The kernel looks at no more than this.
+    let mut start = Vec::new();
+    let is_readable =
+        File::open(path).and_then(|file| file.take(256).read_to_end(&mut start)).is_ok();
+    if !is_readable || start.starts_with(b"\x7fELF") {
+        return Ok(());
+    }
+
+    let start = String::from_utf8_lossy(&start);
+    let Some(line) = start.split('\n').next().and_then(|line| line.strip_prefix("#!")) else {
+        let help = "begin it with a line such as `#!/bin/sh` or `#!/usr/bin/env python3`";
+        return Err(Diagnostic::new(format!("{name} names no interpreter"), help));
+    };
+    if line.ends_with('\r') {
+        return Err(Diagnostic::new(
+            format!("{name} has Windows line endings"),
+            "convert it, for example with `dos2unix`",
+        ));
+    }
+
+    let is_program =
+        |word: &&str| !word.ends_with("/env") && !word.starts_with('-') && !word.contains('=');
+    let interpreter = line.split_whitespace().find(is_program).unwrap_or_default();
+    locate(interpreter, spec, &name).map(drop)
+}
+
+/// Finds a program that `user` needs, as execvp(3) will. Returns `None` if that depends on a placeholder.
+fn locate(program: &str, spec: &CommandsSpec, user: &str) -> Result<Option<PathBuf>, Diagnostic> {
+    let search_path = spec
+        .env
+        .get("PATH")
+        .map(OsString::from)
+        .or_else(|| std::env::var_os("PATH"))
+        .unwrap_or_default();
+    if !placeholders(&format!("{program} {}", search_path.display())).is_empty() {
+        return Ok(None);
+    }
+
+    let found = if program.contains('/') {
+        Some(spec.directory.join(program)).filter(|path| path.exists())
+    } else {
+        let mut candidates = std::env::split_paths(&search_path)
+            .map(|entry| spec.directory.join(entry).join(program));
+        candidates.find(|path| is_executable(path))
+    };
+
+    let help = format!(
+        "install it, or give its path; a relative path such as `./NAME` starts at {}",
+        spec.directory.display()
+    );
+    found.map(Some).ok_or_else(|| {
+        Diagnostic::new(format!("{user} needs `{program}`, which was not found"), help)
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use std::fs;
+
+    use super::*;
+
+    #[test]
+    fn a_command_that_could_not_run_is_refused() {
+        for (name, mode, text, expected) in [
+            ("helper_a", 0o755, "#!/bin/sh", "no command that generates load"),
+            ("finally_a", 0o755, "#!/bin/sh", "no command that generates load"),
+            ("final_a", 0o755, "#!/bin/sh", "no known prefix"),
+            ("serial_driver_a", 0o644, "#!/bin/sh", "not executable"),
+            ("serial_driver_a", 0o755, "true", "names no interpreter"),
+            ("serial_driver_a", 0o755, "#!/bin/sh\r\n", "line endings"),
+            ("serial_driver_a", 0o755, "#!/usr/bin/env -S absent -u", "needs `absent`"),
+            ("serial_driver_a", 0o755, "#! /bin/absent", "needs `/bin/absent`"),
+        ] {
+            let directory = tempfile::tempdir().unwrap();
+            let path = directory.path().join(name);
+            fs::write(&path, text).unwrap();
+            fs::set_permissions(&path, fs::Permissions::from_mode(mode)).unwrap();
+
+            let spec = CommandsSpec { directory: directory.path().into(), ..Default::default() };
+            let error = commands(&spec).unwrap_err().message;
+            assert!(error.contains(expected), "{error}");
+        }
+    }
+}

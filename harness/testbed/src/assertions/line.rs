@@ -1,0 +1,132 @@
+//! Parses one line of SDK output. The format is "Assert (Fallback SDK)" in the Antithesis documentation.
+
+use serde::Deserialize;
+use serde_json::value::RawValue;
+use splitbrain_record::{Assertion, AssertionState, Reporter};
+
+use crate::results::logs::printable;
+
+/// The characters that are kept of a message, a location or the details.
+const TEXT_MAX: usize = 600;
+
+/// Lines with other keys hold lifecycle events and guidance, which we have no use for.
+#[derive(Deserialize)]
+struct Line<'a> {
+    #[serde(borrow)]
+    antithesis_assert: Option<Fields<'a>>,
+}
+
+#[derive(Deserialize)]
+struct Fields<'a> {
+    message: String,
+    assert_type: AssertType,
+    condition: bool,
+    /// False in a declaration. SDKs always write it, but a script need not.
+    hit: Option<bool>,
+    /// False for "unreachable" and "always or unreachable".
+    must_hit: Option<bool>,
+    #[serde(borrow)]
+    location: Option<&'a RawValue>,
+    #[serde(borrow)]
+    details: Option<&'a RawValue>,
+}
+
+#[derive(Deserialize)]
+#[serde(rename_all = "lowercase")]
+enum AssertType {
+    Always,
+    Sometimes,
+    Reachability,
+}
+
+#[derive(Deserialize)]
+struct Location {
+    file: String,
+    begin_line: Option<u64>,
+}
+
+/// Returns the report in a line, or `None` if the line has no bearing on a result.
+pub(super) fn parse(line: &str, reporter: Reporter) -> serde_json::Result<Option<Assertion>> {
+    if line.trim().is_empty() {
+        return Ok(None);
+    }
+    let Some(fields) = serde_json::from_str::<Line<'_>>(line)?.antithesis_assert else {
+        return Ok(None);
+    };
+    let Some(state) = fields.state() else { return Ok(None) };
+
+    let message = printable(&fields.message, TEXT_MAX);
+    let mut report = Assertion { message, state, reporter, location: None, details: None };
+    if state == AssertionState::Failed {
+        report.location = fields.location.and_then(describe_location);
+        let details = fields.details.map(RawValue::get).filter(|json| *json != "{}");
+        report.details = details.map(|json| printable(json, TEXT_MAX));
+    }
+    Ok(Some(report))
+}
+
+impl Fields<'_> {
+    fn state(&self) -> Option<AssertionState> {
+        let must_hit = self.must_hit.unwrap_or(true);
+        if self.hit == Some(false) {
+            return must_hit.then_some(AssertionState::Awaited);
+        }
+
+        Some(match self.assert_type {
+            AssertType::Always if self.condition => AssertionState::Held,
+            AssertType::Sometimes if self.condition => AssertionState::Reached,
+            AssertType::Sometimes => AssertionState::Awaited,
+            AssertType::Reachability if self.must_hit.unwrap_or(self.condition) => {
+                AssertionState::Reached
+            }
+            AssertType::Always | AssertType::Reachability => AssertionState::Failed,
+        })
+    }
+}
+
+/// A location in another form is left out, because it must not hide the failure.
+fn describe_location(json: &RawValue) -> Option<String> {
+    let Location { file, begin_line } = serde_json::from_str(json.get()).ok()?;
+    let line = begin_line.map(|line| format!(":{line}")).unwrap_or_default();
+    (!file.is_empty()).then(|| printable(&file, TEXT_MAX) + &line)
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::AssertionState::*;
+    use super::*;
+
+    #[test]
+    fn the_five_kinds_of_assertion_have_their_documented_meanings() {
+        // The states after a declaration, a false hit and a true hit.
+        for (kind, must_hit, expected) in [
+            ("always", true, [Some(Awaited), Some(Failed), Some(Held)]),
+            ("always", false, [None, Some(Failed), Some(Held)]),
+            ("sometimes", true, [Some(Awaited), Some(Awaited), Some(Reached)]),
+            ("reachability", true, [Some(Awaited), Some(Reached), Some(Reached)]),
+            ("reachability", false, [None, Some(Failed), Some(Failed)]),
+        ] {
+            let states = [(false, false), (true, false), (true, true)].map(|(hit, condition)| {
+                let line = json!({ "antithesis_assert": {
+                    "message": "m", "assert_type": kind, "must_hit": must_hit, "hit": hit,
+                    "condition": condition, "location": 7,
+                } });
+                parse(&line.to_string(), Reporter::Execution(1)).unwrap().map(|report| report.state)
+            });
+            assert_eq!(states, expected, "{kind}, must_hit {must_hit}");
+        }
+    }
+
+    #[test]
+    fn other_events_are_ignored_and_incomplete_assertions_are_errors() {
+        let parse = |line| parse(line, Reporter::Execution(1));
+        assert_eq!(parse(r#"{"antithesis_setup": {"status": "complete"}}"#).unwrap(), None);
+        for line in
+            ["oops", "{", r#"{"antithesis_assert": {"message": "m", "assert_type": "always"}}"#]
+        {
+            assert!(parse(line).is_err(), "{line}");
+        }
+    }
+}

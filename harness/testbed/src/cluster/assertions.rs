@@ -1,0 +1,43 @@
+//! Follows the assertion files of all nodes.
+
+use std::convert::Infallible;
+use std::sync::Arc;
+use std::time::Duration;
+
+use splitbrain_record::Reporter;
+use tokio::task::spawn_blocking;
+
+use super::Cluster;
+use crate::assertions::Assertions;
+
+/// The time between two reads, and so the error in the time of a node's assertion.
+const INTERVAL: Duration = Duration::from_millis(100);
+
+impl Cluster {
+    /// Returns the reader of the run's assertions.
+    pub fn assertions(&self) -> Arc<Assertions> {
+        self.assertions.clone()
+    }
+
+    /// Reads the nodes' assertions as they are written. [`Cluster::stop`] reads the rest.
+    pub async fn watch_assertions(&self) -> Infallible {
+        loop {
+            tokio::time::sleep(INTERVAL).await;
+            self.read_assertions(false).await;
+        }
+    }
+
+    /// Reads the nodes' new assertions. `have_exited` says that their files are complete.
+    pub async fn read_assertions(&self, have_exited: bool) {
+        let assertions = self.assertions();
+        let files = self.assertion_files.clone();
+        let read = move || {
+            for (node, tails) in files.lock().iter_mut() {
+                for (_, tail) in tails.all() {
+                    assertions.read(tail, Reporter::Node(*node), have_exited);
+                }
+            }
+        };
+        spawn_blocking(read).await.expect("reading does not panic");
+    }
+}
