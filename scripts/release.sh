@@ -107,7 +107,7 @@ publish() { # file in the staging directory
 mkdir -p "$out"
 build_archive
 if [ "$triple" != "$host" ]; then
-  echo "warning: this machine cannot run the program for $triple; run its gate before you publish it" >&2
+  echo "warning: this machine cannot run the program for $triple; run its release suite before you publish it" >&2
 elif ! test_archive; then
   cp -r "$staging/home/runs" "$out/failed-runs"
   echo "error: the archive failed its test; the runs are in $out/failed-runs" >&2

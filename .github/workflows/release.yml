@@ -20,7 +20,7 @@ jobs:
       - uses: actions/checkout@v4
       # The checkout belongs to another user, so Git would not tell the build its commit.
       - run: git config --global --add safe.directory "$GITHUB_WORKSPACE"
-      # This also tests the archive: it runs the release gate, and installs and tests Redis.
+      # This also tests the archive: it runs the release suite, and installs and tests Redis.
       - run: scripts/release.sh packages
       - uses: actions/upload-artifact@v4
         with: { name: "packages-${{ matrix.runner }}", path: packages/ }

@@ -20,7 +20,7 @@ fn a_write_to_a_retired_key_must_take_effect() {
     for workload in ["register", "counter"] {
         let toy = Toy::new().target("timeouts: { settle: 5s }").workload(workload);
 
-        toy.flaw("drops-rewrites=[rn].-[1-9]").ends(FAIL, &["lost"]);
+        toy.flaw("drops-rewrites=(r|num).-[1-9]").ends(FAIL, &["lost"]);
     }
 }
 
@@ -180,15 +180,15 @@ fn the_final_restart_shows_writes_that_are_only_in_memory() {
 #[test]
 #[cfg_attr(not(long_tests), ignore = "long")]
 fn only_a_run_with_the_final_restart_is_called_durable() {
-    Toy::new().target("survives: kill").ends(PASS, &["durable ("]);
-    Toy::new().flaw("memory-only=15-20").ends(PASS, &["no lost writes"]);
+    Toy::new().target("survives: kill").ends(PASS, &["durable held"]);
+    Toy::new().flaw("memory-only=15-20").ends(PASS, &["NOT CHECKED durable"]);
 }
 
 #[test]
 #[cfg_attr(not(long_tests), ignore = "long")]
 fn a_follower_may_learn_of_a_commit_from_the_next_entry() {
     for toy in [Toy::new(), Toy::new().with_positions()] {
-        toy.nodes(2).flaw("lazy-replica").ends(PASS, &["replicas equal"]);
+        toy.nodes(2).flaw("lazy-replica").ends(PASS, &["agreement pass"]);
     }
 }
 

@@ -217,19 +217,21 @@ fn a_value_of_the_wrong_type_is_a_phantom_in_a_list_and_in_a_sum() {
 #[cfg_attr(not(long_tests), ignore = "long")]
 fn broken_json_with_status_200_is_a_malformed_answer() {
     let broken = |kind: &str| Toy::new().flaw(&format!(r#"answer-{kind}={{"value": 1"#));
-    broken("read").ends(FAIL, &["malformed answer", r#"sent {"value": 1."#]);
-    broken("write").ends(FAIL, &["malformed answer"]);
-    broken("read").with_driver().ends(FAIL, &["malformed answer"]);
+    broken("read").ends(FAIL, &["malformed response", r#"sent {"value": 1."#]);
+    broken("write").ends(FAIL, &["malformed response"]);
+    broken("read").with_driver().ends(FAIL, &["malformed response"]);
 }
 
 #[test]
 #[cfg_attr(not(long_tests), ignore = "long")]
 fn a_missing_or_mistyped_field_is_a_malformed_answer() {
     let counter = || Toy::new().workload("counter").flaw("answer-increment={}");
-    counter().ends(FAIL, &["malformed answer"]);
-    counter().with_driver().ends(FAIL, &["malformed answer"]);
+    counter().ends(FAIL, &["malformed response"]);
+    counter().with_driver().ends(FAIL, &["malformed response"]);
     let swaps = Toy::new().workload("{ register: { keys: 2 } }");
-    swaps.flaw(r#"answer-compare-and-set={"swapped": "maybe"}"#).ends(FAIL, &["malformed answer"]);
+    swaps
+        .flaw(r#"answer-compare-and-set={"swapped": "maybe"}"#)
+        .ends(FAIL, &["malformed response"]);
 }
 
 #[test]
@@ -242,7 +244,7 @@ fn non_http_bytes_are_a_malformed_answer_but_a_closed_connection_is_not() {
 #[test]
 #[cfg_attr(not(long_tests), ignore = "long")]
 fn integers_that_come_back_as_doubles_pass() {
-    Toy::new().flaw("doubles").ends(PASS, &["Checked: linearizable"]);
+    Toy::new().flaw("doubles").ends(PASS, &["linearizable pass"]);
 }
 
 #[test]
@@ -267,7 +269,7 @@ fn a_description_that_misreads_absent_keys_is_not_charged_to_the_store() {
     Toy::new()
         .flaw("absent=no such key")
         .target("timeouts: { settle: 2s }")
-        .ends(ENVIRONMENT, &["its description is wrong"]);
+        .ends(ENVIRONMENT, &["its target is wrong"]);
 }
 
 #[test]

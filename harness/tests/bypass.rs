@@ -29,7 +29,7 @@ fn a_long_lived_connection_past_the_proxies_is_reported() {
 #[test]
 #[cfg_attr(not(long_tests), ignore = "long")]
 fn short_connections_past_the_proxies_are_found() {
-    with_side_channel("instant", "{n1.peer}").run(CUT).ends(UNDECIDED, &["past the proxies"]);
+    with_side_channel("instant", "{n1.peer}").run(CUT).ends(UNDECIDED, &["bypassing the proxies"]);
 }
 
 #[test]
@@ -41,7 +41,7 @@ fn a_unix_socket_between_nodes_is_found() {
 #[test]
 #[cfg_attr(not(long_tests), ignore = "long")]
 fn udp_past_the_proxies_is_found() {
-    with_side_channel("udp", "{n1.peer}").run(CUT).ends(UNDECIDED, &["takes UDP", "only TCP"]);
+    with_side_channel("udp", "{n1.peer}").run(CUT).ends(UNDECIDED, &["accepts UDP", "only TCP"]);
 }
 
 #[test]
@@ -100,7 +100,7 @@ fn a_driver_that_calls_a_node_directly_evades_a_cut_of_clients() {
     pair()
         .target(&format!("driver: 'python3 \"{SCRIPT}\" driver - {{n1.client}}'"))
         .run("faults: [{ partition: { isolate: n1, scope: clients, at: 500ms, for: 500ms } }]")
-        .ends(UNDECIDED, &["the driver completed operations at n1 past the proxies"]);
+        .ends(UNDECIDED, &["the driver completed operations at n1, bypassing the proxies"]);
 }
 
 #[test]

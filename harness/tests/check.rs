@@ -51,9 +51,9 @@ fn a_register_history_with_repeated_values_gets_a_confirmed_counterexample() {
     history register.edn
 
     FAIL  not linearizable: 1 stale read
-          levels of consistency: sequential, but not linearizable: c2 missed register=1, which c0 had
+          consistency levels: sequential, but not linearizable: c2 missed register=1, which c0 had
           written before c2 began
-          if the store promises less, check that: --consistency sequential
+          if the store guarantees less, check that: --consistency sequential
 
       workload    register, 3 clients
       operations  read 1 ok, 0 failed, 0 unknown; write 3 ok, 0 failed, 0 unknown
@@ -92,7 +92,7 @@ fn a_key_value_history_is_judged_by_its_model() {
     insta::assert_snapshot!(stdout, @r#"
     history strings.txt
 
-    FAIL  not linearizable: no order of the operations explains every answer
+    FAIL  not linearizable: no order of the operations explains every response
 
       model       key-value
       format      porcupine-kv
@@ -129,18 +129,18 @@ fn the_report_mentions_an_index_that_does_not_order_the_events() {
     history own.edn
 
     FAIL  not strict-serializable: 1 future read
-          levels of consistency: read-uncommitted, but not read-committed: a read returned a value
-          before its write began
-          if the store promises less, check that: --consistency read-uncommitted
+          consistency levels: read-uncommitted, but not read-committed: a read returned a value before
+          its write began
+          if the store guarantees less, check that: --consistency read-uncommitted
 
       workload    append, 2 clients
       operations  transaction 2 ok, 0 failed, 0 unknown
       format      jepsen-edn
-      order       that of the lines, not of :index: several events have the :index 1
+      order       by line, not by :index: several events have the :index 1
       times       none in the file; each line counts as 0.001 s
 
     CHECKERS
-      list          pass     one order of 2 appends and 2 reads of 1 list exists, key by key
+      list          pass     found a valid order of 2 appends and 2 reads of 1 list, key by key
                              counted: appends 2, lists 1, reads 2
       transactions  fail     1 future read
                              counted: transactions 2
@@ -159,7 +159,7 @@ fn the_report_mentions_an_index_that_does_not_order_the_events() {
     "#);
     let (_, stdout, _) = check(directory.path(), &["own.edn", "right.edn"]);
     insta::assert_snapshot!(stdout, @"
-    fail     own.edn  transactions: 1 future read (jepsen-edn, list-append); still read-uncommitted; order of events: that of the lines, not of :index: several events have the :index 1
+    fail     own.edn  transactions: 1 future read (jepsen-edn, list-append); still read-uncommitted; order of events: by line, not by :index: several events have the :index 1
     pass     right.edn  knossos, register
 
     exit 1: a violation was proven
@@ -174,7 +174,7 @@ fn several_files_have_one_line_each_and_the_worst_code() {
     insta::assert_snapshot!(stdout, @"
     pass     right.edn  knossos, register
     fail     register.edn  linearizable: 1 stale read (knossos, register); still sequential
-    unknown  cut.edn  linearizable: the history is cut off after 1 operation: its trailer is missing; no violation was found in the part that is there
+    unknown  cut.edn  linearizable: the history is truncated after 1 operation: its trailer is missing; no violation was found in the available part
 
     exit 1: a violation was proven
     ");

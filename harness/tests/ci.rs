@@ -203,7 +203,7 @@ fn an_empty_part_counts_as_done() {
     };
 
     let (code, screen) = splitbrain("run my-store.yaml --part 2/2 --seed 7 --out 2");
-    assert!(code == 0 && screen.starts_with("DONE  part 2/2 is empty"), "{screen}");
+    assert!(code == 0 && screen.contains("DONE  part 2/2 is empty"), "{screen}");
     assert_eq!(splitbrain("merge 2/latest").0, 3, "the empty part alone has tested nothing");
 
     assert_eq!(splitbrain("run my-store.yaml --part 1/2 --seed 7 --out 1").0, 0);

@@ -342,7 +342,7 @@ fn the_data_of_a_killed_harness_is_swept_by_the_next_one() {
     let report = report.arg("report").arg(&left).output().unwrap();
     let report = String::from_utf8(report.stdout).unwrap();
     assert!(report.contains("0 of 1 run done"), "{report}");
-    assert!(report.contains("busy was cut short; to judge what it has left:"), "{report}");
+    assert!(report.contains("busy was cut short; to check what it recorded:"), "{report}");
 
     // The next harness sweeps before it starts anything.
     let next = KillOnDrop(start(directory.path(), "store"));
@@ -428,7 +428,7 @@ fn a_full_disk_ends_the_run_as_environment_and_nothing_survives() {
     harness.stdout.take().unwrap().read_to_string(&mut output).unwrap();
     harness.stderr.take().unwrap().read_to_string(&mut output).unwrap();
     assert_eq!(status.code(), Some(4), "{output}");
-    assert!(output.contains("the disk of runs/") && output.contains(" is full: "), "{output}");
+    assert!(output.contains("the disk holding runs/") && output.contains(" is full: "), "{output}");
     all_end(&seen, "the end of the command");
     assert!(seen.len() >= 2, "a reaper and a node were seen");
 }

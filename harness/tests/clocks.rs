@@ -46,7 +46,7 @@ fn the_wall_clock_jumps_in_a_static_program_behind_a_script_without_an_environme
 fn a_wrong_clock_stays_wrong_across_a_pause_and_a_restart() {
     let healed = |label| format!("trigger: {{ event: fault-healed, label: {label}, delay: 1s }}");
     let faults = format!(
-        "{{ clock-jump: {{ node: n1, by: 1h, at: 1s, until: {{ {} }}, at_most: 50s }} }}, \
+        "{{ clock-jump: {{ node: n1, by: 1h, at: 1s, until: {{ {} }}, at-most: 50s }} }}, \
              {{ pause: {{ node: n1, at: 2s, for: 300ms, label: pause }} }}, \
              {{ kill: {{ node: n1, {}, for: 100ms, label: kill }} }}",
         healed("kill"),
@@ -101,7 +101,7 @@ fn no_wait_ends_early_by_a_slow_clock() {
 #[cfg_attr(not(long_tests), ignore = "long")]
 fn a_wrong_clock_that_only_a_helper_reads_has_no_effect() {
     let script = "while date >/dev/null; do sleep 0.1; done & ./server $1 $2 idle";
-    server(script, HOUR_BACK).run(UNDECIDED, "the server of n1 never read a wrong clock");
+    server(script, HOUR_BACK).run(UNDECIDED, "n1's server never read a skewed clock");
 }
 
 #[test]

@@ -145,8 +145,7 @@ fn a_short_run_passes() {
     let stderr = String::from_utf8_lossy(&smoke.output.stderr);
     assert_eq!(smoke.output.status.code(), Some(0), "{stdout}\n{stderr}");
     let last = stdout.lines().last().unwrap();
-    assert_eq!(last, "exit 0: every run ended as expected and every gate held");
-    assert!(stderr.contains("RUN 1 of 1"), "{stderr}");
+    assert!(last.starts_with("PASS  1 test passed"), "{stdout}");
     assert!(stdout.is_ascii(), "plain ASCII was asked for");
     assert!(!stdout.contains('\x1b'), "no color was asked for");
 }
@@ -276,7 +275,7 @@ fn a_read_altered_to_an_overwritten_value_is_a_stale_read_that_is_named() {
     let (code, stdout, _) =
         run_to_end(splitbrain(directory.path()).args(["check", "phantom.jsonl"]));
     assert_eq!(code, 1, "{stdout}");
-    assert!(stdout.contains("phantom on \"r0\""), "{stdout}");
+    assert!(stdout.contains("phantom value on \"r0\""), "{stdout}");
 
     // Truncate after the stale read, and inside its response.
     let answer = history.find(r#"{"read":1}"#).unwrap();
@@ -285,7 +284,7 @@ fn a_read_altered_to_an_overwritten_value_is_a_stale_read_that_is_named() {
         let (code, stdout, _) =
             run_to_end(splitbrain(directory.path()).args(["check", "cut.jsonl"]));
         assert_eq!(code, expected, "{stdout}");
-        assert!(stdout.contains("cut off"), "{stdout}");
+        assert!(stdout.contains("truncated"), "{stdout}");
     }
 
     fs::write(directory.path().join("empty.jsonl"), "").unwrap();
@@ -359,20 +358,20 @@ fn a_suite_can_be_piped_in_and_is_then_called_stdin() {
 fn settings_without_failover_leave_a_failover_test_undecided() {
     let directory = tempfile::tempdir().unwrap();
     let suite = "suite: s\ntarget: store\nruns:\n- { name: paused, workload: set, rate: 100, duration: 4s, \
-                 faults: [{ pause: { node: leader, at: 1s, until: { other_leader: true }, at_most: 1s } }] }";
+                 faults: [{ pause: { node: leader, at: 1s, until: { other-leader: true }, at-most: 1s } }] }";
     fs::write(directory.path().join("s.yaml"), suite).unwrap();
     // With this profile only an operator promotes a follower.
     let arguments = ["run", "s.yaml", "--set", "profile=postgres-sync", "--out", "my runs"];
     let (code, stdout, stderr) = run_to_end(splitbrain(directory.path()).args(arguments));
     assert_eq!(code, 3, "{stdout}{stderr}");
     let words = stdout.split_whitespace().collect::<Vec<_>>().join(" ");
-    assert!(words.contains(r#"another node leads" did not become true"#), "{stdout}");
-    assert!(stdout.contains("splitbrain replay 'my runs/"), "{stdout}");
+    assert!(words.contains(r#"another node is the leader" did not become true"#), "{stdout}");
+    assert!(stdout.contains("splitbrain report 'my runs/"), "{stdout}");
 }
 
 #[test]
 #[cfg_attr(not(long_tests), ignore = "long")]
-fn the_report_on_own_settings_begins_with_their_losses_and_the_setting_that_prevents_them() {
+fn the_report_on_own_settings_names_their_losses_and_the_setting_that_prevents_them() {
     let directory = tempfile::tempdir().unwrap();
     let suite = "suite: s\ntarget: store\nruns:\n- { name: late-holders, workload: { lock: { late: 50 } }, \
                  rate: 200, duration: 8s }";
@@ -381,9 +380,11 @@ fn the_report_on_own_settings_begins_with_their_losses_and_the_setting_that_prev
     let (code, stdout, stderr) = run_to_end(splitbrain(directory.path()).args(arguments));
     assert_eq!(code, 1, "{stdout}{stderr}");
     let words = stdout.split_whitespace().collect::<Vec<_>>().join(" ");
-    assert!(words.starts_with("ANSWER") && words.contains("1 of 1 run failed"), "{stdout}");
-    assert!(words.contains("stale reads also found writes stopped"), "{stdout}");
-    assert!(words.contains("none without resource-tokens"), "{stdout}");
+    assert!(words.contains("1 of 1 test failed"), "{stdout}");
+    assert!(words.contains("no anomalies without resource-tokens"), "{stdout}");
+
+    let (_, report, _) = run_to_end(splitbrain(directory.path()).arg("report"));
+    assert!(report.contains("LOSSES"), "{report}");
 }
 
 #[test]
@@ -490,8 +491,13 @@ fn a_bare_name_is_a_built_in_suite_and_a_path_is_a_file() {
 #[test]
 fn everything_that_can_be_named_in_a_suite_is_listed_and_explained() {
     let directory = tempfile::tempdir().unwrap();
-    let (code, list, _) = run_to_end(splitbrain(directory.path()).arg("list"));
-    assert_eq!(code, 0);
+    let listed = |words: &str| {
+        run_to_end(splitbrain(directory.path()).arg("list").args(words.split_whitespace())).1
+    };
+    assert!(listed("").contains("anomalies") && listed("").lines().count() < 24);
+    assert!(listed("targets redis").contains("\n  wait "));
+
+    let list = ["faults", "workloads", "targets", "anomalies", "gates"].map(listed).concat();
     for name in ["kill", "pause", "partition", "register", "set", "store", "lost-write", "recovery"]
     {
         assert!(list.contains(name), "{name} is missing in\n{list}");
@@ -522,10 +528,9 @@ fn the_further_suites_of_a_store_are_listed_only_after_its_name() {
     let directory = tempfile::tempdir().unwrap();
     let list = |words: &[&str]| run_to_end(splitbrain(directory.path()).arg("list").args(words));
 
-    for (code, short, _) in [list(&[]), list(&["suites"])] {
-        assert_eq!(code, 0);
-        assert!(short.contains("\n  redis ") && !short.contains("redis-locks"), "{short}");
-    }
+    let (code, short, _) = list(&["suites"]);
+    assert_eq!(code, 0);
+    assert!(short.contains("\n  redis ") && !short.contains("redis-locks"), "{short}");
 
     let (code, of_store, _) = list(&["suites", "redis"]);
     assert_eq!(code, 0);
@@ -560,7 +565,7 @@ fn a_low_soft_limit_of_open_files_is_raised() {
 fn a_hard_limit_of_open_files_that_is_too_low_is_refused_before_anything_starts() {
     let (code, stdout, stderr, directory) = with_open_files("ulimit -n 200");
     assert_eq!((code, stdout.as_str()), (4, ""), "{stderr}");
-    assert!(stderr.contains("this process may have 200"), "{stderr}");
+    assert!(stderr.contains("this process's limit is 200"), "{stderr}");
     assert!(stderr.contains("ulimit -Hn"), "{stderr}");
     assert!(!directory.path().join("runs").exists());
 }

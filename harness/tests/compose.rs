@@ -160,7 +160,7 @@ fn faults_hit_containers_and_only_our_leftovers_are_removed() {
     engine.output("docker volume create --label splitbrain.owner=elsewhere/1/1/0 abandoned");
 
     let report = engine.output("./splitbrain run suite.yaml --verbose");
-    for evidence in ["packets, nothing passed", "of n4 ended", "reported n3 as stopped"] {
+    for evidence in ["packets, nothing passed", "of n4 exited", "reported n3 as stopped"] {
         assert!(report.contains(evidence), "no {evidence:?} in\n{report}");
     }
     let log = fs::read_to_string(engine.path("runs/latest/faults/nodes/n3/stderr.log")).unwrap();
@@ -201,7 +201,7 @@ fn the_switch_between_containers_behaves_like_a_bridge() {
 fn nothing_is_left_after_the_harness_is_killed() {
     let engine = Engine::start();
     let written = engine.output("./splitbrain init --compose compose.yaml");
-    assert!(written.contains("3 nodes were started"), "{written}");
+    assert!(written.contains("3 nodes started"), "{written}");
     let mut harness =
         engine.command("exec ./splitbrain run suite.yaml >/dev/null").spawn().unwrap();
     until("three nodes, their agents and the switch run", || {
@@ -236,9 +236,9 @@ fn the_examples_are_valid_and_impossible_faults_are_refused() {
             "would have no effect",
         ),
         ("compose", "like: etcd", "like: etcd\n  first: --new", "cannot be used with `compose`"),
-        ("kubernetes", "kill: { node", "partition: { isolate", "do not pass splitbrain"),
+        ("kubernetes", "kill: { node", "partition: { isolate", "do not pass through splitbrain"),
         ("kubernetes", "  process:", "  logs:", "`process`, to prove the effect"),
-        ("kubernetes", "kill {id}", "kill {pid}", "no processes of this machine"),
+        ("kubernetes", "kill {id}", "kill {pid}", "not local processes"),
     ] {
         let (is_valid, errors) = validate(example, from, to);
         assert!(!is_valid && errors.contains(expected), "{to}: {errors}");

@@ -71,7 +71,7 @@ fn nodes_that_never_agree_have_diverged_and_lost_nothing() {
         IMPATIENT,
         &[SET],
         FAIL,
-        &["divergence", "did not converge", "lost-write pass"],
+        &["divergence", "convergence BROKEN", "lost-write pass"],
     );
     gossip("0.2 keeps-own", IMPATIENT, &[REGISTER, CUT_OFF], FAIL, &["divergence"]);
 }
@@ -136,7 +136,7 @@ fn a_wiped_node_gets_its_data_from_the_others() {
 #[cfg_attr(not(long_tests), ignore = "long")]
 fn a_node_can_be_wiped_while_its_clients_are_cut_off() {
     let faults = "faults:
-      - partition: { isolate: all, scope: clients, at: 1s, until: { trigger: { event: fault-active, match: wipe } }, at_most: 8s }
+      - partition: { isolate: all, scope: clients, at: 1s, until: { trigger: { event: fault-active, match: wipe } }, at-most: 8s }
       - wipe: { node: n2, at: 3s, for: 1s }";
     let run = [REGISTER, "duration: 10s", faults];
     gossip("0.2 none", MANY, &run, PASS, &["2 of 2 faults took effect"]);
@@ -146,7 +146,7 @@ fn a_node_can_be_wiped_while_its_clients_are_cut_off() {
 #[cfg_attr(not(long_tests), ignore = "long")]
 fn a_description_that_expects_one_leader_is_told_of_leaders_many() {
     let target = "status: { GET: /status }\n  role: /role";
-    let expected = ["3 nodes say that they lead", "add `leaders: many`"];
+    let expected = ["3 nodes claim to be the leader", "add `leaders: many`"];
     gossip("0.2 none", target, &[SET], ENVIRONMENT, &expected);
 }
 

@@ -40,14 +40,14 @@ fn a_sweep_finds_the_one_point_after_which_a_node_does_not_start() {
     let rows = ["1 first-start write of identity FAIL", "2 first-start write of log.jsonl pass"];
     let directory = sweep(toy().flaw("empty-identity"), "first-start", FAIL, &rows);
     let replay = "replay runs/latest/1-first-start-kill";
-    ends(directory.path(), replay, FAIL, &["when it was started again"]);
+    ends(directory.path(), replay, FAIL, &["crashed on restart"]);
 }
 
 #[test]
 #[cfg_attr(not(has_seccomp), ignore = "needs seccomp: Linux 5.19")]
 #[cfg_attr(not(long_tests), ignore = "long")]
 fn a_correct_store_passes_and_the_report_says_what_was_not_tried() {
-    let expected = ["1 load write of log.jsonl pass pass", "Loss of power was not tried"];
+    let expected = ["1 load write of log.jsonl pass pass", "Power failures were not tried"];
     sweep(toy(), "load", PASS, &expected);
 }
 
@@ -66,6 +66,6 @@ fn a_known_crash_point_passes_only_beside_one_that_was_verified() {
         "explore: { known: [{ symptoms: [came-back, no-crash, settled], issue: number-7 }] }";
     let toy = || toy().flaw("empty-identity").target(known);
 
-    sweep(toy(), "first-start", PASS, &["Known bugs showed in 1 of 2 crashes"]);
-    sweep(toy(), "first-start --part 1/2", UNDECIDED, &["Known bugs showed in 1 of 1 crashes"]);
+    sweep(toy(), "first-start", PASS, &["Known bugs appeared in 1 of 2 crashes"]);
+    sweep(toy(), "first-start --part 1/2", UNDECIDED, &["Known bugs appeared in 1 of 1 crashes"]);
 }

@@ -59,7 +59,7 @@ fn an_orderly_exit_behind_a_shell_with_a_helper_passes() {
 #[test]
 #[cfg_attr(not(long_tests), ignore = "long")]
 fn a_server_that_the_stop_does_not_reach_is_not_blamed() {
-    behind(r#"setsid "$@" & wait"#).ends(ENVIRONMENT, &["n1 still answers after SIGTERM"]);
+    behind(r#"setsid "$@" & wait"#).ends(ENVIRONMENT, &["n1 still responds after SIGTERM"]);
 }
 
 #[test]

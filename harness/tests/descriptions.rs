@@ -92,26 +92,26 @@ fn assert_contains(text: &str, parts: &[&str]) {
 #[test]
 fn an_unknown_placeholder_is_rejected_in_every_key() {
     let wrong = [
-        ("driver: 'd {tpyo}'", "`{tpyo}` means nothing"),
-        ("after: [{ POST: /join, body: { '{tpyo}': 1 } }]", "`{tpyo}` means nothing"),
-        ("after: ['join {n7.client}']", "`{n7.client}` means nothing"),
-        ("promote: { command: 'lead {member}' }", "`{member}` means nothing"),
-        ("backup: 'save {data.port}'", "`{data.port}` means nothing"),
+        ("driver: 'd {tpyo}'", "`{tpyo}` is not defined"),
+        ("after: [{ POST: /join, body: { '{tpyo}': 1 } }]", "`{tpyo}` is not defined"),
+        ("after: ['join {n7.client}']", "`{n7.client}` is not defined"),
+        ("promote: { command: 'lead {member}' }", "`{member}` is not defined"),
+        ("backup: 'save {data.port}'", "`{data.port}` is not defined"),
         ("kill: 'stop {nod}'", "did you mean `{node}`?"),
-        ("version: 'kv {data}'", "before there is a cluster"),
-        ("consistency: { local: '{tpyo}' }", "`{tpyo}` means nothing"),
-        ("headers: { token: '{login}' }", "`{login}` means nothing"),
+        ("version: 'kv {data}'", "before the cluster exists"),
+        ("consistency: { local: '{tpyo}' }", "`{tpyo}` is not defined"),
+        ("headers: { token: '{login}' }", "`{login}` is not defined"),
         ("fails: [{ text: '{key}' }]", "only settings"),
-        ("services: { locks: { run: 'l {tpyo}' } }", "`{tpyo}` means nothing"),
+        ("services: { locks: { run: 'l {tpyo}' } }", "`{tpyo}` is not defined"),
         ("set: { a: '{data}' }", "in the value of a setting"),
-        ("set: { a: 1 }, when: { a: { 2: { first: '{tpyo}' } } }", "`{tpyo}` means nothing"),
-        ("when: { a: { 2: { first: x } } }", "`a` is no setting"),
+        ("set: { a: 1 }, when: { a: { 2: { first: '{tpyo}' } } }", "`{tpyo}` is not defined"),
+        ("when: { a: { 2: { first: x } } }", "`a` is not a setting"),
         ("first: '{all.node}={others.dial}'", "lists of different nodes"),
         ("first: '{Data}'", "write `{data}`"),
         ("first: '{node:hex}'", "write `{node}`"),
-        ("files: { '{node}.conf': x }", "cannot have a name in braces"),
-        ("vars: { A: '{tpyo}' }", "`{tpyo}` means nothing"),
-        ("vars: { 'A; touch x': a }", "not the name of a shell variable"),
+        ("files: { '{node}.conf': x }", "cannot contain a placeholder"),
+        ("vars: { A: '{tpyo}' }", "`{tpyo}` is not defined"),
+        ("vars: { 'A; touch x': a }", "not a valid shell variable name"),
         ("status: /status", "docs/reference/targets.md explains `status`"),
         ("status: { GET: /, POST: / }", "either `GET` or `POST`"),
     ];
@@ -120,14 +120,17 @@ fn an_unknown_placeholder_is_rejected_in_every_key() {
         assert_contains(&error, &[expected]);
     }
     let read = "{ run: kv, http: { read: { GET: '/{value}' }, write: { PUT: / } } }";
-    assert_contains(&Project::with_target(read).parse().unwrap_err(), &["`{value}` means nothing"]);
+    assert_contains(
+        &Project::with_target(read).parse().unwrap_err(),
+        &["`{value}` is not defined"],
+    );
     let right =
         "first: '${x} {print:literal} {env.A} {all.dial.port}', role: '/{a}', set: { a: 1 }";
     let project = Project::with_target(&format!("{{ {MINIMAL}, {right} }}"));
     project.parse().unwrap();
     let fault = "faults: [{ command: { node: n1, inject: 'x {pid}', heal: z, proof: 'y {pdi}', at: 1s } }], rate";
     project.write("suite.yaml", &project.read("suite.yaml").replace("rate", fault));
-    assert_contains(&project.parse().unwrap_err(), &["`{pdi}` means nothing"]);
+    assert_contains(&project.parse().unwrap_err(), &["`{pdi}` is not defined"]);
 }
 
 #[test]
@@ -159,9 +162,9 @@ fn like_changes_exactly_the_keys_that_are_written() {
     assert_eq!(project.parse().unwrap().target.unwrap().nodes, 5);
 
     project.write("more/base.yaml", "like: middle.yaml\n");
-    assert_contains(&project.parse().unwrap_err(), &["leads back to this description"]);
+    assert_contains(&project.parse().unwrap_err(), &["leads back to this target"]);
     let unknown = Project::with_target(&format!("{{ like: stoer, {MINIMAL} }}"));
-    assert_contains(&unknown.parse().unwrap_err(), &["no description `stoer`", "`store`"]);
+    assert_contains(&unknown.parse().unwrap_err(), &["no target `stoer`", "`store`"]);
 }
 
 #[test]
@@ -231,7 +234,7 @@ fn validate_and_plan_run_no_command_of_the_suite() {
         &["refuses these settings: too few"],
     );
     let empty = Project::with_target("{ like: store, set: { x: '' }, check: '[{x}]' }");
-    assert_contains(&empty.call(&["run", "suite.yaml"], &[], 4), &["nothing is left of `[{x}]`"]);
+    assert_contains(&empty.call(&["run", "suite.yaml"], &[], 4), &["`[{x}]` expands to nothing"]);
 }
 
 #[test]
@@ -335,7 +338,7 @@ fn a_driver_without_writes_is_explained_before_the_load() {
     let driver = Project::with_target("{ like: store, nodes: 1, driver: sh refusing.sh }");
     driver.write("refusing.sh", REFUSING);
     let expected =
-        ["the driver answered `write", "unknown variable", "the run needs read and write"];
+        ["the driver responded to `write", "unknown variable", "the run needs read and write"];
     assert_contains(&driver.call(&["run", "suite.yaml"], &[], 4), &expected);
 }
 

@@ -220,20 +220,16 @@ fn the_release_gate_prints_one_screen_as_the_readme_shows_it() {
     std::io::stdout().write_all(screen.as_bytes()).unwrap();
     assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
 
-    // Gates that came close are listed too. How many there are depends on the machine.
-    let sections = screen.split_inclusive("\n\n").filter(|section| !section.starts_with("CLOSE"));
-    let lines = sections.flat_map(str::lines).count();
-    assert!(lines <= 40, "the screen has {lines} lines");
+    assert!(screen.lines().count() < 24, "the screen is too long");
 
+    // A slow machine may add a warning, so the lines are compared one by one.
     let readme = fs::read_to_string(root().join("README.md")).unwrap();
     let (_, section) = readme.split_once("## The release gate").unwrap();
-    let shown = section.split("```text\n").nth(1).unwrap();
-    let (shown, _) = shown.split_once("TIMELINE").unwrap();
-    let without_numbers =
-        |text: &str| text.replace(|c: char| c.is_numeric() || c.is_whitespace(), "");
-    for section in shown.split("\n\n").chain(["TIMELINE"]) {
-        let is_printed = without_numbers(&screen).contains(&without_numbers(section));
-        assert!(is_printed, "the README shows\n{section}");
+    let (shown, _) = section.split("```text\n").nth(1).unwrap().split_once("```").unwrap();
+    let letters = |text: &str| text.replace(|c: char| !c.is_alphabetic(), "");
+    for line in shown.lines() {
+        let stable = line.split([',', '(']).next().unwrap().split(" in ").next().unwrap();
+        assert!(letters(&screen).contains(&letters(stable)), "the README shows\n{line}");
     }
 }
 
@@ -282,13 +278,19 @@ fn execute(page: &str) -> usize {
             "sh" => {
                 let mut shell = Command::new("sh");
                 shell.args(["-c", text]).current_dir(folder.path()).env("PATH", &path);
-                let output = shell.env("COLUMNS", "100").output().unwrap();
+                let output = shell
+                    .env("COLUMNS", "100")
+                    .env("LC_ALL", "C.UTF-8")
+                    .env_remove("TERM")
+                    .output()
+                    .unwrap();
                 printed = String::from_utf8([output.stdout, output.stderr].concat()).unwrap();
             }
             "text" => {
                 shows(&printed, text).unwrap_or_else(|what| panic!("{what}"));
                 checked += 1;
             }
+            "python" => {}
             other => panic!("a block of `{other}`"),
         }
     }

@@ -12,7 +12,7 @@ parts:
     - { name: own-kill, faults: [{ kill: { node: n1, for: 100ms } }] }
     - { name: own-stop, faults: [{ stop: { node: n1, for: 100ms } }] }
     - { name: own-pause, faults: [{ pause: { node: n1, for: 500ms } }] }
-    - { name: no-successor, faults: [{ pause: { node: n3, until: { other_leader: true, leader_is: n2 }, at_most: 500ms } }] }
+    - { name: no-successor, faults: [{ pause: { node: n3, until: { other-leader: true, leader-is: n2 }, at-most: 500ms } }] }
     - { name: lost-disk, faults: [{ wipe: { node: n3, for: 100ms } }] }
     - name: idle-mix
       faults: [{ pause: { node: n1, for: 500ms } }]
@@ -21,7 +21,7 @@ parts:
         stop: [at-end]
         mix:
           - pause: 500ms
-            at_most: 2
+            at-most: 2
             faults: [{ command: { node: n1, inject: 'true', heal: 'true', proof: 'false', for: 100ms } }]
 ";
 
@@ -43,8 +43,12 @@ fn explore(toy: Toy, arguments: &str, code: i32, expected: &[&str]) -> tempfile:
 fn three_unrelated_bugs_are_three_findings_with_a_page_each() {
     let toy = Toy::new().flaw("drops-after-restart").flaw("on-stop=101").flaw("panic-after-pause");
 
-    let directory =
-        explore(toy, "--shape own-* -n 3", FAIL, &["lost-write (restart)", "panic: the lease"]);
+    let directory = explore(
+        toy,
+        "--shape own-* -n 3",
+        FAIL,
+        &["lost-write under restart faults", "panic: the lease"],
+    );
 
     let json = fs::read(directory.path().join("runs/latest/findings.json")).unwrap();
     let json: serde_json::Value = serde_json::from_slice(&json).unwrap();
@@ -103,14 +107,19 @@ fn a_plan_that_waits_in_vain_for_another_leader_is_incomplete() {
         Toy::new().nodes(3).with_positions(),
         "--shape no-successor --set nodes=3 --election 500ms -n 1",
         UNDECIDED,
-        &["1 incomplete"],
+        &["INCOMPLETE", "1 of them did not test enough"],
     );
 }
 
 #[test]
 #[cfg_attr(not(long_tests), ignore = "long")]
 fn a_plan_is_incomplete_if_only_the_fault_beside_its_mix_took_effect() {
-    explore(Toy::new(), "--shape idle-mix -n 1", UNDECIDED, &["1 incomplete"]);
+    explore(
+        Toy::new(),
+        "--shape idle-mix -n 1",
+        UNDECIDED,
+        &["INCOMPLETE", "1 of them did not test enough"],
+    );
 }
 
 #[test]
@@ -136,7 +145,7 @@ fn a_node_that_does_not_start_without_its_data_is_no_finding() {
         toy.target("timeouts: { settle: 5s }"),
         "--shape lost-disk --set nodes=3 --election 500ms -n 1",
         UNDECIDED,
-        &["stopped on its damaged or missing data"],
+        &["stopped because of damaged or missing data"],
     );
 }
 
@@ -165,11 +174,11 @@ fn parts_that_had_other_programs_or_known_bugs_are_not_merged() {
     let log = directory.path().join("first/latest/campaign.jsonl");
     let recorded = fs::read_to_string(&log).unwrap();
     fs::write(&log, recorded.replacen(r#""programs":[""#, r#""programs":["older "#, 1)).unwrap();
-    merge_with_second_part("has tested");
+    merge_with_second_part(" tested ");
 
     fs::write(&log, recorded).unwrap();
     let known = "explore: { known: [{ symptoms: [no-crash], log: lease, issue: number-7 }] }";
     let suite = Toy::new().target(known).write_to(&directory);
     fs::write(directory.path().join("suite.yaml"), suite).unwrap();
-    merge_with_second_part("is of another search");
+    merge_with_second_part("belongs to a different search");
 }

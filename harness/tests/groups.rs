@@ -36,7 +36,7 @@ const MOVE: &str = "faults: [{ task: { name: move-slot, at: 500ms, for: 7s } }]"
 fn a_correct_store_passes_while_keys_move_and_a_group_is_down() {
     let faults = "faults: [{ task: { name: move-slot, at: 500ms, for: 7s } }, \
                   { pause: { node: leader of r0, at: 4s, for: 2s } }]";
-    let expected = ["n3 (leads g3)", "agreement pass", "3 of 3 groups served", "keys moved"];
+    let expected = ["n3 (leader of g3)", "agreement pass", "3 of 3 groups served", "keys moved"];
     // A move shows only at a key that is used afterwards, and the fault retires some.
     let workload = "workload: { register: { keys: 40, compare-and-sets: 0 } }";
     // The timeline ends with the load, and a busy store takes seconds to name the owners of all keys.

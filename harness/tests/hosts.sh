@@ -15,7 +15,7 @@ expect() { # exit code, expected exit code, texts in the output...
 
 run() { # expected exit code, text in the output, arguments...
   local code=0
-  "$splitbrain" run "${@:3}" >output 2>&1 || code=$?
+  "$splitbrain" run --verbose "${@:3}" >output 2>&1 || code=$?
   expect "$code" "$1" "$2"
 }
 
@@ -42,7 +42,7 @@ runs:
     rate: 100
     duration: 7s
     faults:
-      - partition: { isolate: leader, scope: peers, at: 500ms, until: { acknowledged_by_victim: 5, other_leader: true }, at_most: 5s }
+      - partition: { isolate: leader, scope: peers, at: 500ms, until: { acknowledged-by-victim: 5, other-leader: true }, at-most: 5s }
       - disk-loss: { node: follower, at: 4s, for: 300ms }
 END
 rule=/var/tmp/rule
@@ -141,7 +141,7 @@ disturb "the harness is killed" kill_harness
 no_files || fail "the hosts kept files of a killed harness"
 
 disturb "the connection is cut" ip link set to-b nomaster
-expect $code 4 "host b is gone: it was silent"
+expect $code 4 "host b is gone: it did not respond"
 no_files || fail "a host that was cut off kept its files"
 ip link set to-b master bridge0
 

@@ -53,7 +53,7 @@ fn a_store_that_needs_a_service_of_the_machine_gets_proxies_or_the_cause() {
     let cause = format!("could not reach the program at 127.0.0.1:{port}");
     store().target("after: ['sleep 30']").ends(ENVIRONMENT, &[&cause]);
 
-    let path = "proxies (the description names a port at localhost)";
+    let path = "proxies (the target names a port at localhost)";
     store().target(&format!("env: {{ SERVICE: 'localhost:{port}' }}")).ends(PASS, &[path]);
 }
 

@@ -57,7 +57,7 @@ fn a_log_is_not_written_through_a_link() {
 fn names_in_a_description_do_not_lead_out_of_the_directory_of_a_node() {
     assert_untouched(|outside| {
         for key in [format!("files: {{ {outside}/file: x }}"), "files: { ../x: x }".to_string()] {
-            Toy::new().target(&key).ends(USAGE, &["leads out of the node's directory"]);
+            Toy::new().target(&key).ends(USAGE, &["points outside the node's directory"]);
         }
         Toy::new().target("sidecars: { ../../x: sleep 9 }").ends(USAGE, &["../../x"]);
     });

@@ -90,7 +90,11 @@ impl Project {
 fn the_shell_example_fails_with_asynchronous_replication_and_passes_with_raft() {
     let project = Project::new(&[]);
     project.splitbrain("init --example order-numbers", 0, &[]);
-    project.splitbrain("run order-numbers/suite.yaml", 0, &["command:finally_unique.sh"]);
+    project.splitbrain(
+        "run order-numbers/suite.yaml",
+        0,
+        &["failed as expected: finally_unique.sh"],
+    );
 }
 
 #[test]
@@ -105,12 +109,7 @@ fn commands_run_as_their_prefixes_say() {
         ("eventually_a", "true"),
         ("helper_a", "exit 1"),
     ]);
-    project.run(
-        BARE_TARGET,
-        "workload: commands",
-        0,
-        &["NEVER HELD \"rare\"", "Never run: first_"],
-    );
+    project.run(BARE_TARGET, "workload: commands", 0, &["\"rare\" never held", "never ran"]);
 
     let all = project.executions();
     let [first, load @ .., finally, eventually] = &all[..] else { panic!("{all:?}") };
@@ -136,11 +135,7 @@ fn a_hung_command_is_killed_with_its_daemon_and_its_failure_is_shown() {
         ("eventually_a", "! kill -0 $(<daemon) && touch gone"),
     ]);
 
-    let shown = [
-        "assertion failed: sold once {\"seat\": 7}",
-        "in singleton_driver_a, at shop.py:3",
-        "| last words",
-    ];
+    let shown = ["assertion failed: sold once", "{\"seat\": 7}", "at shop.py:3", "| last words"];
     project.run(BARE_TARGET, "workload: { commands: { timeout: 3s } }", 1, &shown);
     project.splitbrain("check runs/latest/r", 1, &shown);
 
@@ -164,10 +159,10 @@ fn a_workload_alongside_gets_the_gates_and_a_known_assertion_is_tolerated() {
         Project::new(&[("parallel_driver_a", "ask; report always flawed false; sleep 0.1")]);
     let keys = "workload: commands, alongside: [set], rate: 100, gates: { lost-writes: '= 0' }, \
                 known: { anomaly: 'assert:flawed', issue: '17' }";
-    project.run("{ store: { nodes: 1 } }", keys, 0, &["Known bugs showed", "durable"]);
+    project.run("{ store: { nodes: 1 } }", keys, 0, &["a known bug", "no lost writes"]);
 }
 
 #[test]
 fn a_command_can_be_killed_paused_and_cut_off() {
-    Project::new(&[]).splitbrain("run faults/client", 0, &["under 3 faults"]);
+    Project::new(&[]).splitbrain("run faults/client", 0, &["and 3 faults"]);
 }

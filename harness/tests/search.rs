@@ -1,5 +1,5 @@
 //! Tests the commands that build on a recorded run, on real clusters: `replay`, `shrink`,
-//! `explore`, `merge` and `gate`.
+//! `explore`, `merge` and `compare`.
 //!
 //! All share one short run that reliably fails: an isolated leader with asynchronous replication
 //! keeps acknowledging writes, which are lost at the heal.
@@ -28,8 +28,8 @@ runs:
       - partition:
           isolate: leader
           at: 1200ms
-          until: { acknowledged_by_victim: 20, other_leader: true }
-          at_most: 4s
+          until: { acknowledged-by-victim: 20, other-leader: true }
+          at-most: 4s
 ";
 
 /// Returns a directory with the suite and, in `first`, its recorded run.
@@ -76,7 +76,7 @@ fn a_replay_has_the_recorded_order_and_the_same_binary() {
     assert!(line(&stdout, "order").contains("the same, 2 faults"), "{stdout}");
     let saved =
         fs::read_to_string(newest(&directory().join("replayed")).join("replay.txt")).unwrap();
-    assert!(stdout.starts_with(&saved), "replay.txt has the printed comparison");
+    assert!(stdout.contains(&saved), "replay.txt has the printed comparison");
     assert!(!directory().join("replayed/latest").exists(), "a replay is not the latest run");
 }
 
@@ -93,7 +93,7 @@ fn a_replay_needs_no_summary() {
     let arguments = ["replay", path, "--out", "copied", "--quiet"];
     let (code, stdout, stderr) = splitbrain(directory(), &arguments);
     assert_eq!(code, 1, "{stdout}\n{stderr}");
-    assert!(line(&stdout, "binary").ends_with("is not known"), "{stdout}");
+    assert!(line(&stdout, "binary").ends_with("is unknown"), "{stdout}");
 }
 
 #[test]
@@ -109,7 +109,7 @@ fn junit_names_the_anomaly_and_gate_fails_for_a_failed_suite() {
         copying.args(["-r", "first/latest/.", copy]).current_dir(directory());
         assert!(copying.status().unwrap().success());
     }
-    let arguments = ["gate", "first/latest", "--baseline", "before-1", "before-2"];
+    let arguments = ["compare", "first/latest", "--baseline", "before-1", "before-2"];
     let (code, stdout, _) = splitbrain(directory(), &arguments);
     assert_eq!(code, 1, "{stdout}: no regression, but the suite failed");
     assert!(line(&stdout, "regressions").contains("none in"), "{stdout}");
@@ -148,9 +148,9 @@ fn a_suite_can_be_repeated_split_into_parts_and_merged() {
     }
     let (code, stdout, _) = splitbrain(directory(), &["merge", "two/latest", "--out", "half"]);
     assert_eq!(code, 3, "{stdout}");
-    let missing = "2 of 4 runs did not take place: one-1, one-2; missing: part 1/2";
+    let missing = "2 of 4 runs did not start: one-1, one-2; missing: part 1/2";
     let flattened = stdout.split_whitespace().collect::<Vec<_>>().join(" ");
-    assert!(flattened.ends_with(missing), "{stdout}");
+    assert!(flattened.contains(missing), "{stdout}");
     let (code, _, stderr) = splitbrain(directory(), &["merge", "two/latest", "first/latest"]);
     assert_eq!(code, 2);
     assert!(stderr.contains("first/latest is not a part of a suite"), "{stderr}");
@@ -212,7 +212,7 @@ fn a_failing_run_shrinks_to_the_fault_that_breaks_it_and_the_search_can_be_resum
     let shrink = ["shrink", "first/latest", "-j", "2", "--out", "small", "--budget"];
     let (code, stdout, stderr) = splitbrain(directory(), &[&shrink[..], &["1s"]].concat());
     assert_eq!(code, 0, "{stdout}\n{stderr}");
-    assert!(stdout.contains("the time limit of --budget was reached"), "{stdout}");
+    assert!(stdout.contains("the --budget time limit was reached"), "{stdout}");
     let search = newest(&directory().join("small"));
     let before = fs::read_to_string(search.join("campaign.jsonl")).unwrap();
     assert!(before.lines().skip(1).all(|line| line.contains(r#""plan":"recorded""#)), "{before}");
@@ -252,7 +252,7 @@ fn a_failing_run_shrinks_to_the_fault_that_breaks_it_and_the_search_can_be_resum
     let (code, _, stderr) =
         splitbrain(directory(), &["shrink", "first/latest", "--resume", "other"]);
     assert_eq!(code, 2);
-    assert!(stderr.contains("holds another search"), "{stderr}");
+    assert!(stderr.contains("holds a different search"), "{stderr}");
 }
 
 #[test]
@@ -281,7 +281,7 @@ fn interrupted_replays_print_the_rate_so_far() {
     assert!([1, 130].contains(&output.status.code().unwrap()), "{stdout}");
     assert!(stdout.contains("  failed "), "{stdout}");
     assert!(
-        line(&stdout, "not run").ends_with("of 100, because the command ended before"),
+        line(&stdout, "not run").ends_with("of 100, because the command ended early"),
         "{stdout}"
     );
 }
@@ -310,11 +310,11 @@ fn explore_confirms_a_finding_and_its_parts_can_be_resumed_and_merged() {
     let (code, stdout, stderr) = explore(&["--part", "1/2", "--resume", "explored/latest"]);
     assert!(code == 1 && stderr.contains("explored-0003"), "{stdout}\n{stderr}");
     let (code, _, stderr) = explore(&["--part", "2/2", "--resume", "explored/latest"]);
-    assert!(code == 2 && stderr.contains("holds another search"), "{stderr}");
+    assert!(code == 2 && stderr.contains("holds a different search"), "{stderr}");
 
     let (code, stdout, stderr) =
         splitbrain(directory(), &["merge", "explored/latest", "--out", "explored-whole"]);
-    assert!(code == 1 && stdout.contains("2 plans in"), "{stdout}\n{stderr}");
+    assert!(code == 1 && stdout.contains("Tried 2 plans in"), "{stdout}\n{stderr}");
     let (code, _, stderr) =
         splitbrain(directory(), &["merge", "explored/latest", "explored/latest"]);
     assert!(code == 2 && stderr.contains("is part 1 again"), "{stderr}");

@@ -20,8 +20,7 @@ fn stall(function: &str) -> String {
 #[cfg_attr(not(has_ptrace), ignore = "needs ptrace: x86-64, and permission to trace")]
 fn only_a_thread_that_is_late_between_a_check_and_its_use_shows_the_race() {
     server(&stall("act_in")).run(FAIL, "SIGABRT");
-    server(&stall("prepare"))
-        .run(PASS, "stopped at the entry of prepare, and 1 of 1 other threads");
+    server(&stall("prepare")).run(PASS, "stopped on entering prepare, and 1 of 1 other threads");
 }
 
 #[test]
@@ -47,7 +46,12 @@ fn a_kill_ends_a_stall() {
 fn a_sweep_names_the_function_of_the_race_and_a_replay_aims_at_it() {
     let server = server("");
     let sweep = "explore suite.yaml --stall-points --first --jobs 2";
-    ends(server.path(), sweep, FAIL, &["fails at act_in (random)", ": random at act_in how often"]);
+    ends(
+        server.path(),
+        sweep,
+        FAIL,
+        &["fails at act_in (random)", "plan random at act_in how often"],
+    );
 
     let runs =
         fs::read_dir(server.path().join("runs/latest")).unwrap().map(|entry| entry.unwrap().path());

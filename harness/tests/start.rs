@@ -111,7 +111,7 @@ async fn a_node_that_exits_during_the_start_aborts_the_run_with_its_log_tail() {
     let why = record.why;
     let mut lines = why.lines();
     let first = lines.next().unwrap();
-    assert!(first.contains(" ended by itself (exit code 64) before it was ready"), "{why}");
+    assert!(first.contains(" crashed before it was ready (exit code 64)"), "{why}");
     assert_eq!(lines.next(), Some("  | unknown flag --frob"), "{why}");
     assert!(lines.next().is_some_and(|line| line.contains("help: see ")), "{why}");
 }
@@ -153,7 +153,7 @@ runs:
     workload: { register: { keys: 1 } }
     faults:
       - upgrade: { node: n2, to: ./starts-once, back: false, at: 500ms, for: 1s }
-      - kill: { node: n2, trigger: { event: fault-healed, match: upgrade }, at_most: 28s, for: 200ms }
+      - kill: { node: n2, trigger: { event: fault-healed, match: upgrade }, at-most: 28s, for: 200ms }
 ";
     std::fs::write(scratch.path().join("hangs.yaml"), suite).unwrap();
     let output = Command::new(env!("CARGO_BIN_EXE_splitbrain"))
@@ -170,10 +170,10 @@ runs:
     let mut gates = run["checks"].as_array().unwrap().iter();
     let came_back = gates.find(|gate| gate["name"] == "came-back").expect(&report);
     let observed = came_back["outcome"].to_string();
-    assert!(observed.contains("n2 did not answer for 15 s"), "{observed}");
+    assert!(observed.contains("n2 did not respond for 15 s"), "{observed}");
 
     assert_eq!(output.status.code(), Some(1), "{report}");
-    assert!(run["why"].as_str().unwrap().contains("n2 did not answer for 15 s"), "{report}");
+    assert!(run["why"].as_str().unwrap().contains("n2 did not respond for 15 s"), "{report}");
 
     let faults = run["faults"].as_array().unwrap();
     assert_eq!(faults.len(), 2, "{report}");

@@ -50,7 +50,7 @@ fn a_stopped_run_keeps_a_copy_of_the_data_and_reports_what_it_skipped() {
     assert_eq!(stopped["frozen"], serde_json::json!(["n1", "n2", "n3"]), "{output}");
     for line in [
         "INFO n1: start process ",
-        "violation  ",
+        "anomaly  ",
         "stopping early, the data of n1, n2 and n3 is kept",
         "stopped early at",
     ] {

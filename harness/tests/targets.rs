@@ -134,7 +134,7 @@ runs:
     let by_command = suite[..suite.find("  duration").unwrap()].replace("\n  start:", by_command)
         + "  duration: 6s\n  faults: [{ pause: { node: follower, at: 500ms, for: 200ms } }, \
            { kill: { node: follower, at: 2s, for: 200ms } }]\n";
-    run(cluster.directory.path(), &by_command, 0, &["command `process`", "command `paused`"]);
+    run(cluster.directory.path(), &by_command, 0, &["`process` command", "`paused` command"]);
     // Text on stderr must not count as a process ID, but must appear in the error.
     let warns = by_command.replace("sh cluster.sh process {node}", "sh -c 'echo expired >&2'");
     run(cluster.directory.path(), &warns, 4, &["printed no ID for n1", "(exit code 0): expired"]);
@@ -208,8 +208,11 @@ fn final_reads_are_marked_for_the_driver() {
 fn a_broken_driver_is_blamed_and_not_the_store() {
     let directory = tempfile::tempdir().unwrap();
     for (driver, expected) in [
-        ("echo no such module >&2; exit 3", "it ended by itself (exit code 3)"),
-        ("while read -r line; do echo hello; done", "it wrote a line that is no answer: hello"),
+        ("echo no such module >&2; exit 3", "it exited unexpectedly (exit code 3)"),
+        (
+            "while read -r line; do echo hello; done",
+            "it wrote a line that is not a response: hello",
+        ),
         (r#"while read -r line; do echo '{"id":1000000,"ok":true}'; done"#, "never given"),
     ] {
         let driver = with_driver(directory.path(), driver);
@@ -233,11 +236,11 @@ fn driver_test_checks_a_driver_without_a_cluster() {
         assert!(text.contains(expected), "no {expected:?} in\n{text}");
     };
     test("register.py", 0, "claimed no success without a node");
-    test("while read -r line; do :; done", 1, "it answered none of 20 requests in a row");
+    test("while read -r line; do :; done", 1, "it did not respond to 20 requests in a row");
     test(
         r#"while read -r line; do i=${line#*:}; echo "{\"id\":${i%%,*},\"ok\":true}"; done"#,
         1,
-        r#"it answered {"id":1,"ok":true} to"#,
+        r#"it returned {"id":1,"ok":true} for"#,
     );
 }
 
@@ -312,7 +315,7 @@ fn init_writes_a_driver_that_works_and_never_replaces_it() {
     let args = ["init", "--run", run, "--driver", "driver.py", "--force"];
 
     let (code, text) = splitbrain(directory.path(), &args);
-    assert!(code == 0 && text.contains("a value that was written could be read"), "{text}");
+    assert!(code == 0 && text.contains("a written value was read back"), "{text}");
     let (code, text) = splitbrain(directory.path(), &["validate", "suite.yaml"]);
     assert_eq!(code, 0, "{text}");
 
@@ -401,7 +404,7 @@ fn a_sidecar_and_a_service_can_be_hit_alone() {
                  - kill: { node: n5, at: 4s, for: 1s }\n  \
                  - pause: { node: n1, at: 5500ms, for: 1s }\n  \
                  require: [{ fault: kill }, { fault: partition }, { fault: pause }]\n";
-    run(directory.path(), suite, 0, &["of n4 ended", "of n5 ended", "nothing passed"]);
+    run(directory.path(), suite, 0, &["of n4 exited", "of n5 exited", "nothing passed"]);
     let refused = suite.replace("kill: { node: n5", "partition: { isolate: n5");
     run(directory.path(), &refused, 2, &["no node `n5`"]);
 }
@@ -459,8 +462,8 @@ fn links_between_nodes_in_namespaces_can_be_cut() {
     run(directory.path(), &suite, 0, &["nothing passed", "2 of 2 faults took effect"]);
     let (status, text) = without_namespaces(directory.path());
     assert_eq!(status, 4, "{text}");
-    let why = "links: `links: namespaces` needs a network of its own for each node: ";
+    let why = "links: `links: namespaces` needs a separate network for each node: ";
     assert!(text.contains(&format!("but it cannot run on this machine: {why}")), "{text}");
     assert!(text.contains(&format!("error: {why}")), "{text}");
-    assert_eq!(text.matches("run as root, or let users make namespaces").count(), 2, "{text}");
+    assert_eq!(text.matches("run as root, or let users create namespaces").count(), 2, "{text}");
 }

@@ -1,15 +1,19 @@
-//! Tests the screen of a terminal after Ctrl-C.
+//! Runs the program in an 80x24 pseudo-terminal, and compares what stays on the screen.
 
 use std::fs::{self, File};
 use std::io::{Read as _, Write as _};
 use std::num::NonZeroU16;
 use std::os::fd::OwnedFd;
-use std::process::Command;
+use std::path::Path;
+use std::process::{Child, Command};
+use std::thread::JoinHandle;
 use std::time::{Duration, Instant};
 
 use rustix::fs::{Mode, OFlags};
 use rustix::pty::{OpenptFlags, grantpt, openpt, ptsname, unlockpt};
 use rustix::termios::{Winsize, tcsetwinsize};
+
+use vt100::{Color, Screen};
 
 use crate::docs::shows;
 
@@ -17,7 +21,7 @@ use crate::docs::shows;
 const TIMEOUT: Duration = Duration::from_secs(60);
 
 /// The size of the terminal.
-const ROWS: NonZeroU16 = NonZeroU16::new(40).unwrap();
+const ROWS: NonZeroU16 = NonZeroU16::new(24).unwrap();
 const COLUMNS: NonZeroU16 = NonZeroU16::new(80).unwrap();
 
 /// Opens a pseudo-terminal, and returns the user's end and the program's end.
@@ -33,67 +37,149 @@ pub(crate) fn terminal() -> (File, OwnedFd) {
     (File::from(user), program)
 }
 
-/// Returns the screen that this output leaves.
-fn screen(written: &[u8]) -> String {
-    let mut terminal = vt100::Parser::new(ROWS, COLUMNS, 0);
-    terminal.process(written);
-    let rows = terminal.screen().rows(0, COLUMNS.get());
-    rows.map(|row| format!("{}\n", row.trim_end())).collect()
+const RED: Color = Color::Idx(1);
+const GREEN: Color = Color::Idx(2);
+
+/// The program, running in a terminal.
+struct Session {
+    child: Child,
+    keyboard: File,
+    screen: JoinHandle<Screen>,
+}
+
+impl Session {
+    fn start(directory: &Path, arguments: &str) -> Session {
+        let (keyboard, program) = terminal();
+        let child = Command::new("setsid")
+            .args(["--ctty", "--wait", env!("CARGO_BIN_EXE_splitbrain")])
+            .args(arguments.split(' '))
+            .current_dir(directory)
+            .envs([("TERM", "xterm"), ("LC_ALL", "C.UTF-8")])
+            .env_remove("COLUMNS")
+            .env_remove("NO_COLOR")
+            .stdin(program.try_clone().unwrap())
+            .stdout(program.try_clone().unwrap())
+            .stderr(program)
+            .spawn()
+            .unwrap();
+
+        let mut output = keyboard.try_clone().unwrap();
+        let screen = std::thread::spawn(move || {
+            let mut parser = vt100::Parser::new(ROWS, COLUMNS, 0);
+            let mut chunk = [0; 4096];
+            while let Ok(length @ 1..) = output.read(&mut chunk) {
+                parser.process(&chunk[..length]);
+            }
+            parser.screen().clone()
+        });
+        Session { child, keyboard, screen }
+    }
+
+    /// Waits for the exit, and compares the screen. The last expected line must be the last one, and start in `color`.
+    fn expect(mut self, code: i32, color: Color, expected: &str) {
+        let status = self.child.wait().unwrap();
+        let screen = self.screen.join().unwrap();
+        let text = String::from_iter(
+            screen.rows(0, COLUMNS.get()).map(|row| format!("{}\n", row.trim_end())),
+        );
+        assert_eq!(status.code(), Some(code), "{text}");
+        shows(&text, expected).unwrap_or_else(|difference| panic!("{difference}"));
+
+        let (row, last) = (0..).zip(text.trim_end().lines()).last().unwrap();
+        shows(last, expected.lines().last().unwrap()).unwrap();
+        assert_eq!(screen.cell(row, 0).unwrap().fgcolor(), color, "{text}");
+    }
+}
+
+fn with_suite(text: &str) -> tempfile::TempDir {
+    let directory = tempfile::tempdir().unwrap();
+    fs::write(directory.path().join("suite.yaml"), format!("suite: it\n{text}")).unwrap();
+    directory
+}
+
+#[test]
+fn a_pass_ends_with_its_verdict() {
+    let directory =
+        with_suite("target: store\nruns: [{ name: calm, workload: set, duration: 1s, rate: 100 }]");
+    let summary = "\
+Results for built-in raft store after ... operations and 0 faults:
+  ✓ no anomalies (consistency: linearizable)
+  ✓ no lost writes (... verified after restarting all nodes)
+Warning: the store was not tested under faults. Add `faults` to a test.
+PASS  1 test passed in ... (seed 0x7)";
+
+    let screen = format!("PASS  calm  ... operations, 0 faults\n{summary}");
+    Session::start(directory.path(), "run suite.yaml --seed 7").expect(0, GREEN, &screen);
+    Session::start(directory.path(), "report --color never").expect(0, Color::Default, summary);
+}
+
+#[test]
+fn a_failure_tells_its_story_and_leaves_logs_and_plots() {
+    let directory = with_suite(
+        "target: { store: { profile: async } }
+runs:
+  - name: cut
+    workload: set
+    rate: 100
+    duration: 60s
+    stop: after-faults
+    faults:
+      - partition: { isolate: leader, scope: peers, at: 1s, until: { other-leader: true, acknowledged-by-victim: 20 }, at-most: 40s }",
+    );
+    let story = "\
+FAIL  cut: built-in async store
+... s  partition cut off the leader n...
+... s  n... became leader...
+  ✗ ... acknowledged writes lost...
+  Logs:    splitbrain logs runs/...-it/cut
+  Repeat:  splitbrain replay runs/...-it/cut
+FAIL  1 of 1 test failed in ... (seed 0x7)";
+    Session::start(directory.path(), "run suite.yaml --seed 7").expect(1, RED, story);
+    Session::start(directory.path(), "report --color never").expect(0, Color::Default, story);
+    assert!(directory.path().join("runs/latest/cut/timeline.svg").exists());
+
+    let printed = |arguments: &str| {
+        let mut command = Command::new(env!("CARGO_BIN_EXE_splitbrain"));
+        let output = command.args(arguments.split(' ')).current_dir(&directory).output().unwrap();
+        String::from_utf8([output.stdout, output.stderr].concat()).unwrap()
+    };
+    let logs = printed("logs");
+    shows(&logs, "... n1 | ...\n... >>> partition cut off ...\n... n2 | ...").unwrap();
+    assert!(printed("logs --anomaly=1ms").lines().count() < logs.lines().count());
+    assert!(!printed("logs --node n2").contains(" n1 | "));
+    assert!(printed("logs --node n9").contains("expected one of n1, n2, n3"));
+    assert!(printed("report --key s/").contains(": ok  <- lost write"));
+}
+
+#[test]
+fn a_search_ends_with_its_verdict() {
+    let directory = tempfile::tempdir().unwrap();
+    let arguments =
+        "explore store --shape no-faults --workload set --election 1s -n 1 -j 1 --seed 7";
+    let screen = "...  PASS  no faults (set workload)\nTried 1 plan in ...\nPASS  no plan ...";
+    Session::start(directory.path(), arguments).expect(0, GREEN, screen);
 }
 
 #[test]
 fn ctrl_c_leaves_a_screen_that_shows_the_progress_of_the_suite() {
-    let directory = tempfile::tempdir().unwrap();
-    let suite = "suite: long\ntarget: store\ndefaults: { clients: 2, rate: 50, duration: 10m }\n\
-                 runs: [{ name: first, workload: set }, { name: second, workload: set }]\n";
-    fs::write(directory.path().join("long.yaml"), suite).unwrap();
-    let (mut user, program) = terminal();
-    let mut command = Command::new("setsid");
-    command
-        .args(["--ctty", "--wait", env!("CARGO_BIN_EXE_splitbrain")])
-        .args(["run", "long.yaml", "--seed", "7"])
-        .current_dir(directory.path())
-        .env("TERM", "xterm")
-        .env_remove("COLUMNS")
-        .env_remove("NO_COLOR")
-        .stdin(program.try_clone().unwrap())
-        .stdout(program.try_clone().unwrap())
-        .stderr(program);
-    let mut child = command.spawn().unwrap();
-    // The reader sees the end only when all copies of the program's end are closed.
-    drop(command);
-    let mut output = user.try_clone().unwrap();
-    let reader = std::thread::spawn(move || {
-        let (mut written, mut chunk) = (Vec::new(), [0; 4096]);
-        while let Ok(length @ 1..) = output.read(&mut chunk) {
-            written.extend_from_slice(&chunk[..length]);
-        }
-        screen(&written)
-    });
+    let directory = with_suite(
+        "target: store\ndefaults: { clients: 2, rate: 50, duration: 10m }\n\
+         runs: [{ name: first, workload: set }, { name: second, workload: set }]\n",
+    );
+    let mut session = Session::start(directory.path(), "run suite.yaml --color never");
+
     let began = Instant::now();
     let events = directory.path().join("runs/latest/first/events.jsonl");
     while !fs::read_to_string(&events).unwrap_or_default().contains("\"phase\":\"load\"") {
         assert!(began.elapsed() < TIMEOUT, "the load did not begin");
         std::thread::sleep(Duration::from_millis(20));
     }
-    user.write_all(b"\x03").unwrap();
-    let status = child.wait().unwrap();
-    let text = reader.join().unwrap();
-    assert_eq!(status.code(), Some(130), "{text}");
-    let expected = "\
-... left  1 of 2  first ...
-stopping: healing and checking what was recorded; Ctrl-C again stops at once
-UNDECIDED   first  interrupted
-STOPPED  interrupted and cleaned up; no violation was found; 1 of 2 runs did not
-         take place
+    session.keyboard.write_all(b"\x03").unwrap();
 
-ran          splitbrain run long.yaml --seed 7
-             in ... with splitbrain ...
-             suite sha256 ...
-full report  splitbrain report runs/...-long
-
-exit 130: interrupted and cleaned up; no violation was found; 1 of 2 runs did
-          not take place
-";
-    shows(&text, expected).unwrap_or_else(|difference| panic!("{difference}"));
+    let screen = "\
+stopping: ...
+UNDECIDED  first
+Details: splitbrain report runs/...-it
+STOPPED  interrupted; no violation was found; 1 of 2 runs did not start";
+    session.expect(130, Color::Default, screen);
 }

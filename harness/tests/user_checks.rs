@@ -67,7 +67,7 @@ runs:
     fs::write(directory.path().join("s.yaml"), suite).unwrap();
     let read = |file: &str| fs::read_to_string(directory.path().join(file)).unwrap();
     for (arguments, code, expected) in [
-        ("run s.yaml --only canary", PASS, "failed check one-node"),
+        ("run s.yaml --only canary", PASS, "check script one-node failed"),
         ("run s.yaml --only plain", FAIL, "| found 3"),
         ("check runs/latest/plain", FAIL, "| found 3"),
         ("report runs/latest --format junit", PASS, "one-node: found 3"),

@@ -56,7 +56,7 @@ fn a_failing_promote_command_is_not_the_fault_of_the_store() {
         .target("role: /role")
         .target("promote: { command: sh -c promoet }")
         .run("faults: [{ promote: { node: n2, at: 500ms, for: 500ms } }]")
-        .ends(ENVIRONMENT, &["the command of `promote` failed for n2"]);
+        .ends(ENVIRONMENT, &["the `promote` command failed for n2"]);
 }
 
 fn with_task(steps: &str, observe: &str) -> Toy {
@@ -76,8 +76,8 @@ fn a_task_counts_if_it_changes_what_is_observed() {
 #[test]
 #[cfg_attr(not(long_tests), ignore = "long")]
 fn a_task_that_fails_or_changes_nothing_had_no_effect() {
-    with_task("true", SHOW).ends(UNDECIDED, &[r#"still answers "clear""#]);
-    with_task("false", SHOW).ends(UNDECIDED, &["the task was not done in time"]);
+    with_task("true", SHOW).ends(UNDECIDED, &[r#"still returns "clear""#]);
+    with_task("false", SHOW).ends(UNDECIDED, &["the task did not finish in time"]);
     with_task("sleep 1", "date +%s").ends(UNDECIDED, &["changes without the task"]);
 }
 

@@ -22,7 +22,7 @@ runs:
     duration: 40s
     mix:
       pause: 300ms
-      at_most: 30
+      at-most: 30
       faults:
         - kill: { node: leader, for: 300ms, weight: 3 }
         - kill: { node: random, for: 200ms, weight: 2 }

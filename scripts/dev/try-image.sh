@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Builds the container image without a registry, and runs the release gate in it. Its base is made of this
+# Builds the container image without a registry, and runs the release suite in it. Its base is made of this
 # machine's own shell and libraries. It needs root, and kubectl on PATH.
 #
 # Usage: scripts/dev/try-image.sh ENGINE ARCHIVE

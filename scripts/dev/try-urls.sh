@@ -105,7 +105,7 @@ check() {
   "$splitbrain" run "$store" "$@" --out "$out/out" >"$out/output" 2>&1 || code=$?
 
   [ "$code" = "$expected" ] || problems+=("the exit code is $code instead of $expected")
-  grep -Eiq "$pattern" "$out/output" || problems+=("the output lacks '$pattern'")
+  tr -s '\n ' ' ' <"$out/output" | grep -Eiq "$pattern" || problems+=("the output lacks '$pattern'")
   ! grep -rlF "$password" "$out" || problems+=("these files contain the password")
   after=$(contents 2>&1) || true
   [ "$after" = "$before" ] || problems+=("the database has changed: $after")

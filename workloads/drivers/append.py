@@ -19,7 +19,7 @@ def execute(connection, op, args):
     elif op == "append":
         method, path, body = "POST", "/append/" + args["key"], {"value": str(args["value"])}
     elif op != "read-list":
-        return {"failed": f"this driver does not know {op}"}
+        return {"failed": f"this driver does not support {op}"}
     else:
         consistency = args.get("consistency", "linearizable")
         method, path, body = "GET", f"/kv/{args['key']}?consistency={consistency}", None

@@ -23,7 +23,7 @@ use super::{Generator, Workload};
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields, rename_all = "kebab-case", default)]
 pub struct AppendSpec {
-    /// The number of lists in all, from 1 to 10000, named from `l0`. Clients stop when all are full.
+    /// The total number of lists, from 1 to 10000, named from `l0`. Clients stop when all are full.
     /// Default: no limit.
     pub keys: Option<u32>,
     /// The number of lists in use at a time, from 1 to 100. Default: 4, so that transactions conflict.
@@ -69,7 +69,7 @@ impl Workload for AppendSpec {
     fn validate(&self) -> Result<(), String> {
         let ranges = [
             ("keys", self.keys.unwrap_or(1), 1, KEYS_MAX, "each is read at the end"),
-            ("open", self.open.unwrap_or(OPEN), 1, OPEN_MAX, "operations must meet"),
+            ("open", self.open.unwrap_or(OPEN), 1, OPEN_MAX, "operations must conflict"),
             ("elements", self.elements, 1, ELEMENTS_MAX, "one value holds the whole list"),
             ("reads", u32::from(self.reads), 0, 99, "a run that appends nothing proves nothing"),
             (

@@ -21,7 +21,7 @@ use super::{Generator, Workload};
 #[serde(deny_unknown_fields, rename_all = "kebab-case", default)]
 pub struct CounterSpec {
     /// The number of counters in use at a time, from 1 to 10000: by default 4, or 32 without sums. The
-    /// first are named from `n0`.
+    /// first are named from `num0`.
     pub keys: Option<u32>,
     /// The percentage of operations that are reads, up to 99.
     pub reads: u8,
@@ -87,7 +87,7 @@ impl Workload for CounterSpec {
 }
 
 fn key(counter: u32) -> Key {
-    Key::new(format!("n{counter}"))
+    Key::new(format!("num{counter}"))
 }
 
 struct CounterGenerator {

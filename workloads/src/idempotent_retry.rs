@@ -23,7 +23,7 @@ use super::{Generator, Workload};
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields, rename_all = "kebab-case", default)]
 pub struct IdempotentRetrySpec {
-    /// The number of lists in all, from 1 to 10000, named from `l0`. Clients stop when all are full.
+    /// The total number of lists, from 1 to 10000, named from `l0`. Clients stop when all are full.
     /// Default: no limit.
     pub keys: Option<u32>,
     /// The maximum number of elements per list, from 1 to 5000.

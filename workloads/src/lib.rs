@@ -79,22 +79,22 @@ workloads! {
     Counter(counter::CounterSpec) "increments by one, with or without sums, and reads",
     Bank(bank::BankSpec)
         "transfers between accounts and reads of all accounts; the total must not change",
-    UniqueIds(unique_ids::UniqueIdsSpec) "takes IDs from a counter; no ID may be given out twice",
+    UniqueIds(unique_ids::UniqueIdsSpec) "takes IDs from a counter; no ID may be issued twice",
     Sessions(sessions::SessionsSpec)
         "each client writes its own keys and reads the keys of other clients",
     BoundedReads(bounded_reads::BoundedReadsSpec)
-        "writes of registers, and reads that may be stale up to a given age",
+        "register writes, and reads that may be stale up to a given age",
     Deletes(deletes::DeletesSpec) "writes, reads and deletes of many keys",
     IdempotentRetry(idempotent_retry::IdempotentRetrySpec)
-        "appends that are sent again with the same idempotency key; each must be done once",
-    Queue(queue::QueueSpec) "adds elements to queues and takes them out, first in, first out",
+        "appends that are retried with the same idempotency key; each must be applied once",
+    Queue(queue::QueueSpec) "enqueues and dequeues elements in FIFO order",
     Lock(lock::LockSpec)
         "takes locks and writes to what they protect, sometimes too late, with an old token",
     Siblings(siblings::SiblingsSpec)
         "writes that replace the values that were read; concurrent writes must all be kept",
     Watch(watch::WatchSpec) "writes and deletes, and watches that must show each change once, in order",
-    Log(log::LogSpec) "sends of messages to logs, and polls from an offset",
-    Jobs(jobs::JobsSpec) "workers crash while they hold the lease of a job; each job must be done once",
+    Log(log::LogSpec) "sends messages to logs, and polls from an offset",
+    Jobs(jobs::JobsSpec) "workers crash while they hold a job's lease; each job must be done once",
     Commands(commands::CommandsSpec) "your own scripts or programs, judged by their assertions",
 }
 

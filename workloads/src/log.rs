@@ -26,8 +26,8 @@ const POLL_PERCENT: u8 = 30;
 pub struct LogSpec {
     /// The number of logs, from 1 to 1000, named from `p000`.
     pub logs: u32,
-    /// Whether a message may be stored more than once, as with a producer that sends it again after a
-    /// lost answer. The report counts such messages.
+    /// Whether a message may be stored more than once, as with a producer that retries after a lost
+    /// response. The report counts such messages.
     pub duplicates: bool,
 }
 

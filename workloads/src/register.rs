@@ -62,19 +62,21 @@ impl Workload for RegisterSpec {
         let sum = u32::from(self.reads) + u32::from(self.compare_and_sets);
         if sum > 100 {
             return Err(format!(
-                "reads and compare-and-sets: expected at most 100 of 100 operations together, got \
-                 {} + {} = {sum}",
+                "reads and compare-and-sets: expected at most 100 percent together, got {} + {} = \
+                 {sum}",
                 self.reads, self.compare_and_sets
             ));
         }
         if self.reads == 100 {
-            return Err("reads: expected less than 100 of 100 operations, got 100: a run that \
-                        writes nothing proves nothing"
-                .to_string());
+            return Err(
+                "reads: expected less than 100 percent, got 100: a run that writes nothing \
+                        proves nothing"
+                    .to_string(),
+            );
         }
 
         if self.hot > 100 {
-            return Err(format!("hot: expected at most 100 of 100 operations, got {}", self.hot));
+            return Err(format!("hot: expected at most 100 percent, got {}", self.hot));
         }
         Ok(())
     }
@@ -270,7 +272,7 @@ mod tests {
         );
         insta::assert_snapshot!(
             error(RegisterSpec { reads: 80, compare_and_sets: 30, ..Default::default() }),
-            @"reads and compare-and-sets: expected at most 100 of 100 operations together, got 80 + 30 = 110"
+            @"reads and compare-and-sets: expected at most 100 percent together, got 80 + 30 = 110"
         );
         assert!(error(RegisterSpec { hot: 101, ..Default::default() }).starts_with("hot: "));
         assert!(

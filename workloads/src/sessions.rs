@@ -69,7 +69,7 @@ impl Workload for SessionsSpec {
                 self.sessions.unwrap_or(1),
                 1,
                 SESSIONS_MAX,
-                "the keys of each client are read at the end",
+                "each client's keys are read at the end",
             ),
             ("reads", u32::from(self.reads), 1, 99, "both reads and writes are needed"),
         ])

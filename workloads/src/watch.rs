@@ -26,8 +26,7 @@ use super::{Generator, Workload};
 pub struct WatchSpec {
     /// The number of watches that can be open at once, from 1 to 1000. Each occupies a client.
     pub watchers: u32,
-    /// The longest time for which a watch stays open in milliseconds, from 10 to 60000. Then it
-    /// reconnects.
+    /// The maximum time that a watch stays open, in milliseconds, from 10 to 60000. It then reconnects.
     pub wait_ms: u32,
     /// The percentage of changes that delete a key, up to 50.
     pub deletes: u8,

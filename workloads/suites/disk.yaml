@@ -1,4 +1,4 @@
-# Disks that fail, on the built-in store. With all protections on, no acknowledged write may be
+# Disk failures on the built-in store. With all safeguards on, no acknowledged write may be
 # lost. Most canaries acknowledge writes that are not on disk, and must lose them when the power
 # fails. faults/disk-*.yaml has each fault alone.
 suite: disk
@@ -56,7 +56,7 @@ runs:
     target: { store: { nodes: 3, profile: raft, set: { snapshot-entries: 20 } } }
     workload: set
     faults:
-      - disk-flip: { node: follower, files: snapshot, when: { acknowledged: 200 }, for: 1s, at_most: 4s }
+      - disk-flip: { node: follower, files: snapshot, when: { acknowledged: 200 }, for: 1s, at-most: 4s }
     gates: { lost-writes: "= 0" }
 
   # A single node loses the writes that are newer than the restored copy of its disk.
@@ -74,7 +74,7 @@ runs:
     workload: set
     duration: 8s
     faults:
-      - disk-loss: { node: all, at: 2s, until: { acknowledged: 40 }, at_most: 3s }
+      - disk-loss: { node: all, at: 2s, until: { acknowledged: 40 }, at-most: 3s }
     expect: { fail: lost-write }
     control: { store: { nodes: 3, profile: raft } }
 
@@ -83,7 +83,7 @@ runs:
     target: { store: { nodes: 3, profile: raft, set: { fsync: interval 1s } } }
     workload: set
     faults:
-      - disk-loss: { node: all, at: 2s, until: { acknowledged: 20 }, at_most: 1s }
+      - disk-loss: { node: all, at: 2s, until: { acknowledged: 20 }, at-most: 1s }
     expect: { fail: lost-write }
     control: { store: { nodes: 3, profile: raft } }
 
@@ -93,7 +93,7 @@ runs:
     workload: set
     duration: 8s
     faults:
-      - disk-loss: { node: all, at: 2s, until: { acknowledged: 40 }, at_most: 3s }
+      - disk-loss: { node: all, at: 2s, until: { acknowledged: 40 }, at-most: 3s }
     expect: { fail: lost-write }
     control: { store: { nodes: 3, profile: raft } }
 
@@ -104,7 +104,7 @@ runs:
     workload: set
     duration: 8s
     faults:
-      - disk-loss: { node: all, at: 2s, until: { acknowledged: 40 }, at_most: 3s }
+      - disk-loss: { node: all, at: 2s, until: { acknowledged: 40 }, at-most: 3s }
     expect: { fail: lost-write }
     control: { store: { nodes: 3, profile: raft } }
 
@@ -114,7 +114,7 @@ runs:
     target: { store: { nodes: 3, profile: kafka-isr } }
     workload: set
     faults:
-      - disk-loss: { node: all, at: 2s, until: { acknowledged: 20 }, at_most: 1s }
+      - disk-loss: { node: all, at: 2s, until: { acknowledged: 20 }, at-most: 1s }
     expect: { fail: lost-write }
     control: { store: { nodes: 3, profile: raft } }
 
@@ -123,5 +123,5 @@ runs:
     target: { store: { nodes: 3, profile: postgres-sync } }
     workload: set
     faults:
-      - disk-loss: { node: all, at: 2s, until: { acknowledged: 20 }, at_most: 1s }
+      - disk-loss: { node: all, at: 2s, until: { acknowledged: 20 }, at-most: 1s }
     gates: { lost-writes: "= 0" }

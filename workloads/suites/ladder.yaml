@@ -1,4 +1,4 @@
-# The acknowledgement levels. This is not a gate: `scripts/bench/ladder.sh` starts each cluster with
+# A benchmark of the acknowledgement levels. `scripts/bench/ladder.sh` starts each cluster with
 # `splitbrain cluster up`, delays every link between nodes by 2 ms, and measures one client at the leader.
 suite: ladder
 target:

@@ -1,8 +1,8 @@
-# The built-in store without a leader: one canary for each danger of that model.
+# The built-in store without a leader: one canary for each hazard of that model.
 #
 # Any node coordinates a request. Each key has `n` replicas, of which a read asks `r` and a write `w`
-# (3, 2 and 2 by default). A canary turns one protection off, and its control has the same plan with
-# the protection on. docs/reference/replication-models.md explains the results.
+# (3, 2 and 2 by default). A canary turns one safeguard off, and its control has the same plan with
+# the safeguard on. docs/reference/replication-models.md explains the results.
 suite: leaderless
 target: { store: { profile: leaderless } }
 consistency: regular

@@ -1,7 +1,7 @@
-# The built-in store with many leaders: one canary for each danger of that model.
+# The built-in store with many leaders: one canary for each hazard of that model.
 #
-# Every node takes writes and passes them on later. A canary turns one protection off, and its control
-# has the same plan with the protection on. The partitions last until the load ends, because later
+# Every node accepts writes and passes them on later. A canary turns one safeguard off, and its control
+# has the same plan with the safeguard on. The partitions last until the load ends, because later
 # writes would overwrite the conflicts. docs/reference/replication-models.md explains the results.
 suite: multi-leader
 target: { store: { profile: multi-leader } }

@@ -1,4 +1,4 @@
-# Several faults on one node at once, against the built-in store with all protections on.
+# Several faults on one node at once, against the built-in store with all safeguards on.
 suite: overlapping-faults
 target: { store: { nodes: 3, profile: raft } }
 defaults: { clients: 9, rate: 200, duration: 7s, timeout: 1s }

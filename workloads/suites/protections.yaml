@@ -1,8 +1,8 @@
-# The protections of the built-in store, one canary for each that real processes can show.
+# The built-in store's safeguards, with a canary for each one that real processes can demonstrate.
 #
-# Every canary turns one protection off. Its control has the same plan with the protection on, and
+# Every canary turns one safeguard off. Its control has the same plan with the safeguard on, and
 # must pass. The faults wait for conditions, such as another leader, so that the result does not
-# depend on luck. The expected anomalies were predicted before (node/src/settings/predict.rs;
+# depend on luck. The expected anomalies were predicted in advance (node/src/settings/predict.rs;
 # `splitbrain node --describe` prints them). docs/reference/protections.md compares the predictions with a
 # run.
 suite: protections
@@ -19,7 +19,7 @@ runs:
     workload: set
     duration: 9s
     faults:
-      - partition: { isolate: leader, at: 1s, until: { acknowledged_by_victim: 10, other_leader: true }, at_most: 7s }
+      - partition: { isolate: leader, at: 1s, until: { acknowledged-by-victim: 10, other-leader: true }, at-most: 7s }
     expect: { fail: lost-write }
     control: { store: { profile: raft, set: { replication: quorum } } }
 
@@ -29,7 +29,7 @@ runs:
     target: { store: { profile: raft, set: { replication: semi-sync, fallback: after 150ms } } }
     workload: set
     faults:
-      - partition: { isolate: leader, at: 1s, until: { acknowledged_by_victim: 5, other_leader: true }, at_most: 3s }
+      - partition: { isolate: leader, at: 1s, until: { acknowledged-by-victim: 5, other-leader: true }, at-most: 3s }
     expect: { fail: lost-write }
     control: { store: { profile: raft, set: { replication: semi-sync, fallback: never } } }
 
@@ -39,7 +39,7 @@ runs:
     target: { store: { nodes: 5, profile: raft, set: { replication: semi-sync, replicas: 1, fallback: never, majority: on } } }
     workload: set
     faults:
-      - partition: { leader-side: minority, at: 1s, until: { acknowledged_by_victim: 5, other_leader: true }, at_most: 3s }
+      - partition: { leader-side: minority, at: 1s, until: { acknowledged-by-victim: 5, other-leader: true }, at-most: 3s }
     expect: { fail: lost-write }
     control: { store: { nodes: 5, profile: raft, set: { replication: semi-sync, replicas: 2, fallback: never, majority: on } } }
 
@@ -48,7 +48,7 @@ runs:
     target: { store: { profile: raft, set: { replication: isr, min-in-sync: 1, replica-lag: 150ms, unclean-election: on } } }
     workload: set
     faults:
-      - partition: { isolate: leader, at: 1s, until: { acknowledged_by_victim: 5, other_leader: true }, at_most: 3s }
+      - partition: { isolate: leader, at: 1s, until: { acknowledged-by-victim: 5, other-leader: true }, at-most: 3s }
     expect: { fail: lost-write }
     control: { store: { profile: raft, set: { replication: isr, min-in-sync: 1, replica-lag: 150ms, unclean-election: off } } }
 
@@ -57,7 +57,7 @@ runs:
     target: { store: { profile: raft, set: { replication: sync, level: applied } } }
     workload: set
     faults:
-      - partition: { isolate: leader, at: 1s, until: { other_leader: true }, at_most: 3s }
+      - partition: { isolate: leader, at: 1s, until: { other-leader: true }, at-most: 3s }
     gates: { lost-writes: "= 0" }
 
   # The leader waits only for n3, but n3 is the leader. So it waits for no other node.
@@ -65,7 +65,7 @@ runs:
     target: { store: { profile: raft, set: { replication: sync, standbys: n3, election: bully } } }
     workload: set
     faults:
-      - partition: { isolate: leader, at: 1s, until: { acknowledged_by_victim: 5, other_leader: true }, at_most: 3s }
+      - partition: { isolate: leader, at: 1s, until: { acknowledged-by-victim: 5, other-leader: true }, at-most: 3s }
     expect: { fail: lost-write }
     control: { store: { profile: raft, set: { replication: sync, standbys: all, election: bully } } }
 
@@ -162,7 +162,7 @@ runs:
     workload: set
     duration: 7s
     faults:
-      - kill: { node: leader, at: 1s, until: { other_leader: true }, at_most: 5s }
+      - kill: { node: leader, at: 1s, until: { other-leader: true }, at-most: 5s }
     gates: { lost-writes: "= 0" }
 
   # Short timeouts for the answers of other nodes, in elections and after a start.
@@ -210,7 +210,7 @@ runs:
     faults:
       - kill: { node: n3, at: 0s, for: 500ms }
       - disk-loss: { node: n1, at: 1500ms, for: 2s }
-      - partition: { isolate: n2, at: 1600ms, when: { leader_is: n2 }, for: 2900ms, at_most: 1s }
+      - partition: { isolate: n2, at: 1600ms, when: { leader-is: n2 }, for: 2900ms, at-most: 1s }
       - partition: { isolate: n3, at: 2900ms, for: 3600ms }
     expect: { fail: lost-write }
     control: { store: { profile: raft, set: { election: most-recent, durable-vote: on } } }
@@ -228,9 +228,9 @@ runs:
     timeout: 2s
     faults:
       - delay: { node: n1, direction: inbound, by: 400ms, at: 800ms, for: 4s }
-      - partition: { isolate: n3, at: 1s, when: { leader_is: n3 }, for: 1100ms, at_most: 200ms }
+      - partition: { isolate: n3, at: 1s, when: { leader-is: n3 }, for: 1100ms, at-most: 200ms }
       - promote: { node: n2, at: 1100ms, for: 600ms }
-      - partition: { isolate: n2, at: 1700ms, when: { leader_is: n2 }, for: 2500ms, at_most: 200ms }
+      - partition: { isolate: n2, at: 1700ms, when: { leader-is: n2 }, for: 2500ms, at-most: 200ms }
     expect: { fail: lost-write }
     control: { store: { profile: raft, set: { election: most-recent, election-timeout: 1500ms, fencing: on } } }
 
@@ -258,8 +258,8 @@ runs:
     timeout: 200ms
     duration: 10s
     faults:
-      - partition: { isolate: n3, action: reject, at: 800ms, when: { leader_is: n3 }, for: 6s, at_most: 300ms }
-      - kill: { node: source, at: 1s, trigger: { event: became-leader, delay: 200ms }, for: 200ms, at_most: 4s }
+      - partition: { isolate: n3, action: reject, at: 800ms, when: { leader-is: n3 }, for: 6s, at-most: 300ms }
+      - kill: { node: source, at: 1s, trigger: { event: became-leader, delay: 200ms }, for: 200ms, at-most: 4s }
     expect: { fail: divergence }
     control: { store: { profile: raft, set: { election: most-recent, election-timeout: 1s, log-matching: on } } }
 
@@ -280,9 +280,9 @@ runs:
     duration: 10s
     faults:
       - delay: { node: n1, direction: inbound, by: 150ms, at: 600ms, for: 2500ms }
-      - partition: { isolate: n3, at: 700ms, when: { leader_is: n3 }, for: 2900ms, at_most: 200ms }
-      - partition: { isolate: n2, at: 1s, when: { leader_is: n2 }, for: 4300ms, at_most: 2500ms }
-      - partition: { isolate: n3, at: 5500ms, when: { leader_is: n3 }, for: 3s, at_most: 500ms }
+      - partition: { isolate: n3, at: 700ms, when: { leader-is: n3 }, for: 2900ms, at-most: 200ms }
+      - partition: { isolate: n2, at: 1s, when: { leader-is: n2 }, for: 4300ms, at-most: 2500ms }
+      - partition: { isolate: n3, at: 5500ms, when: { leader-is: n3 }, for: 3s, at-most: 500ms }
     expect: { fail: lost-write }
     control: { store: { profile: raft, set: { election: most-recent, election-timeout: 400ms, ask-window: 250ms, commit-own-epoch: on } } }
 
@@ -413,7 +413,7 @@ runs:
     workload: set
     duration: 9s
     faults:
-      - pause: { node: leader, at: 1s, until: { other_leader: true }, at_most: 7s }
+      - pause: { node: leader, at: 1s, until: { other-leader: true }, at-most: 7s }
     expect: { fail: lost-write }
     control: { store: { profile: raft } }
 
@@ -422,7 +422,7 @@ runs:
     workload: set
     duration: 9s
     faults:
-      - partition: { isolate: leader, at: 1s, until: { acknowledged_by_victim: 50, other_leader: true }, at_most: 7s }
+      - partition: { isolate: leader, at: 1s, until: { acknowledged-by-victim: 50, other-leader: true }, at-most: 7s }
     expect: { fail: lost-write }
     control: { store: { profile: raft } }
 
@@ -432,7 +432,7 @@ runs:
     workload: set
     duration: 9s
     faults:
-      - partition: { isolate: leader, at: 1s, until: { acknowledged_by_victim: 20, other_leader: true }, at_most: 7s }
+      - partition: { isolate: leader, at: 1s, until: { acknowledged-by-victim: 20, other-leader: true }, at-most: 7s }
     expect: { fail: lost-write }
     control: { store: { profile: raft, set: { fallback: after 300ms } } }
 

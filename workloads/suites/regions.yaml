@@ -1,4 +1,4 @@
-# Five nodes in three regions: the latency of writes, and the effect of losing a region.
+# Five nodes in three regions: write latency, and the effect of losing a region.
 suite: regions
 target: { store: { nodes: 5, profile: raft } }
 regions:

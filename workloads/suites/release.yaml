@@ -1,8 +1,8 @@
-# The built-in release gate: `splitbrain run` without arguments runs it.
+# The release suite, which `splitbrain run` runs by default.
 #
-# Six runs break a store that has all protections on. It must lose nothing. Two canaries break a
+# Six tests break a store that has all safeguards on. It must lose nothing. Two canaries break a
 # store that is weakened on purpose. They must fail, which shows that the harness can find such
-# errors. Each canary has a control: the same run with the protections on. The weakened store also
+# errors. Each canary has a control: the same test with the safeguards on. The weakened store also
 # runs once without faults, which shows that the faults caused the failure.
 suite: release
 target:
@@ -22,7 +22,7 @@ runs:
   - name: leader-paused
     workload: { register: { keys: 8 } }
     faults:
-      - pause: { node: leader, at: 500ms, until: { other_leader: true }, at_most: 4s }
+      - pause: { node: leader, at: 500ms, until: { other-leader: true }, at-most: 4s }
     gates: { recovery: "<= 4s", availability: ">= 30%", lost-writes: "= 0" }
     require:
       - { fault: pause, hits: leader }
@@ -67,7 +67,7 @@ runs:
     liveness: 3s
     mix:
       pause: 400ms
-      at_most: 6
+      at-most: 6
       quiet: { every: 5500ms, for: 3500ms }
       faults:
         - kill: { node: leader, for: 700ms, weight: 2 }
@@ -88,8 +88,8 @@ runs:
           isolate: leader
           scope: peers
           at: 500ms
-          until: { acknowledged_by_victim: 50, other_leader: true }
-          at_most: 2500ms
+          until: { acknowledged-by-victim: 50, other-leader: true }
+          at-most: 2500ms
     expect: { fail: lost-write }
     control:
       store: { nodes: 3, profile: raft }
@@ -101,7 +101,7 @@ runs:
     workload: set
     duration: 3500ms
     faults:
-      - pause: { node: leader, at: 500ms, until: { other_leader: true }, at_most: 2500ms }
+      - pause: { node: leader, at: 500ms, until: { other-leader: true }, at-most: 2500ms }
     expect: { fail: lost-write }
     control:
       store: { nodes: 3, profile: raft }

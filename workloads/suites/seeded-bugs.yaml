@@ -1,6 +1,6 @@
-# The seeded bugs of the built-in store that real processes can show, one canary for each.
+# The built-in store's seeded bugs, with a canary for each one that real processes can expose.
 #
-# Every canary runs a store with one bug (`splitbrain list bugs`). Its control is the same run
+# Every canary runs a store with one bug (`splitbrain list bugs`). Its control is the same test
 # without the bug. The faults wait for conditions, so that the result does not depend on luck.
 # docs/internals/seeded-bugs.md says what finds the other bugs.
 suite: seeded-bugs
@@ -14,7 +14,7 @@ runs:
     workload: set
     duration: 9s
     faults:
-      - partition: { isolate: leader, at: 1s, until: { acknowledged_by_victim: 10, other_leader: true }, at_most: 7s }
+      - partition: { isolate: leader, at: 1s, until: { acknowledged-by-victim: 10, other-leader: true }, at-most: 7s }
     expect: { fail: lost-write }
     control: { store: { nodes: 3 } }
 
@@ -37,8 +37,8 @@ runs:
     workload: set
     duration: 15s
     faults:
-      - partition: { isolate: n3, action: stall, at: 200ms, when: { leader_is: n3, acknowledged: 150 }, for: 3500ms, at_most: 4s }
-      - kill: { node: n2, at: 200ms, when: { leader_is: n2, acknowledged: 250 }, for: 4500ms, at_most: 6s }
+      - partition: { isolate: n3, action: stall, at: 200ms, when: { leader-is: n3, acknowledged: 150 }, for: 3500ms, at-most: 4s }
+      - kill: { node: n2, at: 200ms, when: { leader-is: n2, acknowledged: 250 }, for: 4500ms, at-most: 6s }
       - partition: { isolate: leader, action: stall, at: 9s, for: 3500ms }
       - kill: { node: leader, at: 11s, for: 3s }
     expect: { fail: lost-write }
@@ -61,9 +61,9 @@ runs:
     duration: 10s
     faults:
       - delay: { node: n1, direction: inbound, by: 150ms, at: 600ms, for: 2500ms }
-      - partition: { isolate: n3, at: 700ms, when: { leader_is: n3 }, for: 2900ms, at_most: 200ms }
-      - partition: { isolate: n2, at: 1s, when: { leader_is: n2 }, for: 4300ms, at_most: 2500ms }
-      - partition: { isolate: n3, at: 5500ms, when: { leader_is: n3 }, for: 3s, at_most: 500ms }
+      - partition: { isolate: n3, at: 700ms, when: { leader-is: n3 }, for: 2900ms, at-most: 200ms }
+      - partition: { isolate: n2, at: 1s, when: { leader-is: n2 }, for: 4300ms, at-most: 2500ms }
+      - partition: { isolate: n3, at: 5500ms, when: { leader-is: n3 }, for: 3s, at-most: 500ms }
     expect: { fail: lost-write }
     control: { store: { nodes: 3, set: { election: most-recent, election-timeout: 400ms, ask-window: 250ms } } }
 
@@ -139,7 +139,7 @@ runs:
     target: { store: { bug: skip-checksum } }
     workload: set
     faults:
-      - disk-flip: { node: follower, of: digits, when: { acknowledged: 250 }, for: 1s, at_most: 4s }
+      - disk-flip: { node: follower, of: digits, when: { acknowledged: 250 }, for: 1s, at-most: 4s }
     expect: { fail: divergence }
     control: { store: { nodes: 3 } }
 

@@ -1,9 +1,9 @@
-# The built-in store with shards: one canary for each danger of routing, moving ranges and committing
+# The built-in store with shards: one canary for each hazard of routing, moving ranges and committing
 # across shards.
 #
-# Each shard is a group with its own leader, and any node routes. The task `reshard` moves about half of
-# the keys to other groups. A canary turns one protection off, and its control has the same plan with the
-# protection on. docs/internals/sharded-store.md explains the results.
+# Each shard is a group with its own leader, and any node routes. The `reshard` task moves about half of
+# the keys to other groups. A canary turns one safeguard off, and its control has the same plan with the
+# safeguard on. docs/internals/sharded-store.md explains the results.
 suite: shards
 target: { store: { profile: sharded } }
 defaults: { clients: 6, rate: 60, duration: 4s, timeout: 2s }

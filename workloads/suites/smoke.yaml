@@ -1,4 +1,4 @@
-# One short run for a first look: it starts a cluster, injects one fault, heals it and prints a
+# One short test for a first look: it starts a cluster, injects one fault, heals it and prints a
 # report.
 suite: smoke
 target:

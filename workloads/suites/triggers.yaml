@@ -1,4 +1,4 @@
-# Faults that begin on events, against the built-in store with all protections on.
+# Faults triggered by events, against the built-in store with all safeguards on.
 suite: triggers
 target: { store: { nodes: 3, profile: raft, set: { snapshot-entries: 600 } } }
 defaults: { clients: 9, rate: 300, duration: 6s, timeout: 1s }

@@ -1,5 +1,5 @@
-# Every workload on a store with all protections on, while the leader is killed and cut off. And for
-# each checker a canary: a weakened store that it must catch.
+# Every workload on a store with all safeguards on, while the leader is killed and cut off. Each
+# checker also has a canary: a weakened store that it must catch.
 #
 # The canaries for `register` and `set` are in release.yaml and protections.yaml. `bank` has no
 # canary: no switch of the store can break a transaction in half, and so change the sum. A recorded
@@ -110,7 +110,7 @@ runs:
     target: { store: { profile: raft, set: { replication: async } } }
     workload: append
     faults:
-      - partition: { isolate: leader, at: 1s, until: { acknowledged_by_victim: 10, other_leader: true }, at_most: 3s }
+      - partition: { isolate: leader, at: 1s, until: { acknowledged-by-victim: 10, other-leader: true }, at-most: 3s }
     expect: { fail: lost-write }
     control: { store: { profile: raft, set: { replication: quorum } } }
 
@@ -119,7 +119,7 @@ runs:
     target: { store: { profile: raft, set: { replication: async } } }
     workload: { append: { steps: 4 } }
     faults:
-      - partition: { isolate: leader, at: 1s, until: { acknowledged_by_victim: 10, other_leader: true }, at_most: 3s }
+      - partition: { isolate: leader, at: 1s, until: { acknowledged-by-victim: 10, other-leader: true }, at-most: 3s }
     expect: { fail: incompatible-order }
     control: { store: { profile: raft, set: { replication: quorum } } }
 
@@ -128,7 +128,7 @@ runs:
     target: { store: { profile: raft, set: { replication: async } } }
     workload: counter
     faults:
-      - partition: { isolate: leader, at: 1s, until: { acknowledged_by_victim: 10, other_leader: true }, at_most: 3s }
+      - partition: { isolate: leader, at: 1s, until: { acknowledged-by-victim: 10, other-leader: true }, at-most: 3s }
     expect: { fail: lost-update }
     control: { store: { profile: raft, set: { replication: quorum } } }
 
@@ -136,7 +136,7 @@ runs:
     target: { store: { profile: raft, set: { replication: async } } }
     workload: unique-ids
     faults:
-      - partition: { isolate: leader, at: 1s, until: { acknowledged_by_victim: 10, other_leader: true }, at_most: 3s }
+      - partition: { isolate: leader, at: 1s, until: { acknowledged-by-victim: 10, other-leader: true }, at-most: 3s }
     expect: { fail: duplicate }
     may-break: [lost-write] # The old leader's writes are dropped.
     control: { store: { profile: raft, set: { replication: quorum } } }
@@ -150,7 +150,7 @@ runs:
     clients: 27
     workload: { sessions: { sessions: 60 } }
     faults:
-      - partition: { isolate: leader, at: 1s, until: { acknowledged_by_victim: 10, other_leader: true }, at_most: 3s }
+      - partition: { isolate: leader, at: 1s, until: { acknowledged-by-victim: 10, other-leader: true }, at-most: 3s }
     expect: { fail: read-your-writes }
     may-break: [lost-write] # The old leader's writes are dropped.
     control: { store: { profile: raft, set: { replication: quorum, reads: leader } } }
@@ -160,7 +160,7 @@ runs:
     target: { store: { profile: raft, set: { replication: async } } }
     workload: queue
     faults:
-      - partition: { isolate: leader, at: 1s, until: { acknowledged_by_victim: 10, other_leader: true }, at_most: 3s }
+      - partition: { isolate: leader, at: 1s, until: { acknowledged-by-victim: 10, other-leader: true }, at-most: 3s }
     expect: { fail: duplicate }
     may-break: [lost-write] # The old leader's writes are dropped.
     control: { store: { profile: raft, set: { replication: quorum } } }
@@ -171,7 +171,7 @@ runs:
     workload: lock
     duration: 8s
     faults:
-      - partition: { isolate: leader, at: 1s, until: { acknowledged_by_victim: 10, other_leader: true }, at_most: 3s }
+      - partition: { isolate: leader, at: 1s, until: { acknowledged-by-victim: 10, other-leader: true }, at-most: 3s }
     expect: { fail: two-holders }
     may-break: [lost-write] # The old leader's writes are dropped.
     control: { store: { profile: raft, set: { replication: quorum } } }
@@ -192,7 +192,7 @@ runs:
     workload: watch
     clients: 12
     faults:
-      - partition: { isolate: leader, at: 1s, until: { acknowledged_by_victim: 10, other_leader: true }, at_most: 3s }
+      - partition: { isolate: leader, at: 1s, until: { acknowledged-by-victim: 10, other-leader: true }, at-most: 3s }
     expect: { fail: poll-skip }
     may-break: [lost-write] # The old leader's writes are dropped.
     control: { store: { profile: raft, set: { replication: quorum } } }
@@ -202,7 +202,7 @@ runs:
     target: { store: { profile: raft, set: { replication: async } } }
     workload: log
     faults:
-      - partition: { isolate: leader, at: 1s, until: { acknowledged_by_victim: 10, other_leader: true }, at_most: 3s }
+      - partition: { isolate: leader, at: 1s, until: { acknowledged-by-victim: 10, other-leader: true }, at-most: 3s }
     expect: { fail: lost-write }
     control: { store: { profile: raft, set: { replication: quorum } } }
 
@@ -212,7 +212,7 @@ runs:
     # Crashed workers pause, and the old leader could be left without any.
     workload: { jobs: { crashes: 2 } }
     faults:
-      - partition: { isolate: leader, at: 1s, until: { acknowledged_by_victim: 30, other_leader: true }, at_most: 3s }
+      - partition: { isolate: leader, at: 1s, until: { acknowledged-by-victim: 30, other-leader: true }, at-most: 3s }
     expect: { fail: lost-write }
     control: { store: { profile: raft, set: { replication: quorum } } }
 

@@ -17,12 +17,12 @@ use super::{CommandResult, Failure, sources, with_pool};
 
 #[derive(clap::Args)]
 pub(super) struct Args {
-    /// Name of a target, file with a description, or suite whose target to test
+    /// Target name, target file, or suite file
     target: PathBuf,
-    /// Run only the runs whose name matches; `*` matches any text
+    /// Run only the tests whose names match; `*` matches any text
     #[arg(long, value_name = "GLOB")]
     only: Option<String>,
-    /// Seed of the plans, such as 42 or 0x5eed; by default a random one
+    /// Seed for the plans, such as 42 or 0x5eed; by default a random one
     #[arg(long, value_name = "SEED")]
     seed: Option<Seed>,
     #[command(flatten)]

@@ -6,10 +6,9 @@ use anyhow::Context as _;
 use percent_encoding::percent_decode_str;
 use splitbrain_history::seed::Seed;
 use splitbrain_judge::ExitCode;
-use splitbrain_record::{Diagnostic, SuiteRecord};
-use splitbrain_reports::text;
+use splitbrain_judge::measure::database::summarize;
+use splitbrain_record::{DatabaseRecord, Diagnostic, SuiteRecord};
 use splitbrain_runner::run::batch::Targets;
-use splitbrain_runner::run::evaluate::read_history;
 use splitbrain_runner::suite::database::{self, Failover, Test};
 use splitbrain_testbed::config::units::Time;
 use splitbrain_testbed::results::directory::SuiteDirectory;
@@ -17,7 +16,7 @@ use splitbrain_testbed::results::secret;
 use splitbrain_testbed::target;
 
 use super::output::{Output, command_line};
-use super::{CommandResult, Failure, eprint, print, sources, with_pool};
+use super::{CommandResult, Failure, eprint, report, sources, with_pool};
 
 /// The options whose values can hold a password, and so are saved nowhere.
 const SECRET_OPTIONS: [&str; 3] = ["--url", "--inject", "--heal"];
@@ -42,16 +41,17 @@ pub(super) struct Args {
     /// Shell command that undoes --inject
     #[arg(long, value_name = "COMMAND", requires = "inject")]
     heal: Option<String>,
-    /// How long the failover may take after --inject has returned. Then --heal runs
-    #[arg(long, value_name = "TIME", default_value = "30s", requires = "inject",
+    /// How long to continue after --inject has returned, before --heal runs; by default until the database has
+    /// recovered, for at most 30s
+    #[arg(long, value_name = "TIME", requires = "inject",
           value_parser = database::parse_observe)]
-    observe: Time,
+    observe: Option<Time>,
 }
 
 fn url_help() -> String {
     format!(
         "Connection string of the database; repeat it for each replica that can become the primary. \
-         SUITE is then one of {}. The password can be in the environment variable SPLITBRAIN_PASSWORD",
+         If its scheme does not name the store, SUITE must be one of {}. The password can be in the environment variable SPLITBRAIN_PASSWORD",
         database::stores().join(", ")
     )
 }
@@ -77,42 +77,61 @@ pub(super) fn main(
         batch.directory.link_as_latest().context("cannot link `latest` to the new results")?;
 
         eprint(&format!(
-            "{} uses only tables or keys whose names begin with {}, and removes them at its end",
+            "{} uses only tables or keys named {}*, and removes them",
             if test.commands.is_some() { "apart from your commands, the test" } else { "the test" },
             test.name
         ));
-        let summary = batch.run(std::slice::from_ref(&plan), output.progress())?;
+        let mut summary =
+            batch.run(std::slice::from_ref(&plan), output.progress_without_results())?;
+        summary.database = measure(&batch.directory, &summary, &args.urls);
+        batch.write(&summary)?;
         output.publish_suite(&batch.directory, &summary, verbose)?;
-
-        if !pool.signals.is_interrupted() {
-            print_answers(&batch.directory, &summary);
-        }
         Ok(ExitCode::from_result(summary.result))
     })
 }
 
-/// Prints what each run says about the database.
-fn print_answers(directory: &SuiteDirectory, summary: &SuiteRecord) {
-    for run in
-        summary.runs.iter().flat_map(|run| run.workloads()).filter(|run| run.commands.is_empty())
-    {
-        // A run that could not begin has no history.
-        if let Ok(history) = read_history(&directory.run(&run.directory).of_workload(run).history())
-            && let Some(answer) = text::database_answer(run, &history)
-        {
-            print(&format!("\n{answer}"));
-        }
-    }
+/// Measures the built-in workload. Returns `None` if the test did not run to its end.
+fn measure(
+    directory: &SuiteDirectory,
+    summary: &SuiteRecord,
+    urls: &[String],
+) -> Option<DatabaseRecord> {
+    let has_ended = [ExitCode::Pass, ExitCode::Fail, ExitCode::Undecided]
+        .iter()
+        .any(|code| *code as u8 == summary.exit_code);
+    let run = summary.runs.first()?.workloads().find(|run| has_ended && run.commands.is_empty())?;
+    let detail = report::detail(directory, run)?;
+    let hosts = urls.iter().map(|url| secret::masked(&host_in(url))).collect();
+    Some(summarize(run, &detail.history, &detail.events, hosts))
+}
+
+/// Returns the host and port in a URL or in `key=value` pairs, without the login and the parameters.
+fn host_in(url: &str) -> String {
+    let Some((_, rest)) = url.split_once("://") else {
+        let value = |key| url.split_whitespace().find_map(|pair| pair.strip_prefix(key));
+        return Vec::from_iter(["host=", "port="].into_iter().filter_map(value)).join(":");
+    };
+
+    // A password may contain any of the separators, whether it is in the login or in a parameter.
+    let end = rest.to_ascii_lowercase().find("password=").unwrap_or(rest.len());
+    let address = rest[..end].rsplit('@').next().unwrap_or_default();
+    address.split(['/', '?']).next().unwrap_or_default().to_string()
 }
 
 /// The plan refers to each secret by the name of a variable, which `replay` takes from the environment.
 fn define_test(args: &Args, stores: &[PathBuf]) -> Result<Test, Failure> {
-    let [store] = stores else {
-        return Err(Failure::usage(Diagnostic::new(
-            format!("--url: expected one kind of database before it, got {}", stores.len()),
-            format!("give one of {}", database::stores().join(", ")),
-        )));
+    let store = match stores {
+        [] => database::store_of(&args.urls[0]).map(String::from),
+        [store] => Some(store.display().to_string()),
+        _ => None,
     };
+    let store = store.ok_or_else(|| {
+        let help = format!(
+            "use `splitbrain run STORE --url URL`, with one of {}",
+            database::stores().join(", ")
+        );
+        Failure::usage(Diagnostic::new("cannot tell which kind of database --url names", help))
+    })?;
 
     mask_passwords(&args.urls);
     let define_url =
@@ -124,7 +143,7 @@ fn define_test(args: &Args, stores: &[PathBuf]) -> Result<Test, Failure> {
     });
 
     Ok(Test {
-        store: store.display().to_string(),
+        store,
         name: format!("splitbrain_{:08x}", sources::random_seed().0 as u32),
         urls: (1..).zip(&args.urls).map(define_url).collect(),
         failover,
@@ -189,5 +208,16 @@ mod tests {
         assert_eq!(password_in("db://host/shop?password=secret&tls=true"), Some("secret"));
         assert_eq!(password_in("host=a password='secret' user=app"), Some("secret"));
         assert_eq!(password_in("db://app@host:1/shop"), None);
+    }
+
+    #[test]
+    fn a_host_never_includes_the_password() {
+        for url in [
+            "db://app:a@b/c?d@host:1/shop",
+            "db://host:1?sslPassword=a@b",
+            "password=a port=1 host=host",
+        ] {
+            assert_eq!(host_in(url), "host:1");
+        }
     }
 }

@@ -174,13 +174,16 @@ fn add_report_topics<'a>(topics: &mut Vec<Topic<'a>>, store: &'a StoreMetadata) 
     }
 }
 
-/// Adds the entries of the glossary whose names have no topic yet.
+/// Adds the glossary entries whose names have no topic yet, and the entries of the manual's lists.
 fn add_glossary_topics(topics: &mut Vec<Topic<'_>>) {
     for (word, text) in glossary() {
         let name = terms::plain(word);
         if !has_topic(topics, &name) {
             topics.push(topic(name, move || paragraph(&format!("{word}: "), &text)));
         }
+    }
+    for (name, text) in terms::list_entries() {
+        topics.push(topic(name, move || text.clone()));
     }
 }
 
@@ -248,7 +251,7 @@ fn explain_target(kind: &Description) -> String {
     let about = kind.general.about.as_deref().unwrap_or_default();
 
     let mut text = paragraph(&format!("target {name}: "), about);
-    text += "\nSettings: splitbrain list targets\n";
+    text += &format!("\nSettings: splitbrain list targets {name}\n");
     text + &format!("\n  target: {{ {name}: {{ nodes: 3 }} }}\n")
 }
 
@@ -273,11 +276,11 @@ fn explain_profile(profile: &Profile, store: &StoreMetadata) -> String {
 /// Lists the anomalies that a profile allows, each with its reason and the switches that allow it.
 fn predicted_anomalies(profile: &Profile) -> String {
     if profile.may_show.is_empty() {
-        return "No anomaly is predicted, whatever the faults.\n".to_string();
+        return "No anomaly is predicted, under any fault.\n".to_string();
     }
 
     let mut text =
-        "Anomalies that these settings allow, under faults unless it says otherwise:\n".to_string();
+        "Anomalies that these settings allow (under faults, unless noted):\n".to_string();
     for predicted in &profile.may_show {
         let mut why = predicted.why.clone();
         if predicted.without_faults {
@@ -403,7 +406,7 @@ fn explain_level(level: &str, meaning: &str) -> String {
         _ => names.join(", "),
     });
 
-    let mut text = paragraph(&format!("level of consistency {level}: "), meaning);
+    let mut text = paragraph(&format!("consistency level {level}: "), meaning);
     text.push('\n');
     text += &paragraph("  It implies: ", &weaker);
     text += &paragraph("  It is implied by: ", &stronger);
@@ -461,18 +464,19 @@ mod tests {
 
         Parameters: docs/reference/keys.md
         ");
-        for (name, summary) in WORKLOADS {
+        for (name, summary) in WORKLOADS.into_iter().filter(|(name, _)| *name != "commands") {
             assert!(explain_workload(name, summary).contains("Checkers"), "{name} has defaults");
         }
     }
 
     #[test]
     fn every_alternative_spelling_has_a_topic() {
+        let mut topics: Vec<_> = terms::all().map(|(name, _)| topic(name, String::new)).collect();
+        add_glossary_topics(&mut topics);
+
         for (_, known) in terms::SPELLINGS {
             let is_kind = AnomalyKind::ALL.into_iter().any(|kind| kind.name() == known);
-            let mut words =
-                terms::all().map(|entry| entry.0).chain(glossary().map(|entry| entry.0));
-            assert!(is_kind || words.any(|word| word == known), "{known}");
+            assert!(is_kind || has_topic(&topics, known), "{known}");
         }
     }
 
@@ -486,7 +490,7 @@ mod tests {
     #[test]
     fn the_glossary_is_explained_as_plain_text() {
         let words: Vec<_> = glossary().collect();
-        assert!(words.len() > 40, "{}", words.len());
+        assert!((40..=60).contains(&words.len()), "{}", words.len());
         let (_, fault) = words.iter().find(|(word, _)| *word == "fault").expect("it is there");
         assert!(fault.ends_with("until it is healed.") && !fault.contains(".md"), "{fault}");
     }

@@ -15,7 +15,7 @@ use splitbrain_tracer::FunctionPattern;
 
 use super::output::Output;
 use super::subject::SubjectArgs;
-use super::{CommandResult, Failure, eprint, number, shrink, style, with_pool};
+use super::{CommandResult, Failure, eprint, number, print, shrink, style, with_pool};
 use crate::search::campaign::log::Log;
 use crate::search::campaign::{Campaign, Parallelism};
 use crate::search::crash_points::{Phase, Scope, Sweep};
@@ -38,10 +38,10 @@ Examples:
 pub(super) struct Args {
     #[command(flatten)]
     subject: SubjectArgs,
-    /// Time limit of the search
+    /// Time limit for the search
     #[arg(long, value_name = "TIME", default_value = "20m")]
     budget: Time,
-    /// Maximum number of plans to try, besides those that measure the failover
+    /// Maximum number of plans to try, not counting failover measurements
     #[arg(short = 'n', long, value_name = "N", value_parser = number(1..=999_999))]
     runs: Option<u32>,
     /// Stop at the first finding
@@ -59,22 +59,22 @@ pub(super) struct Args {
     /// Use only random faults at random times, as a baseline
     #[arg(long, conflicts_with = "shape")]
     random: bool,
-    /// Time that a failover takes, instead of measuring it
+    /// Failover time to assume, instead of measuring it
     #[arg(long, value_name = "TIME")]
     election: Option<Time>,
-    /// Pass although the `machine`, or a slow or missing `failover`, has removed some kinds of plan
+    /// Pass even if the `machine`, or a slow or missing `failover`, ruled out some kinds of plan
     #[arg(long, value_name = "OBSTACLE", value_delimiter = ',')]
     waive: Vec<Waiver>,
     /// Run one part of the search, to split it across machines: 2/5 is the second of five
     #[arg(long, value_name = "K/N")]
     part: Option<Part>,
-    /// Number of clusters to run in parallel; by default as many as processors and memory allow
+    /// Number of clusters to run in parallel; by default as many as CPUs and memory allow
     #[arg(short, long, value_name = "K", value_parser = number(1..=64))]
     jobs: Option<u32>,
     /// Do not use the rest of the budget to shrink the plan of the most severe finding
     #[arg(long)]
     no_shrink: bool,
-    /// Seed of the plans, such as 42 or 0x5eed; by default the seed in the suite, or a random one
+    /// Seed for the plans, such as 42 or 0x5eed; by default the seed in the suite, or a random one
     #[arg(long, value_name = "SEED")]
     seed: Option<Seed>,
     /// Continue the earlier search of the same target whose results are in DIR
@@ -144,8 +144,7 @@ struct Search<'a> {
 }
 
 impl Search<'_> {
-    /// Searches for plans under which the store fails, prints the report, and then shrinks the worst
-    /// finding.
+    /// Searches for plans under which the store fails, shrinks the worst finding, and prints the report.
     fn explore(&self, subject: Subject) -> CommandResult {
         let args = self.args;
         let options = Options {
@@ -165,7 +164,8 @@ impl Search<'_> {
 
         let batch = self.start_batch("explore", &explorer.targets(), &log)?;
         let (report, code) = explorer.run(Campaign::new(&batch, log, self.parallelism())?)?;
-        args.output.publish(&batch.directory.report(), &|style| text::explore(&report, style))?;
+        // Shrinking can take minutes, so the report is saved first. It is printed last, to stay on the screen.
+        args.output.save(&batch.directory, &|style| text::explore(&report, style))?;
 
         // An error while shrinking does not change the exit code. It is printed, unless it is an interrupt.
         if let Some(worst) = report.findings.first()
@@ -174,6 +174,8 @@ impl Search<'_> {
         {
             eprint(&failure.text);
         }
+
+        print(&text::explore_brief(&report, &style::stdout(args.output.style)));
         Ok(code)
     }
 
@@ -215,7 +217,7 @@ impl Search<'_> {
         let report = sweep.run(campaign, &|trial, left| {
             output.note(&text::sweep_step(trial, left, &style::file(output.style)));
         })?;
-        output.publish(&batch.directory.report(), &|style| text::sweep(&report, style))?;
+        output.publish(&batch.directory, &|style| text::sweep(&report, style))?;
         Ok(report.exit)
     }
 
@@ -235,8 +237,7 @@ impl Search<'_> {
         let batch =
             self.start_batch("stall-points", std::slice::from_ref(sweep.example()), &log)?;
         let report = sweep.run(Campaign::new(&batch, log, self.parallelism())?)?;
-        args.output
-            .publish(&batch.directory.report(), &|style| text::stall_sweep(&report, style))?;
+        args.output.publish(&batch.directory, &|style| text::stall_sweep(&report, style))?;
         Ok(report.exit.0)
     }
 

@@ -6,6 +6,7 @@ use std::path::{Path, PathBuf};
 use parking_lot::Mutex;
 use splitbrain_judge::ExitCode;
 use splitbrain_record::{RunResult, SuiteRecord};
+use splitbrain_reports::text::{self, Style};
 use splitbrain_testbed::results::directory::SuiteDirectory;
 
 /// The directory to which this command writes its summary.
@@ -28,7 +29,7 @@ pub(super) fn reconcile(code: ExitCode) -> ExitCode {
         if let Err(error) = directory.write_summary(&summary) {
             super::eprint(&format!("error: {error:#}"));
         }
-        super::print(&format!("exit {}: {}\n", summary.exit_code, summary.exit_reason));
+        super::print(&text::verdict(summary.exit_code, &summary.exit_reason, &Style::default()));
     }
     code
 }

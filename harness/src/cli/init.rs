@@ -30,14 +30,14 @@ pub(super) struct Args {
     /// Docker Compose file that starts the nodes, instead of --run
     #[arg(long, value_name = "FILE", conflicts_with_all = ["run", "nodes"])]
     compose: Option<String>,
-    /// Services of that file that are the nodes [default: the most that share an image]
+    /// Compose services that are the nodes [default: the largest group that shares an image]
     #[arg(long, value_name = "NAMES", value_delimiter = ',', requires = "compose")]
     services: Vec<String>,
-    /// Port for clients inside a container [default: the first that its service publishes]
+    /// Client port inside a container [default: the first that its service publishes]
     #[arg(long, value_name = "PORT", requires = "compose")]
     client_port: Option<u16>,
-    /// Known target whose client the nodes understand, instead of --read and --write [default: the
-    /// one that their image is named after]
+    /// Known target whose protocol the nodes speak, instead of --read and --write [default: inferred
+    /// from the image name]
     #[arg(long, value_name = "TARGET", requires = "compose", conflicts_with_all = ["read", "write", "status"])]
     like: Option<String>,
     /// Request that reads a key, such as 'GET /keys/{key}'
@@ -50,7 +50,7 @@ pub(super) struct Args {
     /// exist, a small working driver is written there, for you to edit
     #[arg(long, value_name = "FILE", conflicts_with_all = ["read", "write", "like"])]
     driver: Option<PathBuf>,
-    /// Request for the status of a node, such as 'GET /status'
+    /// Request that returns a node's status, such as 'GET /status'
     #[arg(long, value_name = "REQUEST")]
     status: Option<String>,
     /// Number of nodes
@@ -59,7 +59,7 @@ pub(super) struct Args {
     /// Replace the file if it exists
     #[arg(long)]
     force: bool,
-    /// Instead, copy a complete example into a new directory with its name
+    /// Instead, copy a complete example into a new directory of the same name
     #[arg(long, value_name = "NAME", exclusive = true, value_parser = PossibleValuesParser::new(example_names()))]
     example: Option<String>,
 }
@@ -115,6 +115,9 @@ fn copy_example(name: &str) -> CommandResult {
     for (file, _) in embedded::below(&example) {
         print(&format!("wrote {name}/{file}\n"));
     }
+    if directory.join("suite.yaml").exists() {
+        print(&format!("next: splitbrain run {name}/suite.yaml\n"));
+    }
     Ok(ExitCode::Pass)
 }
 
@@ -164,12 +167,12 @@ fn target_from_options(args: &Args) -> Result<Json, Failure> {
 /// Says what the probe has tested and found, and what to do next.
 fn describe_probe(target: &Json, findings: &Findings, args: &Args) -> String {
     let started = match target["nodes"].as_u64() {
-        Some(1) => "ok: the node was started".to_string(),
-        _ => format!("ok: {} nodes were started", target["nodes"]),
+        Some(1) => "ok: the node started".to_string(),
+        _ => format!("ok: {} nodes started", target["nodes"]),
     };
     let mut text = match (target["like"].as_str(), &findings.driver_error) {
         (Some(like), _) => format!("{started}, and became ready as `{like}`\n"),
-        (None, None) => format!("{started}, and a value that was written could be read\n"),
+        (None, None) => format!("{started}, and a written value was read back\n"),
         (None, Some(why)) => {
             format!("{started}\nthe driver does not work with your store yet: {why}\n")
         }
@@ -177,12 +180,12 @@ fn describe_probe(target: &Json, findings: &Findings, args: &Args) -> String {
 
     for (key, pointer) in &findings.pointers {
         text += &match pointer {
-            Some(pointer) => format!("  {key:9}  at {pointer:?} in the answer\n"),
+            Some(pointer) => format!("  {key:9}  at {pointer:?} in the response\n"),
             None => format!("  {key:9}  not found; see docs/reference/targets.md\n"),
         };
     }
     if target["leaders"] == "many" {
-        text += "  leaders    many, because every node says that it leads; the suite expects \
+        text += "  leaders    many, because every node claims to be the leader; the suite expects \
                  `consistency: eventual`\n";
     }
 
@@ -269,9 +272,9 @@ fn or_prompt(option: &Option<String>, question: &str, example: &str) -> Result<S
     std::io::stderr().write_all(b"> ").ok();
 
     let mut line = String::new();
-    std::io::stdin().lock().read_line(&mut line).context("cannot read the answer")?;
+    std::io::stdin().lock().read_line(&mut line).context("cannot read your input")?;
     match line.trim() {
-        "" => Err(Failure::usage("there was no answer")),
+        "" => Err(Failure::usage("no input was given")),
         line => Ok(line.to_string()),
     }
 }

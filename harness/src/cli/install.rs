@@ -101,7 +101,7 @@ fn install(plan: &Plan, pool: &Pool) -> CommandResult {
 
     say(format!("installing into {}", plan.directory.display()));
     if spinner.is_hidden() {
-        say(format!("the current step prints to {}", installer.log().display()));
+        say(format!("the current step logs to {}", installer.log().display()));
     }
     for (number, step) in (1..).zip(&plan.steps) {
         let title = title(number, step, plan);

@@ -17,24 +17,35 @@ use super::{CommandResult, Failure, print};
 
 #[derive(clap::Args)]
 pub(super) struct Args {
-    /// Category to list; by default all
+    /// Category to list; without one, the categories are listed
     category: Option<Category>,
-    /// After `suites`: list all suites of this store
+    /// After `suites` or `targets`: list this store's suites or settings
     store: Option<String>,
 }
 
 #[derive(Clone, Copy, PartialEq, clap::ValueEnum)]
 enum Category {
+    /// Suites that you can run by name
     Suites,
-    Faults,
-    Workloads,
+    /// Stores that Splitbrain can start
     Targets,
-    Profiles,
-    Switches,
-    Bugs,
-    Anomalies,
-    Levels,
+    /// Faults that a test can inject
+    Faults,
+    /// What the clients can do
+    Workloads,
+    /// Limits that a test can set, such as the recovery time
     Gates,
+    /// What the checkers can find
+    Anomalies,
+    /// Consistency and isolation levels
+    Levels,
+    /// Replication modes of the built-in store
+    Profiles,
+    /// Safeguards of the built-in store that you can turn off
+    Switches,
+    /// Bugs that you can plant in the built-in store
+    Bugs,
+    /// What each exit code means
     ExitCodes,
 }
 
@@ -108,34 +119,41 @@ pub(super) fn main(args: &Args) -> CommandResult {
     Ok(ExitCode::Pass)
 }
 
-/// Returns the sections that the arguments ask for, followed by the commands that tell more.
+/// Returns the list that the arguments ask for, followed by the commands that tell more.
 fn render(args: &Args) -> Result<String, Failure> {
-    let mut paragraphs = Vec::new();
-    let mut hints = "`splitbrain explain NAME` explains each name\n".to_string();
-
-    if let Some(store) = &args.store {
-        if args.category != Some(Category::Suites) {
+    let section = match (args.category, &args.store) {
+        (None, _) => categories(),
+        (Some(category), None) => section(category)?,
+        (Some(Category::Suites), Some(store)) => suites_of_store(store)?,
+        (Some(Category::Targets), Some(store)) => settings_of_target(store)?,
+        (Some(_), Some(store)) => {
             return Err(Failure::usage(Diagnostic::new(
-                format!("only the category `suites` takes a store, got \"{store}\""),
-                "leave it out, or use `splitbrain list suites STORE`",
+                format!("only `suites` and `targets` take a name, got \"{store}\""),
+                format!("leave it out, or use `splitbrain explain {store}`"),
             )));
         }
-        paragraphs.push(suites_of_store(store)?.render());
-    } else {
-        let categories = match &args.category {
-            Some(category) => std::slice::from_ref(category),
-            None => Category::value_variants(),
-        };
-        for category in categories {
-            paragraphs.push(section(*category)?.render());
-        }
-        if categories.contains(&Category::Suites) {
-            hints += "`splitbrain list suites STORE` shows a store's further suites\n";
-        }
-    }
+    };
 
-    paragraphs.push(hints);
-    Ok(text::fitted(&paragraphs.join("\n")))
+    let hint = match (args.category, &args.store) {
+        (Some(Category::Suites), None) => {
+            "`splitbrain list suites STORE` shows a store's further suites\n"
+        }
+        (Some(Category::Targets), None) => {
+            "`splitbrain list targets NAME` shows a target's settings\n"
+        }
+        _ => "",
+    };
+    Ok(text::fitted(&format!(
+        "{}\n`splitbrain explain NAME` explains a name or a term\n{hint}",
+        section.render()
+    )))
+}
+
+fn categories() -> Section {
+    let values = Category::value_variants().iter().filter_map(Category::to_possible_value);
+    let rows = values
+        .map(|value| Row::new(value.get_name(), value.get_help().expect("it has a doc comment")));
+    Section::new("categories: `splitbrain list CATEGORY`", rows)
 }
 
 /// Returns what `splitbrain list` prints for one category: a title, and a row for each name.
@@ -148,17 +166,19 @@ fn section(category: Category) -> Result<Section, Failure> {
         Category::Workloads => {
             Section::new("workloads", WORKLOADS.map(|(name, summary)| Row::new(name, summary)))
         }
-        Category::Targets => Section::new("targets", target_rows()?),
+        Category::Targets => {
+            Section { title: "targets", rows: target_rows()?, overflow: Overflow::Cut }
+        }
         Category::Profiles => Section::new(
-            "profiles of the target store",
+            "profiles of the built-in store",
             catalog::describe()?.profiles.iter().map(profile_row),
         ),
         Category::Switches => Section::new(
-            "switches of the target store",
+            "switches of the built-in store",
             catalog::describe()?.switches.iter().map(switch_row),
         ),
         Category::Bugs => Section::new(
-            "bugs: seeded bugs of the target store, and the anomaly that each causes",
+            "bugs: seeded bugs of the built-in store, and the anomaly that each causes",
             catalog::describe()?.bugs.iter().map(bug_row),
         ),
         Category::Anomalies => Section::new(
@@ -166,7 +186,7 @@ fn section(category: Category) -> Result<Section, Failure> {
             AnomalyKind::ALL.iter().map(|kind| Row::new(kind.name(), kind.meaning())),
         ),
         Category::Levels => Section::new(
-            "levels of consistency: one stands before those that it implies",
+            "consistency levels, stronger ones first",
             Level::all().map(|(name, meaning)| Row::new(name, meaning)),
         ),
         Category::Gates => Section::new(
@@ -226,16 +246,24 @@ pub(super) fn introduction(suite: &str) -> String {
     lines.collect::<Vec<_>>().join(" ")
 }
 
-/// Returns a row for each target, followed by an indented row for each of its settings.
 fn target_rows() -> Result<Vec<Row>, Failure> {
-    let mut rows = Vec::new();
-    for kind in catalog::kinds()?.iter() {
-        rows.push(Row::new(kind.name(), kind.general.about.as_deref().unwrap_or_default()));
-        for setting in setting_rows(kind) {
-            rows.push(Row::new(format!("  {}", setting.name), setting.meaning));
-        }
-    }
-    Ok(rows)
+    let row = |kind: &Description| {
+        Row::new(kind.name(), kind.general.about.as_deref().unwrap_or_default())
+    };
+    Ok(catalog::kinds()?.iter().map(row).collect())
+}
+
+fn settings_of_target(name: &str) -> Result<Section, Failure> {
+    let kinds = catalog::kinds()?;
+    let kind = kinds.get(name).ok_or_else(|| {
+        Failure::usage(Diagnostic::new(
+            format!("unknown target \"{name}\""),
+            "`splitbrain list targets` prints the names",
+        ))
+    })?;
+
+    let nodes = Row::new("nodes", "the number of nodes");
+    Ok(Section::new("settings: `--set NAME=VALUE`", [nodes].into_iter().chain(setting_rows(kind))))
 }
 
 /// Returns the name and the description of each setting of a target.
@@ -248,7 +276,8 @@ pub(super) fn setting_rows(kind: &Description) -> Vec<Row> {
             _ => setting.values.join(", "),
         };
         let default = if setting.default.is_empty() { "none" } else { &setting.default };
-        rows.push(Row::new(name, format!("{}: {values} (default {default})", setting.about)));
+        let colon = if values.is_empty() { "" } else { ": " };
+        rows.push(Row::new(name, format!("{}{colon}{values} (default {default})", setting.about)));
     }
 
     if kind.general.switches.is_some() {

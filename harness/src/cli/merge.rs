@@ -6,9 +6,9 @@ use splitbrain_judge::ExitCode;
 use splitbrain_reports::text;
 use splitbrain_runner::run::batch::merge;
 
-use super::CommandResult;
 use super::output::Output;
-use super::style::StyleArgs;
+use super::style::{self, StyleArgs};
+use super::{CommandResult, print};
 use crate::search::campaign;
 use crate::search::campaign::log::Kind;
 use crate::search::explore::outcome;
@@ -42,6 +42,10 @@ pub(super) fn main(args: &Args) -> CommandResult {
     let parts = merge::open(&args.parts)?;
     let directory = output.create_directory(&parts[0].summary.suite)?;
     let summary = merge::merge(&parts, &directory)?;
+    let width = text::name_width(summary.runs.iter().map(|run| (run.name.as_str(), &run.purpose)));
+    for run in &summary.runs {
+        print(&text::test_line(run, width, &style::stdout(args.style)));
+    }
     output.publish_suite(&directory, &summary, false)?;
     Ok(ExitCode::from_result(summary.result))
 }
@@ -55,6 +59,7 @@ fn merge_campaign(paths: &[PathBuf], output: &Output) -> CommandResult {
     }
 
     let (report, code) = outcome::save_merged(&whole)?;
-    output.publish(&whole.directory.report(), &|style| text::explore(&report, style))?;
+    output.save(&whole.directory, &|style| text::explore(&report, style))?;
+    print(&text::explore_brief(&report, &style::stdout(output.style)));
     Ok(code)
 }

@@ -5,16 +5,17 @@
 
 mod check;
 mod cluster;
+mod compare;
 mod conform;
 mod database;
 mod driver;
 mod explain;
 mod explore;
 mod final_code;
-mod gate;
 mod init;
 mod install;
 mod list;
+mod logs;
 mod merge;
 mod output;
 mod panic;
@@ -70,7 +71,7 @@ const SHORT_EPILOG: &str = "\
 Examples:
   splitbrain run                           test the built-in store with the built-in suite
   splitbrain list suites                   list the other stores, to install and run by name
-  splitbrain report runs/latest            print the last report again";
+  splitbrain report                        print the last report again";
 
 const LONG_EPILOG: &str = "\
 Examples:
@@ -82,20 +83,20 @@ Examples:
   splitbrain help replay                   show the options of a command
 
 Exit codes:
-    0  every run ended as expected and every gate held
+    0  every test ended as expected and every gate passed
     1  a violation was proven, a gate failed, or a canary was not caught
-    2  wrong arguments or an invalid suite; nothing was run
+    2  invalid arguments or suite; nothing was run
     3  undecided: no violation was found, but there is too little evidence to pass
-    4  a run could not take place: the store did not start, or the machine lacks something
+    4  a test could not run because of a problem with the machine or the target
    70  a bug in Splitbrain
-  130  interrupted and cleaned up; no violation was found (143: terminated)";
+  130  interrupted; no violation was found (143: terminated)";
 
 /// The sections of `--help`. Each command that is not hidden must be in exactly one.
 const GROUPS: [(&str, &[&str]); 6] = [
     ("Test a store", &["install", "run", "explore", "cluster", "check"]),
     ("Write a suite", &["init", "validate", "plan", "schema", "driver"]),
-    ("Investigate a failure", &["report", "replay", "shrink"]),
-    ("Manage results", &["gate", "merge", "prune"]),
+    ("Investigate a failure", &["report", "logs", "replay", "shrink"]),
+    ("Manage results", &["compare", "merge", "prune"]),
     ("Look up a name", &["list", "explain"]),
     ("Built-in store", &["node"]),
 ];
@@ -106,7 +107,7 @@ enum Command {
     Install(install::Args),
     /// Run suites, or test the built-in store if no suite is given
     Run(run::Args),
-    /// Search for faults and workloads under which a store breaks a promise
+    /// Search for faults and workloads under which a store violates a guarantee
     Explore(explore::Args),
     /// Check a recorded history, from Splitbrain or from another tool
     Check(check::Args),
@@ -126,16 +127,19 @@ enum Command {
     Driver(driver::Command),
     /// Print the report of an earlier run
     Report(report::Args),
+    /// Merge a run's logs by time, with its faults and anomalies
+    Logs(logs::Args),
     /// Repeat a recorded run, or with -n measure how often it fails
     Replay(replay::Args),
     /// Find the smallest plan that still fails like a recorded run
     Shrink(shrink::Args),
-    /// Start a store and break it by hand, or print the commands of its nodes
+    /// Start a store and break it by hand, or print its nodes' commands
     #[command(subcommand)]
     Cluster(cluster::Command),
     /// Compare a run with earlier ones, and fail if it got worse
-    #[command(override_usage = "splitbrain gate [OPTIONS] <RUN> --baseline <RUN>...")]
-    Gate(gate::Args),
+    #[command(alias = "gate")]
+    #[command(override_usage = "splitbrain compare [OPTIONS] <RUN> --baseline <RUN>...")]
+    Compare(compare::Args),
     /// Merge the results of `run --part` into one report
     Merge(merge::Args),
     /// Remove old runs; failed ones are kept longest
@@ -164,7 +168,7 @@ struct ForwardedArgs {
 /// The option of the commands that can run several clusters at once.
 #[derive(Clone, Copy, clap::Args)]
 struct JobsArg {
-    /// Number of clusters to run in parallel; with too few processors they slow each other down
+    /// Number of clusters to run in parallel; with too few CPUs they slow each other down
     #[arg(short, long, value_name = "K", default_value_t = 1, value_parser = number(1..=8))]
     jobs: u32,
 }
@@ -356,11 +360,12 @@ fn dispatch(Cli { verbose, command }: Cli) -> CommandResult {
         Command::Driver(driver::Command::Test(args)) => driver::main(&args),
         Command::Driver(driver::Command::Conform(args)) => conform::main(&args, verbose > 0),
         Command::Report(args) => report::main(&args),
+        Command::Logs(args) => logs::main(&args),
         Command::Replay(args) => replay::main(&args),
         Command::Shrink(args) => shrink::main(&args),
         Command::Cluster(cluster::Command::Up(args)) => cluster::up::main(&args, verbose > 0),
         Command::Cluster(cluster::Command::Show(args)) => cluster::show(&args),
-        Command::Gate(args) => gate::main(&args),
+        Command::Compare(args) => compare::main(&args),
         Command::Merge(args) => merge::main(&args),
         Command::Prune(args) => prune::main(&args),
         Command::List(args) => list::main(&args),

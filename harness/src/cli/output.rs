@@ -6,7 +6,8 @@ use std::time::Instant;
 
 use anyhow::Context as _;
 use splitbrain_history::seed::Seed;
-use splitbrain_record::{Diagnostic, RunRecord, SuiteRecord};
+use splitbrain_record::{Diagnostic, RunRecord, RunResult, SuiteRecord};
+use splitbrain_reports::export::svg;
 use splitbrain_reports::text::{self, Style};
 use splitbrain_runner::run::batch::{Batch, Origin, Progress, Targets};
 use splitbrain_runner::run::pool::Pool;
@@ -101,9 +102,14 @@ impl Output {
         }
     }
 
-    /// Returns the progress display for a batch.
+    /// Returns the progress display for a batch, which also prints each test's line on stdout.
     pub(super) fn progress(&self) -> Arc<dyn Progress> {
-        if self.quiet { Arc::new(()) } else { progress::on_stderr(style::file(self.style)) }
+        progress::display(self.quiet, style::file(self.style), Some(style::stdout(self.style)))
+    }
+
+    /// Like [`Output::progress`], for runs that get no line.
+    pub(super) fn progress_without_results(&self) -> Arc<dyn Progress> {
+        progress::display(self.quiet, style::file(self.style), None)
     }
 
     /// Prints a line of progress.
@@ -113,19 +119,44 @@ impl Output {
         }
     }
 
-    /// Writes a report to a file and prints it.
+    /// Saves a report and prints it.
     pub(super) fn publish(
         &self,
-        path: &Path,
+        directory: &SuiteDirectory,
         render: &dyn Fn(&Style) -> String,
     ) -> anyhow::Result<()> {
-        self.write(path, render)?;
+        self.save(directory, render)?;
         print(&render(&style::stdout(self.style)));
         Ok(())
     }
 
+    /// Writes a command's report, and the plots of each failed run in its summary.
+    pub(super) fn save(
+        &self,
+        directory: &SuiteDirectory,
+        render: &dyn Fn(&Style) -> String,
+    ) -> anyhow::Result<()> {
+        self.write(&directory.report(), render)?;
+
+        let runs = directory.read_summary().map(|summary| summary.runs).unwrap_or_default();
+        for run in runs.iter().filter(|run| run.result == RunResult::Fail) {
+            // A search keeps the files of only some runs.
+            if let Some(detail) = report::detail(directory, run) {
+                directory::write(
+                    &directory.run(&run.directory).timeline(),
+                    svg::run(run, &detail),
+                )?;
+            }
+        }
+        Ok(())
+    }
+
     /// Writes a report without colors and independent of the terminal's width.
-    fn write(&self, path: &Path, render: &dyn Fn(&Style) -> String) -> anyhow::Result<()> {
+    pub(super) fn write(
+        &self,
+        path: &Path,
+        render: &dyn Fn(&Style) -> String,
+    ) -> anyhow::Result<()> {
         directory::write(path, text::with_width(None, || render(&style::file(self.style))))
     }
 
@@ -142,7 +173,7 @@ impl Output {
         }
 
         let detail = |run: &_| report::detail(directory, run);
-        self.write(&directory.report(), &|style| text::suite(summary, &detail, style))?;
+        self.save(directory, &|style| text::suite(summary, &detail, style))?;
 
         let render = if verbose { text::suite } else { text::brief };
         print(&render(summary, &detail, &style::stdout(self.style)));

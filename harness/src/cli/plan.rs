@@ -15,10 +15,10 @@ use super::{CommandResult, Failure, print, sources};
 pub(super) struct Args {
     /// Suite file; by default the built-in release suite
     suite: Option<PathBuf>,
-    /// Seed of the plans, such as 42 or 0x5eed; by default the seed in the suite, or a random one
+    /// Seed for the plans, such as 42 or 0x5eed; by default the seed in the suite, or a random one
     #[arg(long, value_name = "SEED")]
     seed: Option<Seed>,
-    /// Show only the runs whose name matches; `*` matches any text
+    /// Show only the tests whose names match; `*` matches any text
     #[arg(long, value_name = "GLOB")]
     only: Option<String>,
 }

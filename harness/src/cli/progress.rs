@@ -1,4 +1,4 @@
-//! Shows the progress of runs on stderr: a bar in a terminal, or one line per fault in a CI log.
+//! Shows the progress of runs: each test's result on stdout, and on stderr a bar or, with `-v`, a line per fault.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
@@ -11,27 +11,64 @@ use parking_lot::Mutex;
 use splitbrain_history::Micros;
 use splitbrain_history::operation::NodeId;
 use splitbrain_record::{
-    EarlyViolation, Event, FaultId, FaultStep, Purpose, Role, RunRecord, RunResult, TargetRecord,
-    process_name,
+    EarlyViolation, Event, FaultId, FaultStep, Purpose, Role, RunRecord, TargetRecord, process_name,
 };
 use splitbrain_reports::text::{self, Style};
 use splitbrain_runner::run::batch::Progress;
 use splitbrain_runner::suite::plan::PlannedRun;
 
-use super::{eprint, style};
+use super::{eprint, print, style};
 
 /// Returns whether stderr is a terminal that can move its cursor.
 pub(super) fn is_interactive() -> bool {
     std::io::stderr().is_terminal() && std::env::var("TERM").is_ok_and(|term| term != "dumb")
 }
 
-/// Returns a progress bar if stderr is interactive and shows no log, else a printer of lines.
-pub(super) fn on_stderr(style: Style) -> Arc<dyn Progress> {
-    let is_logged = tracing::enabled!(tracing::Level::INFO);
-    if is_interactive() && !is_logged {
-        Arc::new(Bar { style, bar: ProgressBar::hidden(), current: Mutex::default() })
+/// Returns the display for a batch. With a `results` style, it prints each test's line on stdout.
+pub(super) fn display(quiet: bool, style: Style, results: Option<Style>) -> Arc<dyn Progress> {
+    let bar = ProgressBar::hidden();
+    let live: Box<dyn Progress> = if !quiet && tracing::enabled!(tracing::Level::INFO) {
+        Box::new(Lines { style, faults: Mutex::default(), sidecars: Mutex::default() })
+    } else if !quiet && is_interactive() {
+        Box::new(Bar { style, bar: bar.clone(), current: Mutex::default() })
     } else {
-        Arc::new(Lines { style, faults: Mutex::default(), sidecars: Mutex::default() })
+        Box::new(())
+    };
+
+    match results {
+        Some(style) => Arc::new(Results { style, name_width: Mutex::default(), bar, live }),
+        None => live.into(),
+    }
+}
+
+/// Prints a line on stdout when a test finishes, and passes everything else on.
+struct Results {
+    style: Style,
+    name_width: Mutex<usize>,
+    bar: ProgressBar,
+    live: Box<dyn Progress>,
+}
+
+impl Progress for Results {
+    fn batch_begins(&self, runs: &[PlannedRun]) {
+        *self.name_width.lock() =
+            text::name_width(runs.iter().map(|run| (run.name.as_str(), &run.purpose)));
+        self.live.batch_begins(runs);
+    }
+
+    fn run_begins(&self, number: usize, of: usize, run: &PlannedRun, target: &TargetRecord) {
+        self.live.run_begins(number, of, run, target);
+    }
+
+    fn event(&self, at: Micros, event: Option<&Event>, operations_ok: u64) {
+        self.live.event(at, event, operations_ok);
+    }
+
+    fn run_ends(&self, run: &RunRecord) {
+        let line = text::with_width(style::columns(), || {
+            text::test_line(run, *self.name_width.lock(), &self.style)
+        });
+        self.bar.suspend(|| print(&line));
     }
 }
 
@@ -69,7 +106,7 @@ struct Bar {
 /// The state of the current run.
 #[derive(Default)]
 struct CurrentRun {
-    /// The number and name of the run.
+    /// The name of the run.
     run: String,
     is_test: bool,
     /// The time in the run.
@@ -122,10 +159,10 @@ impl Progress for Bar {
         self.bar.set_draw_target(ProgressDrawTarget::stderr());
     }
 
-    fn run_begins(&self, number: usize, of: usize, run: &PlannedRun, target: &TargetRecord) {
+    fn run_begins(&self, _: usize, _: usize, run: &PlannedRun, target: &TargetRecord) {
         let mut current = self.current.lock();
         *current = CurrentRun {
-            run: format!("{number} of {of}  {}", run.name),
+            run: run.name.clone(),
             before: current.before + current.length,
             length: length(run),
             is_test: run.purpose == Purpose::Test,
@@ -147,9 +184,7 @@ impl Progress for Bar {
             Some(Event::Fault { fault, step }) => current.update_fault(*fault, step),
             Some(Event::Phase(phase)) => current.audit_step = text::progress::audit_step(*phase),
             // A violation in a canary is expected.
-            Some(Event::ViolationFound(EarlyViolation { kind, what, .. })) if current.is_test => {
-                self.bar.println(text::progress::violation(at, *kind, what, &self.style));
-            }
+            Some(Event::ViolationFound(_)) if current.is_test => current.run.push_str(" (failing)"),
             _ => {}
         }
         current.at = at;
@@ -158,13 +193,6 @@ impl Progress for Bar {
         let done = current.before + Duration::from_micros(at.0).min(current.length);
         self.bar.set_position(done.as_millis() as u64);
         self.bar.set_message(current.to_string());
-    }
-
-    fn run_ends(&self, run: &RunRecord, _took: Micros) {
-        // Runs that passed appear only in the report.
-        if run.result != RunResult::Pass {
-            self.bar.println(text::progress::run_ended_badly(run, &self.style));
-        }
     }
 }
 
@@ -190,7 +218,7 @@ impl CurrentRun {
     }
 }
 
-/// Formats as `3 of 11  leader-cut-off  4 s  451/s  n2 leads  partition n3`.
+/// Formats as `leader-cut-off  4 s  451/s  leader n2  partition n3`.
 impl fmt::Display for CurrentRun {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{}  {:>3} s  {:>5}/s", self.run, self.at.0 / 1_000_000, self.rate.per_second)?;
@@ -201,8 +229,7 @@ impl fmt::Display for CurrentRun {
 
         let leaders: Vec<String> = self.leaders.iter().map(ToString::to_string).collect();
         if !leaders.is_empty() {
-            let leads = if leaders.len() == 1 { "leads" } else { "lead" };
-            write!(f, "  {} {leads}", leaders.join(" "))?;
+            write!(f, "  leader {}", leaders.join(" "))?;
         }
 
         for fault in self.faults.values().filter(|fault| fault.is_in_force) {
@@ -220,7 +247,7 @@ fn length(run: &PlannedRun) -> Duration {
     run.duration.duration() + OVERHEAD
 }
 
-/// Prints one line when a run or a fault begins or ends.
+/// Prints one line when a run begins, and when a fault begins or ends.
 struct Lines {
     style: Style,
     faults: Mutex<BTreeMap<FaultId, ShownFault>>,
@@ -279,10 +306,6 @@ impl Progress for Lines {
             }
             _ => {}
         }
-    }
-
-    fn run_ends(&self, run: &RunRecord, took: Micros) {
-        print_fitted(|| text::progress::run_ends(run, took, &self.style));
     }
 }
 

@@ -23,7 +23,7 @@ pub(super) struct Args {
     /// Keep the last N results, regardless of their age
     #[arg(long, value_name = "N", default_value_t = 20)]
     keep_last: usize,
-    /// Keep all results of the last DAYS days
+    /// Keep all results from the last DAYS days
     #[arg(long, value_name = "DAYS", default_value_t = 1)]
     keep_days: u16,
     /// Keep results that did not pass for DAYS days

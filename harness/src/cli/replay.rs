@@ -22,18 +22,18 @@ use crate::search::replay::{RecordedRun, Repetitions, ReplayPlan, first_anomaly}
 
 #[derive(clap::Args)]
 pub(super) struct Args {
-    /// Directory of a run, such as runs/latest/leader-killed, or of a suite together with --only
+    /// Run directory, such as runs/latest/leader-killed, or a suite directory with --only
     run: PathBuf,
-    /// Name of the run, if RUN is the directory of a suite
+    /// Test name, if RUN is a suite directory
     #[arg(long, value_name = "NAME")]
     only: Option<String>,
-    /// Number of replays. One is compared with the recorded run and reported in full; for more, the
-    /// failure rate is printed
+    /// Number of replays. A single replay is compared with the recorded run and reported in full; for
+    /// several, the failure rate is printed
     #[arg(short = 'n', long, value_name = "N", default_value_t = 1, value_parser = number(1..=1000))]
     runs: u32,
     #[command(flatten)]
     parallel: JobsArg,
-    /// Give each replay a new seed: the same faults, but other operations at other times
+    /// Give each replay a new seed: the same faults, but different operations and timing
     #[arg(long)]
     fresh: bool,
     /// Continue the interrupted replays whose results are in DIR
@@ -97,7 +97,7 @@ impl Replayer<'_> {
     ) -> anyhow::Result<()> {
         let output = &self.args.output;
 
-        // The comparison comes first, so that the last line is the one with the exit code.
+        // The comparison comes first, so that the last line is the verdict.
         if let Some(now) = summary.runs.first() {
             let recorded_path = self.recorded_path();
             let comparison = Replay {
@@ -107,8 +107,8 @@ impl Replayer<'_> {
                 faults: self.replay.compare(&self.recorded, &directory.run(&now.directory)),
                 notes: &self.replay.notes,
             };
-            output.publish(&directory.replay(), &|style| text::replay(&comparison, style))?;
-            print("\n");
+            output.write(&directory.replay(), &|style| text::replay(&comparison, style))?;
+            print(&format!("\n{}", text::replay(&comparison, &style::stdout(output.style))));
         }
 
         output.publish_suite(directory, summary, false)
@@ -137,7 +137,7 @@ impl Replayer<'_> {
             first_anomalies,
             notes: &self.replay.notes,
         };
-        self.args.output.publish(&directory.report(), &|style| text::failure_rate(&rate, style))
+        self.args.output.publish(directory, &|style| text::failure_rate(&rate, style))
     }
 
     fn recorded_path(&self) -> String {

@@ -1,10 +1,11 @@
 //! `splitbrain report`: prints the report of a suite or a run from its directory.
 
+use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 
 use anyhow::Context as _;
 use splitbrain_judge::{self as judge, ExitCode};
-use splitbrain_record::{Diagnostic, RunRecord, SuiteRecord, json};
+use splitbrain_record::{Diagnostic, RunRecord, RunResult, SuiteRecord, json};
 use splitbrain_reports::export::{github, junit, markdown, svg};
 use splitbrain_reports::text::{self, RunDetail, UnfinishedSuite};
 use splitbrain_runner::run::evaluate::{read_events, read_history};
@@ -15,10 +16,17 @@ use splitbrain_testbed::results::summary::{self, not_a_suite};
 use super::style::{self, StyleArgs};
 use super::{CommandResult, Failure, print};
 
+/// The results that a command reads by default.
+pub(super) const LATEST: &str = "runs/latest";
+
 #[derive(clap::Args)]
 pub(super) struct Args {
-    /// Directory of a suite, such as runs/latest, or of one of its runs
+    /// Directory of a suite, or of one of its runs
+    #[arg(default_value = LATEST)]
     run: PathBuf,
+    /// List the operations on this key, in the given run or in the suite's first failed run
+    #[arg(long, conflicts_with = "format")]
+    key: Option<String>,
     /// Output format
     #[arg(long, value_enum, default_value_t = Format::Text)]
     format: Format,
@@ -36,7 +44,7 @@ enum Format {
     Junit,
     /// A Markdown table with the expected and the actual result of each run
     Markdown,
-    /// The timeline of one run
+    /// Plots of one run's latency, throughput and roles
     Svg,
     /// Annotations for a GitHub workflow
     Github,
@@ -44,8 +52,11 @@ enum Format {
 
 pub(super) fn main(args: &Args) -> CommandResult {
     let is_suite = SuiteDirectory::open(&args.run).is_some();
-    let (directory, summary) =
-        if is_suite { summary::open(&args.run)? } else { open_run(&args.run)? };
+    let (directory, summary) = open(&args.run)?;
+    if let Some(key) = &args.key {
+        print(&key_report(&directory, one_run(&summary)?, key, args.style)?);
+        return Ok(ExitCode::Pass);
+    }
 
     let mut bytes = Vec::new();
     let written = match args.format {
@@ -54,7 +65,8 @@ pub(super) fn main(args: &Args) -> CommandResult {
         Format::Markdown => markdown::write_suite(&summary, &mut bytes),
         Format::Github => github::write_suite(&summary, &mut bytes),
         Format::Svg => {
-            print(&picture(&directory, &summary)?);
+            let run = one_run(&summary)?;
+            print(&svg::run(run, &required_detail(&directory, run)?));
             return Ok(ExitCode::Pass);
         }
         Format::Text => {
@@ -71,11 +83,10 @@ pub(super) fn main(args: &Args) -> CommandResult {
 /// Renders the report as text. Without `is_suite`, the summary has only the run that was asked for.
 fn text_report(
     directory: &SuiteDirectory,
-    mut summary: SuiteRecord,
+    summary: SuiteRecord,
     is_suite: bool,
     style_args: StyleArgs,
 ) -> String {
-    summary.directory = current_path(directory, &summary);
     let read_detail = |run: &_| detail(directory, run);
     let style = style::stdout(style_args);
 
@@ -98,29 +109,65 @@ fn unfinished_runs(directory: &SuiteDirectory, summary: &SuiteRecord) -> Vec<Str
     names.filter(|name| summary.runs.iter().all(|run| run.directory != *name)).collect()
 }
 
-/// Draws the timeline of the only run of `summary` as SVG.
-fn picture(directory: &SuiteDirectory, summary: &SuiteRecord) -> Result<String, Failure> {
-    let run = match &summary.runs[..] {
-        [] => return Err(Failure::usage(format!("{} has no runs", summary.directory))),
-        [run] => run,
-        [first, ..] => {
-            return Err(Failure::usage(Diagnostic::new(
-                format!("a picture shows one run, and this suite has {}", summary.runs.len()),
-                format!(
-                    "give the directory of a run, such as {}/{}",
-                    summary.directory, first.directory
-                ),
-            )));
+fn key_report(
+    suite: &SuiteDirectory,
+    run: &RunRecord,
+    key: &str,
+    style: StyleArgs,
+) -> Result<String, Failure> {
+    let mut examples = BTreeSet::new();
+    for workload in run.workloads() {
+        let history = required_detail(suite, workload)?.history;
+        // One operation per line, however narrow the terminal is.
+        if let Some(text) = text::with_width(None, || {
+            text::key_report(workload, &history, key, &style::stdout(style))
+        }) {
+            return Ok(text);
         }
-    };
+        examples.extend(
+            history.operations.iter().take(4).map(|operation| operation.op.key().to_string()),
+        );
+    }
 
-    let detail = detail(directory, run).ok_or_else(|| {
+    let help = match &Vec::from_iter(examples)[..] {
+        [] => "this run recorded no operations".to_string(),
+        keys => format!("its keys include {}", keys.join(", ")),
+    };
+    Err(Failure::usage(Diagnostic::new(
+        format!("the run `{}` has no operation on the key \"{key}\"", run.name),
+        help,
+    )))
+}
+
+fn required_detail(suite: &SuiteDirectory, run: &RunRecord) -> Result<RunDetail, Failure> {
+    let directory = suite.run(&run.directory);
+    detail(suite, run).ok_or_else(|| {
         Failure::usage(format!(
-            "{}: history.jsonl or events.jsonl of this run is missing",
-            directory.run(&run.directory).path().display()
+            "{}: history.jsonl or events.jsonl is missing or damaged",
+            directory.path().display()
         ))
-    })?;
-    Ok(svg::run(run, &detail))
+    })
+}
+
+/// Returns the only run of a summary or, of several, the first with the worst result.
+pub(super) fn one_run(summary: &SuiteRecord) -> Result<&RunRecord, Failure> {
+    let SuiteRecord { runs, directory, .. } = summary;
+    match runs.iter().rev().max_by_key(|run| run.result) {
+        None => Err(Failure::usage(format!("{directory} has no finished run"))),
+        Some(run) if runs.len() == 1 || run.result != RunResult::Pass => Ok(run),
+        Some(first) => Err(Failure::usage(Diagnostic::new(
+            format!("this suite has {} runs, and all of them passed", runs.len()),
+            format!("give the directory of a run, such as {directory}/{}", first.directory),
+        ))),
+    }
+}
+
+/// Opens the directory of a suite, or of one of its runs.
+pub(super) fn open(path: &Path) -> anyhow::Result<(SuiteDirectory, SuiteRecord)> {
+    let (directory, mut summary) =
+        if SuiteDirectory::open(path).is_some() { summary::open(path)? } else { open_run(path)? };
+    summary.directory = current_path(&directory, &summary);
+    Ok((directory, summary))
 }
 
 /// Opens the suite that contains the run at `path`, and reduces its summary to that run.

@@ -7,6 +7,7 @@ use splitbrain_history::seed::Seed;
 use splitbrain_history::verdict::Verdict;
 use splitbrain_judge::{self as judge, ExitCode};
 use splitbrain_record::{Diagnostic, PartRecord, Purpose, RunResult, Scenario, SuiteRecord, units};
+use splitbrain_reports::text;
 use splitbrain_runner::run::batch::selection::{self, Part};
 use splitbrain_runner::run::batch::{Batch, Targets};
 use splitbrain_runner::run::pool::{Aborted, Pool};
@@ -21,7 +22,7 @@ use splitbrain_testbed::target::{self, KnownTargets};
 
 use super::output::Output;
 use super::sources::{self, HashedSuite};
-use super::{CommandResult, Failure, database, eprint, number, with_pool};
+use super::{CommandResult, Failure, database, eprint, number, print, style, with_pool};
 
 /// The size in bytes of `--out` above which the command suggests `prune`. It never removes results
 /// itself, because they may be the only evidence of a rare failure.
@@ -32,35 +33,35 @@ pub(super) struct Args {
     /// Suite files, or names from `splitbrain list suites`, also as NAME@VERSION; by default the built-in
     /// release suite
     suite: Vec<PathBuf>,
-    /// Run only the runs whose name matches; `*` matches any text. A canary includes its control
-    /// and its fault-free run
+    /// Run only the tests whose names match; `*` matches any text. A canary includes its control and
+    /// its fault-free run
     #[arg(long, value_name = "GLOB", help_heading = "Selection")]
     only: Option<String>,
     /// Run one part of the suite, to split it across machines: 2/5 is the second of five. All parts
     /// need the same seed. `splitbrain merge` combines their results
     #[arg(long, value_name = "I/N", help_heading = "Selection")]
     part: Option<Part>,
-    /// Repeat each run N times, each time with a new plan
+    /// Repeat each test N times, each time with a new plan
     #[arg(long, value_name = "N", default_value_t = 1, help_heading = "Selection",
           value_parser = number(1..=200))]
     repeat: u32,
-    /// Override a setting of the store, such as wait=1; see `splitbrain list targets`. Every run must then
-    /// pass. The report of a named suite begins with what these settings lose under each fault
+    /// Override a store setting, such as wait=1; see `splitbrain list targets`. Every test must then
+    /// pass. For a named suite, the report shows what these settings lose under each fault
     #[arg(long, value_name = "NAME=VALUE", help_heading = "Run")]
     set: Vec<Assignment>,
-    /// Run the nodes on these machines, which ssh must reach without asking, instead of those of the suite
+    /// Run the nodes on these hosts instead of the suite's; ssh must connect without a prompt
     #[arg(long, value_name = "A,B,C", value_delimiter = ',', help_heading = "Run")]
     hosts: Vec<HostName>,
-    /// Seed of the plans, such as 42 or 0x5eed; by default the seed in the suite, or a random one
+    /// Seed for the plans, such as 42 or 0x5eed; by default the seed in the suite, or a random one
     #[arg(long, value_name = "SEED", help_heading = "Run")]
     seed: Option<Seed>,
     #[command(flatten, next_help_heading = "Run")]
     output: Output,
-    /// Keep the nodes' data of all runs, not only of those that did not pass
+    /// Keep the nodes' data even for runs that pass
     #[arg(long, help_heading = "Run")]
     keep_data: bool,
     /// Stop a run as soon as a violation is proven, and keep a copy of the nodes' data at that moment.
-    /// Its gates are not measured. A run's own `stop` key takes precedence
+    /// Its gates are not measured. A test's own `stop` key takes precedence
     #[arg(long, help_heading = "Run")]
     stop_on_violation: bool,
     #[command(flatten)]
@@ -108,6 +109,8 @@ fn run_suites(args: &Args, verbose: bool, pool: &Pool) -> CommandResult {
         suites.push(prepare(args, loaded, &kinds)?);
     }
 
+    suggest_pruning(&args.output);
+    let planned = suites.len();
     let mut results = Vec::new();
     for suite in suites {
         if pool.signals.is_interrupted() {
@@ -124,8 +127,18 @@ fn run_suites(args: &Args, verbose: bool, pool: &Pool) -> CommandResult {
         }
     }
 
-    suggest_pruning(&args.output);
-    Ok(ExitCode::from_result(judge::worst(results.into_iter())))
+    // The last line must be the verdict of the whole command, not of its last suite.
+    let code = ExitCode::from_result(judge::worst(results.iter().copied()));
+    if planned > 1 {
+        let passed = results.iter().filter(|result| **result == RunResult::Pass).count();
+        let reason = format!("{passed} of {planned} suites passed");
+        print(&text::verdict(
+            pool.signals.exit_code(code) as u8,
+            &reason,
+            &style::stdout(args.output.style),
+        ));
+    }
+    Ok(code)
 }
 
 /// Prints a note if the directory of results has grown large.
@@ -305,7 +318,11 @@ fn try_alternatives(
         let count = units::counted(plans.len() as u64, "failed run");
         args.output.note(&format!("repeating {count} with other settings"));
         batch.targets = Targets::open(&plans, 1)?;
-        *summary = batch.run_after(summary.runs.clone(), &plans, args.output.progress())?;
+        *summary = batch.run_after(
+            summary.runs.clone(),
+            &plans,
+            args.output.progress_without_results(),
+        )?;
     }
     Ok(())
 }

@@ -18,13 +18,12 @@ use crate::search::shrink::{Outcome, Progress, RecordedFailure};
 
 #[derive(clap::Args)]
 pub(super) struct Args {
-    /// Directory of a failed run, such as runs/latest/leader-killed, or of a suite together with
-    /// --only
+    /// Directory of a failed run, such as runs/latest/leader-killed, or a suite directory with --only
     run: PathBuf,
-    /// Name of the run, if RUN is the directory of a suite
+    /// Test name, if RUN is a suite directory
     #[arg(long, value_name = "NAME")]
     only: Option<String>,
-    /// Time limit of the search; the smallest failing plan found by then is the result
+    /// Time limit for the search; the smallest failing plan found by then is the result
     #[arg(long, value_name = "TIME", default_value = "10m")]
     budget: Time,
     #[command(flatten)]
@@ -88,7 +87,7 @@ pub(super) fn shrink(
                 let reason = format!("{}; {own_reason}", explore_code.meaning());
                 report.exit = (explore_code as u8, reason);
             }
-            output.publish(&batch.directory.report(), &|style| text::shrink(&report, style))?;
+            output.publish(&batch.directory, &|style| text::shrink(&report, style))?;
             Ok(code)
         }
     }

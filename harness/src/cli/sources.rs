@@ -76,7 +76,7 @@ pub(super) fn plan_one(
 
     let names: Vec<&str> = runs.iter().map(|run| run.name.as_str()).collect();
     Err(Failure::usage(Diagnostic::new(
-        format!("--only: the suite {} has no run \"{}\"", suite.suite, only.unwrap_or_default()),
+        format!("--only: the suite {} has no test \"{}\"", suite.suite, only.unwrap_or_default()),
         format!("expected one of {}", names.join(", ")),
     )))
 }
@@ -150,7 +150,7 @@ fn help_for_unreadable(error: &io::Error) -> &'static str {
             "give the path of a suite file, or a name that `splitbrain list suites` prints"
         }
         io::ErrorKind::IsADirectory => "give the suite files in it, such as suites/*.yaml",
-        io::ErrorKind::InvalidData => "save it as UTF-8; a suite is YAML in that encoding",
+        io::ErrorKind::InvalidData => "save it as UTF-8",
         _ => "check that your user can read the file",
     }
 }

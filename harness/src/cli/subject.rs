@@ -18,22 +18,22 @@ use crate::search::subject::{Given, Subject};
 /// The arguments that name the store.
 #[derive(clap::Args)]
 pub(super) struct SubjectArgs {
-    /// Name of a target, also as NAME@VERSION, file with a description, or suite. A suite also fixes the
-    /// workload and the number of nodes
+    /// Target name (NAME or NAME@VERSION), target file, or suite file. A suite also fixes the workload
+    /// and the number of nodes
     #[arg(default_value = "store")]
     target: PathBuf,
-    /// With a suite: name of the run to start from; by default its first run
+    /// With a suite: the test to start from; by default the first
     #[arg(long, value_name = "NAME")]
     only: Option<String>,
     /// Use the commands in this directory as the workload, on the target's default settings
     #[arg(long, value_name = "DIR", conflicts_with = "only")]
     commands: Option<PathBuf>,
 
-    /// Override a setting of the store, such as nodes=5; see `splitbrain list targets`
+    /// Override a store setting, such as nodes=5; see `splitbrain list targets`
     #[arg(long, value_name = "NAME=VALUE")]
     set: Vec<Assignment>,
-    /// Level of consistency that the store promises; by default that of its description, else the
-    /// strongest, or `eventual` if it has no single leader
+    /// Consistency level that the store guarantees; by default the target's level. If it declares none:
+    /// the strongest, or `eventual` without a single leader
     #[arg(long, value_name = "LEVEL")]
     consistency: Option<Level>,
 }

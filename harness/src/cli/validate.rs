@@ -20,7 +20,7 @@ use super::{CommandResult, Failure, print, style};
 
 #[derive(clap::Args)]
 pub(super) struct Args {
-    /// Files with suites or descriptions, or `-` for a suite on stdin; by default the built-in release suite
+    /// Suite or target files, or `-` for a suite on stdin; by default the built-in release suite
     suite: Vec<PathBuf>,
     /// Validate the suites for these machines, as in `run --hosts`, without connecting to them
     #[arg(long, value_name = "A,B,C", value_delimiter = ',')]

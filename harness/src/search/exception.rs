@@ -69,7 +69,7 @@ pub(super) fn check(
         for exception in exceptions.iter().filter(|exception| exception.kinds.matches(fault.kind()))
         {
             if exception.applies_to(fault, has_hit_minority) {
-                return Err(format!("not promised: {}", exception.why));
+                return Err(format!("not guaranteed: {}", exception.why));
             }
             hits_minority |= exception.victims == Victims::Majority;
         }

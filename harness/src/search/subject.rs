@@ -66,7 +66,7 @@ impl Subject {
     pub fn new(plan: PlannedRun, given: Given, kinds: &KnownTargets) -> anyhow::Result<Subject> {
         let exploration = describe(&plan.target, kinds)?.general.explore;
         check(&exploration).map_err(|problem| {
-            let message = format!("`explore` of the description: {problem}");
+            let message = format!("`explore` in the target: {problem}");
             usage(Diagnostic::new(message, "see docs/reference/search.md"))
         })?;
 
@@ -222,7 +222,7 @@ impl Variant {
         if is_covered {
             Ok(())
         } else {
-            Err("the promise does not cover this workload".to_string())
+            Err("the guarantee does not cover this workload".to_string())
         }
     }
 
@@ -253,7 +253,7 @@ impl Variant {
     /// Describes the target with its settings, and its level.
     pub(super) fn describe(&self) -> String {
         match self.base.consistency {
-            Some(level) => format!("{}; promises {level}", self.base.target),
+            Some(level) => format!("{}; guarantees {level}", self.base.target),
             None => self.base.target.to_string(),
         }
     }

@@ -128,7 +128,7 @@ impl ExternalHost {
         let before = self.main_process(node).await;
         ensure!(
             external.process.is_none() || before == self.main_process(node).await,
-            "the command `process` printed two different IDs for {node} before the kill"
+            "the `process` command printed two different IDs for {node} before the kill"
         );
 
         self.set_undo(node, external.start.as_deref()).await?;
@@ -146,7 +146,7 @@ impl ExternalHost {
         self.operate(node, &self.target.description().external.resume, is_running).await?;
 
         let process = self.main_process(node).await;
-        ensure!(!is_stopped(process), "{node} is still stopped after the command `resume`");
+        ensure!(!is_stopped(process), "{node} is still stopped after the `resume` command");
         self.set_undo(node, None).await
     }
 
@@ -195,7 +195,7 @@ impl ExternalHost {
         line: &Option<String>,
         is_done: impl Fn(Option<ProcessInfo>) -> bool + Send + Sync,
     ) -> anyhow::Result<()> {
-        let line = line.as_deref().context("the description has no command for that")?;
+        let line = line.as_deref().context("the target has no command for that")?;
         if line.contains("{pid}") && self.main_process(node).await.is_none() {
             // `kill 0` would signal the command's own process group.
             bail!("`{line}` needs `{{pid}}`, but no process of {node} was found on this machine");

@@ -102,7 +102,7 @@ fn start_server(arguments: &DiskArgs, data: &Path) -> Result<UnixStream> {
 
 /// Moves this process into a new mount namespace, and mounts the file system over `data` there.
 fn mount_privately(data: &Path, fuse: &fs::File) -> Result<()> {
-    unshare(CloneFlags::CLONE_NEWNS).context("cannot make a mount namespace")?;
+    unshare(CloneFlags::CLONE_NEWNS).context("cannot create a mount namespace")?;
     // Otherwise the mount could propagate to the namespace of the harness.
     let none: Option<&str> = None;
     mount(none, "/", none, MsFlags::MS_REC | MsFlags::MS_PRIVATE, none)?;

@@ -81,7 +81,7 @@ impl Placement {
             None => "splitbrain does not start the nodes".to_string(),
         };
         Err(Diagnostic {
-            message: format!("{subject} needs a network of its own for each node: {why}"),
+            message: format!("{subject} needs a separate network for each node: {why}"),
             help: namespace::HELP.to_string(),
         })
     }

@@ -366,39 +366,39 @@ const FAULTS: [(&str, &str, &str); 11] = [
     ),
     (
         "disk-full: { node: n1, refuses: writes, at: 1s, for: 1s }",
-        "failed for lack of space, and n1 ended with exit code 74",
+        "failed for lack of space, and n1 exited with exit code 74",
         "needed no disk space",
     ),
     (
         "disk-error: { node: n1, on: writes, at: 1s, for: 1s }",
-        "failed and n1 ended with exit code 74",
+        "failed and n1 exited with exit code 74",
         "no write of n1 failed",
     ),
     (
         "disk-error: { node: n1, on: syncs, at: 1s, for: 1s }",
-        "failed and n1 ended with exit code 74",
+        "failed and n1 exited with exit code 74",
         "no sync of n1 failed",
     ),
     ("disk-slow: { node: n1, by: 20ms, at: 1s, for: 1s }", "syncs were delayed, by", "was delayed"),
     (
         "disk-flip: { node: n1, at: 1s, for: 1s }",
-        "n1 ended with exit code 1 when it was started on the damaged data",
+        "n1 exited (exit code 1) when restarted on the damaged data",
         "still process",
     ),
     (
         "disk-flip: { node: n1, of: digits, at: 1s, for: 1s }",
-        "n1 ended with exit code 1 when it was started on the damaged data",
+        "n1 exited (exit code 1) when restarted on the damaged data",
         "still process",
     ),
     (
         "disk-truncate: { node: n1, files: snapshot, at: 1s, for: 1s }",
-        "n1 ended with exit code 1 when it was started on the damaged data",
+        "n1 exited (exit code 1) when restarted on the damaged data",
         "still process",
     ),
     (
         // The node notices only if it has made a snapshot since the copy, also on a slow machine.
         "disk-rollback: { node: n1, age: 1s, files: 'log/*', at: 2s, for: 1s }",
-        "n1 ended with exit code 1 when it was started on the damaged data",
+        "n1 exited (exit code 1) when restarted on the damaged data",
         "still process",
     ),
 ];
@@ -432,7 +432,7 @@ async fn no_op_disk_faults_have_no_effect() {
 async fn without_a_file_layer_the_kernel_makes_writes_fail() {
     let fault = "disk-full: { node: n1, refuses: writes, at: 1s, for: 1s }";
     for (applies_changes, expected) in [
-        (true, "n1 was not allowed to write files, and n1 ended with"),
+        (true, "n1 was not allowed to write files, and n1 exited with"),
         (false, "n1 was always allowed to write files"),
     ] {
         let store = StoreNode::start(applies_changes, false).await;

@@ -33,7 +33,7 @@ async fn a_kill_ends_a_pause_only_for_its_victim() {
     let paused = "the kernel reported n1, n2, n3 as stopped; then fault 2 killed n2";
     assert_eq!(evidence(&records[0]), paused);
     assert_eq!(records[0].killed_by, [(NodeId(2), records[1].id)].into());
-    assert!(evidence(&records[1]).contains(" of n2 ended"), "{records:?}");
+    assert!(evidence(&records[1]).contains(" of n2 exited"), "{records:?}");
 }
 
 #[tokio::test(flavor = "multi_thread")]

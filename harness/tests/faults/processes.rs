@@ -53,7 +53,7 @@ const PROCESS_FAULTS: [(&str, &str, &str); 12] = [
     ),
     (
         "rolling-restart: { down: 30ms, at: 100ms, for: 3s }",
-        " of n3 ended, process ",
+        " of n3 exited, process ",
         "still process",
     ),
     ("upgrade: { node: n1, to: copy, at: 100ms, for: 400ms }", ", and back", "still process"),
@@ -65,17 +65,17 @@ const PROCESS_FAULTS: [(&str, &str, &str); 12] = [
     ("wipe: { node: n1, at: 100ms, for: 300ms }", "bytes of n1 deleted, process ", "still process"),
     (
         "membership: { change: add, at: 100ms, for: 1s }",
-        "voters are n1 n2 n3 n4, before they were n1 n2 n3, n4 is process ",
+        "voters are n1 n2 n3 n4, previously n1 n2 n3, n4 is process ",
         UNCHANGED,
     ),
     (
         "membership: { change: remove, node: leader, at: 100ms, for: 1s }",
-        "voters are n2 n3, b",
+        "voters are n2 n3, previously",
         UNCHANGED,
     ),
     (
         "membership: { change: replace, node: n2, at: 100ms, for: 1s }",
-        "voters are n1 n3 n4, b",
+        "voters are n1 n3 n4, previously",
         UNCHANGED,
     ),
     (
@@ -85,7 +85,7 @@ const PROCESS_FAULTS: [(&str, &str, &str); 12] = [
     ),
     (
         "membership: { change: abandon, node: n3, at: 100ms, for: 1s }",
-        "voters are n3, before",
+        "voters are n3, previously",
         UNCHANGED,
     ),
 ];
@@ -123,7 +123,9 @@ async fn no_op_process_and_admin_faults_have_no_effect() {
 #[cfg_attr(not(long_tests), ignore = "long")]
 async fn a_promotion_is_proven_by_a_leader_in_a_later_epoch() {
     let cluster = SleepCluster::start(true).await;
-    for (node, seen) in [("n2", "n2 leads epoch 2"), ("n3", "n2 leads epoch 3 instead of n3")] {
+    for (node, seen) in
+        [("n2", "n2 is the leader in epoch 2"), ("n3", "n2 is the leader in epoch 3 instead of n3")]
+    {
         let record =
             inject(&cluster, &format!("promote: {{ node: {node}, at: 100ms, for: 1s }}")).await;
         assert_eq!(record.effect, Effect::Seen(seen.to_string()));
@@ -131,7 +133,7 @@ async fn a_promotion_is_proven_by_a_leader_in_a_later_epoch() {
     cluster.processes.shutdown().await.unwrap();
     let cluster = SleepCluster::start(false).await;
     let record = inject(&cluster, "promote: { node: n2, at: 100ms, for: 200ms }").await;
-    let why = "no node led in a later epoch than 1 (n1 led in it already); \
+    let why = "no node became the leader in an epoch after 1 (n1 was already its leader); \
                `promote` ended with status 503: busy";
     assert_eq!(record.effect, Effect::None(why.to_string()));
     cluster.processes.shutdown().await.unwrap();
@@ -142,7 +144,7 @@ async fn a_kill_of_all_nodes_replaces_every_process() {
     let cluster = SleepCluster::start(true).await;
     let record = inject(&cluster, "kill: { node: all, at: 100ms, for: 200ms }").await;
     let Effect::Seen(evidence) = &record.effect else { panic!("{record:?}") };
-    assert_eq!(evidence.matches(" ended, process ").count(), 3, "{evidence}");
+    assert_eq!(evidence.matches(" exited, process ").count(), 3, "{evidence}");
     cluster.processes.shutdown().await.unwrap();
 }
 

@@ -46,7 +46,7 @@ fn a_node_creates_its_data_directory_and_keeps_what_syncfs_has_synced() {
         .command("sh {folder}/start.sh python3 toy_store.py {node} {client} {peer}")
         .target(&format!("files: {{ start.sh: '{script}' }}"))
         .run("duration: 4s")
-        .run("sync_before_load: false")
+        .run("sync-before-load: false")
         .run("faults: [{ disk-loss: { node: n1, at: 1s, for: 100ms } }]")
         .ends(UNDECIDED, &["no-crash held", "all data had been synced"]);
 }
@@ -61,7 +61,7 @@ fn a_sync_before_the_load_keeps_the_files_of_the_first_start_but_not_those_of_th
     };
 
     toy().ends(FAIL, &["lost-write", "no-crash held"]);
-    toy().run("sync_before_load: false").ends(FAIL, &["identity"]);
+    toy().run("sync-before-load: false").ends(FAIL, &["identity"]);
 }
 
 #[test]

@@ -143,7 +143,7 @@ def write_suite(network):
     schedule = {
         "trigger": {"event": "log-line", "node": "n1", "match": "begin the faults"},
         "until": {"trigger": {"event": "log-line", "node": "n1", "match": "heal the faults"}},
-        "at_most": "2m",
+        "at-most": "2m",
     }
     run = {
         "name": "probes",

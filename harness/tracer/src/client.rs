@@ -238,7 +238,7 @@ impl Tracer {
     async fn call<T: DeserializeOwned>(&self, call: TracerCommand) -> anyhow::Result<T> {
         let answer = timeout(CALL_TIMEOUT, self.channel.call(call)).await;
         answer
-            .with_context(|| format!("a tracer did not answer for {} s", CALL_TIMEOUT.as_secs()))?
+            .with_context(|| format!("a tracer did not respond for {} s", CALL_TIMEOUT.as_secs()))?
     }
 }
 

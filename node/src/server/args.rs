@@ -37,11 +37,11 @@ pub struct NodeArgs {
     #[arg(long, value_name = "NODE", required_unless_present_any = ["describe", "predict", "replay_inputs"])]
     id: Option<NodeId>,
 
-    /// Name of the cluster; nodes and data directories of other clusters are refused
+    /// Cluster name; nodes and data directories from other clusters are rejected
     #[arg(long, value_name = "TEXT", default_value = "splitbrain")]
     cluster: String,
 
-    /// Data directory of the node; created if it does not exist
+    /// Data directory; created if it does not exist
     #[arg(long, value_name = "DIR", required_unless_present_any = ["describe", "predict", "replay_inputs"])]
     data_dir: Option<PathBuf>,
 
@@ -50,12 +50,11 @@ pub struct NodeArgs {
           required_unless_present_any = ["describe", "predict", "replay_inputs", "replay_to", "into"])]
     client_listen: Option<SocketAddr>,
 
-    /// Address of this node that other nodes give to clients; by default the address of
-    /// --client-listen
+    /// Address of this node that other nodes give to clients; by default the same as --client-listen
     #[arg(long, value_name = "ADDRESS", value_parser = address)]
     client_advertise: Option<SocketAddr>,
 
-    /// Address to listen on for other nodes; not needed in a cluster of one node
+    /// Address to listen on for other nodes; not needed in a single-node cluster
     #[arg(long, value_name = "ADDRESS", value_parser = address)]
     peer_listen: Option<SocketAddr>,
 
@@ -64,8 +63,8 @@ pub struct NodeArgs {
     #[arg(long = "peer", value_name = "NODE=ADDRESS")]
     peers: Vec<PeerArg>,
 
-    /// Address that this node gives to other nodes; by default the address of --peer-listen. Their
-    /// own --peer and --dial have priority
+    /// Address that this node gives to other nodes; by default the same as --peer-listen. Their own
+    /// --peer and --dial take precedence
     #[arg(long, value_name = "ADDRESS", value_parser = address)]
     peer_advertise: Option<SocketAddr>,
 
@@ -74,15 +73,15 @@ pub struct NodeArgs {
     #[arg(long = "dial", value_name = "NODE=ADDRESS")]
     dial: Vec<PeerArg>,
 
-    /// Join an existing cluster: wait until a request POST /members adds this node
+    /// Join an existing cluster: wait until a POST /members request adds this node
     #[arg(long)]
     join: bool,
 
-    /// Profile, a named set of protections, such as raft or async; --describe lists them
+    /// Profile, a named set of safeguards, such as raft or async; --describe lists them
     #[arg(long, value_name = "NAME", default_value = "raft")]
     profile: String,
 
-    /// Change one protection of the profile, such as fencing=off; can be repeated
+    /// Change one safeguard of the profile, such as fencing=off; can be repeated
     #[arg(long = "set", value_name = "NAME=VALUE")]
     overrides: Vec<String>,
 
@@ -95,7 +94,7 @@ pub struct NodeArgs {
     #[arg(long, value_name = "URL", value_parser = url)]
     lock_service: Vec<Url>,
 
-    /// Kind of the lock service: store (a cluster of this store) or etcd
+    /// Lock service type: store (a cluster of this store) or etcd
     #[arg(long, value_name = "KIND", default_value = "store", requires = "lock_service")]
     lock_service_kind: LockServiceKind,
 
@@ -104,17 +103,16 @@ pub struct NodeArgs {
     #[arg(long)]
     record_inputs: bool,
 
-    /// Size of new files of the write-ahead log, a multiple of 4096. A write that does not fit into
-    /// one file stops the node, so small sizes are only for tests
+    /// Size of new write-ahead log files, a multiple of 4096. A write that does not fit into one file
+    /// stops the node, so small sizes are only for tests
     #[arg(long, value_name = "BYTES", default_value_t = wal::Options::default().segment_bytes)]
     segment_bytes: u64,
 
-    /// Directory with orders for disk faults; use it always or never with one data directory
+    /// Control directory for disk faults; a data directory must use it on every start or never
     #[arg(long, value_name = "DIR", hide = true)]
     disk_faults: Option<PathBuf>,
 
-    /// Replay a file of --record-inputs, check that every effect is the same byte for byte, and
-    /// exit
+    /// Replay a file from --record-inputs, check that every effect is the same byte for byte, and exit
     #[arg(long, value_name = "FILE")]
     replay_inputs: Option<PathBuf>,
 
@@ -132,7 +130,7 @@ pub struct NodeArgs {
     #[arg(long, value_name = "DIR", requires = "replay_to")]
     into: Option<PathBuf>,
 
-    /// Print as JSON which anomalies these settings allow in a cluster of so many nodes, or why the
+    /// Print as JSON which anomalies these settings allow in a cluster of this size, or why the
     /// settings are invalid, and exit
     #[arg(long, value_name = "NODES", value_parser = value_parser!(u16).range(1..=MEMBERS_MAX as i64))]
     predict: Option<u16>,

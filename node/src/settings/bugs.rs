@@ -68,8 +68,8 @@ pub const BUGS: [BugSpec; 35] = [
     BugSpec {
         bug: Bug::AcknowledgeBeforeFsync,
         name: "acknowledge-before-fsync",
-        meaning: "a node confirms an entry before it is synced to disk; the leader counts its own \
-                  copy before that, too",
+        meaning: "a node confirms an entry before it is synced to disk; the leader also counts \
+                  its own unsynced copy",
         place: "single_leader/context.rs, hold",
         anomaly: "lost-write",
     },
@@ -84,8 +84,8 @@ pub const BUGS: [BugSpec; 35] = [
     BugSpec {
         bug: Bug::CompareBeforeReplication,
         name: "compare-before-replication",
-        meaning: "a compare-and-set is answered from the leader's data when it arrives, not when \
-                  it is applied",
+        meaning: "a compare-and-set is evaluated against the leader's data when it arrives, not \
+                  when it is applied",
         place: "single_leader/leader/mod.rs, propose",
         anomaly: "lost-update",
     },
@@ -108,7 +108,7 @@ pub const BUGS: [BugSpec; 35] = [
     BugSpec {
         bug: Bug::VoteNotPersisted,
         name: "vote-not-persisted",
-        meaning: "a node gives a vote and does not write down which node it voted for",
+        meaning: "a node grants a vote without persisting it",
         place: "single_leader/context.rs, durable_hard",
         anomaly: "lost-write",
     },
@@ -129,14 +129,14 @@ pub const BUGS: [BugSpec; 35] = [
     BugSpec {
         bug: Bug::ChangeTwiceAtOnce,
         name: "change-twice-at-once",
-        meaning: "a change of members begins before the previous change is committed",
+        meaning: "a membership change starts before the previous one is committed",
         place: "single_leader/leader/membership.rs, next_configuration",
         anomaly: "lost-write",
     },
     BugSpec {
         bug: Bug::ChangeBeforeOwnCommit,
         name: "change-before-own-commit",
-        meaning: "a new leader changes the members before it has committed an entry of its own \
+        meaning: "a new leader changes the membership before it has committed an entry of its own \
                   (raft-dev, 10 July 2015)",
         place: "single_leader/leader/membership.rs, may_change_members",
         anomaly: "lost-write",
@@ -160,16 +160,16 @@ pub const BUGS: [BugSpec; 35] = [
     BugSpec {
         bug: Bug::TruncateWithoutConflict,
         name: "truncate-without-conflict",
-        meaning: "a follower cuts off the entries after those of a message, although they match \
-                  the leader's",
+        meaning: "a follower truncates its log after a message's last entry, although the later \
+                  entries match the leader's",
         place: "single_leader/follower/mod.rs, store",
         anomaly: "lost-write",
     },
     BugSpec {
         bug: Bug::StaleReadIndex,
         name: "stale-read-index",
-        meaning: "a read uses a quorum round that began earlier, so its answers can be older than \
-                  the read",
+        meaning: "a read uses a quorum round that began earlier, so its responses can be older \
+                  than the read",
         place: "single_leader/leader/reads.rs, queue_read",
         anomaly: "stale-read",
     },
@@ -183,38 +183,38 @@ pub const BUGS: [BugSpec; 35] = [
     BugSpec {
         bug: Bug::LeaseWithoutMargin,
         name: "lease-without-margin",
-        meaning: "a leader uses its read lease to the last moment, without a margin for other \
-                  clocks",
+        meaning: "a leader uses its read lease to the last moment, without a margin for clock \
+                  drift",
         place: "single_leader/leader/reads.rs, holds_lease",
         anomaly: "stale-read",
     },
     BugSpec {
         bug: Bug::StaleFollowerRead,
         name: "stale-follower-read",
-        meaning: "a follower answers a linearizable read from its own data",
+        meaning: "a follower serves a linearizable read from its own data",
         place: "single_leader/routing.rs, execute",
         anomaly: "stale-read",
     },
     BugSpec {
         bug: Bug::DefiniteWhenUnknown,
         name: "definite-when-unknown",
-        meaning: "a leader that steps down reports unfinished writes as certainly failed, although \
-                  they can still be committed",
+        meaning: "a leader that steps down reports unfinished writes as definitely failed, \
+                  although they can still be committed",
         place: "single_leader/leader/mod.rs, step_down",
         anomaly: "aborted-read",
     },
     BugSpec {
         bug: Bug::ReuseRequestNumber,
         name: "reuse-request-number",
-        meaning: "a restarted node numbers the requests that it forwards from zero again, so a \
-                  late answer can go to the wrong request",
+        meaning: "a restarted node renumbers forwarded requests from zero, so a late response can \
+                  go to the wrong request",
         place: "single_leader/mod.rs, new",
         anomaly: "lost-write",
     },
     BugSpec {
         bug: Bug::ApplyTwice,
         name: "apply-twice",
-        meaning: "a restarted node applies the entries of its log twice",
+        meaning: "a restarted node applies its log entries twice",
         place: "single_leader/mod.rs, new",
         anomaly: "divergence",
     },
@@ -272,7 +272,7 @@ pub const BUGS: [BugSpec; 35] = [
     BugSpec {
         bug: Bug::ReuseWriterId,
         name: "reuse-writer-id",
-        meaning: "a node signs its writes with its name alone, so after it has lost data, new \
+        meaning: "a node tags its writes with its name alone, so after it has lost data, new \
                   writes look like old ones (Riak, issue 679)",
         place: "eventual/writer.rs, new_id",
         anomaly: "lost-write",
@@ -302,7 +302,7 @@ pub const BUGS: [BugSpec; 35] = [
     BugSpec {
         bug: Bug::CountAnswerTwice,
         name: "count-answer-twice",
-        meaning: "a coordinator that is a replica itself counts its own answer twice",
+        meaning: "a coordinator that is a replica itself counts its own response twice",
         place: "eventual/quorum.rs, count",
         anomaly: "stale-read",
     },
@@ -324,7 +324,7 @@ pub const BUGS: [BugSpec; 35] = [
     BugSpec {
         bug: Bug::ResendForwardedWrite,
         name: "resend-forwarded-write",
-        meaning: "a router whose connection breaks sends its open writes again, to another replica",
+        meaning: "a router whose connection breaks resends its pending writes to another replica",
         place: "sharded/forward.rs, on_link_lost",
         anomaly: "duplicate",
     },

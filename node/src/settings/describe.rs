@@ -117,7 +117,7 @@ fn describe_profiles() -> Vec<Value> {
 }
 
 fn describe_switches() -> Vec<Value> {
-    let leaders = "the replication model: one leader orders all writes (one); every node takes \
+    let leaders = "the replication model: one leader orders all writes (one); every node accepts \
                    writes and replicates them later (many); any node sends each request to a \
                    quorum of replicas (none)";
     let mut switches = vec![describe_switch(LEADERS, leaders, LEADERS_VALUES)];

@@ -252,7 +252,7 @@ pub enum ConfigError {
     Value { name: &'static str, expected: &'static str, got: String },
     /// A switch or seeded bug of another replication model.
     #[error(
-        "{what}: exists only with leaders={needs}, got leaders={leaders}; help: leave it out, or choose another profile"
+        "{what}: exists only with leaders={needs}, got leaders={leaders}; help: omit it, or choose another profile"
     )]
     OtherModel { what: String, needs: String, leaders: &'static str },
     /// The values do not fit a cluster of these nodes.

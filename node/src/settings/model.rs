@@ -135,7 +135,7 @@ impl Model {
             return Err(ConfigError::Invalid {
                 what: format!("{LEADERS}={leaders}, profile {profile}"),
                 why: "the profile belongs to another replication model",
-                help: "leave out either the profile or leaders",
+                help: "omit either the profile or leaders",
             });
         }
         Ok(defaults)
@@ -173,7 +173,7 @@ impl Model {
         ConfigError::Invalid {
             what,
             why: "this switch exists only with shards",
-            help: "add shards=4, or leave it out",
+            help: "add shards=4, or omit it",
         }
     }
 

@@ -91,8 +91,8 @@ fn predict_failovers(settings: &Settings, nodes: u16, found: &mut Vec<Prediction
         found.push(Prediction::with_faults(
             Anomaly::LostWrite,
             &["fencing"],
-            "a follower that voted for a new leader still confirms writes of the old one, and the \
-             new leader erases them",
+            "a follower that voted for a new leader still confirms the old leader's writes, and \
+             the new leader erases them",
         ));
     }
 
@@ -185,8 +185,8 @@ fn predict_disks(settings: &Settings, found: &mut Vec<Prediction>) {
         found.push(Prediction::with_faults(
             Anomaly::LostWrite,
             &["fsync"],
-            "a power failure loses everything that was not synced; the crash of a process alone \
-             loses nothing",
+            "a power failure loses everything that was not synced; a process crash alone loses \
+             nothing",
         ));
     }
 }
@@ -202,7 +202,7 @@ fn predict_old_leader_reads(settings: &Settings, nodes: u16, found: &mut Vec<Pre
         found.push(Prediction::with_faults(
             Anomaly::StaleRead,
             &["reads"],
-            "a leader that does not know its successor answers from old data",
+            "a deposed leader that has not heard of its successor serves stale data",
         ));
         return;
     }
@@ -213,7 +213,7 @@ fn predict_old_leader_reads(settings: &Settings, nodes: u16, found: &mut Vec<Pre
             Anomaly::StaleRead,
             &["reads", "election", "lock-margin"],
             "a leader that was paused or cut off for longer than its lease does not check its \
-             clock, or its clock is slow; it answers from old data while another node leads",
+             clock, or its clock is slow; it serves stale data while another node is the leader",
         ));
     }
 }
@@ -224,8 +224,8 @@ fn predict_other_reads(settings: &Settings, nodes: u16, found: &mut Vec<Predicti
         found.push(Prediction::with_faults(
             Anomaly::StaleRead,
             &["reads", "lease-margin"],
-            "a follower whose clock runs slightly faster can vote for a new leader before the \
-             lease of the old one is over",
+            "a follower whose clock runs slightly faster can vote for a new leader before the old \
+             leader's lease expires",
         ));
     }
 
@@ -234,7 +234,7 @@ fn predict_other_reads(settings: &Settings, nodes: u16, found: &mut Vec<Predicti
         found.push(Prediction::with_faults(
             Anomaly::StaleRead,
             &["reads"],
-            "a node that was restarted answers before it has applied its log again",
+            "a restarted node serves reads before it has replayed its log",
         ));
     }
 
@@ -254,7 +254,7 @@ fn predict_commands(settings: &Settings, nodes: u16, found: &mut Vec<Prediction>
         found.push(Prediction::with_faults(
             Anomaly::Divergence,
             &["log-format"],
-            "every node evaluates now(), rand() and uuid() itself and gets another result",
+            "every node evaluates now(), rand() and uuid() itself and gets a different result",
         ));
     }
 
@@ -262,7 +262,7 @@ fn predict_commands(settings: &Settings, nodes: u16, found: &mut Vec<Prediction>
         found.push(Prediction::with_faults(
             Anomaly::Duplicate,
             &["idempotency"],
-            "a client that got no answer sends its write again, and the write is done twice",
+            "a client that got no response retries its write, and the write is applied twice",
         ));
     }
 
@@ -270,7 +270,7 @@ fn predict_commands(settings: &Settings, nodes: u16, found: &mut Vec<Prediction>
         found.push(Prediction::with_faults(
             Anomaly::LostUpdate,
             &["replication", "majority"],
-            "two leaders at the same time can each accept a compare-and-set of the same value",
+            "two concurrent leaders can each accept a compare-and-set of the same value",
         ));
     }
 }
@@ -281,7 +281,7 @@ fn predict_without_faults(settings: &Settings, nodes: u16, found: &mut Vec<Predi
         found.push(Prediction::without_faults(
             Anomaly::StaleRead,
             &["reads"],
-            "a follower answers from its own data, which can be out of date",
+            "a follower serves reads from its own data, which can be stale",
         ));
     }
 

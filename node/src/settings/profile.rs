@@ -24,14 +24,14 @@ pub struct Profile<S = Settings> {
 pub const PROFILES: [Profile; 8] = [
     Profile {
         name: "raft",
-        meaning: "all protections on: no acknowledged write is lost, and reads are linearizable",
+        meaning: "all safeguards on: no acknowledged write is lost, and reads are linearizable",
         row: raft,
     },
     Profile {
         name: "async",
-        meaning: "the leader acknowledges alone, and after its failure the most recent reachable \
-                  follower takes over without a majority; fast, but acknowledged writes can be \
-                  lost",
+        meaning: "the leader acknowledges alone, and after its failure the most up-to-date \
+                  reachable follower takes over without a majority; fast, but acknowledged writes \
+                  can be lost",
         row: asynchronous,
     },
     Profile {
@@ -61,13 +61,13 @@ pub const PROFILES: [Profile; 8] = [
     Profile {
         name: "mongodb-majority",
         meaning: "like MongoDB with write concern majority: acknowledged writes survive, but a \
-                  primary that does not know its successor answers reads with old values",
+                  deposed primary can serve stale reads",
         row: mongodb_majority,
     },
     Profile {
         name: "kafka-isr",
         meaning: "like Kafka with acks=all: all in-sync replicas, at least two, have received a \
-                  write before it is acknowledged, and the most recent of them takes over",
+                  write before it is acknowledged, and the most up-to-date of them takes over",
         row: kafka_isr,
     },
 ];

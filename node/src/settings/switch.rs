@@ -176,7 +176,7 @@ macro_rules! heartbeat {
         span!(
             "heartbeat",
             heartbeat,
-            "how often a leader, or without a single leader every node, sends heartbeats"
+            "how often the leader (or every node, if there is no single leader) sends heartbeats"
         )
     };
 }
@@ -188,7 +188,7 @@ pub static SWITCHES: &[Switch] = &[
     words!(
         "replication", replication,
         "who must have a write before it is acknowledged: a majority (quorum); only the leader \
-         (async); also some followers, but not for ever (semi-sync); also every standby (sync); \
+         (async); also some followers, but not forever (semi-sync); also every standby (sync); \
          also every follower that keeps up (isr)",
         "quorum, async, semi-sync, sync, isr",
         "quorum" => Replication::Quorum, "async" => Replication::Async,
@@ -263,11 +263,11 @@ pub static SWITCHES: &[Switch] = &[
     words!(
         "election", election,
         "who becomes a candidate when the leader is suspected: the first node that suspects it \
-         (raft); the node that a majority agrees on (paxos); of the nodes that answer, the one \
+         (raft); the node that a majority agrees on (paxos); of the nodes that respond, the one \
          with the most recent log (most-recent), the longest-serving one (seniority) or the one \
          with the highest number (bully); the best node that a message around a ring of all nodes \
-         finds (ring); the node that an operator promotes (manual); the node that gets a lock in a \
-         lock service (lease)",
+         finds (ring); the node that an operator promotes (manual); the node that gets a lock in \
+         a lock service (lease)",
         "raft, paxos, most-recent, seniority, bully, ring, manual, lease",
         "raft" => Election::Raft, "paxos" => Election::Paxos,
         "most-recent" => Election::MostRecent,
@@ -277,8 +277,8 @@ pub static SWITCHES: &[Switch] = &[
     on_off!(
         "majority",
         majority,
-        "whether a leader needs the votes of a majority, and steps down when it loses contact to \
-         one"
+        "whether a leader needs a majority of votes, and steps down when it loses contact with \
+         the majority"
     ),
     on_off!(
         "completeness",
@@ -288,7 +288,7 @@ pub static SWITCHES: &[Switch] = &[
     on_off!(
         "durable-vote",
         durable_vote,
-        "whether a node writes its vote to disk before it answers"
+        "whether a node writes its vote to disk before it responds"
     ),
     on_off!(
         "log-matching",
@@ -299,8 +299,8 @@ pub static SWITCHES: &[Switch] = &[
     on_off!(
         "members-check",
         members_check,
-        "whether a node refuses a restart, and any peer, with other initial members than at its \
-         first start"
+        "whether a node rejects a restart or a peer whose initial membership differs from the one \
+         it first started with"
     ),
     on_off!(
         "commit-own-epoch",
@@ -311,7 +311,7 @@ pub static SWITCHES: &[Switch] = &[
     on_off!(
         "fencing",
         fencing,
-        "whether a node that has promised to follow a later epoch refuses earlier leaders"
+        "whether a node that has agreed to follow a later epoch refuses earlier leaders"
     ),
     Switch {
         name: "demote",
@@ -335,8 +335,7 @@ pub static SWITCHES: &[Switch] = &[
     on_off!(
         "resume",
         resume,
-        "whether a node that led when it ended leads again as soon as it is started, without an \
-         election"
+        "whether a leader resumes leadership after a restart, without an election"
     ),
     words!(
         "topology", topology,
@@ -361,8 +360,8 @@ pub static SWITCHES: &[Switch] = &[
     words!(
         "reads", reads,
         "the strongest reads that the store offers: by a leader that asks a majority first \
-         (read-index), by a leader with a lease from a majority (lease), by any node that believes \
-         it leads (leader), or by any node (any)",
+         (read-index), by a leader with a lease from a majority (lease), by any node that \
+         believes it is the leader (leader), or by any node (any)",
         "read-index, lease, leader, any",
         "read-index" => Reads::ReadIndex, "lease" => Reads::Lease, "leader" => Reads::Leader,
         "any" => Reads::Any
@@ -371,19 +370,19 @@ pub static SWITCHES: &[Switch] = &[
         "lease-margin",
         lease_margin,
         "how much shorter the lease of reads=lease is than the election timeout, to allow for \
-         clocks of different speed"
+         clock drift"
     ),
     words!(
         "routing", routing,
-        "what a follower does with a request for the leader: it forwards the request, or it tells \
-         the client who leads",
+        "what a follower does with a request for the leader: forward the request, or redirect the \
+         client",
         "forward, redirect",
         "forward" => Routing::Forward, "redirect" => Routing::Redirect
     ),
     on_off!(
         "idempotency",
         idempotency,
-        "whether a write that is sent again with the same idempotency key is done only once"
+        "whether a write that is retried with the same idempotency key is applied only once"
     ),
     words!(
         "resource-tokens", resource_tokens,
@@ -423,21 +422,21 @@ pub static SWITCHES: &[Switch] = &[
     span!(
         "election-timeout",
         election_timeout,
-        "the shortest silence after which a follower suspects the leader; the longest is twice \
-         this time"
+        "the minimum time without a heartbeat before a follower suspects the leader; the maximum \
+         is twice this time"
     ),
     words!(
         "suspicion", suspicion,
-        "how followers decide that the leader is silent for too long: after the election timeout \
-         (fixed), or after a time that grows with the silences they have seen (adaptive)",
+        "how followers decide that the leader is not responding: after the election timeout \
+         (fixed), or after a time that grows with the heartbeat gaps they have seen (adaptive)",
         "fixed, adaptive",
         "fixed" => Suspicion::Fixed, "adaptive" => Suspicion::Adaptive
     ),
     span!(
         "suspicion-max",
         suspicion_max,
-        "the longest silence that suspicion=adaptive accepts; the leader is suspected after at \
-         most twice this time"
+        "the longest heartbeat gap that suspicion=adaptive accepts; the leader is suspected after \
+         at most twice this time"
     ),
     span!(
         "ask-window",

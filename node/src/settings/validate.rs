@@ -60,7 +60,7 @@ impl Settings {
         if !self.majority {
             return Err(ConfigError::Invalid {
                 what: self.assignment("majority"),
-                why: "members are changed by a majority, but with majority=off there is none",
+                why: "membership changes need a majority, but with majority=off there is none",
                 help: "restart the nodes with other --peer arguments, or set majority=on",
             });
         }
@@ -195,7 +195,7 @@ impl Settings {
             Rule {
                 is_broken: isr && self.replica_lag < 2 * self.heartbeat,
                 switches: &["replica-lag", "heartbeat"],
-                why: "an idle follower is only heard once per heartbeat, so it would leave the \
+                why: "an idle follower responds only once per heartbeat, so it would leave the \
                       in-sync set",
                 help: "set replica-lag to several times the heartbeat",
             },
@@ -205,7 +205,7 @@ impl Settings {
                     && self.replica_lag < (CHAIN_TIMEOUT_HEARTBEATS + 2) * self.heartbeat,
                 switches: &["topology", "replication", "replica-lag", "heartbeat"],
                 why: "in a chain, the loss of a node is only noticed after three heartbeats; its \
-                      followers would leave the in-sync set before",
+                      followers would leave the in-sync set before then",
                 help: "set replica-lag to at least five times the heartbeat, or topology=star",
             },
         ]
@@ -248,8 +248,8 @@ impl Settings {
             Rule {
                 is_broken: self.reads == Reads::ReadIndex && !self.majority,
                 switches: &["reads", "majority"],
-                why: "read-index asks a majority whether the leader still leads, but with \
-                      majority=off there is none",
+                why: "read-index asks a majority to confirm the leader, but with majority=off \
+                      there is none",
                 help: "set reads=leader, or majority=on",
             },
             Rule {
@@ -290,7 +290,7 @@ impl Settings {
             Rule {
                 is_broken: self.resume && self.majority,
                 switches: &["resume", "majority"],
-                why: "with majority=on no node leads without votes",
+                why: "with majority=on no node becomes the leader without votes",
                 help: "set resume=off, or majority=off",
             },
             Rule {
@@ -304,7 +304,7 @@ impl Settings {
                     && self.lock_margin.is_some_and(|margin| margin > self.lock_ttl / 2),
                 switches: &["lock-margin", "lock-ttl"],
                 why: "the leader renews its lock after a third of the time; with this margin it \
-                      would stop serving before a late renewal is answered",
+                      would stop serving before a late renewal completes",
                 help: "set lock-margin to at most half of lock-ttl",
             },
         ]
@@ -335,7 +335,7 @@ impl Settings {
             Rule {
                 is_broken: self.election_timeout > DAY,
                 switches: &["election-timeout"],
-                why: "the failure of a leader would not be noticed within a day",
+                why: "a leader failure would not be noticed within a day",
                 help: "set election-timeout below 24 hours",
             },
             Rule {
@@ -358,14 +358,14 @@ impl Settings {
             Rule {
                 is_broken: asks_others && self.ask_window.is_zero(),
                 switches: &["election", "ask-window"],
-                why: "no node could answer in time, so every node would become the leader by \
+                why: "no node could respond in time, so every node would become the leader by \
                       itself",
                 help: "set ask-window above 0ms",
             },
             Rule {
                 is_broken: self.start_grace < self.ask_window,
                 switches: &["start-grace", "ask-window"],
-                why: "a node that starts would wait for less time than a node that runs",
+                why: "a starting node would wait less than a running node",
                 help: "set start-grace to at least ask-window",
             },
             Rule {

@@ -18,7 +18,7 @@ pub fn not_applicable(setup: &RunSetup) -> Vec<Check> {
     }
 
     if setup.needs_operator {
-        rule_out(CheckName::Serving, "the description has `final-write: false`");
+        rule_out(CheckName::Serving, "the target has `final-write: false`");
     }
 
     if setup.workload.is_commands() {

@@ -53,18 +53,18 @@ impl ExitCode {
     /// Returns a one-line explanation.
     pub fn meaning(self) -> &'static str {
         match self {
-            ExitCode::Pass => "every run ended as expected and every gate held",
+            ExitCode::Pass => "every test ended as expected and every gate passed",
             ExitCode::Fail => "a violation was proven, a gate failed, or a canary was not caught",
             ExitCode::Usage => "wrong arguments or an invalid suite; nothing was run",
             ExitCode::Undecided => {
                 "no violation was found, but there is too little evidence to pass"
             }
             ExitCode::Environment => {
-                "a run could not take place: the store did not start, or the machine lacks something"
+                "a test could not run because of a problem with the machine or the target"
             }
             ExitCode::HarnessBug => "a bug in Splitbrain",
-            ExitCode::Interrupted => "interrupted and cleaned up; no violation was found",
-            ExitCode::Terminated => "terminated and cleaned up; no violation was found",
+            ExitCode::Interrupted => "interrupted; no violation was found",
+            ExitCode::Terminated => "terminated; no violation was found",
         }
     }
 }
@@ -79,7 +79,7 @@ pub fn exit_reason(code: ExitCode, runs: &[RunRecord], planned: usize) -> String
 
     if runs.len() < planned {
         let all = units::counted(planned as u64, "run");
-        reasons.push(format!("{} of {all} did not take place", planned - runs.len()));
+        reasons.push(format!("{} of {all} did not start", planned - runs.len()));
     }
     reasons.join("; ")
 }

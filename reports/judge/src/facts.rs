@@ -175,7 +175,7 @@ impl<'a> Facts<'a> {
             ExitCause::Crash => self.note_crash(format!("{node} {status}")),
             ExitCause::Environment => {
                 self.error.get_or_insert(format!(
-                    "{node} was ended by {status}, which Splitbrain did not send"
+                    "{node} was killed by {status}, which Splitbrain did not send"
                 ));
             }
             ExitCause::Requested | ExitCause::Fault => {}
@@ -200,8 +200,8 @@ impl<'a> Facts<'a> {
             WorkerExit::Unknown => "an unknown status",
         };
         self.doubtful_exit.get_or_insert(format!(
-            "the server of {node} ended with {status} behind its supervisor; start it directly to \
-             learn whether that is a crash"
+            "the server of {node} exited with {status} behind its supervisor; start it directly \
+             to learn whether that is a crash"
         ));
     }
 

@@ -12,8 +12,10 @@ enum Decision<'a> {
 
 /// Applies the rule of `docs/reference/results.md`.
 fn fold<'a>(checks: &'a [Check], expectation: &'a Expectation) -> Decision<'a> {
-    let mut broken = checks.iter().filter(|check| check.outcome.is_broken());
-    if let Some(check) = broken.find(|check| !expectation.accepts(check)) {
+    // Users know their own checks best, so those are named first.
+    let broken =
+        checks.iter().filter(|check| check.outcome.is_broken() && !expectation.accepts(check));
+    if let Some(check) = broken.min_by_key(|check| !check.name.is_user_defined()) {
         return Decision::Broken(check);
     }
 
@@ -47,6 +49,7 @@ fn why_broken(check: &Check, expectation: &Expectation) -> String {
             return format!("assertion \"{message}\" {}", outcome.text());
         }
         CheckName::Command(_) | CheckName::RequiredAssertions => return outcome.text().to_string(),
+        CheckName::User(name) => return format!("your check script {name} failed"),
         _ if name.is_gate() => {
             return format!("gate {name}: required {rule}, measured {}", outcome.text());
         }

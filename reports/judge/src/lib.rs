@@ -63,7 +63,7 @@ pub struct Evaluation {
 
 /// The events have no [`Event::Setup`](splitbrain_record::Event::Setup), so the criteria are unknown.
 #[derive(Debug, Error)]
-#[error("the events do not begin with the setup of a run")]
+#[error("the events do not start with a run's setup")]
 pub struct MissingSetup;
 
 /// Judges one workload of a run. What follows an [`InstrumentFailed`](splitbrain_record::Event::InstrumentFailed)

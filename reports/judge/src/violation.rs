@@ -1,18 +1,17 @@
-//! Summarizes a violation: how many anomalies there are, when their operations were sent, during
-//! which fault, and which node was the leader.
+//! Summarizes a violation: how many anomalies there are, when their operations were sent, and during
+//! which fault.
 
 use std::cmp::Reverse;
 use std::collections::BTreeSet;
 
 use consistency_checker::types::counter::sums;
-use splitbrain_history::operation::{NodeId, Op, Reply, Value};
-use splitbrain_history::verdict::{AnomalyKind, Judgement, Verdict};
+use splitbrain_history::operation::{Op, Reply, Value};
+use splitbrain_history::verdict::{Anomaly, AnomalyKind, Judgement, Verdict};
 use splitbrain_history::{History, Micros, Operation, OperationId};
 use splitbrain_record::{Convergence, EventRecord, FaultRecord, Leaders, RunRecord, units};
 
 use super::wording;
 use crate::checks::shards;
-use crate::measure::Window;
 use crate::measure::cluster::ClusterHistory;
 use crate::measure::convergence::rounds;
 use crate::measure::loss::{self, Blame};
@@ -49,169 +48,119 @@ pub fn describe(
     format!("{text}, sent at {}, {}{held}", times.when(), times.attribution(faults, &cluster))
 }
 
-/// Describes the violation for the head of a report, as pairs of a label and a text: `what`, `when` and
-/// `fault`, and further ones where they apply. Returns `None` if no anomalous operation is known.
-pub fn answers(
-    run: &RunRecord,
-    history: &History,
-    events: &[EventRecord],
-) -> Option<Vec<(&'static str, String)>> {
-    let times = AnomalyTimes::collect(history, &run.judgements, run.main_kind())?;
-    let cluster = ClusterHistory::reconstruct(history.header.nodes, events, &run.faults);
-
-    let mut answers = vec![
-        ("what", found(&run.judgements)),
-        ("when", answer_when(&times, run, history)),
-        ("fault", answer_fault(&times, &run.faults, &cluster)),
-    ];
-    if let Some(groups) = answer_group(&times, &cluster) {
-        answers.push(("group", groups));
-    }
-    if let Some(leaders) = answer_leader(&times, history, &run.faults, &cluster) {
-        answers.push(("leader", leaders));
-    }
-    if let Some(convergence) = &run.convergence {
-        answers.push(("nodes", answer_nodes(&times, convergence, events)));
-    }
-    if run.leaders == Leaders::Many && history.header.consistency.is_none() {
-        let note = "the suite expects linearizability; if the store promises less, write `consistency: eventual`";
-        answers.push(("note", note.to_string()));
-    }
-    Some(answers)
+/// A run's anomalies, as a report tells them.
+#[derive(Debug)]
+pub struct Violation<'h> {
+    /// Their counts: `3 stale reads and 1 duplicate`.
+    pub summary: String,
+    /// The operations that show the main kind of anomaly, in the order of invocation; empty if none is known.
+    pub operations: Vec<&'h Operation>,
+    /// What one of these operations is called: `lost write`.
+    pub label: String,
+    /// Sentences on the faults, on shards, on convergence and on the consistency level, where they apply.
+    pub notes: Vec<String>,
 }
 
-/// Says when the anomalous operations were sent. If `times` has only the lost writes, any other anomalies
-/// get a line of their own:
-///
-/// ```text
-/// lost writes: sent at 2.996 s of the run, which was 09:51:52.100 by the clock
-/// other anomalies: from 3.871 s
-/// ```
-fn answer_when(times: &AnomalyTimes<'_>, run: &RunRecord, history: &History) -> String {
-    let sent = sent_at(times, run);
-    let mut text = if times.are_lost
-        && let Some(first_other) = first_of_others(history, &run.judgements)
-    {
-        format!("lost writes: {sent}\nother anomalies: from {}", units::moment(first_other))
-    } else if times.are_unreplicated {
-        format!("the writes on which the nodes differ were {sent}")
-    } else {
-        sent
-    };
+impl<'h> Violation<'h> {
+    /// Returns `None` if the checkers found nothing.
+    pub fn of(
+        run: &RunRecord,
+        history: &'h History,
+        events: &[EventRecord],
+    ) -> Option<Violation<'h>> {
+        let kind = main_anomaly(&run.judgements, run.main_kind())?.anomaly.kind;
+        let counts = found(&run.judgements);
+        let label = wording::anomalies(1, kind).replacen("1 ", "", 1);
+        let Some(times) = AnomalyTimes::collect(history, &run.judgements, run.main_kind()) else {
+            return Some(Violation {
+                summary: counts,
+                operations: Vec::new(),
+                label,
+                notes: Vec::new(),
+            });
+        };
 
-    if let Some(end) = end_of_watches(history, &run.judgements) {
-        let end = units::moment(end);
-        text.push_str(&format!("\nwatches: open until {end}, so a later fault can be the cause"));
+        let cluster = ClusterHistory::reconstruct(history.header.nodes, events, &run.faults);
+        let mut notes = vec![fault_note(&times, &run.faults, &cluster)];
+        notes.extend(affected_groups(&times, &cluster));
+        notes.extend(
+            run.convergence
+                .as_ref()
+                .and_then(|convergence| convergence_note(&times, convergence, events)),
+        );
+        if let Some(end) = end_of_watches(history, &run.judgements) {
+            notes.push(format!(
+                "The watches were open until {}, so a later fault may be the cause.",
+                units::moment(end)
+            ));
+        }
+        if run.leaders == Leaders::Many && history.header.consistency.is_none() {
+            notes.push("The test expects linearizability. If the store guarantees less, add `consistency: eventual`.".into());
+        }
+
+        Some(Violation {
+            summary: counts,
+            label: if times.are_unreplicated {
+                "write that a replica missed".into()
+            } else {
+                label
+            },
+            operations: times.sorted,
+            notes,
+        })
     }
-    text
 }
 
-/// Formats the times of the operations: `sent at 2.996 s of the run, which was 09:51:52.100 by the clock`.
-/// The wall clock is left out if the start of the run is unknown.
-fn sent_at(times: &AnomalyTimes<'_>, run: &RunRecord) -> String {
-    let mut text = format!("sent at {} of the run", times.when());
-    if let Some(first) = units::time_of_day(&run.began, times.first())
-        && let Some(last) = units::time_of_day(&run.began, times.last())
-    {
-        let span = if first == last { first } else { format!("{first} – {last}") };
-        text.push_str(&format!(", which was {span} by the clock"));
-    }
-    text
-}
-
-/// Names the faults behind the anomalies. If one fault explains them all, also says when it was active.
-fn answer_fault(
+/// Names the faults during or near which most of the anomalous operations were sent.
+fn fault_note(
     times: &AnomalyTimes<'_>,
     faults: &[FaultRecord],
     cluster: &ClusterHistory,
 ) -> String {
-    let blamed = times.blamed(faults, cluster);
-    if let [blame] = &blamed[..]
-        && times.unexplained(faults, cluster) == 0
-        && let Some(fault) = faults.iter().find(|fault| fault.id == blame.fault)
-    {
-        // The label of the line already says "fault".
-        let name = wording::fault(fault).replacen("fault ", "", 1);
-        let active = match (fault.began(), fault.healed) {
-            (Some(from), Some(to)) => format!(", active at {}", units::stretch(from, to)),
-            (Some(from), None) => format!(", active from {}", units::moment(from)),
-            (None, _) => String::new(),
-        };
-        return format!("{name}{active}; sent {}", relative_time(blame, None));
+    if times.unexplained(faults, cluster) > 0 {
+        return "No planned fault had begun when this first happened.".to_string();
     }
-    times.attribution(faults, cluster)
+
+    let mut blamed = times.blamed(faults, cluster);
+    blamed.sort_by_key(|blame| Reverse(blame.count));
+    blamed.truncate(FAULTS_MAX);
+    let named = faults.iter().filter(|fault| blamed.iter().any(|blame| blame.fault == fault.id));
+    let mut names = Vec::from_iter(named.map(wording::fault_with_victims));
+    names.dedup();
+    format!("Fault: {}.", names.join(", then "))
 }
 
 /// Names the groups of the anomalous operations, and the moves of their keys.
-fn answer_group(times: &AnomalyTimes<'_>, cluster: &ClusterHistory) -> Option<String> {
+fn affected_groups(times: &AnomalyTimes<'_>, cluster: &ClusterHistory) -> Option<String> {
     let mut text = shards::counts(&times.sorted, cluster)?;
     if let Some(moves) = shards::moves(&times.sorted, cluster) {
-        text.push_str(&format!("\n{moves}"));
+        text.push_str(&format!("; {moves}"));
     }
-    Some(text)
+    Some(format!("Shards: {text}."))
 }
 
-/// Names the leaders around the anomalies; in a sharded store, those of the most affected groups.
-fn answer_leader(
-    times: &AnomalyTimes<'_>,
-    history: &History,
-    faults: &[FaultRecord],
-    cluster: &ClusterHistory,
-) -> Option<String> {
-    let invocations = history.operations.iter().map(|operation| operation.invoked.at);
-    let end = invocations.max().unwrap_or_default();
-    if !cluster.groups.is_sharded() {
-        return times.leaders(faults, cluster, end);
-    }
-
-    let mut lines = Vec::new();
-    let by_group = shards::by_group(&times.sorted, cluster);
-    for (group, sorted) in by_group.into_iter().take(shards::NAMED_MAX) {
-        let group_times = AnomalyTimes { sorted, ..*times };
-        if let Some(leaders) = group_times.leaders(faults, cluster, end) {
-            lines.push(format!("in {group}: {leaders}"));
-        }
-    }
-    (!lines.is_empty()).then(|| lines.join("\n"))
-}
-
-/// Says whether and when the nodes came to hold the same data. If the anomalies are lost writes
-/// (`times.are_lost`), it adds how long the nodes were compared, since the writes might only be late.
-fn answer_nodes(
+/// Says how long the audit waited for the nodes, since missing writes might only be late.
+fn convergence_note(
     times: &AnomalyTimes<'_>,
     convergence: &Convergence,
     events: &[EventRecord],
-) -> String {
+) -> Option<String> {
     match convergence {
-        Convergence::After { from, at_most, .. } if times.are_lost => {
-            let last_compared = rounds(events).last().map_or(*from, |round| round.began);
-            let agreed = units::duration(*at_most);
-            let waited = units::duration(last_compared - *from);
-            format!(
-                "held the same data {agreed} after the heal, and still lacked these writes after {waited}"
-            )
-        }
-        Convergence::After { at_most, .. } => {
-            format!("held the same data {} after the heal", units::duration(*at_most))
+        Convergence::After { from, .. } if times.are_lost => {
+            let waited = units::duration(rounds(events).last()?.began - *from);
+            Some(format!(
+                "The nodes converged, but still lacked these writes {waited} after the last fault."
+            ))
         }
         Convergence::Never { at_least, differing, of, .. } => {
             let waited = units::duration(*at_least);
             let difference = wording::difference(*differing, *of);
-            format!(
-                "did not converge: {waited} after the heal, {difference}\nif the store is only slow, raise `timeouts.settle` in its description"
-            )
+            Some(format!(
+                "{waited} after the last fault, {difference}. If the store is only slow, raise `timeouts.settle`."
+            ))
         }
-        // Names the nodes that did not answer. The second argument matters only for `None`.
-        Convergence::Unknown { .. } => wording::convergence(Some(convergence), true),
+        _ => None,
     }
-}
-
-/// Returns the time of the first anomalous operation that is not a lost write.
-fn first_of_others(history: &History, judgements: &[Judgement]) -> Option<Micros> {
-    let culprits = judgements.iter().flat_map(|judgement| &judgement.culprits);
-    let others = culprits.filter(|(kind, _)| **kind != AnomalyKind::LostWrite);
-    let operations = others.flat_map(|(_, ids)| ids);
-    operations.filter_map(|id| Some(history.operations.get(id.0 as usize)?.invoked.at)).min()
 }
 
 /// Returns the time at which the last anomalous watch ended.
@@ -237,11 +186,7 @@ pub fn fault<'r>(
 /// Lists the counts, lost writes first and then by size: `57 of 1 204 acknowledged writes lost and
 /// 3 stale reads`.
 fn found(judgements: &[Judgement]) -> String {
-    let mut counts: Vec<_> = wording::found(judgements).into_iter().collect();
-    counts.retain(|(_, number)| *number > 0);
-    counts.sort_by_key(|(kind, number)| (*kind != AnomalyKind::LostWrite, Reverse(*number)));
-
-    let phrases = counts.into_iter().map(|(kind, number)| match kind {
+    let phrases = wording::distinct(judgements).into_iter().map(|(kind, number)| match kind {
         AnomalyKind::LostWrite => describe_lost_writes(number, judgements),
         _ => wording::anomalies(number, kind),
     });
@@ -279,7 +224,7 @@ fn describe_lost_writes(number: u64, judgements: &[Judgement]) -> String {
     wording::anomalies(number, AnomalyKind::LostWrite)
 }
 
-/// Formats the losses of counters: `at least 7 of 300 acknowledged adds lost in 2 counters`. The checker of
+/// Formats the losses of counters: `at least 7 of 300 acknowledged increments lost in 2 counters`. The checker of
 /// sums reports one anomaly for each of these `counters`, however many adds it lacks. Returns `None` unless
 /// that checker failed and counted the adds.
 fn describe_lost_adds(counters: u64, judgements: &[Judgement]) -> Option<String> {
@@ -289,13 +234,12 @@ fn describe_lost_adds(counters: u64, judgements: &[Judgement]) -> Option<String>
     let lost = *judgement.counts.get("lost")?;
     let acknowledged = *judgement.counts.get("acknowledged")?;
 
-    let all = units::counted(acknowledged, "acknowledged add");
+    let all = units::counted(acknowledged, "acknowledged increment");
     let counters = units::counted(counters, "counter");
     Some(format!("at least {} of {all} lost in {counters}", units::count(lost)))
 }
 
-/// The anomalous operations; only the lost writes, if the counterexample
-/// is a lost write.
+/// The operations that show the main kind of anomaly.
 struct AnomalyTimes<'h> {
     /// Whether the operations are lost writes.
     are_lost: bool,
@@ -320,17 +264,29 @@ impl<'h> AnomalyTimes<'h> {
         let kind = main.anomaly.kind;
         let are_lost = kind == AnomalyKind::LostWrite;
 
-        let is_eventual =
-            history.header.consistency.is_some_and(|level| level.conflicts().is_some());
-        if kind == AnomalyKind::Divergence && is_eventual {
-            let sorted = unreplicated_writes(history, judgements);
-            if !sorted.is_empty() {
-                return Some(AnomalyTimes { are_lost, are_unreplicated: true, sorted });
+        // The final reads come long after the damage, so the write that they miss tells its time.
+        let sorted = match kind {
+            AnomalyKind::Divergence => unreplicated_writes(history, judgements),
+            AnomalyKind::StaleRead | AnomalyKind::Resurrected => {
+                missed_by_final_reads(history, main.judgement, kind).unwrap_or_default()
             }
+            _ => Vec::new(),
+        };
+        if !sorted.is_empty() {
+            return Some(AnomalyTimes { are_lost, are_unreplicated: true, sorted });
         }
 
-        let sorted = sorted_culprits(history, judgements, are_lost);
+        let sorted = if are_lost {
+            lost_writes(history, judgements)
+        } else {
+            witnesses(history, main.judgement, kind)
+        };
         (!sorted.is_empty()).then_some(AnomalyTimes { are_lost, are_unreplicated: false, sorted })
+    }
+
+    /// Returns whether the operations are writes, which a later fault can still damage.
+    fn are_writes(&self) -> bool {
+        self.are_lost || self.are_unreplicated
     }
 
     fn first(&self) -> Micros {
@@ -350,12 +306,12 @@ impl<'h> AnomalyTimes<'h> {
     }
 
     fn blamed(&self, faults: &[FaultRecord], cluster: &ClusterHistory) -> Vec<Blame> {
-        loss::blamed(&self.sorted, faults, cluster, self.are_lost)
+        loss::blamed(&self.sorted, faults, cluster, self.are_writes())
     }
 
     /// Counts the operations that began before any fault that could explain them.
     fn unexplained(&self, faults: &[FaultRecord], cluster: &ClusterHistory) -> usize {
-        loss::unexplained(&self.sorted, faults, cluster, self.are_lost)
+        loss::unexplained(&self.sorted, faults, cluster, self.are_writes())
     }
 
     /// Says when the anomalous operations were sent relative to the faults, beginning with the fault to
@@ -367,7 +323,7 @@ impl<'h> AnomalyTimes<'h> {
         let mut phrases = Vec::new();
         for blame in blamed.iter().take(FAULTS_MAX) {
             if let Some(fault) = faults.iter().find(|fault| fault.id == blame.fault) {
-                phrases.push(relative_time(blame, Some(&wording::fault(fault))));
+                phrases.push(relative_time(blame, &wording::fault(fault)));
             }
         }
         if blamed.len() > FAULTS_MAX {
@@ -386,93 +342,107 @@ impl<'h> AnomalyTimes<'h> {
         }
         phrases.join("; ")
     }
-
-    /// Lists the leaders from the first anomaly until its faults were healed, with the times at which they
-    /// changed: `n1 until 3.004 s, n2 from 3.410 s`. Returns `None` if no node led.
-    ///
-    /// `end` is the time of the run's last invocation. All operations must be in one group.
-    fn leaders(
-        &self,
-        faults: &[FaultRecord],
-        cluster: &ClusterHistory,
-        end: Micros,
-    ) -> Option<String> {
-        let terms = self.terms(faults, cluster);
-        if terms.is_empty() {
-            return None;
-        }
-
-        let mut phrases = Vec::new();
-        for (node, led) in &terms {
-            let mut text = node.to_string();
-            let began_after_anomaly = led.from > self.first();
-            let lasted_to_end = led.to >= end;
-            // Among several leaders, each is shown with a time. One that lasted has only its start.
-            let needs_start = lasted_to_end && terms.len() > 1;
-            if began_after_anomaly || needs_start {
-                text.push_str(&format!(" from {}", units::moment(led.from)));
-            }
-            if !lasted_to_end {
-                text.push_str(&format!(" until {}", units::moment(led.to)));
-            }
-            phrases.push(text);
-        }
-
-        let mut text = phrases.join(", ");
-        let intervals: Vec<Window> = terms.iter().map(|(_, led)| *led).collect();
-        if intervals.windows(2).any(|pair| pair[1].from < pair[0].to) {
-            text.push_str("; two nodes led at once");
-        }
-        Some(text)
-    }
-
-    /// Returns the leaders' terms from the first anomaly until its faults were healed, ordered by start.
-    /// If no node led at the first anomaly, they begin with the last term before it.
-    fn terms(&self, faults: &[FaultRecord], cluster: &ClusterHistory) -> Vec<(NodeId, Window)> {
-        let blamed = self.blamed(faults, cluster);
-        let is_blamed = |fault: &&FaultRecord| blamed.iter().any(|blame| blame.fault == fault.id);
-        let heals = faults.iter().filter(is_blamed).filter_map(|fault| fault.healed);
-        let to = heals.fold(self.last(), Micros::max);
-
-        let roles = cluster.of_group(cluster.group_of(self.sorted[0]));
-        let during = roles.terms().into_iter().filter(|(_, led)| led.touches(self.first(), to));
-        roles.last_leader(self.first()).into_iter().chain(during).collect()
-    }
 }
 
-/// Returns the operations that the checkers blame for anomalies, ordered by invocation.
-fn sorted_culprits<'h>(
+/// Returns the lost writes in the order of invocation.
+fn lost_writes<'h>(history: &'h History, judgements: &[Judgement]) -> Vec<&'h Operation> {
+    // Only the checker `lost-write` knows which of them were acknowledged.
+    let acknowledged = loss::lost_writes(judgements).filter(|lost| !lost.is_empty());
+    let all =
+        judgements.iter().filter_map(|judgement| judgement.culprits.get(&AnomalyKind::LostWrite));
+    in_order(history, acknowledged.unwrap_or_else(|| all.flatten().copied().collect()))
+}
+
+/// Returns the operations at which anomalies of this kind became visible. A checker may blame a much earlier
+/// write, which was still in order when it was sent.
+fn witnesses<'h>(
     history: &'h History,
-    judgements: &[Judgement],
-    only_lost_writes: bool,
+    judgement: &Judgement,
+    kind: AnomalyKind,
 ) -> Vec<&'h Operation> {
-    // Only this checker knows which lost writes were acknowledged.
-    let lost_write = judgements.iter().find(|judgement| {
-        judgement.checker == AnomalyKind::LostWrite.name() && !judgement.culprits.is_empty()
-    });
-    let relevant = match lost_write {
-        Some(judgement) if only_lost_writes => std::slice::from_ref(judgement),
-        _ => judgements,
-    };
-
-    let mut culprits: Vec<&Operation> = Vec::new();
-    for (kind, ids) in relevant.iter().flat_map(|judgement| &judgement.culprits) {
-        if !only_lost_writes || *kind == AnomalyKind::LostWrite {
-            culprits.extend(ids.iter().filter_map(|id| history.operations.get(id.0 as usize)));
-        }
+    let culprits = in_order(history, judgement.culprits.get(&kind).cloned().unwrap_or_default());
+    if culprits.iter().all(|culprit| culprit.op.is_read()) {
+        return culprits;
     }
-    culprits.sort_by_key(|operation| operation.invoked.at);
-    culprits
+
+    let listed = judgement.anomalies.iter().filter(|anomaly| anomaly.kind == kind);
+    in_order(
+        history,
+        listed
+            .map(|anomaly| anomaly.operations.iter().copied().fold(anomaly.culprit, Ord::max))
+            .collect(),
+    )
 }
 
-/// Returns the writes whose values only one side of a divergence holds.
+/// Returns the last write in each counterexample of this kind, if all of them end with a final read.
+fn missed_by_final_reads<'h>(
+    history: &'h History,
+    judgement: &Judgement,
+    kind: AnomalyKind,
+) -> Option<Vec<&'h Operation>> {
+    let mut ids = Vec::new();
+    for anomaly in judgement.anomalies.iter().filter(|anomaly| anomaly.kind == kind) {
+        let proof = in_order(history, anomaly.operations.clone());
+        proof.last().filter(|read| read.is_final)?;
+        ids.push(proof.iter().rfind(|write| !write.op.is_read())?.id);
+    }
+    Some(in_order(history, ids))
+}
+
+fn in_order(history: &History, ids: Vec<OperationId>) -> Vec<&Operation> {
+    BTreeSet::from_iter(ids)
+        .into_iter()
+        .filter_map(|id| history.operations.get(id.0 as usize))
+        .collect()
+}
+
+/// A deleted value that a later read returned.
+#[derive(Debug)]
+pub struct Resurrection<'h> {
+    /// The value.
+    pub value: Value,
+    /// The key's last acknowledged write before the read.
+    pub delete: &'h Operation,
+    /// The read.
+    pub read: &'h Operation,
+}
+
+impl<'h> Resurrection<'h> {
+    /// Looks for one among the final reads of a counterexample, which need not include the delete.
+    pub fn behind(anomaly: &Anomaly, history: &'h History) -> Option<Resurrection<'h>> {
+        let precedes = |first: &Operation, second: &Operation| {
+            first.completed.is_some_and(|end| end.at < second.invoked.at)
+        };
+
+        let reads = in_order(history, anomaly.operations.clone());
+        reads.into_iter().filter(|read| read.is_final).find_map(|read| {
+            let Reply::Read(Some(value)) = *read.reply()? else { return None };
+            let of_key =
+                || history.operations.iter().filter(|other| other.op.key() == read.op.key());
+            let write = of_key().find(|write| write.op.written_value() == Some(Some(value)))?;
+
+            // If the key was written again, the missing write tells more than the delete.
+            let acknowledged =
+                of_key().filter(|other| other.op.is_acknowledged_write(&other.outcome));
+            let delete = acknowledged.rev().find(|other| precedes(other, read))?;
+            (matches!(delete.op, Op::Delete { .. }) && precedes(write, delete))
+                .then_some(Resurrection { value, delete, read })
+        })
+    }
+}
+
+/// Returns the writes that only one side of a divergence has applied.
 fn unreplicated_writes<'h>(history: &'h History, judgements: &[Judgement]) -> Vec<&'h Operation> {
+    let mut ids = Vec::new();
     let mut differing: BTreeSet<Value> = BTreeSet::new();
     let anomalies = judgements.iter().flat_map(|judgement| &judgement.anomalies);
     for anomaly in anomalies.filter(|anomaly| anomaly.kind == AnomalyKind::Divergence) {
-        let sides: Vec<_> =
-            anomaly.operations.iter().filter_map(|read| values_read(history, *read)).collect();
-        if let [left, right] = &sides[..] {
+        let sides = Vec::from_iter(
+            anomaly.operations.iter().filter_map(|read| values_read(history, *read)),
+        );
+        if let Some(resurrection) = Resurrection::behind(anomaly, history) {
+            ids.push(resurrection.delete.id);
+        } else if let [left, right] = &sides[..] {
             differing.extend(left.symmetric_difference(right));
         }
     }
@@ -484,9 +454,8 @@ fn unreplicated_writes<'h>(history: &'h History, judgements: &[Judgement]) -> Ve
         | Op::CompareAndSet { value, .. } => differing.contains(value),
         _ => false,
     });
-    let mut writes: Vec<&Operation> = writes.collect();
-    writes.sort_by_key(|write| write.invoked.at);
-    writes
+    ids.extend(writes.map(|write| write.id));
+    in_order(history, ids)
 }
 
 /// Returns the values in the reply of a successful read.
@@ -499,10 +468,9 @@ fn values_read(history: &History, read: OperationId) -> Option<BTreeSet<Value>> 
     }
 }
 
-/// Places operations relative to a fault: `during fault 1 (kill of n1) and up to 1.49 s after its
-/// heal`. Without `name` the fault is called "it".
-fn relative_time(blame: &Blame, name: Option<&str>) -> String {
-    let fault = name.unwrap_or("it");
+/// Places operations relative to a fault: `during fault 1 (kill of n1) and up to 1.49 s after it
+/// ended`.
+fn relative_time(blame: &Blame, fault: &str) -> String {
     let up_to = if blame.count > 1 { "up to " } else { "" };
     let before = |time: Micros| format!("{up_to}{} before", units::duration(time));
     let after = |time: Micros| format!("{up_to}{} after", units::duration(time));
@@ -511,24 +479,22 @@ fn relative_time(blame: &Blame, name: Option<&str>) -> String {
         (Some(earliest), Some(latest)) => {
             let earliest = units::duration(earliest);
             let latest = units::duration(latest);
-            format!("from {earliest} before {fault} to {latest} after its heal")
+            format!("from {earliest} before {fault} to {latest} after it ended")
         }
         (None, None) if blame.during => format!("during {fault}"),
         (Some(time), None) if blame.during => format!("during {fault} and {} it", before(time)),
         (None, Some(time)) if blame.during => {
-            format!("during {fault} and {} its heal", after(time))
+            format!("during {fault} and {} it ended", after(time))
         }
         (Some(time), None) => format!("{} {fault}", before(time)),
         (None, time) => {
-            let heal = name.map_or("its heal".to_string(), |name| format!("the heal of {name}"));
-            format!("{} {heal}", time.map(after).unwrap_or_default())
+            format!("{} {fault} ended", time.map(after).unwrap_or_default())
         }
     }
 }
 
 #[cfg(test)]
 mod tests {
-    use splitbrain_history::verdict::Anomaly;
     use splitbrain_record::testing::{HistoryBuilder, fault, judgement, lost_write};
 
     use super::*;
@@ -557,7 +523,7 @@ mod tests {
         );
         insta::assert_snapshot!(
             described(&[before], &[0]),
-            @"1 lost write, sent at 2.786 s, 1.00 s after the heal of fault 1 (kill of the leader n1)"
+            @"1 lost write, sent at 2.786 s, 1.00 s after fault 1 (kill of the leader n1) ended"
         );
         insta::assert_snapshot!(
             described(&[], &[0]),
@@ -593,6 +559,23 @@ mod tests {
         let mut own = judgement("lost-write", Verdict::Fail, "", &lost);
         own.counts.insert("acknowledged".to_string(), 329);
         assert_eq!(found(&[order, own]), "1 of 329 acknowledged writes lost");
+    }
+
+    #[test]
+    fn a_read_that_misses_a_lost_write_is_not_counted_again() {
+        let stale = |write, read| Anomaly {
+            kind: AnomalyKind::StaleRead,
+            operations: vec![OperationId(write), OperationId(read)],
+            ..lost_write(read, "r0")
+        };
+        let found_with = |reads: &[Anomaly]| {
+            found(&[
+                judgement("linearizable", Verdict::Fail, "", reads),
+                judgement("lost-write", Verdict::Fail, "", &[lost_write(0, "r0")]),
+            ])
+        };
+        assert_eq!(found_with(&[stale(0, 5)]), "1 lost write");
+        assert_eq!(found_with(&[stale(0, 5), stale(1, 6)]), "1 lost write and 1 stale read");
     }
 
     #[test]

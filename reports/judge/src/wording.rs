@@ -1,11 +1,14 @@
 //! Phrases for anomalies and faults, shared by the reason of a result and by the reports.
 
-use std::collections::BTreeMap;
+use std::cmp::Reverse;
+use std::collections::{BTreeMap, BTreeSet};
 
 use splitbrain_history::Micros;
 use splitbrain_history::operation::NodeId;
 use splitbrain_history::verdict::{AnomalyKind, Judgement};
 use splitbrain_record::{Convergence, FaultRecord, process_name, units};
+
+use crate::measure::main_anomaly::{is_part_of_resurrection, main_anomaly, rank};
 
 /// Formats a number of anomalies: `57 lost writes`.
 pub fn anomalies(number: u64, kind: AnomalyKind) -> String {
@@ -14,8 +17,8 @@ pub fn anomalies(number: u64, kind: AnomalyKind) -> String {
         AnomalyKind::StaleRead => ("stale read", "stale reads"),
         AnomalyKind::FlipFlop => ("flip-flop", "flip-flops"),
         AnomalyKind::FutureRead => ("future read", "future reads"),
-        AnomalyKind::Phantom => ("phantom", "phantoms"),
-        AnomalyKind::MalformedAnswer => ("malformed answer", "malformed answers"),
+        AnomalyKind::Phantom => ("phantom value", "phantom values"),
+        AnomalyKind::MalformedAnswer => ("malformed response", "malformed responses"),
         AnomalyKind::AbortedRead => ("aborted read", "aborted reads"),
         AnomalyKind::LostUpdate => ("lost update", "lost updates"),
         AnomalyKind::ChainOrder => ("chain out of order", "chains out of order"),
@@ -24,7 +27,7 @@ pub fn anomalies(number: u64, kind: AnomalyKind) -> String {
         AnomalyKind::Duplicate => ("duplicate", "duplicates"),
         AnomalyKind::Resurrected => ("resurrected value", "resurrected values"),
         AnomalyKind::NonLinearizable => ("impossible order", "impossible orders"),
-        AnomalyKind::Divergence => ("divergence", "divergences"),
+        AnomalyKind::Divergence => ("replica divergence", "replica divergences"),
         AnomalyKind::OutOfOrder => ("element out of order", "elements out of order"),
         AnomalyKind::PollSkip => ("skipped event", "skipped events"),
         AnomalyKind::NonmonotonicPoll => ("non-monotonic poll", "non-monotonic polls"),
@@ -71,7 +74,7 @@ pub fn anomalies(number: u64, kind: AnomalyKind) -> String {
         }
         AnomalyKind::TwoHolders => ("lock held twice", "locks held twice"),
         AnomalyKind::LockLost => ("lock lost too early", "locks lost too early"),
-        AnomalyKind::TokenOrder => ("token out of order", "tokens out of order"),
+        AnomalyKind::TokenOrder => ("fencing token out of order", "fencing tokens out of order"),
         AnomalyKind::StaleToken => ("write with a stale token", "writes with a stale token"),
     };
     if number == 1 { format!("1 {singular}") } else { format!("{} {plural}", units::count(number)) }
@@ -96,15 +99,80 @@ pub fn found(judgements: &[Judgement]) -> BTreeMap<AnomalyKind, u64> {
     found
 }
 
+/// Like [`found`], but counts each loss once, and puts the most telling kind first. A read that merely
+/// misses a lost write is not also a stale read.
+pub fn distinct(judgements: &[Judgement]) -> Vec<(AnomalyKind, u64)> {
+    let lost =
+        judgements.iter().filter_map(|judgement| judgement.culprits.get(&AnomalyKind::LostWrite));
+    let lost = BTreeSet::from_iter(lost.flatten());
+
+    // Checkers list only some of many anomalies. If those all follow from the loss, no other is proven here.
+    let listed = judgements.iter().flat_map(|judgement| &judgement.anomalies);
+    let stale = listed.filter(|anomaly| anomaly.kind == AnomalyKind::StaleRead);
+    let (explained, others): (Vec<_>, Vec<_>) =
+        stale.partition(|read| read.operations.iter().any(|id| lost.contains(id)));
+
+    let mut counts = found(judgements);
+    if !explained.is_empty() {
+        counts.insert(AnomalyKind::StaleRead, others.len() as u64);
+    }
+    for judgement in judgements {
+        let deleted = judgement
+            .anomalies
+            .iter()
+            .filter(|anomaly| is_part_of_resurrection(anomaly, judgement));
+        counts
+            .entry(AnomalyKind::LostWrite)
+            .and_modify(|lost| *lost = lost.saturating_sub(deleted.count() as u64));
+    }
+
+    let mut counts = Vec::from_iter(counts.into_iter().filter(|(_, count)| *count > 0));
+    let main = main_anomaly(judgements, None).map(|main| main.anomaly.kind);
+    counts.sort_by_key(|(kind, count)| (Some(*kind) != main, rank(*kind), Reverse(*count)));
+    counts
+}
+
+/// Returns a kind of fault as an operator calls it.
+pub fn fault_name(kind: &str) -> String {
+    match kind {
+        "disk-loss" => "power failure".to_string(),
+        "disk-torn" => "power failure with torn writes".to_string(),
+        "promote" => "promotion".to_string(),
+        "packet" => "unreliable network".to_string(),
+        "reset" => "connection reset".to_string(),
+        "slow" => "slow CPU".to_string(),
+        "disk-slow" => "slow disk".to_string(),
+        "delay" => "network delay".to_string(),
+        _ => kind.replace('-', " "),
+    }
+}
+
 /// Formats a fault for a sentence: `fault 2 (partition of the leader n3)`.
 pub fn fault(fault: &FaultRecord) -> String {
-    let victims: Vec<String> = fault.victims.iter().map(|node| victim(fault, *node)).collect();
-    match &victims[..] {
-        [] if fault.kind == "client" => {
-            format!("fault {} ({} of a client)", fault.id.0, fault.form)
+    format!("fault {} ({})", fault.id.0, fault_with_victims(fault))
+}
+
+/// Formats a fault without its number: `partition of the leader n3`.
+pub(crate) fn fault_with_victims(fault: &FaultRecord) -> String {
+    let name = fault_name(&fault.kind);
+    match fault.kind.as_str() {
+        "client" => format!("{} of a client", fault.form),
+        "command" => "your command".to_string(),
+        _ if fault.victims.is_empty() => name,
+        "kill" | "stop" | "pause" | "partition" | "promote" | "upgrade" | "wipe" => {
+            format!("{name} of {}", victims(fault))
         }
-        [] => format!("fault {} ({})", fault.id.0, fault.kind),
-        _ => format!("fault {} ({} of {})", fault.id.0, fault.kind, row(&victims)),
+        _ => format!("{name} on {}", victims(fault)),
+    }
+}
+
+/// Formats a fault's victims: `n2`, `the leader n3`, or `n1, n2 and n3`.
+pub fn victims(fault: &FaultRecord) -> String {
+    match &fault.victims[..] {
+        [only] => victim(fault, *only),
+        several => {
+            row(&Vec::from_iter(several.iter().map(|node| process_name(&fault.sidecars, *node))))
+        }
     }
 }
 
@@ -194,7 +262,7 @@ pub(crate) fn convergence(convergence: Option<&Convergence>, reads_locally: bool
         }
         Some(Convergence::Unknown { silent }) => {
             let silent: Vec<String> = silent.iter().map(ToString::to_string).collect();
-            format!("{} did not answer", row(&silent))
+            format!("{} did not respond", row(&silent))
         }
         None if reads_locally => "not all nodes were compared after the heal".to_string(),
         None => "the target has no local reads".to_string(),
@@ -204,7 +272,7 @@ pub(crate) fn convergence(convergence: Option<&Convergence>, reads_locally: bool
 /// Describes the last comparison of nodes that did not converge.
 pub(crate) fn difference(differing: u64, of: u64) -> String {
     match differing {
-        0 => "the data of the nodes was still changing".to_string(),
+        0 => "the nodes' data was still changing".to_string(),
         _ => format!(
             "the nodes still differed on {} of {}",
             units::count(differing),

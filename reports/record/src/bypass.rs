@@ -82,12 +82,12 @@ impl Bypass {
                  faults affect it; otherwise keep it away from the nodes during a run"
             }
             Bypass::Datagrams { .. } => {
-                "the proxies carry and cut only TCP: switch UDP off in the store, or set `links: \
+                "the proxies carry and cut only TCP: disable UDP in the store, or set `links: \
                  namespaces`, which also carries and cuts UDP"
             }
             Bypass::Driver { .. } => {
-                "let the driver send each operation to the address in its request, and switch off its \
-                 discovery of nodes"
+                "make the driver send each operation to the address in its request, and disable \
+                 its node discovery"
             }
         }
     }
@@ -97,21 +97,24 @@ impl fmt::Display for Bypass {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Bypass::Connection { from, to, way } => {
-                write!(f, "{from} talked to {to} directly ({way}), past the proxies")
+                write!(f, "{from} talked to {to} directly ({way}), bypassing the proxies")
             }
             Bypass::Unidentified { to, address } => write!(
                 f,
-                "{to} accepted connections at its peer address {address} past the proxies, too \
-                 short to see from which node"
+                "{to} accepted connections at its peer address {address}, bypassing the proxies; \
+                 they closed too quickly to identify the source"
             ),
             Bypass::Process { to, process } => {
-                write!(f, "{process}, which belongs to no node, talked to {to} past the faults")
+                write!(
+                    f,
+                    "{process}, which belongs to no node, talked to {to}, bypassing the faults"
+                )
             }
             Bypass::Datagrams { to, address } => {
-                write!(f, "{to} takes UDP at {address}, past the proxies")
+                write!(f, "{to} accepts UDP at {address}, bypassing the proxies")
             }
             Bypass::Driver { to } => {
-                write!(f, "the driver completed operations at {to} past the proxies")
+                write!(f, "the driver completed operations at {to}, bypassing the proxies")
             }
         }
     }

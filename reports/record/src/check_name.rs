@@ -135,6 +135,11 @@ impl CheckName {
         }
     }
 
+    /// Returns whether this is the user's check script, assertion or command.
+    pub fn is_user_defined(&self) -> bool {
+        matches!(self, CheckName::User(_) | CheckName::Assertion(_) | CheckName::Command(_))
+    }
+
     /// Returns whether this is one of [`CheckName::EVIDENCE`].
     pub fn is_evidence(&self) -> bool {
         Self::EVIDENCE.contains(self)

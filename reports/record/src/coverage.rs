@@ -35,7 +35,7 @@ pub struct CoverageCell {
     pub count: u64,
 }
 
-/// The role of a fault's victim at the time of the injection.
+/// The role of a fault's victim when the fault was injected.
 #[derive(
     Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, JsonSchema,
 )]
@@ -47,9 +47,9 @@ pub enum VictimRole {
     Follower,
     /// It was a candidate in an election.
     Candidate,
-    /// It did not answer the status poll.
+    /// It did not respond to the status poll.
     Silent,
-    /// It answered, but its status has no role.
+    /// It responded, but its status has no role.
     Node,
 }
 
@@ -76,7 +76,7 @@ impl fmt::Display for VictimRole {
     }
 }
 
-/// The state of the cluster at the time of a fault's injection.
+/// The cluster's state when a fault was injected.
 #[derive(
     Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, JsonSchema,
 )]

@@ -80,7 +80,7 @@ impl Metric {
     pub fn meaning(self) -> &'static str {
         match self {
             Metric::Recovery => {
-                "longest time from the heal of a fault until every node serves clients again"
+                "longest time from the end of a fault until every node serves clients again"
             }
             Metric::Unavailability => {
                 "longest time without a successful write from the start of a fault (RTO)"
@@ -89,13 +89,13 @@ impl Metric {
             Metric::P50 => {
                 "median latency of successful operations, measured from their planned start"
             }
-            Metric::P99 => "latency that 99 of 100 successful operations did not exceed",
+            Metric::P99 => "99th percentile latency of successful operations",
             Metric::LostWrites => "number of acknowledged writes that are lost",
             Metric::RecoveryPoint => {
-                "longest time before a failure of which acknowledged writes are lost (RPO)"
+                "longest window of acknowledged writes lost before a failure (RPO)"
             }
-            Metric::LeaderChanges => "how often another node became the leader",
-            Metric::Lag => "longest time that a node was behind the leader, by its own status",
+            Metric::LeaderChanges => "number of leader changes",
+            Metric::Lag => "maximum replication lag, according to each node's own status",
             Metric::Convergence => {
                 "time from the end of the load and the last heal until all nodes hold the same data"
             }
@@ -263,7 +263,7 @@ impl FromStr for Day {
 serde_as_string!(Day);
 
 /// A minimum number of faults that must take effect in given circumstances, such as
-/// `{ fault: kill, hits: leader, at_least: 2 }`. A run that falls short is undecided.
+/// `{ fault: kill, hits: leader, at-least: 2 }`. A run that falls short is undecided.
 #[skip_serializing_none]
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
@@ -279,6 +279,7 @@ pub struct Requirement {
     pub cluster: Option<ClusterState>,
     /// The minimum number of such faults, from 1 to 1000.
     #[serde(default = "one")]
+    #[serde(rename = "at-least", alias = "at_least")]
     pub at_least: u64,
 }
 

@@ -214,6 +214,13 @@ pub enum Event {
         /// The first such line.
         line: String,
     },
+    /// The log line that most likely explains a node's crash. No result depends on it.
+    CrashCause {
+        /// The node.
+        node: NodeId,
+        /// The line.
+        line: String,
+    },
     /// The harness got no CPU for this long, up to now. Its clients, timers and proxies stood still.
     Starved(Micros),
     /// A thread of a node was runnable but had no processor.
@@ -264,6 +271,8 @@ pub enum Settling {
     After(Micros),
     /// All nodes were ready, but none reports a log position or a lag.
     NoPositions,
+    /// One primary serves. After the user's own failover, the other nodes need not come back.
+    HasPrimary,
     /// The cluster did not settle in time.
     Never {
         /// The nodes that were down, behind, or did not follow the leader.

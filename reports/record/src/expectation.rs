@@ -53,7 +53,7 @@ impl Expectation {
 pub enum Symptom {
     /// An anomaly of this kind.
     Anomaly(AnomalyKind),
-    /// This check is broken.
+    /// This check fails.
     Check(CheckName),
     /// Any of the above. A replay looks for this if the original run did not fail.
     Anything,

@@ -16,9 +16,9 @@ use super::GroupId;
 pub enum Invariant {
     /// No epoch has two leaders.
     ElectionSafety,
-    /// The epoch of a running node never falls, and a restart does not bring back an earlier epoch.
+    /// A running node's epoch never decreases, and a restart does not bring back an earlier epoch.
     MonotonicEpoch,
-    /// The committed position of a running node never falls.
+    /// A running node's committed position never decreases.
     MonotonicCommit,
 }
 

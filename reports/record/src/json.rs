@@ -38,7 +38,7 @@ pub enum ReadError {
     },
     /// The file has no version, so it is another kind of file.
     #[error(
-        "this is not {what}: expected {expected}\n  = help: give the directory of a suite, such as runs/latest"
+        "this is not {what}: expected {expected}\n  = help: give a suite directory, such as runs/latest"
     )]
     NoVersion {
         /// The expected kind of file.
@@ -96,7 +96,7 @@ pub fn read_suite(mut from: impl Read) -> Result<SuiteRecord, ReadError> {
         Some(found) => return Err(ReadError::Version { expected: SCHEMA_VERSION, found }),
         None => {
             return Err(ReadError::NoVersion {
-                what: "the summary of a suite",
+                what: "a suite summary",
                 expected: "the field \"schema_version\"",
             });
         }
@@ -152,7 +152,7 @@ fn read_header(bytes: &[u8]) -> Result<Option<EventRecord>, ReadError> {
         Ok(header) if header.events == u64::from(EVENTS_VERSION) => Ok(None),
         Ok(header) => Err(ReadError::Version { expected: EVENTS_VERSION, found: header.events }),
         Err(_) => Err(ReadError::NoVersion {
-            what: "a file of events",
+            what: "an event log",
             expected: "the first line {\"events\":4}",
         }),
     }

@@ -133,7 +133,7 @@ impl fmt::Display for NetworkFinding {
                 write!(f, "{from} could not reach {to} at {address}, which is local to {from}")
             }
             NetworkFinding::UnreachableService { from, address } => {
-                write!(f, "{from} could not reach the program at {address} of this machine")
+                write!(f, "{from} could not reach the program at {address} on this machine")
             }
             NetworkFinding::UnreachablePort { address } => {
                 write!(f, "a node listened at {address}, which other hosts cannot reach")
@@ -147,25 +147,26 @@ impl fmt::Display for NetworkFinding {
             ),
             NetworkFinding::Overflow { frames } => {
                 let frames = units::counted(*frames, "frame");
-                write!(f, "the switch dropped {frames} for lack of room")
+                write!(f, "the switch dropped {frames} because its buffers were full")
             }
             NetworkFinding::UnproxiedPort { node, port } => {
-                write!(f, "{node} listened at the undeclared port {port}, where no fault applies")
+                write!(f, "{node} listened on the undeclared port {port}, where no fault applies")
             }
             NetworkFinding::AddedAddress { node, ip } => {
                 write!(f, "{node} gave itself the address {ip}, where no fault applies")
             }
             NetworkFinding::SharedListener => f.write_str(
-                "connect timeouts: the proxy at an advertised address accepted across a cut",
+                "connect timeouts: the proxy at an advertised address accepted across a partition",
             ),
             NetworkFinding::LateRefusal => {
                 f.write_str("a proxy accepted and reset a connection that its node refused")
             }
             NetworkFinding::OneWayCut => f.write_str(
-                "TCP timeouts at the receiver of a one-way cut: a proxy acknowledged its bytes",
+                "TCP timeouts at the receiver of a one-way partition: a proxy acknowledged its \
+                 bytes",
             ),
             NetworkFinding::SlowLink => f.write_str(
-                "TCP timeouts on slow links: a proxy delays no handshake or acknowledgement",
+                "TCP timeouts on slow links: a proxy does not delay handshakes or acknowledgements",
             ),
             NetworkFinding::HalfOpenTunnel => f.write_str(
                 "TCP timeouts of half-open connections: a tunnel acknowledged their bytes",

@@ -98,7 +98,7 @@ pub struct RunSetup {
     pub known: Vec<KnownBug>,
 }
 
-/// What happens to all nodes before they are restarted, from the mildest to the hardest.
+/// What happens to all nodes before they are restarted, from least to most severe.
 #[derive(
     Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, JsonSchema,
 )]
@@ -107,9 +107,9 @@ pub enum Restart {
     /// There is no restart.
     #[default]
     Nothing,
-    /// SIGKILL, which loses what is only in the memory of the processes.
+    /// SIGKILL, which loses data that is only in process memory.
     Kill,
-    /// A power cut, which also loses unsynced data.
+    /// A power failure, which also loses unsynced data.
     PowerCut,
 }
 
@@ -120,7 +120,7 @@ pub enum Leaders {
     /// Single-leader replication: one node orders all writes.
     #[default]
     One,
-    /// Multi-leader replication: every node accepts writes on its own, and passes them on later.
+    /// Multi-leader replication: every node accepts writes on its own, and replicates them later.
     Many,
     /// Leaderless replication: any node sends a request to several replicas.
     None,

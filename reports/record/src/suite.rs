@@ -4,7 +4,7 @@ use serde::{Deserialize, Serialize};
 use serde_with::skip_serializing_none;
 use splitbrain_history::Micros;
 
-use super::{RunRecord, RunResult, Scenario};
+use super::{DatabaseRecord, RunRecord, RunResult, Scenario};
 
 /// The results of a suite.
 #[skip_serializing_none]
@@ -49,6 +49,8 @@ pub struct SuiteRecord {
     /// With `has_answer`, the runs of all suites that ship with the store.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub scenarios: Vec<Scenario>,
+    /// The summary of `run --url`.
+    pub database: Option<DatabaseRecord>,
     /// The worst result of all runs.
     pub result: RunResult,
     /// The exit code of the command.

@@ -50,13 +50,13 @@ pub fn stretch(from: Micros, to: Micros) -> String {
     format!("{:.3} – {:.3} s", from.as_secs_f64(), to.as_secs_f64())
 }
 
-/// A count with thousands separators: `45 106`.
+/// A count with thousands separators: `45,106`.
 pub fn count(number: u64) -> String {
     let digits = number.to_string();
     let mut grouped = String::with_capacity(digits.len() + digits.len() / 3);
     for (index, digit) in digits.chars().enumerate() {
         if index > 0 && (digits.len() - index).is_multiple_of(3) {
-            grouped.push(' ');
+            grouped.push(',');
         }
         grouped.push(digit);
     }
@@ -125,11 +125,11 @@ mod tests {
     fn counts_are_grouped_and_nouns_follow_the_number() {
         assert_eq!(count(0), "0");
         assert_eq!(count(999), "999");
-        assert_eq!(count(45_106), "45 106");
-        assert_eq!(count(1_234_567), "1 234 567");
+        assert_eq!(count(45_106), "45,106");
+        assert_eq!(count(1_234_567), "1,234,567");
         assert_eq!(counted(1, "fault"), "1 fault");
         assert_eq!(counted(0, "fault"), "0 faults");
-        assert_eq!(counted(1_200, "fault"), "1 200 faults");
+        assert_eq!(counted(1_200, "fault"), "1,200 faults");
     }
 
     #[test]

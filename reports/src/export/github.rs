@@ -11,7 +11,7 @@ pub fn write_suite(suite: &SuiteRecord, mut to: impl Write) -> io::Result<()> {
     for run in suite.runs.iter().filter(|run| run.result != RunResult::Pass) {
         let RunRecord { name, why, .. } = run;
         let again =
-            format!("{why}\nTo see it again: splitbrain replay {}", words::directory(suite, run));
+            format!("{why}\nTo reproduce: splitbrain replay {}", words::directory(suite, run));
         writeln!(to, "{}", annotation(run.result, name, &again))?;
     }
 
@@ -41,7 +41,7 @@ mod tests {
         let mut text = Vec::new();
         write_suite(&samples::lost_write_on_raft().0, &mut text).unwrap();
         insta::assert_snapshot!(String::from_utf8(text).unwrap(), @"
-        ::error title=splitbrain leader-killed::1 of 125 acknowledged writes lost and 1 stale read, sent at 2.996 s, 4.8 ms before fault 1 (kill of the leader n1)%0ATo see it again: splitbrain replay runs/20261121-095148-leader-failover/leader-killed
+        ::error title=splitbrain leader-killed::1 of 125 acknowledged writes lost, sent at 2.996 s, 4.8 ms before fault 1 (kill of the leader n1)%0ATo reproduce: splitbrain replay runs/20261121-095148-leader-failover/leader-killed
         ::error title=splitbrain FAIL::leader-failover: a violation was proven
         ");
     }

@@ -5,10 +5,22 @@ use std::io::{self, Write};
 
 use splitbrain_record::{Expect, Purpose, RunRecord, RunResult, SuiteRecord, TargetRecord, units};
 
-use crate::text::words;
+use crate::text::{database, words};
 
 /// Writes the verdict of a suite in one line, then the table.
 pub fn write_suite(suite: &SuiteRecord, mut to: impl Write) -> io::Result<()> {
+    if let Some(record) = &suite.database {
+        writeln!(
+            to,
+            "| {} | {} |\n|---|---|",
+            database::title(suite, record),
+            words::verdict_of_suite(suite)
+        )?;
+        return database::rows(suite, record)
+            .iter()
+            .try_for_each(|(label, text)| writeln!(to, "| {label} | {} |", escaped(text)));
+    }
+
     writeln!(
         to,
         "**{}** {}: {}, seed `{}`, splitbrain {}, took {}.\n",
@@ -39,7 +51,7 @@ pub fn write_suite(suite: &SuiteRecord, mut to: impl Write) -> io::Result<()> {
 
 fn cells(suite: &SuiteRecord, run: &RunRecord) -> [String; 7] {
     let expected = match &run.expect {
-        Expect::Pass => "nothing".to_string(),
+        Expect::Pass => "no anomalies".to_string(),
         Expect::FailCheck(name) => format!("check {}", code(name)),
         Expect::Fail(kind) | Expect::FailWithoutFaults(kind) => code(kind.name()),
     };

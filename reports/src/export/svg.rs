@@ -1,286 +1,342 @@
-//! The timeline of a run as an SVG image, for `report --format svg`.
+//! A run as an SVG image: latency, throughput and node roles over time, with the faults shaded.
 
+use std::collections::{BTreeMap, BTreeSet};
+use std::error::Error;
+use std::ops::Range;
+
+use plotters::coord::Shift;
+use plotters::prelude::*;
 use splitbrain_history::Micros;
+use splitbrain_history::operation::Outcome;
+use splitbrain_judge::measure::Window;
 use splitbrain_judge::measure::cluster::NodeState;
-use splitbrain_judge::measure::timeline::{Column, Difference, Timeline};
-use splitbrain_record::{RunRecord, units};
-use svg::Document;
-use svg::node::element::{Group, Line, Polyline, Rectangle, Text, Title};
+use splitbrain_judge::measure::timeline::Timeline;
+use splitbrain_judge::violation::Violation;
+use splitbrain_record::{ExecutionEnd, RunRecord, units};
 
-use crate::text::{RunDetail, anomaly_columns, words};
+use crate::text::{RunDetail, commands, load_and_heal, milestones, theme, words};
 
-/// Lengths are in pixels.
-const WIDTH: f64 = 1000.0;
-const LEFT: f64 = 90.0;
-const RIGHT: f64 = 90.0;
-const ROW: f64 = 16.0;
-const PLOT: f64 = 90.0;
+// Lengths are in pixels.
+const WIDTH: u32 = 1000;
+const AXIS: u32 = 80;
+const LEGEND: u32 = 170;
+const ROW: u32 = 18;
+const PLOT: u32 = WIDTH - AXIS - LEGEND;
 
-/// The number of timeline columns, about three pixels each.
-const COLUMNS: usize = 270;
+/// The rows for the faults' labels, and the most faults that get one.
+const LABEL_ROWS: usize = 4;
+const LABELS_MAX: usize = 8;
 
-const FAULT: &str = "#cf222e";
-const INK: &str = "#1f2328";
-const FAINT: &str = "#d0d7de";
+const FONT: (&str, u32) = ("sans-serif", 15);
+const GRID: RGBColor = RGBColor(228, 231, 235);
+const SHADE: RGBAColor = RGBAColor(110, 118, 129, 0.18);
+
+type Area<'a> = DrawingArea<SVGBackend<'a>, Shift>;
+type Drawn = Result<(), Box<dyn Error>>;
+
+/// The outcome of an operation. Later ones are drawn on top.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+enum Class {
+    Ok,
+    Failed,
+    Unknown,
+    Anomalous,
+}
+
+/// One operation, or one execution of a command.
+struct Point {
+    sent: Micros,
+    took: Micros,
+    class: Class,
+}
+
+struct Picture<'r> {
+    run: &'r RunRecord,
+    points: Vec<Point>,
+    /// The legend's name for anomalous operations.
+    anomaly: String,
+    timeline: Timeline,
+}
 
 /// Draws a run.
 pub fn run(run: &RunRecord, detail: &RunDetail) -> String {
-    let window = crate::text::load_and_heal(run);
-    let timeline = Timeline::new(&detail.history, &detail.events, &run.faults, window, COLUMNS);
-    let mut canvas = Canvas { timeline: &timeline, top: 30.0, all: Group::new() };
+    let violation = Violation::of(run, &detail.history, &detail.events);
+    let points = points(detail, violation.as_ref());
 
-    let title = format!("{}  {}: {}", words::result(run.result), run.name, words::finding(run));
-    canvas.text(8.0, 20.0, &title, "start");
+    let mut window = load_and_heal(run);
+    let anomalies = points.iter().filter(|point| point.class == Class::Anomalous);
+    window.to = anomalies.map(|point| point.sent + point.took).fold(window.to, Micros::max);
+    window.to = window.to.max(window.from + Micros(1_000_000));
 
-    draw_faults(&mut canvas, &timeline);
-    draw_nodes(&mut canvas, &timeline);
-    draw_differences(&mut canvas, &timeline);
-    draw_throughput(&mut canvas, &timeline);
-    draw_latency(&mut canvas, &timeline);
-    draw_anomalies(&mut canvas, anomaly_columns(run, detail, &timeline, |_| true));
-
-    canvas.axis();
-    canvas.finish()
+    let picture = Picture {
+        run,
+        points: points.into_iter().filter(|point| window.contains(point.sent)).collect(),
+        anomaly: violation.map(|violation| violation.label).unwrap_or_default(),
+        timeline: Timeline::new(
+            &detail.history,
+            &detail.events,
+            &run.faults,
+            window,
+            PLOT as usize,
+        ),
+    };
+    let mut text = String::new();
+    picture.draw(&mut text).expect("drawing into a string cannot fail");
+    text
 }
 
-fn draw_faults(canvas: &mut Canvas<'_>, timeline: &Timeline) {
-    for span in &timeline.faults {
-        let name = format!("{} {}", span.fault.0, span.kind);
-        let bar = Bar { first: span.first, last: span.last, color: FAULT, meaning: "in force" };
-        canvas.bars(&name, &[bar]);
-    }
-}
+fn points(detail: &RunDetail, violation: Option<&Violation<'_>>) -> Vec<Point> {
+    let anomalous = violation.into_iter().flat_map(|violation| &violation.operations);
+    let anomalous = BTreeSet::from_iter(anomalous.map(|operation| operation.id));
 
-/// Draws a row with the states of each node, and their legend.
-fn draw_nodes(canvas: &mut Canvas<'_>, timeline: &Timeline) {
-    for (node, states) in &timeline.nodes {
-        let mut bars = Vec::new();
-        let mut first = 0;
-        for same in states.chunk_by(|state, next| state == next) {
-            let (color, meaning) = color(same[0]);
-            bars.push(Bar { first, last: first + same.len() - 1, color, meaning });
-            first += same.len();
-        }
-        canvas.bars(&node.to_string(), &bars);
+    let mut points = Vec::new();
+    for operation in detail.history.operations.iter() {
+        let class = match operation.outcome {
+            _ if anomalous.contains(&operation.id) => Class::Anomalous,
+            _ if operation.is_final => continue,
+            Outcome::Ok(_) => Class::Ok,
+            Outcome::Fail(_) => Class::Failed,
+            Outcome::Info(_) => Class::Unknown,
+        };
+        let sent = operation.invoked.at;
+        points.extend(operation.completed.map(|end| Point { sent, took: end.at - sent, class }));
     }
 
-    let states = timeline.nodes.iter().flat_map(|(_, states)| states).copied();
-    canvas.legend(states.collect());
-}
-
-/// Plots the share of the keys on which the nodes differed, if they were compared.
-fn draw_differences(canvas: &mut Canvas<'_>, timeline: &Timeline) {
-    if timeline.differences.is_empty() {
-        return;
-    }
-
-    let mut heights = Vec::new();
-    for difference in &timeline.differences {
-        heights.push(match difference {
-            Difference::Share(share) => Some(*share),
-            Difference::None => Some(0.0),
-            Difference::NotCompared | Difference::Unknown => None,
+    for execution in commands::executions(&detail.events) {
+        let class = match execution.end {
+            ExecutionEnd::Exited(0) => Class::Ok,
+            ExecutionEnd::Exited(_) => Class::Failed,
+            ExecutionEnd::Killed | ExecutionEnd::TimedOut => Class::Unknown,
+        };
+        points.push(Point {
+            sent: execution.began,
+            took: execution.ended - execution.began,
+            class,
         });
     }
-    canvas.plot("keys differ", "100 %", &[(FAULT, heights)]);
+    points
 }
 
-fn draw_throughput(canvas: &mut Canvas<'_>, timeline: &Timeline) {
-    let most = timeline.columns.iter().filter_map(|column| column.ok).max().unwrap_or(0).max(1);
-    let rate = |column: &Column| Some(column.ok? as f64 / most as f64);
-    canvas.plot("ok/s", &units::rate(most, timeline.column), &[(INK, shares(timeline, rate))]);
-}
+impl Picture<'_> {
+    fn draw(&self, text: &mut String) -> Drawn {
+        let header = 36 + ROW * self.run.faults.len().min(LABEL_ROWS) as u32;
+        let roles = 50 + (24 * self.timeline.nodes.len() as u32).max(5 * ROW);
+        let root = SVGBackend::with_string(text, (WIDTH, header + 380 + roles)).into_drawing_area();
+        root.fill(&WHITE)?;
 
-/// Plots the p50 and the p99 on one logarithmic scale.
-fn draw_latency(canvas: &mut Canvas<'_>, timeline: &Timeline) {
-    let latencies = timeline.columns.iter().flat_map(|column| [column.p50, column.p99]).flatten();
-    let micros: Vec<f64> = latencies.map(|time| time.0.max(1) as f64).collect();
-    let least = micros.iter().copied().fold(f64::MAX, f64::min) / 2.0;
-    let most = micros.iter().copied().fold(1.0, f64::max);
+        let title = format!(
+            "{} {}: {}",
+            words::result(self.run.result),
+            self.run.name,
+            words::finding(self.run)
+        );
+        root.draw(&Text::new(title, (AXIS as i32, 10), (FONT.0, 19)))?;
+        self.draw_faults(&root, header as i32 + 380)?;
 
-    // An outage takes a thousand times as long as an ordinary answer.
-    let log = |time: Micros| (time.0.max(1) as f64 / least).ln() / (most / least).ln();
-    let p50 = shares(timeline, |column| column.p50.map(log));
-    let p99 = shares(timeline, |column| column.p99.map(log));
-
-    let scale = format!("{} (log)", units::duration(Micros(most as u64)));
-    canvas.plot("p50, p99", &scale, &[("#8c959f", p50), (INK, p99)]);
-}
-
-/// Draws a row with a mark in each of `columns`, unless there are none.
-fn draw_anomalies(canvas: &mut Canvas<'_>, mut columns: Vec<usize>) {
-    if columns.is_empty() {
-        return;
+        let panels = root.split_by_breakpoints([0u32; 0], [header, header + 240, header + 380]);
+        self.draw_latency(&panels[1])?;
+        self.draw_throughput(&panels[2])?;
+        self.draw_roles(&panels[3])?;
+        Ok(root.present()?)
     }
-    columns.sort_unstable();
-    columns.dedup();
 
-    let mark = |at: usize| Bar { first: at, last: at, color: FAULT, meaning: "an anomaly" };
-    let bars: Vec<Bar> = columns.into_iter().map(mark).collect();
-    canvas.bars("anomalies", &bars);
+    fn seconds(&self) -> Range<f64> {
+        self.timeline.window.from.as_secs_f64()..self.timeline.window.to.as_secs_f64()
+    }
+
+    /// Returns the horizontal position of a time.
+    fn x(&self, at: Micros) -> i32 {
+        let Range { start, end } = self.seconds();
+        let share = ((at.as_secs_f64() - start) / (end - start)).clamp(0.0, 1.0);
+        AXIS as i32 + (share * f64::from(PLOT)) as i32
+    }
+
+    /// Shades each fault from its label down to `bottom`.
+    fn draw_faults(&self, root: &Area<'_>, bottom: i32) -> Drawn {
+        for (index, fault) in self.run.faults.iter().enumerate() {
+            let Some(Window { from, to }) = Window::from_fault(fault) else { continue };
+            let top = 36 + ROW as i32 * (index % LABEL_ROWS) as i32;
+            root.draw(&Rectangle::new(
+                [(self.x(from), top), (self.x(to) + 1, bottom)],
+                SHADE.filled(),
+            ))?;
+
+            let label = if self.run.faults.len() <= LABELS_MAX {
+                milestones::action(fault)
+            } else {
+                fault.id.0.to_string()
+            };
+            root.draw(&Text::new(label, (self.x(from) + 3, top + 4), FONT))?;
+        }
+        Ok(())
+    }
+
+    fn draw_latency(&self, area: &Area<'_>) -> Drawn {
+        let micros = |point: &Point| point.took.0.max(100) as f64;
+        let longest = self.points.iter().map(micros).fold(10_000.0, f64::max);
+        let mut chart =
+            panel(area).build_cartesian_2d(self.seconds(), (100.0..2.0 * longest).log_scale())?;
+        let format = |micros: &f64| units::duration(Micros(micros.round() as u64));
+        chart
+            .configure_mesh()
+            .max_light_lines(0)
+            .bold_line_style(GRID)
+            .label_style(FONT)
+            .y_desc("latency")
+            .y_label_formatter(&format)
+            .draw()?;
+
+        // One dot for every few pixels bounds the size of the file.
+        let mut dots = BTreeMap::new();
+        for point in &self.points {
+            let position = (point.sent.as_secs_f64(), micros(point));
+            let (x, y) = chart.backend_coord(&position);
+            dots.insert((point.class, x / 3, y / 3), position);
+        }
+        chart.draw_series(dots.iter().map(|((class, ..), position)| {
+            Circle::new(*position, 2, self.style(*class).1.filled())
+        }))?;
+
+        let classes = BTreeSet::from_iter(self.points.iter().map(|point| point.class));
+        let fault = self.run.faults.first().map(|_| ("fault", RGBColor(222, 224, 227)));
+        legend(area, classes.into_iter().map(|class| self.style(class)).chain(fault))
+    }
+
+    fn draw_throughput(&self, area: &Area<'_>) -> Drawn {
+        const BUCKETS: usize = 60;
+
+        let Range { start, end } = self.seconds();
+        let step = (end - start) / BUCKETS as f64;
+        let mut rates: BTreeMap<Class, [f64; BUCKETS]> = BTreeMap::new();
+        for point in &self.points {
+            // To its client, an anomalous operation looked like a success.
+            let class = if point.class == Class::Anomalous { Class::Ok } else { point.class };
+            let bucket = (((point.sent + point.took).as_secs_f64() - start) / step) as usize;
+            if let Some(rate) = rates.entry(class).or_insert([0.0; BUCKETS]).get_mut(bucket) {
+                *rate += 1.0 / step;
+            }
+        }
+
+        let most = rates.values().flatten().copied().fold(5.0, f64::max);
+        let mut chart = panel(area).build_cartesian_2d(self.seconds(), 0.0..1.1 * most)?;
+        let format = |rate: &f64| units::count(*rate as u64);
+        chart
+            .configure_mesh()
+            .max_light_lines(0)
+            .bold_line_style(GRID)
+            .label_style(FONT)
+            .y_labels(5)
+            .y_desc("operations/s")
+            .y_label_formatter(&format)
+            .draw()?;
+
+        for (class, rates) in &rates {
+            let line = (0..)
+                .zip(rates)
+                .map(|(bucket, rate)| (start + step * (f64::from(bucket) + 0.5), *rate));
+            chart.draw_series(LineSeries::new(line, self.style(*class).1.stroke_width(2)))?;
+        }
+        legend(area, rates.keys().map(|class| self.style(*class)))
+    }
+
+    fn draw_roles(&self, area: &Area<'_>) -> Drawn {
+        let nodes = &self.timeline.nodes;
+        let mut chart = panel(area)
+            .x_label_area_size(40)
+            .build_cartesian_2d(self.seconds(), nodes.len().max(1) as f64..0.0)?;
+        chart
+            .configure_mesh()
+            .disable_mesh()
+            .disable_y_axis()
+            .label_style(FONT)
+            .x_desc("seconds since the start of the run")
+            .draw()?;
+
+        for (row, (node, states)) in (0..).map(f64::from).zip(nodes) {
+            let label = EmptyElement::at((self.seconds().start, row + 0.5))
+                + Text::new(node.to_string(), (-28, -5), FONT);
+            chart.draw_series([label])?;
+
+            let mut first = 0;
+            for same in states.chunk_by(|state, next| state == next) {
+                let from = self.timeline.window_of(first).from.as_secs_f64();
+                first += same.len();
+                let to = self.timeline.window_of(first - 1).to.as_secs_f64();
+                chart.draw_series([Rectangle::new(
+                    [(from, row + 0.1), (to, row + 0.9)],
+                    color(same[0]).filled(),
+                )])?;
+            }
+        }
+
+        let states = BTreeSet::from_iter(nodes.iter().flat_map(|(_, states)| states).copied());
+        let known = states.into_iter().rev().filter(|state| *state != NodeState::Unknown);
+        legend(area, known.map(|state| (theme::node(state).1, color(state))))
+    }
+
+    /// Returns a class's name and color.
+    fn style(&self, class: Class) -> (&str, RGBColor) {
+        match class {
+            Class::Ok => ("ok", RGBColor(84, 174, 255)),
+            Class::Failed => ("failed", RGBColor(87, 96, 106)),
+            Class::Unknown => ("outcome unknown", RGBColor(230, 159, 0)),
+            Class::Anomalous => (&self.anomaly, RGBColor(207, 34, 46)),
+        }
+    }
 }
 
-/// Computes the height (0 to 1) of a plot in each column.
-fn shares(timeline: &Timeline, share: impl Fn(&Column) -> Option<f64>) -> Vec<Option<f64>> {
-    timeline.columns.iter().map(share).collect()
+fn panel<'a, 'b>(area: &'a Area<'b>) -> ChartBuilder<'a, 'a, SVGBackend<'b>> {
+    let mut builder = ChartBuilder::on(area);
+    builder
+        .margin_left(8)
+        .y_label_area_size(AXIS - 8)
+        .margin_right(LEGEND)
+        .margin_top(6)
+        .margin_bottom(8);
+    builder
 }
 
-/// Returns the color and label of a node state.
-fn color(state: NodeState) -> (&'static str, &'static str) {
+/// Draws a legend beside a panel, where it hides no data.
+fn legend<'n>(area: &Area<'_>, entries: impl Iterator<Item = (&'n str, RGBColor)>) -> Drawn {
+    let left = (WIDTH - LEGEND) as i32 + 12;
+    for (top, (name, color)) in (8..).step_by(15).zip(entries) {
+        area.draw(&Rectangle::new([(left, top), (left + 10, top + 10)], color.filled()))?;
+        area.draw(&Text::new(name, (left + 16, top), FONT))?;
+    }
+    Ok(())
+}
+
+fn color(state: NodeState) -> RGBColor {
     match state {
-        NodeState::Unknown => ("white", "not known"),
-        NodeState::Down => ("#424a53", "down"),
-        NodeState::Paused => ("#8250df", "paused"),
-        NodeState::Silent => ("#eac54f", "silent"),
-        NodeState::Up => ("#b6e3ff", "up"),
-        NodeState::Follower => ("#ddf4ff", "follows"),
-        NodeState::Candidate => ("#80ccff", "candidate"),
-        NodeState::Leader => ("#0969da", "leads"),
-        NodeState::CutOff => ("#ffb77c", "cut off"),
-        NodeState::CutOffLeader => ("#bc4c00", "cut off but still leads"),
-    }
-}
-
-/// A colored stretch of a row.
-struct Bar {
-    /// Its first column.
-    first: usize,
-    /// Its last column.
-    last: usize,
-    color: &'static str,
-    /// The text of its tooltip.
-    meaning: &'static str,
-}
-
-/// The image under construction. Rows are added from top to bottom.
-struct Canvas<'t> {
-    timeline: &'t Timeline,
-    /// The y coordinate of the next row.
-    top: f64,
-    /// Everything that has been drawn.
-    all: Group,
-}
-
-impl Canvas<'_> {
-    fn add(&mut self, node: impl Into<Box<dyn svg::Node>>) {
-        let all = std::mem::take(&mut self.all);
-        self.all = all.add(node);
-    }
-
-    fn text(&mut self, x: f64, y: f64, text: &str, anchor: &str) {
-        let text = Text::new(text).set("x", x).set("y", y).set("text-anchor", anchor);
-        self.add(text.set("fill", INK));
-    }
-
-    /// Returns the left edge of a column.
-    fn x(&self, column: usize) -> f64 {
-        LEFT + (WIDTH - LEFT - RIGHT) * column as f64 / self.timeline.columns.len().max(1) as f64
-    }
-
-    /// Adds a row of bars.
-    fn bars(&mut self, name: &str, bars: &[Bar]) {
-        self.text(LEFT - 6.0, self.top + 12.0, name, "end");
-        for bar in bars {
-            let from = self.x(bar.first);
-            let to = self.x(bar.last + 1);
-            let rectangle = Rectangle::new()
-                .set("x", from)
-                .set("y", self.top + 2.0)
-                .set("width", to - from + 0.3)
-                .set("height", ROW - 3.0)
-                .set("fill", bar.color);
-            self.add(rectangle.add(Title::new(bar.meaning)));
-        }
-        self.top += ROW;
-    }
-
-    fn legend(&mut self, mut states: Vec<NodeState>) {
-        states.sort_unstable();
-        states.dedup();
-
-        let mut x = LEFT;
-        for state in states.into_iter().rev().filter(|state| *state != NodeState::Unknown) {
-            let (color, meaning) = color(state);
-            let swatch = Rectangle::new().set("x", x).set("y", self.top + 5.0).set("fill", color);
-            self.add(swatch.set("width", 10).set("height", 10));
-            self.text(x + 14.0, self.top + 14.0, meaning, "start");
-            x += 30.0 + 7.0 * meaning.len() as f64;
-        }
-        self.top += 24.0;
-    }
-
-    /// Adds a line plot of heights from 0 to 1. `whole` labels the top of the scale.
-    fn plot(&mut self, name: &str, whole: &str, lines: &[(&str, Vec<Option<f64>>)]) {
-        let top = self.top + 6.0;
-        let bottom = self.top + PLOT;
-
-        self.text(LEFT - 6.0, bottom, name, "end");
-        self.text(WIDTH - RIGHT + 6.0, top + 10.0, whole, "start");
-        for y in [top, bottom] {
-            let line =
-                Line::new().set("x1", LEFT).set("x2", WIDTH - RIGHT).set("y1", y).set("y2", y);
-            self.add(line.set("stroke", FAINT));
-        }
-
-        for (color, shares) in lines {
-            self.curve(color, shares, top, bottom);
-        }
-        self.top += PLOT + 8.0;
-    }
-
-    /// Draws one line of a plot, with the height 0 at `bottom` and 1 at `top`.
-    fn curve(&mut self, color: &str, shares: &[Option<f64>], top: f64, bottom: f64) {
-        let mut points: Vec<Option<String>> = Vec::new();
-        for (column, share) in shares.iter().enumerate() {
-            let y = share.map(|share| bottom - share * (bottom - top));
-            points.push(y.map(|y| format!("{:.1},{y:.1}", self.x(column))));
-        }
-
-        // Columns without requests leave a gap.
-        for piece in points.split(Option::is_none).filter(|piece| !piece.is_empty()) {
-            let piece: Vec<&str> = piece.iter().flatten().map(String::as_str).collect();
-            let line = Polyline::new().set("points", piece.join(" ")).set("fill", "none");
-            self.add(line.set("stroke", color).set("stroke-width", 1.3));
-        }
-    }
-
-    /// Adds the time axis, with about ten labels at whole seconds.
-    fn axis(&mut self) {
-        let second = (1_000_000 / self.timeline.column.0).max(1) as usize;
-        let columns = self.timeline.columns.len();
-        for column in (0..columns).step_by(second * columns.div_ceil(10 * second).max(1)) {
-            let at = self.timeline.window_of(column).from.as_secs_f64();
-            self.text(self.x(column), self.top + 14.0, &format!("{at} s"), "middle");
-        }
-        self.top += 20.0;
-    }
-
-    /// Returns the text of the image, on a white background as high as its rows.
-    fn finish(self) -> String {
-        let height = self.top + 10.0;
-        let background =
-            Rectangle::new().set("width", WIDTH).set("height", height).set("fill", "white");
-        let document = Document::new()
-            .set("viewBox", (0, 0, WIDTH, height))
-            .set("font-family", "sans-serif")
-            .set("font-size", 12)
-            .add(background)
-            .add(self.all);
-        format!("{document}\n")
+        NodeState::Unknown => WHITE,
+        NodeState::Down => RGBColor(66, 74, 83),
+        NodeState::Paused => RGBColor(130, 80, 223),
+        NodeState::Silent => RGBColor(234, 197, 79),
+        NodeState::Up | NodeState::Follower => RGBColor(200, 232, 255),
+        NodeState::Candidate => RGBColor(74, 194, 107),
+        NodeState::Leader => RGBColor(9, 105, 218),
+        NodeState::CutOff => RGBColor(255, 183, 124),
+        NodeState::CutOffLeader => RGBColor(188, 76, 0),
     }
 }
 
 #[cfg(test)]
 mod tests {
-    use super::*;
     use crate::samples;
 
     #[test]
-    fn the_image_shows_the_run_its_fault_and_its_leader() {
+    fn the_image_has_its_axes_its_fault_and_its_legends() {
         let (suite, details) = samples::lost_write_on_raft();
         let failed = &suite.runs[0];
-        let picture = run(failed, &details[&failed.name]);
-        for part in ["<svg", "FAIL  leader-killed: 1 lost write", "1 kill", "leads", "an anomaly"] {
+        let picture = super::run(failed, &details[&failed.name]);
+        for part in [
+            "FAIL leader-killed: 1 lost write",
+            "killed the leader",
+            "latency",
+            "operations/s",
+            "follower",
+            "<circle",
+        ] {
             assert!(picture.contains(part), "no {part} in\n{picture}");
         }
     }

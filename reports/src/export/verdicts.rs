@@ -66,8 +66,8 @@ pub fn table(suites: &[SuiteRecord]) -> String {
     }
 
     let mut table = String::from(
-        "| store | suite | run | settings | faults | promised | found | how often | profile | it shows |\n\
-         |---|---|---|---|---|---|---|---|---|---|\n",
+        "| store | suite | run | settings | faults | guaranteed | found | how often | profile | \
+         it shows |\n|---|---|---|---|---|---|---|---|---|---|\n",
     );
     for (key, repetitions) in &real {
         let first = repetitions.runs[0];
@@ -171,7 +171,7 @@ fn found(runs: &[&RunRecord]) -> String {
 
     let mut parts: Vec<String> =
         ranges.into_iter().map(|(kind, range)| range.describe(kind)).collect();
-    parts.extend(gates.into_iter().map(|gate| format!("the gate {} broken", code(&gate))));
+    parts.extend(gates.into_iter().map(|gate| format!("gate {} failed", code(&gate))));
     if parts.is_empty() { "nothing".to_string() } else { parts.join(", ") }
 }
 
@@ -200,7 +200,7 @@ mod tests {
         let mut broken = kept.clone();
         broken.runs[0].checks[0].outcome = Outcome::broken("");
         let table = table(&[kept, broken]);
-        assert!(table.contains("| the gate `no-crash` broken | 1 of 2 |"), "{table}");
+        assert!(table.contains("| gate `no-crash` failed | 1 of 2 |"), "{table}");
     }
 
     #[test]

@@ -39,8 +39,8 @@ fn a_summary_of_another_version_is_rejected_with_its_version() {
 fn a_file_that_is_not_a_summary_is_rejected() {
     let error = read_suite(&b"{\"package\": \"x\"}"[..]).unwrap_err();
     insta::assert_snapshot!(error, @r#"
-        this is not the summary of a suite: expected the field "schema_version"
-          = help: give the directory of a suite, such as runs/latest
+        this is not a suite summary: expected the field "schema_version"
+          = help: give a suite directory, such as runs/latest
         "#);
     let error = read_suite(&b"{\"schema_version\": 2,\n"[..]).unwrap_err();
     insta::assert_snapshot!(error, @"

@@ -5,7 +5,8 @@
 
 mod golden;
 mod json;
-pub(crate) mod suites;
+pub(crate) mod screens;
+mod suites;
 
 pub(crate) use splitbrain_record::testing::*;
 pub(crate) use suites::{lost_write_on_raft, release_gate};

@@ -141,7 +141,7 @@ fn partition() -> FaultRecord {
     cut.planned = Some(Micros(3_000_000 - BEGAN));
     cut.in_force = Some(Micros(3_003_000));
     cut.links = ["n1->n2", "n2->n1", "n1->n3", "n3->n1"].map(|link| link.parse().unwrap()).to_vec();
-    cut.effect = Effect::Seen("held 18 204 bytes and 6 new connections, nothing passed".into());
+    cut.effect = Effect::Seen("held 18,204 bytes and 6 new connections, nothing passed".into());
     cut
 }
 
@@ -379,13 +379,13 @@ fn evidence(faults: &[FaultRecord], history: &History) -> Vec<Check> {
         ));
         questions.push(question(
             "traffic-into-faults",
-            "open operations at each victim >= 1",
+            "in-flight operations at each victim >= 1",
             "lowest: 9 at n1 in fault 1".into(),
             true,
         ));
     }
     let finals = format!("{finals} of {finals}");
-    let every = "every key and every node answers after the heal";
+    let every = "every key and every node responds after the heal";
     questions.push(question("final-reads", every, finals, true));
     questions
 }
@@ -433,6 +433,7 @@ fn suite(name: &str, runs: Vec<(RunRecord, RunDetail)>, code: u8, reason: &str) 
         has_answer: false,
         given_settings: Vec::new(),
         scenarios: Vec::new(),
+        database: None,
         exit_code: code,
         exit_reason: reason.into(),
     };

@@ -1,11 +1,11 @@
-//! The section ANSWER, with which the report of `run SUITE --set ...` begins: what the store lost
+//! The section LOSSES, with which the report of `run SUITE --set ...` begins: what the store lost
 //! under each fault with the user's settings, and which other settings lost nothing.
 //!
 //! An anomaly that was found is always shown. A zero is shown only if a checker that could have found
 //! the anomaly decided, in a run with enough evidence. Everything else is "not measured".
 
 use std::borrow::Cow;
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use splitbrain_history::Micros;
 use splitbrain_history::level::Level;
@@ -16,6 +16,7 @@ use splitbrain_record::{
     units,
 };
 
+use super::words::fault_name;
 use super::{scenarios, table, words};
 
 const NOT_MEASURED: &str = "not measured";
@@ -52,7 +53,7 @@ pub(super) fn section(suite: &SuiteRecord) -> Vec<String> {
 
     let common = words::common_target(&runs[0].target, &runs);
     let store = store_with_settings(&common, &suite.given_settings);
-    let mut lines = table::paragraph("ANSWER  ", &format!("what {store} lost under each fault"));
+    let mut lines = table::paragraph("LOSSES  ", &format!("what {store} lost under each fault"));
     lines.extend(loss_table(&runs, &common));
 
     lines.extend(runs.iter().flat_map(|run| prevention(suite, run)));
@@ -100,7 +101,7 @@ fn untested(kind: &str, runs: &[&RunRecord]) -> Option<String> {
     let faults = runs.iter().flat_map(|run| &run.faults);
     let of_kind: Vec<&FaultRecord> = faults.filter(|fault| fault.kind == kind).collect();
     if of_kind.is_empty() {
-        return Some(fault_name(kind).to_string());
+        return Some(fault_name(kind));
     }
 
     let has_leader = runs.iter().any(|run| run.leaders.is_one() && run.target.nodes > 1);
@@ -155,11 +156,6 @@ fn own_settings(target: &TargetRecord, common: &TargetRecord) -> String {
     if own.is_empty() { String::new() } else { format!(" (with {})", words::row(&own)) }
 }
 
-/// Returns a kind of fault as an operator calls it.
-fn fault_name(kind: &str) -> &str {
-    if kind == "disk-loss" { "power cut" } else { kind }
-}
-
 /// Names the first fault of a run with its victims, and the kinds of the others: `kill of leader,
 /// promote`.
 pub(crate) fn faults(run: &RunRecord) -> String {
@@ -170,7 +166,7 @@ pub(crate) fn faults(run: &RunRecord) -> String {
         if index == 0 {
             names.push(fault_with_victims(fault, run.target.nodes));
         } else if is_new_kind {
-            names.push(fault_name(&fault.kind).to_string());
+            names.push(fault_name(&fault.kind));
         }
     }
 
@@ -182,14 +178,14 @@ pub(crate) fn faults(run: &RunRecord) -> String {
     if names.is_empty() { "no fault".to_string() } else { names.join(", ") }
 }
 
-/// Formats a fault with its victims: `kill of leader`, `power cut of all nodes`.
+/// Formats a fault with its victims: `kill of leader`, `power failure of all nodes`.
 fn fault_with_victims(fault: &FaultRecord, cluster_size: u16) -> String {
     let name = fault_name(&fault.kind);
     let nodes = fault.victims.iter().filter(|node| !fault.sidecars.contains_key(node)).count();
     if nodes > 1 && nodes == usize::from(cluster_size) {
         return format!("{name} of all nodes");
     }
-    words::fault_in_short(fault).replacen(&fault.kind, name, 1)
+    words::fault_in_short(fault)
 }
 
 /// Returns whether the run tested enough for the absence of an anomaly to mean something.
@@ -200,7 +196,10 @@ pub(crate) fn is_conclusive(run: &RunRecord) -> bool {
 }
 
 fn count(run: &RunRecord, kind: AnomalyKind) -> u64 {
-    words::found(&run.judgements).get(&kind).copied().unwrap_or(0)
+    words::distinct(&run.judgements)
+        .iter()
+        .find(|(own, _)| *own == kind)
+        .map_or(0, |(_, count)| *count)
 }
 
 fn has_passed(run: &RunRecord, is_checker: impl Fn(&str) -> bool) -> bool {
@@ -342,7 +341,7 @@ pub(crate) fn is_clean(run: &RunRecord) -> bool {
 /// Renders all anomalies of a run, and the results of its *alternatives*: the runs that repeated it with
 /// other settings, under the same faults.
 fn prevention(suite: &SuiteRecord, run: &RunRecord) -> Vec<String> {
-    let found = words::found(&run.judgements);
+    let found = BTreeMap::from_iter(words::distinct(&run.judgements));
     if found.is_empty() {
         return Vec::new();
     }
@@ -367,7 +366,21 @@ fn prevention(suite: &SuiteRecord, run: &RunRecord) -> Vec<String> {
     lines
 }
 
-/// Says what `other` found, and how its settings differ from `run`: `none with --set wait=1`.
+/// Renders the settings with which a failed test passed, for its story.
+pub(super) fn remedies(suite: &SuiteRecord, run: &RunRecord) -> Vec<String> {
+    let Some(other) =
+        alternatives(suite, run).into_iter().find(|other| suite.has_answer && is_clean(other))
+    else {
+        return Vec::new();
+    };
+
+    let is_safe = scenarios::objections(&suite.scenarios, &run.target, &other.target).is_empty();
+    let caveat =
+        if is_safe { "" } else { ", but that setting fails other tests; see `splitbrain report`" };
+    table::wrapped("  ", &format!("This test had {}{caveat}.", alternative_result(run, other)))
+}
+
+/// Says what `other` found, and how its settings differ from `run`: `no anomalies with --set wait=1`.
 fn alternative_result(run: &RunRecord, other: &RunRecord) -> String {
     let mut phrases = Vec::new();
     for (name, value) in words::differing(&run.target, &other.target) {
@@ -380,11 +393,11 @@ fn alternative_result(run: &RunRecord, other: &RunRecord) -> String {
     let changes = phrases.join(" ").replace(" with --set", " --set");
 
     if is_clean(other) {
-        format!("none {changes}")
+        format!("no anomalies {changes}")
     } else if other.verdict == Verdict::Fail {
         format!("still {} {changes}", words::finding(other))
     } else {
-        format!("not decided {changes}: {}", other.why)
+        format!("undecided {changes}: {}", other.why)
     }
 }
 
@@ -433,10 +446,10 @@ mod tests {
     #[test]
     fn only_an_alternative_that_passed_is_recommended() {
         let mut suite = failed();
-        assert!(text(&suite).contains("none with --set wait=1"), "{}", text(&suite));
+        assert!(text(&suite).contains("no anomalies with --set wait=1"), "{}", text(&suite));
         assert_eq!(without_alternatives(&suite).runs.len(), 1);
         suite.runs[1].result = RunResult::Undecided;
-        assert!(!text(&suite).contains("none with"), "{}", text(&suite));
+        assert!(!text(&suite).contains("no anomalies with"), "{}", text(&suite));
         assert!(text(&suite).contains("no run has shown a setting"), "{}", text(&suite));
     }
 
@@ -496,7 +509,7 @@ mod tests {
 
     #[test]
     fn a_fault_that_no_run_injects_is_not_measured() {
-        assert!(text(&failed()).contains("power cut not measured"), "{}", text(&failed()));
+        assert!(text(&failed()).contains("power failure not measured"), "{}", text(&failed()));
         assert_eq!(text(&SuiteRecord { has_answer: false, ..failed() }), "");
     }
 

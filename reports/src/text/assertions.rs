@@ -1,4 +1,4 @@
-//! Failed assertions and commands, and the assertions that never held.
+//! Failed assertions and commands in the full report.
 
 use splitbrain_judge::wording;
 use splitbrain_record::{CheckName, Incident, RunRecord, units};
@@ -9,7 +9,7 @@ use super::table;
 const SHOWN_MAX: usize = 3;
 
 /// Says what failed, where, when and under which fault.
-pub(super) fn answers(run: &RunRecord, incident: &Incident) -> Vec<(&'static str, String)> {
+fn answers(run: &RunRecord, incident: &Incident) -> Vec<(&'static str, String)> {
     let Incident { check, at, process, location, details, .. } = incident;
 
     let mut answers = Vec::new();
@@ -32,8 +32,7 @@ pub(super) fn answers(run: &RunRecord, incident: &Incident) -> Vec<(&'static str
 }
 
 /// Renders the failed assertions, and the end of the output of each command that did not hold.
-/// `summarized` is an incident that the screen has already described.
-pub(super) fn incidents(run: &RunRecord, summarized: Option<&Incident>) -> Vec<String> {
+pub(super) fn incidents(run: &RunRecord) -> Vec<String> {
     let mut shown = Vec::from_iter(&run.incidents);
     shown.sort_by_key(|incident| Some(*incident) != run.main_incident());
     shown.truncate(SHOWN_MAX);
@@ -41,7 +40,7 @@ pub(super) fn incidents(run: &RunRecord, summarized: Option<&Incident>) -> Vec<S
     let mut lines = Vec::new();
     let mut quoted = Vec::new();
     for incident in shown {
-        if matches!(incident.check, CheckName::Assertion(_)) && Some(incident) != summarized {
+        if matches!(incident.check, CheckName::Assertion(_)) {
             let answers = answers(run, incident).into_iter();
             let body =
                 answers.flat_map(|(label, text)| table::wrapped(&format!("  {label:6}  "), &text));
@@ -58,12 +57,4 @@ pub(super) fn incidents(run: &RunRecord, summarized: Option<&Incident>) -> Vec<S
         }
     }
     lines
-}
-
-/// Lists the assertions that should have held at least once.
-pub(super) fn never_held(messages: &[String]) -> Vec<String> {
-    if messages.is_empty() {
-        return Vec::new();
-    }
-    table::paragraph("NEVER HELD  ", &wording::messages(messages))
 }

@@ -1,158 +1,138 @@
-//! The one-screen summary that `run` prints: the evidence of a pass, or the cause of a failure, and
-//! the commands to see either again.
+//! The screen that `run` prints: a line for each test, the failures, and the verdict as the last line.
 
-use splitbrain_record::{
-    Check, CheckName, Measurement, Metric, Purpose, RunRecord, RunResult, SuiteRecord, units,
-};
+use splitbrain_history::Micros;
+use splitbrain_record::{CheckName, Purpose, RunRecord, RunResult, SuiteRecord, page, units};
 
 use super::{
-    RunDetail, answer, assertions, findings, gates, next, operations, regions, run, summary, table,
-    theme, timeline, words,
+    RunDetail, Style, answer, checked, database, findings, story, table, theme, verdict, warnings,
+    words,
 };
 
-/// The number of failed runs that are shown. Further ones usually have the same cause.
-const SHOWN_MAX: usize = 2;
+/// The number of stories that are told. Further runs usually fail for the same reason.
+const SHOWN_MAX: usize = 3;
 
+/// Renders the line of a finished run: `PASS  leader-killed  1,345 operations, 2 faults`. It is empty for a
+/// canary's control or fault-free run that passed.
+pub fn test_line(run: &RunRecord, name_width: usize, style: &Style) -> String {
+    let outcome = match (run.result, &run.purpose) {
+        (RunResult::Pass, Purpose::Test) => effort(run),
+        (RunResult::Pass, Purpose::Canary) => {
+            format!("failed as expected: {}", words::finding(run))
+        }
+        (RunResult::Pass, _) => return String::new(),
+        (RunResult::Fail, Purpose::Canary) => "did not fail in the expected way".to_string(),
+        (RunResult::Fail, _) => words::finding(run),
+        // The reason is too long for this line, and follows below.
+        _ => String::new(),
+    };
+    theme::finish(
+        &[format!("{}  {:name_width$}  {outcome}", words::result(run.result), run.name)],
+        style,
+    )
+}
+
+/// Returns the width of the name column in the [`test_line`]s of these runs.
+pub fn name_width<'r>(runs: impl Iterator<Item = (&'r str, &'r Purpose)>) -> usize {
+    let listed = runs.filter(|(_, purpose)| matches!(purpose, Purpose::Test | Purpose::Canary));
+    listed.map(|(name, _)| name.len()).max().unwrap_or(0).min(26)
+}
+
+fn effort(run: &RunRecord) -> String {
+    let (faults, _) = words::faults_seen(run);
+    let mut text = format!(
+        "{}, {}",
+        units::counted(words::successes(run), words::unit_of_load(&[run])),
+        units::counted(faults, "fault")
+    );
+
+    if run.has_held(&CheckName::KnownBugs) {
+        text.push_str(", a known bug");
+    } else if let Some(longest) = run.unavailability.and_then(|outage| outage.at_most) {
+        let rounded_up = Micros((longest.0 / 100_000 + 1) * 100_000);
+        text.push_str(&format!(", max downtime < {}", words::seconds(rounded_up)));
+    }
+    text
+}
+
+/// Renders everything below the lines of the tests.
 pub(super) fn lines(
     suite: &SuiteRecord,
     detail: &dyn Fn(&RunRecord) -> Option<RunDetail>,
 ) -> Vec<String> {
-    let mut lines = answer::section(suite);
-
-    let suite = &*answer::without_alternatives(suite);
-    lines.extend(match suite.result {
-        // An interrupted suite has nothing to show.
-        _ if words::was_stopped(suite) => summary::verdict(suite, detail),
-        // Counterexamples and timelines would push the answer off the screen.
-        RunResult::Pass | RunResult::Fail if suite.has_answer => {
-            [summary::verdict(suite, detail), close_gates(suite)].concat()
+    let own = &*answer::without_alternatives(suite);
+    let body = match &suite.database {
+        _ if words::was_stopped(suite)
+            || suite.is_empty_part()
+            || verdict::is_clean_by_hand(suite) =>
+        {
+            details(suite)
         }
-        RunResult::Pass => passed(suite, detail),
-        _ => [summary::verdict(suite, detail), failed(suite, detail)].concat(),
-    });
-
-    // Every section begins with an empty line.
-    lines.remove(0);
-
-    lines.extend(next::again(suite));
-    lines.extend(next::exit(suite.exit_code, &suite.exit_reason));
-    lines
+        Some(record) => [database::section(suite, record), details(suite)].concat(),
+        None if suite.result == RunResult::Pass => [passed(own, detail), details(suite)].concat(),
+        None => stories(suite, own, detail),
+    };
+    [body, verdict::of_suite(own)].concat()
 }
 
 fn passed(suite: &SuiteRecord, detail: &dyn Fn(&RunRecord) -> Option<RunDetail>) -> Vec<String> {
-    let verdict = summary::verdict(suite, detail);
-    let findings = findings::section(suite, detail);
-    let mut lines = if findings::come_first(suite) {
-        [findings, verdict, tests(suite)].concat()
-    } else {
-        [verdict, tests(suite), findings].concat()
-    };
-    lines.extend(close_gates(suite));
+    let with_purpose =
+        |purpose| Vec::from_iter(suite.runs.iter().filter(|run| run.purpose == purpose));
+    let tests = with_purpose(Purpose::Test);
 
-    if let Some(run) = run_to_draw(suite)
-        && let Some(detail) = detail(run)
-    {
-        lines.extend(timeline::named_section(run, &detail));
-        lines.extend(regions::section(run, &detail));
-    }
-    lines
-}
-
-/// Chooses the run whose timeline is shown: the first test with the most faults, or a canary if
-/// there is no test.
-fn run_to_draw(suite: &SuiteRecord) -> Option<&RunRecord> {
-    let tests = suite.runs.iter().filter(|run| run.purpose == Purpose::Test);
-    // `max_by_key` returns the last of equal elements.
-    let test = tests.rev().max_by_key(|run| words::faults_seen(run).0);
-    test.or_else(|| suite.runs.iter().find(|run| run.purpose == Purpose::Canary))
-}
-
-/// A table with one row for each test.
-fn tests(suite: &SuiteRecord) -> Vec<String> {
-    let mut rows = Vec::new();
-    for run in suite.runs.iter().filter(|run| run.purpose == Purpose::Test) {
-        let successes = units::count(words::successes(run));
-        rows.push(vec![run.name.clone(), successes, words::faults_cell(run), words::finding(run)]);
-    }
-    if rows.is_empty() {
-        return Vec::new();
-    }
-
-    table::titled("RUNS", table::blank(&["run", "ops ok", "faults", "found"], &rows, &[1], 0))
-}
-
-/// A table of the gates that held by a small margin.
-fn close_gates(suite: &SuiteRecord) -> Vec<String> {
-    let mut rows = Vec::new();
-    for run in &suite.runs {
-        for Check { name, rule, outcome, .. } in run.gates().filter(|gate| is_close(gate)) {
-            rows.push(vec![
-                run.name.clone(),
-                name.to_string(),
-                rule.clone(),
-                outcome.text().to_string(),
-            ]);
-        }
-    }
-
-    let title = "CLOSE  gates that held with little to spare";
-    table::folded_section(title, &["run", "gate", "rule", "observed"], &rows)
-}
-
-/// Returns whether one of the suite's gates held with a value within a fifth of its limit.
-fn is_close(gate: &Check) -> bool {
-    const CLOSE: f64 = 0.8;
-
-    let (CheckName::Gate(metric), Some(measurement)) = (&gate.name, gate.measurement) else {
-        return false;
-    };
-    let Measurement { limit, at_least, at_most, .. } = measurement;
-    let is_near = match metric {
-        Metric::Availability => limit > CLOSE * at_least,
-        _ => at_most.is_some_and(|value| value > CLOSE * limit),
-    };
-    is_near && gate.outcome.is_held()
-}
-
-/// Renders the first of the runs that decided the result of a suite that did not pass.
-fn failed(suite: &SuiteRecord, detail: &dyn Fn(&RunRecord) -> Option<RunDetail>) -> Vec<String> {
-    let failing = summary::failing(suite);
     let mut lines = Vec::new();
-    for run in failing.iter().take(SHOWN_MAX) {
-        // The only run needs no name.
-        if suite.runs.len() > 1 {
-            lines.extend([String::new(), theme::rule(&run.name)]);
-        }
-        lines.extend(cause(run, detail(run).as_ref()));
-        lines.extend(next::run(suite, run));
+    if !tests.is_empty() {
+        let operations = units::counted(
+            tests.iter().map(|run| words::successes(run)).sum(),
+            words::unit_of_load(&tests),
+        );
+        let faults =
+            units::counted(tests.iter().map(|run| words::faults_seen(run).0).sum(), "fault");
+        lines.extend(table::paragraph(
+            "",
+            &format!("Results for {} after {operations} and {faults}:", words::targets(&tests)),
+        ));
+        lines.extend(
+            checked::guarantees(&tests).iter().flat_map(|held| table::wrapped("  ✓ ", held)),
+        );
     }
 
-    if failing.len() > SHOWN_MAX {
-        let more = units::counted((failing.len() - SHOWN_MAX) as u64, "run");
-        lines.extend([String::new(), format!("The report has {more} more that did not pass.")]);
+    if findings::come_first(suite) {
+        lines.extend(findings::section(suite, detail));
+    } else if !with_purpose(Purpose::Canary).is_empty() {
+        lines.extend(table::wrapped(
+            "  ✓ ",
+            "every canary (a test with a safeguard turned off) failed as expected",
+        ));
     }
+
+    lines.extend(warnings::lines(suite, detail));
     lines
 }
 
-/// Renders the sections that show why a run did not pass.
-fn cause(run: &RunRecord, detail: Option<&RunDetail>) -> Vec<String> {
-    let mut lines = run::shown_counterexample(run, detail);
-    for workload in run.workloads() {
-        lines.extend(assertions::incidents(workload, summary::leading_incident(run)));
-    }
+/// Tells the stories of the worst runs. The worst one comes last, where it stays on the screen.
+fn stories(
+    suite: &SuiteRecord,
+    own: &SuiteRecord,
+    detail: &dyn Fn(&RunRecord) -> Option<RunDetail>,
+) -> Vec<String> {
+    let mut runs = Vec::from_iter(own.runs.iter().filter(|run| run.result != RunResult::Pass));
+    runs.sort_by_key(|run| std::cmp::Reverse(run.result));
+    let others = runs.split_off(runs.len().min(SHOWN_MAX));
+    runs.sort_by_key(|run| run.result);
 
-    // Gates and evidence have no meaning in an aborted run.
-    if run.result != RunResult::Environment {
-        lines.extend(gates::not_held(run));
+    let mut lines = Vec::new();
+    if !others.is_empty() {
+        let names = Vec::from_iter(others.iter().map(|run| run.name.clone()));
+        lines.extend(table::paragraph(
+            "",
+            &format!("See `splitbrain report` for {}.", words::row(&names)),
+        ));
     }
-
-    // The section OPERATIONS shows why too few operations succeeded.
-    if run.lacks(&CheckName::Operations) {
-        lines.extend(operations::section(run));
-    }
-
-    if let Some(detail) = detail {
-        lines.extend(timeline::section(run, detail));
-    }
+    lines.extend(runs.iter().flat_map(|run| story::lines(suite, run, detail(run).as_ref())));
     lines
+}
+
+fn details(suite: &SuiteRecord) -> Vec<String> {
+    let command = format!("splitbrain report {}", words::quoted(&suite.directory));
+    [vec![String::new()], page::command("Details: ", &command)].concat()
 }

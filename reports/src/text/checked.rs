@@ -1,40 +1,40 @@
-//! The lines of a pass that say what was checked, and what could not be.
+//! What a pass has shown, and what could not be checked.
 
 use std::collections::BTreeSet;
 
-use consistency_checker::check::table::needs_final_reads;
 use consistency_checker::final_state::agreement;
+use splitbrain_history::level::Level;
 use splitbrain_history::verdict::{Judgement, Verdict};
-use splitbrain_record::{CheckName, Outcome, RunRecord, units};
+use splitbrain_record::{CheckName, Outcome, RunRecord, SuiteRecord, units};
 
-/// Returns one line on what these runs checked, and one on what they could not, if there is anything.
-pub(super) fn lines(runs: &[&RunRecord]) -> Vec<String> {
+use super::table;
+
+/// Returns a phrase for each guarantee that held in these runs.
+pub(super) fn guarantees(runs: &[&RunRecord]) -> Vec<String> {
     let runs: &[&RunRecord] = &Vec::from_iter(runs.iter().flat_map(|run| run.workloads()));
 
-    let mut checked = distinct(runs.iter().flat_map(|run| checkers(run)));
-    checked.extend(held(runs, "assertion", |name| matches!(name, CheckName::Assertion(_))));
-    let commands = held(runs, "command", |name| matches!(name, CheckName::Command(_)));
-    checked.extend(commands.map(|commands| format!("the exit codes of {commands}")));
-    checked.extend(durable(runs));
-    checked.extend(with_share("replicas equal", runs, has_equal_replicas));
-    checked.extend(with_share("serving", runs, is_serving));
+    let mut all = Vec::from_iter(consistent(runs));
+    all.extend(durable(runs));
+    all.extend(with_share("all replicas ended with the same data", runs, has_equal_replicas));
+    all.extend(with_share("the cluster served requests again after the faults", runs, is_serving));
 
-    let mut unchecked = Vec::new();
-    for subject in distinct(runs.iter().flat_map(|run| not_checked(run))) {
-        unchecked.extend(with_share(&subject, runs, |run| not_checked(run).contains(&subject)));
-    }
+    let assertions = held(runs, "assertion", |name| matches!(name, CheckName::Assertion(_)));
+    all.extend(assertions.map(|count| format!("{count} held")));
+    let scripts =
+        held(runs, "script", |name| matches!(name, CheckName::Command(_) | CheckName::User(_)));
+    all.extend(scripts.map(|count| format!("{count} of yours passed")));
+    all
+}
 
+/// Renders the checks that did not apply, for the full report.
+pub(super) fn limits(suite: &SuiteRecord) -> Vec<String> {
+    let runs = Vec::from_iter(suite.runs.iter().flat_map(RunRecord::workloads));
     let mut lines = Vec::new();
-    for (label, items) in [
-        ("Checked", checked),
-        ("Not checked", unchecked),
-        ("Never run", super::commands::never_run(runs)),
-    ] {
-        if !items.is_empty() {
-            lines.push(format!("{label}: {}.", items.join(", ")));
-        }
+    for subject in distinct(runs.iter().flat_map(|run| not_checked(run))) {
+        let text = with_share(&subject, &runs, |run| not_checked(run).contains(&subject));
+        lines.extend(text.iter().flat_map(|text| table::wrapped("  ", text)));
     }
-    lines
+    table::titled("NOT CHECKED", lines)
 }
 
 /// Counts the distinct checks of one kind that held.
@@ -48,9 +48,19 @@ fn passed(run: &RunRecord) -> impl Iterator<Item = &Judgement> {
     run.judgements.iter().filter(|judgement| judgement.verdict == Verdict::Pass)
 }
 
-/// Returns the checkers that the load has passed. Those of the final state are named by their questions.
-fn checkers(run: &RunRecord) -> impl Iterator<Item = String> {
-    passed(run).map(|judgement| judgement.checker.clone()).filter(|name| !needs_final_reads(name))
+/// Names the consistency levels that were checked. Returns `None` if no run has a history.
+fn consistent(runs: &[&RunRecord]) -> Option<String> {
+    runs.iter().find(|run| !run.judgements.is_empty())?;
+    if runs.iter().any(|run| run.verdict == Verdict::Fail) {
+        return Some("no anomalies apart from known bugs".to_string());
+    }
+
+    let checkers =
+        runs.iter().flat_map(|run| passed(run)).map(|judgement| judgement.checker.clone());
+    Some(match &distinct(checkers.filter(|name| name.parse::<Level>().is_ok()))[..] {
+        [] => "no anomalies".to_string(),
+        levels => format!("no anomalies (consistency: {})", levels.join(", ")),
+    })
 }
 
 /// Returns `None` unless all runs lost nothing. A run can pass with a loss that is a known bug.
@@ -66,8 +76,8 @@ fn durable(runs: &[&RunRecord]) -> Option<String> {
     }
 
     let were_restarted = runs.iter().all(|run| run.has_held(&CheckName::Durable));
-    let claim = if were_restarted { "durable" } else { "no lost writes" };
-    Some(format!("{claim} ({} read back)", units::counted(verified, "write")))
+    let when = if were_restarted { " after restarting all nodes" } else { "" };
+    Some(format!("no lost writes ({} verified{when})", units::count(verified)))
 }
 
 fn has_equal_replicas(run: &RunRecord) -> bool {
@@ -77,7 +87,7 @@ fn has_equal_replicas(run: &RunRecord) -> bool {
 
 fn is_serving(run: &RunRecord) -> bool {
     // A driver that ignores errors succeeds without being served.
-    run.commands.is_empty() && run.has_held(&CheckName::Serving)
+    run.commands.is_empty() && !run.faults.is_empty() && run.has_held(&CheckName::Serving)
 }
 
 /// Returns the checks that do not apply, and the ways in which the network differed from a real one.
@@ -95,7 +105,7 @@ fn with_share(
     applies: impl Fn(&RunRecord) -> bool,
 ) -> Option<String> {
     let has_several = runs.iter().any(|run| !run.alongside.is_empty());
-    let unit = if has_several { "workload" } else { "run" };
+    let unit = if has_several { "workload" } else { "test" };
 
     match runs.iter().filter(|run| applies(run)).count() {
         0 => None,

@@ -39,7 +39,7 @@ pub(super) fn never_run(runs: &[&RunRecord]) -> Vec<String> {
     names.into_iter().collect()
 }
 
-pub(super) fn executions(events: &[EventRecord]) -> impl Iterator<Item = &Execution> {
+pub(crate) fn executions(events: &[EventRecord]) -> impl Iterator<Item = &Execution> {
     events.iter().filter_map(|record| match &record.event {
         Event::Executed(execution) => Some(execution),
         _ => None,

@@ -243,7 +243,7 @@ fn caller(operation: &Operation) -> String {
 }
 
 /// Formats the request of an operation.
-fn asked(operation: &Operation) -> String {
+pub(super) fn asked(operation: &Operation) -> String {
     let weak = match &operation.op {
         Op::Read { consistency: Consistency::Session, .. } => "session ".to_string(),
         Op::Read { consistency: Consistency::Bounded(ms), .. } => format!("at most {ms} ms old "),
@@ -290,7 +290,7 @@ fn culprit_value(anomaly: &Anomaly, history: &History) -> Option<Value> {
 }
 
 /// Formats the outcome of an operation. A list is shown as with or without `element`.
-fn answered(operation: &Operation, element: Option<Value>) -> String {
+pub(super) fn answered(operation: &Operation, element: Option<Value>) -> String {
     match &operation.outcome {
         Outcome::Ok(Reply::Read(held)) => value_or_absent(*held),
         Outcome::Ok(Reply::Written | Reply::Deleted | Reply::Appended | Reply::Enqueued) => {
@@ -424,19 +424,19 @@ fn key_owners(proof: &[&Operation], cluster: &ClusterHistory, at: Micros) -> Str
     text
 }
 
-/// Describes the leaders at a time: `n1 led`, `no node was seen leading (n2 led until 2.100 s)`.
+/// Describes the leaders at a time: `n1 was leader`, `no node was seen as leader`.
 fn who_led(roles: &ClusterHistory, group: Option<GroupId>, at: Micros) -> String {
     let leaders = roles.leaders(at);
     let verb = match leaders.len() {
-        0 => "was seen leading",
-        1 => "led",
-        2 => "both believed that they led",
-        _ => "all believed that they led",
+        0 => "was seen as leader",
+        1 => "was leader",
+        2 => "both claimed to be leader",
+        _ => "all claimed to be leader",
     };
 
     let place = group.unwrap_or_default().suffix();
     let last = match roles.last_leader(at) {
-        Some((node, led)) => format!(" ({node} led until {})", units::moment(led.to)),
+        Some((node, led)) => format!(" ({node} was leader until {})", units::moment(led.to)),
         None => String::new(),
     };
     format!("{} {verb}{place}{last}", words::nodes(&leaders))
@@ -446,7 +446,8 @@ fn who_led(roles: &ClusterHistory, group: Option<GroupId>, at: Micros) -> String
 /// these events. Empty if no leader followed.
 fn next_leader_change(roles: &ClusterHistory, history: &History, at: Micros) -> Vec<String> {
     let Some((next, since)) = roles.next_leader(at) else { return Vec::new() };
-    let seen = if roles.led_before(next, at) { "seen leading again" } else { "first seen leading" };
+    let seen =
+        if roles.led_before(next, at) { "seen as leader again" } else { "first seen as leader" };
     let mut events = vec![(since, format!("{next} was {seen} at {}", units::moment(since)))];
 
     // Ignore the shutdown at the end of the run.
@@ -455,7 +456,8 @@ fn next_leader_change(roles: &ClusterHistory, history: &History, at: Micros) -> 
         if let Some(stop) = roles.stopped_leading(leader, at)
             && last_invocation.is_some_and(|last| stop < last)
         {
-            events.push((stop, format!("{leader} stopped leading at {}", units::moment(stop))));
+            events
+                .push((stop, format!("{leader} stopped being leader at {}", units::moment(stop))));
         }
     }
 
@@ -590,8 +592,8 @@ mod tests {
         > c0 -> n1  write r0=1  [==]        ok  <- lost write
           c2 -> n3  read r0           [==]  absent
 
-          At 2.500 s, when write r0=1 began: n1 and n3 both believed that they led; fault 1 (partition of
-          the leader n1) had been active for 500 ms.
+          At 2.500 s, when write r0=1 began: n1 and n3 both claimed to be leader; fault 1 (partition of the
+          leader n1) had been active for 500 ms.
         "#);
     }
 

@@ -20,7 +20,7 @@ pub(super) fn section(coverage: &[CoverageRecord]) -> Vec<String> {
     header.extend(states.iter().map(String::as_str));
     let rows: Vec<Vec<String>> = coverage.iter().flat_map(rows).collect();
 
-    let title = "faults that took effect, by the role of the victim and the state of the cluster";
+    let title = "faults that took effect, by victim role and cluster state";
     let mut lines = table::paragraph("COVERAGE  ", title);
     lines.extend(table::blank(&header, &rows, &[2, 3, 4, 5], 0));
     lines

@@ -5,7 +5,7 @@ use splitbrain_judge::ExitCode;
 use splitbrain_record::{RunResult, page, units};
 
 use super::finding::{self, Finding};
-use super::{Style, next, table, theme, words};
+use super::{Style, table, theme, verdict, words};
 
 /// The characters of a reason that decide whether two runs ended alike.
 const REASON_COMPARED: usize = 240;
@@ -123,7 +123,7 @@ pub fn sweep(report: &SweepReport, style: &Style) -> String {
     }
 
     lines.extend(table::paragraph("", &totals(report, &trials)));
-    lines.extend(next::exit(report.exit as u8, exit_reason(report.exit, &trials)));
+    lines.extend(verdict::lines(report.exit as u8, exit_reason(report.exit, &trials)));
     theme::finish(&lines, style)
 }
 

@@ -1,105 +1,126 @@
-//! The answer of `run STORE --url URL`: what the run means for the operator of the database.
+//! The summary of `run --url`, which an operator can paste into a ticket.
 
-use consistency_checker::check::{Options, check};
-use splitbrain_history::History;
-use splitbrain_history::level::Level;
 use splitbrain_history::verdict::{AnomalyKind, Verdict};
-use splitbrain_record::{Effect, FaultRecord, RunRecord, RunResult, units};
+use splitbrain_judge::wording;
+use splitbrain_record::{
+    DatabaseRecord, IsolationRecord, LatencyRecord, RunRecord, RunResult, SuiteRecord, units,
+};
 
-use super::table::wrapped;
+use super::{table, words};
 
-/// Returns the answer, or `None` if the run has none, because it could not take place or was cut short.
-pub fn database_answer(run: &RunRecord, history: &History) -> Option<String> {
-    if matches!(run.result, RunResult::Environment | RunResult::HarnessBug) {
-        return None;
-    }
-
-    let rows = match run.faults.first() {
-        None if run.result == RunResult::Undecided => return None,
-        None => level_rows(history),
-        Some(fault) => failover_rows(run, fault, history)?,
-    };
-    let lines = rows.iter().flat_map(|(name, text)| wrapped(&format!("{name:26}"), text));
-    Some(lines.map(|line| line + "\n").collect())
+pub(super) fn section(suite: &SuiteRecord, record: &DatabaseRecord) -> Vec<String> {
+    let rows = rows(suite, record);
+    let lines =
+        rows.iter().flat_map(|(label, text)| table::wrapped(&format!("  {label:18}"), text));
+    table::titled(&title(suite, record), lines.collect())
 }
 
-/// The rows of the answer, each a label and its text.
-type Rows = Vec<(&'static str, String)>;
+pub(crate) fn title(suite: &SuiteRecord, record: &DatabaseRecord) -> String {
+    let test = if record.isolation.is_empty() { "Failover" } else { "Isolation" };
+    format!("{test} test of {}", suite.suite)
+}
 
-/// Returns the rows that say which consistency levels held and which broke. For that, the history is
-/// judged again at the strongest level, which the run itself did not demand.
-fn level_rows(history: &History) -> Rows {
-    let options = Options { summarize_levels: true, ..Options::default() };
-    let Ok(assessment) = check(history, Some(Level::STRICT_SERIALIZABLE), options) else {
-        return Vec::new();
-    };
-    let Some(summary) = &assessment.levels else {
-        return vec![("strongest level that held", format!("unknown: {}", assessment.reason()))];
-    };
-
-    let proven = if summary.proven.is_empty() { "none".into() } else { summary.proven.join(", ") };
-    let mut rows = vec![("strongest level that held", proven)];
-    if !summary.broken.is_empty() {
-        rows.push((
-            "weakest level that broke",
-            format!("{}: {}", summary.broken.join(", "), summary.why),
-        ));
-    }
-    if !summary.open.is_empty() {
-        rows.push(("undecided", summary.open.join(", ")));
+/// Returns the labels and the values. An empty label continues the previous row.
+pub(crate) fn rows(suite: &SuiteRecord, record: &DatabaseRecord) -> Vec<(&'static str, String)> {
+    let date = suite.started.replace('T', " ").replace("+00:00", " UTC");
+    let mut rows = vec![("Date", date), ("Hosts", record.hosts.join(", "))];
+    let mut failed =
+        format!("{} of {}", units::count(record.failed_requests), units::count(record.requests));
+    match record.main_error.as_deref() {
+        Some("not-sent") => failed.push_str("; most often: could not connect"),
+        Some(error) => failed.push_str(&format!("; most often: {error}")),
+        None => {}
     }
 
-    let scope = "transactions at the primary, at its default isolation level and without a fault; \
-                 a longer run may break a level that held here";
-    rows.push(("tested", scope.to_string()));
+    if let Some(failover) = &record.failover {
+        rows.extend(failover.new_primary.clone().map(|host| ("New primary", host)));
+        if failover.split_brain {
+            rows.push((
+                "Split brain",
+                "several hosts still acted as the primary at the end".to_string(),
+            ));
+        }
+        rows.extend([
+            ("Data lost (RPO)", loss(record)),
+            (
+                "Downtime (RTO)",
+                format!("no write succeeded for {}", words::outage(failover.downtime)),
+            ),
+            ("Failed requests", failed),
+            ("Latency before", latency(record.latency)),
+            ("Latency after", latency(failover.latency)),
+        ]);
+    } else {
+        if !record.isolation.is_empty() {
+            let scope = "conflicting transactions at the server's default isolation level, without faults; other levels were not tested";
+            rows.push(("Tested", scope.to_string()));
+        }
+        for (index, level) in record.isolation.iter().enumerate() {
+            rows.push((if index == 0 { "The default level" } else { "" }, isolation(level)));
+        }
+        rows.extend([
+            ("Data lost", loss(record)),
+            ("Failed requests", failed),
+            ("Latency", latency(record.latency)),
+        ]);
+    }
+
+    rows.extend(
+        suite
+            .runs
+            .iter()
+            .flat_map(RunRecord::workloads)
+            .filter_map(other_problem)
+            .map(|text| ("Problem", text)),
+    );
     rows
 }
 
-fn failover_rows(run: &RunRecord, fault: &FaultRecord, history: &History) -> Option<Rows> {
-    fault.requested?;
-    let (Effect::Seen(seen) | Effect::None(seen) | Effect::Skipped(seen)) = &fault.effect;
-    if !fault.took_effect() && run.verdict != Verdict::Fail {
-        let advice = "Check what --inject does, or give it more time with --observe. If one URL \
-                      always leads to the primary, give only that";
-        return Some(vec![("failover", format!("{seen}. {advice}"))]);
-    }
-
-    Some(vec![
-        ("failover", seen.clone()),
-        ("acknowledged writes lost", lost_writes(run, history)),
-        ("stale reads", stale_reads(run)),
-        ("writes stopped for", super::words::outage(fault.unavailable)),
-    ])
+fn loss(record: &DatabaseRecord) -> String {
+    let Some(lost) = record.lost_writes else {
+        return "unknown; the writes could not be read back".to_string();
+    };
+    let span = record.recovery_point.map(|span| format!(", spanning {}", units::duration(span)));
+    format!(
+        "{} of {}{}",
+        units::count(lost),
+        units::counted(record.acknowledged_writes, "acknowledged write"),
+        span.unwrap_or_default()
+    )
 }
 
-fn count(run: &RunRecord, kind: AnomalyKind) -> u64 {
-    run.judgements
-        .iter()
-        .filter_map(|judgement| judgement.found.get(&kind).copied())
-        .max()
-        .unwrap_or(0)
-}
-
-fn lost_writes(run: &RunRecord, history: &History) -> String {
-    let writes =
-        history.operations.iter().filter(|write| write.op.is_acknowledged_write(&write.outcome));
-    let acknowledged = units::count(writes.count() as u64);
-    let mut judgements = run.judgements.iter();
-    let none_is_lost = judgements
-        .any(|judgement| judgement.checker == "lost-write" && judgement.verdict == Verdict::Pass);
-
-    match count(run, AnomalyKind::LostWrite) {
-        0 if none_is_lost => format!("0 of {acknowledged}"),
-        0 => "unknown; see the report".to_string(),
-        lost => format!("{} of {acknowledged}", units::count(lost)),
+fn latency(LatencyRecord { p50, p99, .. }: LatencyRecord) -> String {
+    match p50.zip(p99) {
+        Some((p50, p99)) => {
+            format!("median {}, 99th percentile {}", units::duration(p50), units::duration(p99))
+        }
+        None => "no successful requests".to_string(),
     }
 }
 
-fn stale_reads(run: &RunRecord) -> String {
-    match count(run, AnomalyKind::StaleRead) {
-        0 if run.verdict == Verdict::Pass => "none".to_string(),
-        0 if run.verdict == Verdict::Fail => "not told apart from the other anomalies".to_string(),
-        0 => "unknown; see the report".to_string(),
-        _ => "yes: a read lacked a write that was acknowledged before it began".to_string(),
+fn isolation(IsolationRecord { level, verdict, anomaly }: &IsolationRecord) -> String {
+    match (verdict, anomaly) {
+        (Verdict::Pass, _) => format!("met {level}"),
+        (Verdict::Fail, Some(AnomalyKind::Internal)) => format!(
+            "is weaker than {level}: a row changed between two statements of one transaction"
+        ),
+        (Verdict::Fail, Some(kind)) => {
+            let name = words::anomaly(*kind);
+            format!("is weaker than {level}: {}", name.split(" (").next().unwrap_or_default())
+        }
+        _ => format!("could not be compared with {level}"),
+    }
+}
+
+/// Returns why a workload did not pass, unless the data loss explains it.
+fn other_problem(run: &RunRecord) -> Option<String> {
+    let has_loss = wording::found(&run.judgements).contains_key(&AnomalyKind::LostWrite);
+    match run.result {
+        RunResult::Pass => None,
+        RunResult::Fail if has_loss => None,
+        RunResult::Undecided if !run.faults.iter().all(|fault| fault.took_effect()) => Some(
+            "no failover was seen. Check what --inject does, or wait longer with --observe. If you connect through a proxy or a virtual IP, give only its URL.".to_string(),
+        ),
+        _ => Some(run.why.clone()),
     }
 }

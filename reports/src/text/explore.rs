@@ -8,15 +8,15 @@ use splitbrain_history::Micros;
 use splitbrain_record::{RunResult, page, units};
 
 use super::finding::{self, Finding};
-use super::{Style, assertions, next, table, theme, words};
+use super::{Style, table, theme, verdict, warnings, words};
 
 /// One finished run of the search.
 #[derive(Clone, Copy, Debug)]
 pub struct ExploreStep<'a> {
     /// The name of its directory.
     pub name: &'a str,
-    /// The parts of its plan.
-    pub parts: &'a [String],
+    /// Its plan, in one sentence.
+    pub plan: &'a str,
     /// Its result.
     pub result: RunResult,
     /// Whether it showed known bugs, and nothing else.
@@ -37,7 +37,7 @@ pub fn explore_step(step: &ExploreStep<'_>, style: &Style) -> String {
         result => words::result(result),
     };
     let head = format!("[{:>7}]  {}  {}  ", duration(step.seconds), step.name, result);
-    let mut lines = table::wrapped(&head, &step.parts.join(" "));
+    let mut lines = table::wrapped(&head, step.plan);
     if step.result != RunResult::Pass || step.is_known || !step.is_complete {
         lines.extend(step.why.lines().flat_map(|line| table::wrapped("           ", line.trim())));
     }
@@ -68,6 +68,8 @@ pub struct ExploreReport {
     pub offer: Offer,
     /// What it did try, by the names of the parts.
     pub coverage: BTreeMap<String, PartCoverage>,
+    /// The number of plans in which each kind of fault took effect.
+    pub faults: BTreeMap<String, usize>,
     /// One finding for each cause, the most severe first.
     pub findings: Vec<Finding>,
     /// The number of plans that showed each known bug.
@@ -189,28 +191,76 @@ pub struct KeptRun {
     pub why: String,
 }
 
-/// Renders the final report.
+/// Renders the full report, with the coverage.
 pub fn explore(report: &ExploreReport, style: &Style) -> String {
-    let mut lines = [head(report), coverage(report), not_tried(report), undecided(report)].concat();
+    let lines = [head(report), coverage(report), not_tried(report), undecided(report)].concat();
+    theme::finish(&lines, style) + &explore_brief(report, style)
+}
 
-    lines.extend(assertions::never_held(&report.never_held));
+/// Renders the screen with which a search ends.
+pub fn explore_brief(report: &ExploreReport, style: &Style) -> String {
+    let mut lines = effort(report);
+    lines.extend(warnings(report).iter().flat_map(|warning| table::wrapped("Warning: ", warning)));
     for (issue, plans) in &report.known {
         let plans = units::counted(*plans as u64, "plan");
         lines.extend(table::paragraph("KNOWN  ", &format!("{issue} in {plans}")));
     }
-    if report.findings.is_empty() {
-        let nothing = if report.known.is_empty() { "nothing" } else { "nothing else" };
-        lines.extend([String::new(), format!("FOUND  {nothing}")]);
-    }
-    lines.extend(report.findings.iter().flat_map(finding::lines));
 
+    // The most severe finding comes last, where it stays on the screen.
+    lines.extend(report.findings.iter().rev().flat_map(finding::lines));
+
+    lines.extend([String::new(), format!("Details:  {}/report.txt", report.directory)]);
     if let Some(command) = &report.command {
         let command = format!("{command} --resume {}", words::quoted(&report.directory));
-        lines.extend([String::new(), "NEXT".to_string()]);
-        lines.extend(page::command("  continue      ", &command));
+        lines.extend(page::command("Continue: ", &command));
     }
-    lines.extend(next::exit(report.exit.0, &report.exit.1));
+    lines.extend(verdict::lines(report.exit.0, &report.exit.1));
     theme::finish(&lines, style)
+}
+
+fn effort(report: &ExploreReport) -> Vec<String> {
+    let plans = units::counted(report.runs as u64, "plan");
+    let mut text = format!(
+        "Tried {plans} in {} (seed {}). A plan is a sequence of faults on a new cluster.",
+        duration(report.seconds),
+        report.seed
+    );
+    let inconclusive = report.undecided + report.incomplete;
+    if inconclusive > 0 {
+        text.push_str(&format!(" {inconclusive} of them did not test enough to count."));
+    }
+
+    let mut lines = table::paragraph("", &text);
+    let faults = Vec::from_iter(report.faults.iter().map(|(kind, plans)| {
+        format!("{} in {}", words::fault_name(kind), units::counted(*plans as u64, "plan"))
+    }));
+    if !faults.is_empty() {
+        lines.extend(table::wrapped("Faults: ", &faults.join(", ")));
+    }
+    lines
+}
+
+fn warnings(report: &ExploreReport) -> Vec<String> {
+    let mut all = Vec::from_iter(warnings::never_held(&report.never_held));
+    let parts = || report.offer.parts.iter();
+
+    let has_untried =
+        parts().any(|part| part.obstacle.is_none() && report.coverage[&part.name].plans == 0);
+    if has_untried && report.findings.is_empty() {
+        all.push(
+            "some faults or workloads were not tried yet. Continue the search, or raise --budget."
+                .to_string(),
+        );
+    }
+    let unwaived = parts().filter_map(|part| part.obstacle.as_ref()).find(|obstacle| {
+        obstacle.waiver().is_some_and(|waiver| !report.offer.waived.contains(&waiver))
+    });
+    if let Some(Obstacle::Machine(why) | Obstacle::Failover(why)) = unwaived {
+        all.push(format!(
+            "some plans were not possible: {why}. Fix that, or accept it with --waive."
+        ));
+    }
+    all
 }
 
 fn head(report: &ExploreReport) -> Vec<String> {
@@ -285,7 +335,7 @@ fn undecided(report: &ExploreReport) -> Vec<String> {
         let why = run.why.lines().next().unwrap_or_default();
         lines.extend(table::wrapped(&format!("  {}  ", run.name), why));
     }
-    table::titled("WITHOUT A RESULT  these runs are kept", lines)
+    table::titled("UNDECIDED  these runs are kept", lines)
 }
 
 fn duration(seconds: f64) -> String {

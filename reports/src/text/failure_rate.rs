@@ -123,7 +123,7 @@ fn details(report: &FailureRate<'_>) -> Vec<(&'static str, String)> {
 
     let missing = planned.saturating_sub(suite.runs.len() as u64);
     if missing > 0 {
-        rows.push(("not run", format!("{missing} of {planned}, because the command ended before")));
+        rows.push(("not run", format!("{missing} of {planned}, because the command ended early")));
     }
 
     let failed: Vec<&RunRecord> =
@@ -172,7 +172,7 @@ mod tests {
         let passed = suite.runs.iter().find(|run| run.verdict == Verdict::Pass).unwrap().clone();
         let undecided = RunRecord {
             result: RunResult::Environment,
-            why: "n2 was ended by signal 9, which Splitbrain did not send".into(),
+            why: "n2 was killed by signal 9, which Splitbrain did not send".into(),
             ..passed.clone()
         };
         let numbered = |number: usize| {

@@ -194,7 +194,7 @@ pub(super) fn at(faults: &[FaultRecord], at: Micros) -> String {
     if let Some((healed, last)) = last_healed(faults, at) {
         let name = words::fault(last);
         let time = units::duration(at - healed);
-        return format!("no fault was active any more, and {name} had been healed {time} before");
+        return format!("no fault was active; {name} had been healed {time} earlier");
     }
 
     "no fault was active".to_string()

@@ -2,6 +2,7 @@
 
 use serde::Serialize;
 use splitbrain_history::Micros;
+use splitbrain_history::verdict::AnomalyKind;
 use splitbrain_record::{Effect, FaultRecord, RunRecord, page, units};
 
 use super::{KeptRun, table, words};
@@ -33,6 +34,8 @@ pub struct Finding {
     pub run: String,
     /// The parts of its plan.
     pub parts: Vec<String>,
+    /// Its plan, in one sentence.
+    pub plan: String,
     /// The reason why it failed.
     pub why: String,
     /// The line with which a node crashed.
@@ -86,7 +89,7 @@ impl Finding {
         let runs =
             format!("{} of {} of this plan", self.failed, units::counted(self.tried as u64, "run"));
         match self.status {
-            _ if self.tried == 1 => "its plan was not repeated".to_string(),
+            _ if self.tried == 1 => "seen once; the plan was not run again".to_string(),
             FindingStatus::Proven if self.failed == 1 => {
                 format!("{runs}; it is rare, but this run proves it")
             }
@@ -99,7 +102,7 @@ impl Finding {
 pub fn finding_title(symptom: &str, harms: &[String]) -> String {
     match harms {
         [] => format!("{symptom} without faults"),
-        _ => format!("{symptom} ({})", harms.join(", ")),
+        _ => format!("{symptom} under {} faults", words::row(harms)),
     }
 }
 
@@ -131,8 +134,11 @@ fn details(finding: &Finding) -> Vec<String> {
     if let Some(line) = finding.fatal_line.as_ref().filter(|line| !finding.why.contains(*line)) {
         add("fatal line", line);
     }
+    if let Some(kind) = AnomalyKind::ALL.iter().find(|kind| kind.name() == finding.kind) {
+        add("meaning", kind.meaning());
+    }
     add("symptoms", &finding.symptoms.join(", "));
-    add("where", &format!("{}: {}", finding.run, finding.parts.join(", ")));
+    add("plan", &finding.plan);
     add("how often", &finding.frequency());
 
     for (index, line) in finding.log_lines.iter().enumerate() {
@@ -146,7 +152,8 @@ fn details(finding: &Finding) -> Vec<String> {
     // A store that fails without a harmful fault and without a crash may never have promised this
     // level.
     if finding.harms.is_empty() && finding.fatal_line.is_none() {
-        let note = "if the store promises less than was checked, name its level with --consistency";
+        let note =
+            "if the store guarantees less than was checked, name its level with --consistency";
         add("note", note);
     }
     lines
@@ -175,7 +182,7 @@ pub fn finding_page(finding: &Finding, run: &RunRecord) -> String {
     sections.extend(excerpts(finding, run));
 
     sections.push("## To reproduce".to_string());
-    let instruction = "Save this as `suite.yaml`, adapt any paths of files to your machine, and run \
+    let instruction = "Save this as `suite.yaml`, adapt any file paths to your machine, and run \
                        `splitbrain run suite.yaml --repeat 5`";
     sections.push(block(instruction, "yaml", finding.suite.trim_end()));
     sections.join("\n\n") + "\n"
@@ -191,7 +198,7 @@ fn excerpts(finding: &Finding, run: &RunRecord) -> Vec<String> {
     }
 
     if let Some(line) = &finding.fatal_line {
-        blocks.push(block("The node ended with", "text", line));
+        blocks.push(block("The node exited with", "text", line));
     }
     if !finding.log_lines.is_empty() {
         let lines = finding.log_lines.join("\n");
@@ -206,7 +213,7 @@ fn block(introduction: &str, language: &str, text: &str) -> String {
 
 fn expected(finding: &Finding, run: &RunRecord) -> String {
     if let Some(gate) = run.gates().find(|gate| gate.name.to_string() == finding.kind) {
-        return format!("The store keeps the rule \"{}\".", gate.rule);
+        return format!("The store satisfies the rule \"{}\".", gate.rule);
     }
 
     let mut kinds = run.judgements.iter().flat_map(|judgement| judgement.found.keys());

@@ -44,9 +44,9 @@ pub(super) fn section(
     }
 
     let store = common.as_ref().map_or("each store".to_string(), words::target_in_full);
-    let mut lines = table::paragraph("FINDINGS  ", &format!("what {store} lost or got wrong"));
+    let mut lines = table::paragraph("FINDINGS  ", &format!("the expected failures of {store}"));
     let cells: Vec<Vec<String>> = rows.into_iter().map(Row::cells).collect();
-    lines.extend(table::folded(&["settings", "fault", "found", "none with"], &cells));
+    lines.extend(table::folded(&["settings", "fault", "found", "prevented by"], &cells));
 
     let report = format!("splitbrain report {}", words::directory(suite, first));
     lines.extend(page::command("  to see one: ", &report));
@@ -156,7 +156,7 @@ fn settings(
         let differs_from_control =
             control.is_some_and(|control| control.settings.get(name) != Some(value));
         if !is_in_title && !differs_from_control {
-            named.push(format!("{name} {value}"));
+            named.push(format!("{name}={value}"));
         }
     }
 

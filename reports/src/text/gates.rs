@@ -3,7 +3,7 @@
 use std::cmp::Ordering;
 
 use splitbrain_history::verdict::{AnomalyKind, Judgement};
-use splitbrain_record::{Check, Outcome, RunRecord, RunResult, units};
+use splitbrain_record::{Check, Outcome, RunRecord, units};
 
 use super::{assertions, table, words};
 
@@ -74,27 +74,13 @@ fn by_name(judgement: &Judgement) -> String {
     found.collect::<Vec<_>>().join(", ")
 }
 
-/// Renders only the gates and evidence that kept the run from passing.
-pub(super) fn not_held(run: &RunRecord) -> Vec<String> {
-    // What is unknown does not weaken a failure.
-    let decides = |check: &&Check| match run.result {
-        RunResult::Fail => check.outcome.is_broken() && !run.expectation.accepts(check),
-        _ => check.outcome.is_unknown(),
-    };
-
-    let mut lines = gate_table(run, run.gates().filter(decides));
-    lines.extend(output_of_checks(run));
-    lines.extend(evidence_table(run, run.evidence().filter(decides)));
-    lines
-}
-
 /// Every gate with its rule and what was observed.
 pub(super) fn gates(run: &RunRecord) -> Vec<String> {
-    [gate_table(run, run.gates()), output_of_checks(run), assertions::incidents(run, None)].concat()
+    [gate_table(run, run.gates()), output_of_checks(run), assertions::incidents(run)].concat()
 }
 
 /// Quotes the output of the user's checks that did not hold.
-fn output_of_checks(run: &RunRecord) -> Vec<String> {
+pub(super) fn output_of_checks(run: &RunRecord) -> Vec<String> {
     let mut lines = Vec::new();
     for check in run.missed_user_checks().filter(|check| !check.output.is_empty()) {
         let name = &check.name;

@@ -79,7 +79,7 @@ fn head(report: &HistoryReport<'_>) -> Vec<String> {
         let completeness = if history.complete {
             "yes, the trailer is there and counts all events"
         } else {
-            "NO: the file is cut off, so it cannot pass; a violation in it is still proven"
+            "NO: the file is truncated, so it cannot pass; a violation in it is still proven"
         };
         lines.extend(table::wrapped("  complete    ", completeness));
     }
@@ -103,13 +103,12 @@ fn headline(report: &HistoryReport<'_>) -> (&'static str, String) {
                 found.iter().map(|(kind, number)| words::anomalies(*number, *kind)).collect();
             let refuted = match level(Verdict::Fail) {
                 Some(level) => format!("not {level}"),
-                None => "a promise was broken".to_string(),
+                None => "a guarantee was violated".to_string(),
             };
             ("FAIL", format!("{refuted}: {}", anomalies.join(", ")))
         }
         Verdict::Unknown if !history.complete && !history.is_prefix() => {
-            let why =
-                "the file is cut off: its trailer is missing, and so are events before its end";
+            let why = "the file is truncated: its trailer and some earlier events are missing";
             ("NOT JUDGED", why.to_string())
         }
         Verdict::Unknown => ("UNDECIDED", why_undecided(history).to_string()),
@@ -132,10 +131,10 @@ fn judged_level(report: &HistoryReport<'_>, verdict: Verdict) -> Option<String> 
 
 fn why_undecided(history: &History) -> &'static str {
     if !history.complete {
-        "the file is cut off: its trailer is missing. No violation was found in the part that \
-         is there, and the rest cannot be checked"
+        "the file is truncated: its trailer is missing. No violation was found in the available \
+         part, and the rest cannot be checked"
     } else if history.operations.is_empty() {
-        "the file has no operation of a client, so nothing can be checked"
+        "the file has no client operations, so nothing can be checked"
     } else {
         "no violation was found, but not every checker could decide"
     }
@@ -177,9 +176,9 @@ pub(super) fn remark_rows(files: &[(&str, String)]) -> Vec<String> {
 
 /// Renders the levels that a history keeps and breaks, and after a violation suggests one that it keeps.
 pub(super) fn level_lines(levels: &LevelSummary, has_failed: bool) -> Vec<String> {
-    let mut lines = table::wrapped("      ", &format!("levels of consistency: {levels}"));
+    let mut lines = table::wrapped("      ", &format!("consistency levels: {levels}"));
     if has_failed && let Some(weaker) = levels.weaker() {
-        let ask = format!("if the store promises less, check that: --consistency {weaker}");
+        let ask = format!("if the store guarantees less, check that: --consistency {weaker}");
         lines.extend(table::wrapped("      ", &ask));
     }
     lines

@@ -24,7 +24,7 @@ pub(super) fn section(run: &RunRecord, detail: &RunDetail) -> Vec<String> {
         lags.iter().map(|(node, lag)| row(*node, lag, stalest_reads.get(node).copied())).collect();
 
     let header = ["node", "behind", "at", "positions", "says", "reads"];
-    let title = "LAG  how far nodes were behind the leader, at most";
+    let title = "LAG  maximum replication lag behind the leader";
     table::titled(title, table::blank(&header, &rows, &[1, 2, 3, 4, 5], 0))
 }
 

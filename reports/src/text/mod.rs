@@ -11,11 +11,11 @@ mod assertions;
 mod axis;
 mod brief;
 mod checked;
-mod commands;
+pub(crate) mod commands;
 mod counterexample;
 mod coverage;
 mod crash_points;
-mod database;
+pub(crate) mod database;
 mod explore;
 mod failure_rate;
 mod faults;
@@ -23,7 +23,9 @@ mod finding;
 mod findings;
 mod gates;
 mod history_report;
+mod key;
 mod lag;
+pub(crate) mod milestones;
 mod model_report;
 mod next;
 mod operations;
@@ -35,10 +37,14 @@ mod run;
 mod scenarios;
 mod shrink;
 mod stall_points;
+mod story;
 mod summary;
+mod symptoms;
 mod table;
-mod theme;
+pub(crate) mod theme;
 mod timeline;
+mod verdict;
+mod warnings;
 mod watch;
 pub(crate) mod words;
 
@@ -46,15 +52,17 @@ use splitbrain_history::History;
 use splitbrain_judge::measure::fault_coverage;
 use splitbrain_record::{EventRecord, Purpose, RunRecord, RunResult, SuiteRecord};
 
+pub use brief::{name_width, test_line};
 pub use crash_points::{PointRow, SweepReport, Trial, TrialOutcome, sweep, sweep_step};
-pub use database::database_answer;
 pub use explore::{
     ExploreReport, ExploreStep, KeptRun, Obstacle, Offer, OfferedPart, PartCoverage, Waiver,
-    explore, explore_step,
+    explore, explore_brief, explore_step,
 };
 pub use failure_rate::{FailureRate, Repetition, failure_rate, repetition};
 pub use finding::{FINDING_FILE, Finding, FindingStatus, finding_page, finding_title};
 pub use history_report::{HistoryReport, history_report};
+pub use key::key_report;
+pub use milestones::{Milestone, Subject, milestones, plan_sentence};
 pub use model_report::{ModelReport, model_report};
 pub use regression::{RegressionReport, regression_report};
 pub use replay::{Replay, ReplayedFault, replay};
@@ -64,7 +72,7 @@ pub use stall_points::{
     STALL_POINTS_FILE, StallOutcome, StallRow, StallSweepReport, stall_points, stall_sweep,
 };
 pub use theme::{Charset, Style};
-pub(crate) use timeline::{anomaly_columns, window as load_and_heal};
+pub(crate) use timeline::window as load_and_heal;
 
 /// The history and events of a run, which the timeline and the counterexample need.
 #[derive(Clone, Debug)]
@@ -87,7 +95,12 @@ pub fn suite(
     full_report(suite, None, detail, style)
 }
 
-/// Renders the one-screen summary of a suite.
+/// Renders the verdict for an exit code, as the last line of a screen.
+pub fn verdict(code: u8, reason: &str, style: &Style) -> String {
+    theme::finish(&verdict::lines(code, reason), style)
+}
+
+/// Renders the screen below the [`test_line`]s: the failures or what held, and the verdict.
 pub fn brief(
     suite: &SuiteRecord,
     detail: &dyn Fn(&RunRecord) -> Option<RunDetail>,
@@ -117,7 +130,7 @@ pub fn unfinished(
     full_report(suite, Some(unfinished), detail, style)
 }
 
-/// Renders the report of a suite: the verdict, the overview tables, and a block for each run. An
+/// Renders the report of a suite: the overview tables, a block for each run, and the screen of `run`. An
 /// `unfinished` suite gets its state so far instead of a verdict, and no exit code. `detail` loads the
 /// history and the events of a run.
 fn full_report(
@@ -128,40 +141,28 @@ fn full_report(
 ) -> String {
     let mut lines = summary::head(suite);
     // With `--set`, the report begins with the answer to the user's question: what these settings lose.
-    // Runs that only tried alternatives to them do not count for the verdict.
     if unfinished.is_none() {
         lines.extend(answer::section(suite));
     }
 
-    let verdict = match unfinished {
-        Some(unfinished) => summary::so_far(suite, unfinished),
-        None => summary::verdict(&answer::without_alternatives(suite), detail),
-    };
-    let passed = unfinished.is_none() && words::passed(suite);
-    // The findings are the anomalies of the canaries. They are shown only if they are the main result: the
-    // suite has no ordinary test, or a canary shows what the store does with its default settings.
-    if passed && findings::come_first(suite) {
+    // A suite's own screen already has the findings if they are its main result.
+    if unfinished.is_none() && words::passed(suite) && !findings::come_first(suite) {
         lines.extend(findings::section(suite, detail));
     }
-    lines.extend(verdict.iter().cloned());
-
     lines.extend(summary::runs(suite));
+    lines.extend(checked::limits(suite));
     lines.extend(summary::canaries(suite));
     lines.extend(total_coverage(suite));
     for run in in_reading_order(suite) {
         lines.extend(run::block(suite, run, detail));
     }
 
-    // Repeat the verdict, without its leading empty line, because the top has scrolled away.
-    if suite.runs.len() > 1 {
-        lines.extend([String::new(), theme::rule("")]);
-        lines.extend(verdict.into_iter().skip(1));
-    }
-
+    lines.extend([String::new(), theme::rule("")]);
     lines.extend(next::again(suite));
-    if unfinished.is_none() {
-        lines.extend(next::exit(suite.exit_code, &suite.exit_reason));
-    }
+    lines.extend(match unfinished {
+        Some(unfinished) => summary::so_far(suite, unfinished),
+        None => brief::lines(suite, detail),
+    });
     theme::finish(&lines, style)
 }
 

@@ -2,7 +2,6 @@
 
 use std::collections::BTreeSet;
 
-use splitbrain_history::operation::NodeId;
 use splitbrain_history::verdict::Verdict;
 use splitbrain_judge::measure::main_anomaly::main_anomaly;
 use splitbrain_record::{RunRecord, RunResult, SuiteRecord, page, units};
@@ -24,8 +23,19 @@ pub(super) fn run(suite: &SuiteRecord, run: &RunRecord) -> Vec<String> {
     }
     if let Some(shown) = main_anomaly(&run.judgements, run.main_kind()) {
         add("  what it is    ", format!("splitbrain explain {}", shown.anomaly.kind));
+        add(
+            "  list the key  ",
+            format!(
+                "splitbrain report {folder} --key {}",
+                words::quoted(shown.anomaly.key.as_str())
+            ),
+        );
+        add("  logs          ", format!("splitbrain logs {folder} --anomaly"));
     }
 
+    if run.result == RunResult::Fail {
+        add("  plots         ", format!("{folder}/timeline.svg"));
+    }
     if run.result != RunResult::Pass {
         if run.result != RunResult::Environment {
             add("  how often     ", format!("splitbrain replay {folder} -n 20"));
@@ -33,27 +43,17 @@ pub(super) fn run(suite: &SuiteRecord, run: &RunRecord) -> Vec<String> {
         if run.verdict == Verdict::Fail || run.main_incident().is_some() {
             add("  shrink plan   ", format!("splitbrain shrink {folder}"));
         }
-        let node = only_victim(run).map_or(String::new(), |node| format!("/{node}"));
-        add("  node logs     ", format!("ls {folder}/nodes{node}"));
     }
     lines
-}
-
-/// Returns the victim of the faults of a run, if they hit only one node.
-fn only_victim(run: &RunRecord) -> Option<NodeId> {
-    let mut victims = run.faults.iter().flat_map(|fault| &fault.victims);
-    let first = victims.next()?;
-    if victims.all(|victim| victim == first) { Some(*first) } else { None }
 }
 
 /// The number of hex digits shown of a suite's hash.
 const HASH_SHOWN: usize = 12;
 
-/// Renders the command that repeats the suite and the one that prints its full report.
+/// Renders the command that repeats the suite.
 pub(super) fn again(suite: &SuiteRecord) -> Vec<String> {
-    let SuiteRecord { version, directory, took, .. } = suite;
-    let mut lines = vec![String::new()];
-    lines.extend(page::command("ran          ", &command_with_seed(suite)));
+    let SuiteRecord { version, took, .. } = suite;
+    let mut lines = page::command("ran          ", &command_with_seed(suite));
 
     let build = format!("in {} with splitbrain {version}", units::duration(*took));
     lines.extend(wrapped("             ", &build));
@@ -62,8 +62,6 @@ pub(super) fn again(suite: &SuiteRecord) -> Vec<String> {
         lines.extend(wrapped("             ", &inputs.join("; ")));
     }
 
-    let report = format!("splitbrain report {}", words::quoted(directory));
-    lines.extend(page::command("full report  ", &report));
     lines
 }
 

@@ -1,18 +1,15 @@
-//! The lines on stderr while a suite runs. There is one for each start or end of something, so that
-//! the log of a CI job stays short.
+//! The lines on stderr while a suite runs with `-v`.
 //!
 //! Times in brackets count from the start of the run, as in its report.
 
 use splitbrain_history::Micros;
 use splitbrain_history::operation::NodeId;
 use splitbrain_history::verdict::AnomalyKind;
-use splitbrain_record::{
-    FaultId, FaultStep, Phase, Purpose, RunRecord, RunResult, TargetRecord, units,
-};
+use splitbrain_record::{FaultId, FaultStep, Phase, Purpose, TargetRecord, units};
 
 use super::{Style, theme, words};
 
-/// A run begins: `RUN 3 of 9  leader-killed  proof on store raft, register, 8 keys`.
+/// A run begins: `RUN 3 of 9  leader-killed  proof on built-in raft store, register, 8 keys`.
 pub fn run_begins(
     number: usize,
     of: usize,
@@ -27,7 +24,7 @@ pub fn run_begins(
     styled(format!("RUN {number} of {of}  {name}  {purpose} on {target}, {workload}"), style)
 }
 
-/// A fault takes a step: `[  2.1 s]  fault 1  kill n1  in force   1 931 operations ok`.
+/// A fault takes a step: `[  2.1 s]  fault 1  kill n1  in force   1,931 operations ok`.
 pub fn fault(
     at: Micros,
     id: FaultId,
@@ -49,9 +46,9 @@ pub fn fault(
     styled(format!("{}  fault {}  {kind}{hit}  {step}   {ok} ok", clock(at), id.0), style)
 }
 
-/// The live check found a violation: `[   3.2 s]  violation  stale-read: read r1 saw 5, ...`.
+/// The live check found a violation: `[   3.2 s]  anomaly  stale-read: read r1 saw 5, ...`.
 pub fn violation(at: Micros, kind: AnomalyKind, what: &str, style: &Style) -> String {
-    styled(format!("{}  violation  {kind}: {what}", clock(at)), style)
+    styled(format!("{}  anomaly  {kind}: {what}", clock(at)), style)
 }
 
 /// The run is stopped early: `[   3.3 s]  stopping early, the data of n1 and n2 is kept as it is`.
@@ -77,35 +74,6 @@ pub fn audit_step(phase: Phase) -> Option<&'static str> {
 /// The audit takes a step: `[  8.1 s]  audit  restarting all nodes`.
 pub fn audit(at: Micros, step: &str, style: &Style) -> String {
     styled(format!("{}  audit  {step}", clock(at)), style)
-}
-
-/// A run ends: `PASS        [  8.1 s]  leader-killed  4 106 operations ok  3 of 3 faults  nothing`.
-pub fn run_ends(run: &RunRecord, took: Micros, style: &Style) -> String {
-    let (seen, planned) = words::faults_seen(run);
-    let line = format!(
-        "{:11} {}  {}  {} ok  {seen} of {} took effect  found {}",
-        words::result(run.result),
-        clock(took),
-        run.name,
-        units::counted(words::successes(run), "operation"),
-        units::counted(planned, "fault"),
-        words::finding(run)
-    );
-
-    let mut lines = vec![line];
-    if run.result != RunResult::Pass {
-        lines.extend(run.why.lines().map(|why| format!("            {}", why.trim_start())));
-    }
-    theme::finish(&lines, style).trim_end().to_string()
-}
-
-/// A short form for use above the progress bar: `FAIL        leader-killed  found 1 lost write`.
-pub fn run_ended_badly(run: &RunRecord, style: &Style) -> String {
-    let what = match run.result {
-        RunResult::Fail => format!("found {}", words::finding(run)),
-        _ => run.why.lines().next().unwrap_or_default().to_string(),
-    };
-    styled(format!("{:11} {}  {what}", words::result(run.result), run.name), style)
 }
 
 fn clock(at: Micros) -> String {
@@ -136,27 +104,13 @@ mod tests {
             fault(at(5_000), FaultId(2), "pause", &[], &skipped, 2_400, &style),
             violation(at(5_100), AnomalyKind::StaleRead, "read r1 saw 5", &style),
             frozen(at(5_350), &[NodeId(1), NodeId(2)], &style),
-            run_ends(run, at(11_400), &style),
         ];
         insta::assert_snapshot!(lines.join("\n"), @"
-        RUN 1 of 5  leader-killed  test on store raft, register, 4 keys
-        [   3.0 s]  fault 1  kill n1  active   1 931 operations ok
-        [   5.0 s]  fault 2  pause  skipped: no node led within 5 s   2 400 operations ok
-        [   5.1 s]  violation  stale-read: read r1 saw 5
+        RUN 1 of 5  leader-killed  test on built-in raft store, register, 4 keys
+        [   3.0 s]  fault 1  kill n1  active   1,931 operations ok
+        [   5.0 s]  fault 2  pause  skipped: no node led within 5 s   2,400 operations ok
+        [   5.1 s]  anomaly  stale-read: read r1 saw 5
         [   5.3 s]  stopping early, the data of n1 and n2 is kept as it is
-        PASS        [  11.4 s]  leader-killed  180 operations ok  1 of 1 fault took effect  found nothing
         ");
-    }
-
-    #[test]
-    fn a_failed_run_prints_its_reason() {
-        let (suite, _) = samples::lost_write_on_raft();
-        let line = run_ends(&suite.runs[0], Micros(9_000_000), &Style::default());
-        insta::assert_snapshot!(line, @"
-        FAIL        [   9.0 s]  leader-killed  184 operations ok  1 of 1 fault took effect  found 1 lost write, 1 more kind
-                    1 of 125 acknowledged writes lost and 1 stale read, sent at 2.996 s, 4.8 ms before fault 1 (kill of the leader n1)
-        ");
-        let line = run_ended_badly(&suite.runs[0], &Style::default());
-        insta::assert_snapshot!(line, @"FAIL        leader-killed  found 1 lost write, 1 more kind");
     }
 }

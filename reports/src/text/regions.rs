@@ -26,7 +26,7 @@ pub(super) fn section(run: &RunRecord, detail: &RunDetail) -> Vec<String> {
         ]);
     }
 
-    let title = "REGIONS  what a write paid for the way to the leader and to a majority";
+    let title = "REGIONS  write latency from reaching the leader and a majority";
     let header = ["leader in", "asked in", "distance", "writes", "median", "99 %"];
     let right_aligned = [2, 3, 4, 5];
     let truncated_column = 0;
@@ -34,7 +34,7 @@ pub(super) fn section(run: &RunRecord, detail: &RunDetail) -> Vec<String> {
     let mut lines = table::titled(title, table_lines);
 
     if let Some(clients) = &regions.clients {
-        lines.push(format!("  clients: all in {clients}; the distance begins and ends there"));
+        lines.push(format!("  clients: all in {clients}; round trips start and end there"));
     }
     let distances: Vec<String> = regions.distances.iter().map(measured_and_planned).collect();
     lines.extend(table::wrapped("  measured: ", &distances.join("; ")));

@@ -1,11 +1,11 @@
-//! The report of `splitbrain gate`: a suite compared with a baseline.
+//! The report of `splitbrain compare`: a suite compared with a baseline.
 
 use splitbrain_judge::measure::regression::{Comparison, MeasureChange, Significance};
 use splitbrain_record::{RunResult, SuiteRecord, units};
 
 use super::{Style, next, table, theme, words};
 
-/// The input of the report of `splitbrain gate`.
+/// The input of the report of `splitbrain compare`.
 #[derive(Clone, Copy, Debug)]
 pub struct RegressionReport<'a> {
     /// The suite that is to be released.
@@ -24,7 +24,7 @@ pub struct RegressionReport<'a> {
 pub fn regression_report(report: &RegressionReport<'_>, style: &Style) -> String {
     let RegressionReport { now, baseline, comparison, .. } = report;
     let earlier = units::counted(baseline.len() as u64, "earlier run");
-    let mut lines = table::wrapped("GATE  ", &format!("{} against {earlier}", now.directory));
+    let mut lines = table::wrapped("COMPARE  ", &format!("{} against {earlier}", now.directory));
 
     lines.push(String::new());
     lines.extend(table::wrapped("  results      ", &results(now)));
@@ -74,7 +74,7 @@ fn notes(report: &RegressionReport<'_>) -> Vec<String> {
     if let Some((now, before)) = report.comparison.busier {
         let share = |share: f64| format!("{:.0} %", share * 100.0);
         notes.push(format!(
-            "other programs took {} of the processors' time, and at most {} in the baseline; so latencies \
+            "other programs used {} of the CPU time, and at most {} in the baseline; so latencies \
              and unserved operations are not compared",
             share(now),
             share(before)
@@ -82,13 +82,13 @@ fn notes(report: &RegressionReport<'_>) -> Vec<String> {
     }
 
     if let Some(other) = report.baseline.iter().find(|earlier| earlier.host != report.now.host) {
-        notes.push(format!("another machine: {} now, {} then", host(report.now), host(other)));
+        notes.push(format!("different machine: {} now, {} then", host(report.now), host(other)));
     }
     notes
 }
 
 fn host(suite: &SuiteRecord) -> String {
-    let processors = units::counted(suite.host.processors.into(), "processor");
+    let processors = units::counted(suite.host.processors.into(), "CPU");
     format!("{processors}, {}", suite.host.kernel)
 }
 
@@ -97,7 +97,7 @@ fn regressions(comparison: &Comparison) -> String {
     match comparison.worse().count() {
         _ if comparison.compared.is_empty() => "nothing was compared".to_string(),
         _ if comparison.lacks_samples() => {
-            "not known: there are too few runs to tell what differs by chance; give several earlier \
+            "unknown: there are too few runs to measure random variation; give several earlier \
              ones, or one made with `run --repeat 5`"
                 .to_string()
         }

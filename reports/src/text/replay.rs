@@ -64,7 +64,7 @@ pub fn replay(replay: &Replay<'_>, style: &Style) -> String {
 fn binary(then: Option<&TargetRecord>, now: &TargetRecord) -> String {
     let short = |hash: &str| hash.chars().take(12).collect::<String>();
     match then {
-        None => format!("{}; the recorded run's is not known", short(&now.binary)),
+        None => format!("{}; the recorded run's is unknown", short(&now.binary)),
         Some(then) if then.binary == now.binary => format!("{}, the same", short(&now.binary)),
         Some(then) => format!(
             "ANOTHER BUILD: {} {} now, {} {} then",

@@ -1,4 +1,4 @@
-//! The limits of the section ANSWER: the store's scenarios that were not run, and those that are
+//! The limits of the section LOSSES: the store's scenarios that were not run, and those that are
 //! known to break a setting.
 
 use splitbrain_record::{Scenario, TargetRecord};
@@ -37,6 +37,19 @@ pub(super) fn objections(
     let others = scenarios.iter().filter(|scenario| warning(scenario, original).is_none());
     let warnings = others.filter_map(|scenario| warning(scenario, recommended));
     warnings.flat_map(|warning| table::wrapped("      but not safe: ", &warning)).collect()
+}
+
+/// Names a shipped test in which one of the target's settings is known to fail, with its command.
+pub(super) fn known_failure(scenarios: &[Scenario], target: &TargetRecord) -> Option<String> {
+    scenarios.iter().filter(|scenario| scenario.is_left_out).find_map(
+        |Scenario { suite, run, weakness, .. }| {
+            let weakness = weakness.as_ref().filter(|weakness| weakness.applies_to(target))?;
+            let setting = format!("{}={}", weakness.setting, words::quoted(&weakness.value));
+            Some(format!(
+                "{setting} fails another test; try `splitbrain run {suite} --only {run}`."
+            ))
+        },
+    )
 }
 
 /// Says what a scenario shows, if `target` has its weak setting.

@@ -141,7 +141,7 @@ mod tests {
             part("faults", "10", "1"),
             part("load", "24s", "2.5s"),
             part("clients", "10", "3"),
-            part("workload", "set, 100 000 elements", "set, 100 000 elements"),
+            part("workload", "set, 100,000 elements", "set, 100,000 elements"),
         ];
         let report = ShrinkReport {
             recorded: "runs/latest/noisy".into(),

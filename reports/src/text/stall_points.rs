@@ -5,7 +5,7 @@ use splitbrain_judge::ExitCode;
 use splitbrain_record::{page, units};
 
 use super::finding::{self, Finding};
-use super::{Style, next, table, theme};
+use super::{Style, table, theme, verdict};
 
 /// The name of the list of all points, in the directory of a sweep.
 pub const STALL_POINTS_FILE: &str = "points.txt";
@@ -111,7 +111,7 @@ pub fn stall_sweep(report: &StallSweepReport, style: &Style) -> String {
     let runs = units::counted(report.runs as u64, "run");
     let took = units::duration(Micros((report.seconds * 1e6) as u64));
     lines.extend([String::new(), format!("{stalls} in {runs} and {took}")]);
-    lines.extend(next::exit(report.exit.0 as u8, &report.exit.1));
+    lines.extend(verdict::lines(report.exit.0 as u8, &report.exit.1));
     theme::finish(&lines, style)
 }
 

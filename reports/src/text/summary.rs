@@ -1,20 +1,12 @@
-//! The top of a report: the verdict in one sentence, then one line for each run and a few for each
-//! canary.
+//! The top of the full report: one line for each run, and a few for each canary.
 
 use std::collections::BTreeMap;
 
 use splitbrain_history::verdict::AnomalyKind;
-use splitbrain_judge::assertion_coverage;
-use splitbrain_judge::violation;
-use splitbrain_record::{
-    CheckName, Expect, Incident, Opinion, Purpose, RunRecord, RunResult, SuiteRecord, page, units,
-};
+use splitbrain_record::{Opinion, Purpose, RunRecord, RunResult, SuiteRecord, page, units};
 
 use super::words::{self, CountRange};
-use super::{RunDetail, UnfinishedSuite, assertions, checked, findings, table};
-
-/// The number of failed runs that the summary describes.
-const DESCRIBED_MAX: usize = 3;
+use super::{UnfinishedSuite, table};
 
 /// Renders the version, seed, time, directory and host of a suite.
 pub(super) fn head(suite: &SuiteRecord) -> Vec<String> {
@@ -26,7 +18,7 @@ pub(super) fn head(suite: &SuiteRecord) -> Vec<String> {
         suite.started,
         units::duration(suite.took)
     );
-    let processors = units::counted(suite.host.processors.into(), "processor");
+    let processors = units::counted(suite.host.processors.into(), "CPU");
     let place = format!("{} · {processors} · {}", suite.directory, suite.host.kernel);
 
     [table::wrapped("", &what), table::wrapped("", &place)].concat()
@@ -49,7 +41,7 @@ pub(super) fn so_far(suite: &SuiteRecord, unfinished: &UnfinishedSuite) -> Vec<S
         } else {
             let folder = words::quoted(&format!("{}/{run}", suite.directory));
             let check = format!("splitbrain check {folder}");
-            lines.push(format!("{indent}{run} was cut short; to judge what it has left:"));
+            lines.push(format!("{indent}{run} was cut short; to check what it recorded:"));
             lines.extend(page::command(&format!("{indent}  "), &check));
         }
     }
@@ -88,75 +80,6 @@ fn name_and_reason(run: &RunRecord) -> String {
     format!("{}: {}", run.name, run.why)
 }
 
-/// Renders the verdict, which a long report shows at its top and again at its end.
-pub(super) fn verdict(
-    suite: &SuiteRecord,
-    detail: &dyn Fn(&RunRecord) -> Option<RunDetail>,
-) -> Vec<String> {
-    let mut lines = vec![String::new()];
-    let word = words::verdict_of_suite(suite);
-    let indent = " ".repeat(word.len() + 2);
-    let sentences = sentences(suite);
-    for (index, sentence) in sentences.iter().flat_map(|text| text.lines()).enumerate() {
-        let first = if index == 0 { format!("{word}  ") } else { indent.clone() };
-        lines.extend(table::wrapped(&first, sentence));
-    }
-
-    if suite.result == RunResult::Fail && !words::was_stopped(suite) {
-        lines.extend(failures(suite, detail));
-    }
-    lines.extend(assertions::never_held(&assertion_coverage(&suite.runs).never_held()));
-    lines
-}
-
-/// Describes the first failed runs, and names the others.
-fn failures(suite: &SuiteRecord, detail: &dyn Fn(&RunRecord) -> Option<RunDetail>) -> Vec<String> {
-    let failing = failing(suite);
-    let mut lines = Vec::new();
-    for run in failing.iter().take(DESCRIBED_MAX) {
-        lines.extend([String::new(), format!("  {}", run.name)]);
-        lines.extend(failure(suite, run, detail(run)));
-    }
-
-    let others: Vec<&str> =
-        failing.iter().skip(DESCRIBED_MAX).map(|run| run.name.as_str()).collect();
-    if !others.is_empty() {
-        lines.extend(table::paragraph("  also failed: ", &others.join(", ")));
-    }
-    lines
-}
-
-/// Describes a failed run: what was wrong, when, under which fault, and how to repeat it.
-fn failure(suite: &SuiteRecord, run: &RunRecord, detail: Option<RunDetail>) -> Vec<String> {
-    let answers = match detail {
-        Some(detail) if run.expect == Expect::Pass => {
-            violation::answers(run, &detail.history, &detail.events)
-        }
-        _ => None,
-    };
-
-    let answers = answers.or_else(|| Some(assertions::answers(run, leading_incident(run)?)));
-
-    let mut lines = Vec::new();
-    for (question, answer) in answers.unwrap_or_else(|| vec![("what", run.why.clone())]) {
-        for (index, line) in answer.lines().enumerate() {
-            let question = if index == 0 { question } else { "" };
-            lines.extend(table::wrapped(&format!("    {question:6}  "), line));
-        }
-    }
-
-    let replay = format!("splitbrain replay {}", words::directory(suite, run));
-    lines.extend(page::command("    again   ", &replay));
-    lines
-}
-
-/// Returns the assertion or command that [`failure`] describes. An anomaly takes precedence.
-pub(super) fn leading_incident(run: &RunRecord) -> Option<&Incident> {
-    let incident = run.main_incident()?;
-    let is_unexpected = !run.expectation.accepts(run.check(&incident.check)?);
-    (is_unexpected && words::found(&run.judgements).is_empty()).then_some(incident)
-}
-
 /// The table of runs.
 pub(super) fn runs(suite: &SuiteRecord) -> Vec<String> {
     const PURPOSE_COLUMN: usize = 2;
@@ -165,7 +88,7 @@ pub(super) fn runs(suite: &SuiteRecord) -> Vec<String> {
     if suite.runs.is_empty() {
         return Vec::new();
     }
-    let mut header = vec!["result", "run", "purpose", "target", "ops ok", "faults", "found"];
+    let mut header = vec!["result", "run", "purpose", "target", "operations", "faults", "found"];
     let mut rows: Vec<Vec<String>> = suite.runs.iter().map(|run| run_row(suite, run)).collect();
 
     // Drop columns that the run's own block repeats, rather than shorten names.
@@ -370,127 +293,6 @@ fn single_result(run: &RunRecord) -> String {
     }
 }
 
-/// The runs that decided the result of the suite.
-pub(super) fn failing(suite: &SuiteRecord) -> Vec<&RunRecord> {
-    with_result(suite, suite.result)
-}
-
 fn with_result(suite: &SuiteRecord, result: RunResult) -> Vec<&RunRecord> {
     suite.runs.iter().filter(|run| run.result == result).collect()
-}
-
-/// Returns the sentences that explain the result of a suite, such as `1 of 4 runs failed.`
-fn sentences(suite: &SuiteRecord) -> Vec<String> {
-    // An interrupted suite must not read as a pass, even if all its finished runs passed.
-    if words::was_stopped(suite) || suite.is_empty_part() {
-        return vec![suite.exit_reason.clone()];
-    }
-
-    // The runs whose result is that of the suite, which is the worst one. It need not be `Fail`.
-    let failing = failing(suite);
-    let share = format!("{} of {}", failing.len(), units::counted(suite.runs.len() as u64, "run"));
-    let headline = match suite.result {
-        RunResult::Pass => return proven(suite),
-        RunResult::Fail => {
-            // `without_verdict` names the other runs that were undecided or could not take place.
-            return [vec![format!("{share} failed.")], without_verdict(suite)].concat();
-        }
-        _ if failing.is_empty() => return vec![suite.exit_reason.clone()],
-        RunResult::Undecided => {
-            format!("{share} {} too little evidence to pass:", has_or_have(failing.len()))
-        }
-        RunResult::Environment => {
-            format!("{share} could not take place, so the store was not tested:")
-        }
-        RunResult::HarnessBug => format!("{share} stopped by a bug in Splitbrain:"),
-    };
-
-    let mut sentences = vec![headline];
-    sentences.extend(failing.into_iter().map(name_and_reason));
-    sentences
-}
-
-/// Returns the sentences on the runs of a failed suite that were undecided or did not take place.
-fn without_verdict(suite: &SuiteRecord) -> Vec<String> {
-    let mut sentences = Vec::new();
-
-    let undecided = with_result(suite, RunResult::Undecided);
-    if !undecided.is_empty() {
-        let verb = has_or_have(undecided.len());
-        sentences.push(format!("{} more {verb} too little evidence to pass:", undecided.len()));
-        sentences.extend(undecided.into_iter().map(name_and_reason));
-    }
-
-    let aborted = with_result(suite, RunResult::Environment);
-    if !aborted.is_empty() {
-        sentences.push(format!("{} more could not take place:", aborted.len()));
-        sentences.extend(aborted.into_iter().map(name_and_reason));
-    }
-    sentences
-}
-
-fn has_or_have(count: usize) -> &'static str {
-    if count == 1 { "has" } else { "have" }
-}
-
-/// Returns the summary sentences of a suite that passed. The losses of its canaries are in the
-/// section FINDINGS.
-fn proven(suite: &SuiteRecord) -> Vec<String> {
-    let tests: Vec<&RunRecord> =
-        suite.runs.iter().filter(|run| run.purpose == Purpose::Test).collect();
-    let canaries = suite.runs.iter().filter(|run| run.purpose == Purpose::Canary).count();
-    let predicted = match canaries {
-        1 => "1 canary showed its anomaly and its control passed".to_string(),
-        _ => format!("{canaries} canaries showed their anomalies and their controls passed"),
-    };
-
-    match (&tests[..], canaries) {
-        ([], 0) => vec![suite.exit_reason.clone()],
-        (_, 0) => vec![tests_passed(&tests)],
-        ([], _) => vec![format!("The suite ended as predicted: {predicted}.")],
-        _ if findings::come_first(suite) => vec![
-            format!("The suite ended as predicted: {predicted}."),
-            format!("Apart from the canaries, {}", tests_passed(&tests)),
-        ],
-        _ => vec![tests_passed(&tests), format!("As predicted, {predicted}.")],
-    }
-}
-
-/// Summarizes the tests of a suite that passed, with the amount of evidence:
-/// `etcd passed 2 runs: 4 810 successful operations under 6 faults.` Further lines say what was checked.
-fn tests_passed(tests: &[&RunRecord]) -> String {
-    let successes: u64 = tests.iter().map(|run| words::successes(run)).sum();
-    let faults = under_faults(tests);
-
-    let with_known_bugs = tests
-        .iter()
-        .filter(|run| run.workloads().any(|workload| workload.has_held(&CheckName::KnownBugs)));
-    let (outcome, known) = match with_known_bugs.count() as u64 {
-        0 => ("passed", String::new()),
-        runs => (
-            "showed no new anomaly in",
-            format!(" Known bugs showed in {}.", units::counted(runs, "run")),
-        ),
-    };
-
-    let mut lines = vec![format!(
-        "{} {outcome} {}: {}{faults}.{known}",
-        words::targets(tests),
-        units::counted(tests.len() as u64, "run"),
-        units::counted(successes, &format!("successful {}", words::unit_of_load(tests))),
-    )];
-    lines.extend(checked::lines(tests));
-    lines.join("\n")
-}
-
-/// Returns the end of a sentence on these tests: ` under 6 faults`, or a warning if none took effect.
-fn under_faults(tests: &[&RunRecord]) -> String {
-    let effective: u64 = tests.iter().map(|run| words::faults_seen(run).0).sum();
-    if effective > 0 {
-        format!(" under {}", units::counted(effective, "fault"))
-    } else if tests.iter().all(|run| run.faults.is_empty()) {
-        ", but no fault was planned, so the store was not tested under faults".to_string()
-    } else {
-        ", but no fault took effect, so the store was not tested under faults".to_string()
-    }
 }

@@ -32,6 +32,11 @@ pub(super) fn blank(
     layout(&cells, right)
 }
 
+/// Like [`blank`], but never truncates a cell.
+pub(super) fn unlimited(header: &[&str], rows: &[Vec<String>], right: &[usize]) -> Vec<String> {
+    layout(&with_header(header, rows), right)
+}
+
 /// Whether the table fits on the page without truncation.
 pub(super) fn fits(header: &[&str], rows: &[Vec<String>]) -> bool {
     width(&layout(&with_header(header, rows), &[])) <= page::width()
@@ -148,9 +153,9 @@ mod tests {
 
     #[test]
     fn columns_are_two_blanks_apart_and_numbers_are_right_aligned() {
-        let rows = [vec!["read".into(), "22 714".into()], vec!["write".into(), "9".into()]];
+        let rows = [vec!["read".into(), "22,714".into()], vec!["write".into(), "9".into()]];
         let lines = blank(&["kind", "ok"], &rows, &[1], 0);
-        assert_eq!(lines, ["  kind       ok", "  read   22 714", "  write       9"]);
+        assert_eq!(lines, ["  kind       ok", "  read   22,714", "  write       9"]);
     }
 
     #[test]

@@ -39,18 +39,18 @@ pub(super) const EQUAL: char = '=';
 pub(super) const NOTHING: char = ' ';
 
 /// Returns the glyph of a node state and its label in the legend.
-pub(super) fn node(state: NodeState) -> (char, &'static str) {
+pub(crate) fn node(state: NodeState) -> (char, &'static str) {
     match state {
-        NodeState::Unknown => (NOTHING, "not known"),
+        NodeState::Unknown => (NOTHING, "unknown"),
         NodeState::Down => ('-', "down"),
         NodeState::Paused => ('p', "paused"),
-        NodeState::Silent => ('?', "silent"),
+        NodeState::Silent => ('?', "no response"),
         NodeState::Up => ('u', "up"),
-        NodeState::Follower => ('f', "follows"),
+        NodeState::Follower => ('f', "follower"),
         NodeState::Candidate => ('c', "candidate"),
-        NodeState::Leader => ('L', "leads"),
+        NodeState::Leader => ('L', "leader"),
         NodeState::CutOff => ('x', "cut off"),
-        NodeState::CutOffLeader => ('X', "cut off but still leads"),
+        NodeState::CutOffLeader => ('X', "cut-off leader"),
     }
 }
 
@@ -99,6 +99,8 @@ fn ascii(glyph: char) -> char {
     }
     match glyph {
         '·' | '–' | '—' => '-',
+        '✓' => '+',
+        '✗' => 'x',
         'σ' => 's',
         'µ' => 'u',
         glyph if glyph.is_ascii() => glyph,
@@ -113,14 +115,15 @@ const TITLE: &str = "\x1b[1m";
 const PLAIN: &str = "\x1b[0m";
 
 /// The words that are colored.
-const WORDS: [(&str, &str); 10] = [
-    ("NOT MEASURED", DOUBTFUL),
-    ("NOT ENOUGH", DOUBTFUL),
+const WORDS: [(&str, &str); 11] = [
+    ("✓", GOOD),
+    ("✗", BAD),
     ("NO EFFECT", DOUBTFUL),
     ("FAIL", BAD),
     ("HARNESS BUG", BAD),
     ("BROKEN", BAD),
-    ("ENVIRONMENT", DOUBTFUL),
+    ("ERROR", DOUBTFUL),
+    ("Warning", DOUBTFUL),
     ("UNDECIDED", DOUBTFUL),
     ("STOPPED", DOUBTFUL),
     ("PASS", GOOD),

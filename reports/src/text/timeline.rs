@@ -1,7 +1,7 @@
 //! The section TIMELINE: faults, roles, throughput and latency over time.
 
 use std::cmp::Reverse;
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use splitbrain_history::verdict::AnomalyKind;
 use splitbrain_history::{Micros, Operation};
@@ -23,18 +23,8 @@ const TICK: usize = 10;
 /// The number of groups that get a row.
 const GROUPS_MAX: usize = 6;
 
-/// Like [`section`], with the name of the run in the title.
-pub(super) fn named_section(run: &RunRecord, detail: &RunDetail) -> Vec<String> {
-    render(run, detail, &format!("{}; ", run.name))
-}
-
-/// Faults, roles, operations and anomalies over time.
-pub(super) fn section(run: &RunRecord, detail: &RunDetail) -> Vec<String> {
-    render(run, detail, "")
-}
-
 /// Renders the timeline of a run: rows for the faults, the nodes and the clients below one time axis.
-fn render(run: &RunRecord, detail: &RunDetail, title_prefix: &str) -> Vec<String> {
+pub(super) fn section(run: &RunRecord, detail: &RunDetail) -> Vec<String> {
     // A row has two blanks before its label and one after it.
     let columns = page::width() - 3 - LABEL - SCALE;
     let timeline = Timeline::new(
@@ -48,7 +38,7 @@ fn render(run: &RunRecord, detail: &RunDetail, title_prefix: &str) -> Vec<String
         return Vec::new();
     }
 
-    let mut lines = title(run, &timeline, title_prefix);
+    let mut lines = title(run, &timeline);
     lines.extend(axis(&timeline));
 
     // The faults, and the state of the cluster.
@@ -115,7 +105,7 @@ fn row(label: &str, columns: &str) -> String {
 }
 
 /// Renders an empty line and the title, with the length of a column and the legend.
-fn title(run: &RunRecord, timeline: &Timeline, prefix: &str) -> Vec<String> {
+fn title(run: &RunRecord, timeline: &Timeline) -> Vec<String> {
     let mut legend = node_legend(timeline);
     if !timeline.groups.is_empty() {
         legend.push_str(&group_legend(timeline));
@@ -125,7 +115,7 @@ fn title(run: &RunRecord, timeline: &Timeline, prefix: &str) -> Vec<String> {
     }
 
     let column = timeline.column.as_secs_f64();
-    table::paragraph("TIMELINE  ", &format!("{prefix}one column = {column} s; {legend}"))
+    table::paragraph("TIMELINE  ", &format!("one column = {column} s; {legend}"))
 }
 
 /// Explains the glyphs that occur in the rows of the nodes and of their differences.
@@ -263,7 +253,7 @@ fn culprits<'d>(
 }
 
 /// Returns the column in which each anomalous operation of the wanted kinds was invoked.
-pub(crate) fn anomaly_columns(
+fn anomaly_columns(
     run: &RunRecord,
     detail: &RunDetail,
     timeline: &Timeline,
@@ -365,7 +355,7 @@ fn level(share: f64) -> char {
 
 /// Marks each column in which an anomalous operation was invoked. Lost writes get their own row.
 fn anomalies(run: &RunRecord, detail: &RunDetail, timeline: &Timeline) -> Vec<String> {
-    let mut found = words::found(&run.judgements);
+    let mut found = BTreeMap::from_iter(words::distinct(&run.judgements));
     let lost_count = found.remove(&AnomalyKind::LostWrite).map(units::count).unwrap_or_default();
     let mut lines = Vec::new();
 

@@ -2,15 +2,18 @@
 
 use std::collections::BTreeMap;
 
+use consistency_checker::types::counter::sums;
 use splitbrain_history::Micros;
 use splitbrain_history::operation::NodeId;
 use splitbrain_history::verdict::{AnomalyKind, Verdict};
 
-pub(crate) use splitbrain_judge::wording::{anomalies, fault, found, row, still_held};
+pub(crate) use splitbrain_judge::wording::{
+    anomalies, distinct, fault, fault_name, found, row, still_held,
+};
 pub(crate) use splitbrain_record::page::quoted;
 use splitbrain_record::{
-    CheckEnd, Effect, Expect, FaultRecord, Interval, Outcome, Purpose, RunRecord, RunResult,
-    SuiteRecord, TargetRecord, process_name, units,
+    CheckEnd, CheckName, Effect, Expect, FaultRecord, Interval, Outcome, Purpose, RunRecord,
+    RunResult, SuiteRecord, TargetRecord, process_name, units,
 };
 
 /// The result of one run.
@@ -18,7 +21,7 @@ pub(crate) fn result(result: RunResult) -> &'static str {
     match result {
         RunResult::Pass => "PASS",
         RunResult::Undecided => "UNDECIDED",
-        RunResult::Environment => "ENVIRONMENT",
+        RunResult::Environment => "ERROR",
         RunResult::HarnessBug => "HARNESS BUG",
         RunResult::Fail => "FAIL",
     }
@@ -61,10 +64,12 @@ pub(crate) fn purpose(purpose: &Purpose) -> &'static str {
     }
 }
 
-/// The name of a target with its profile, if it has one: `store raft`.
+/// The name of a target with its profile, if it has one: `built-in raft store`.
 pub(crate) fn target(target: &TargetRecord) -> String {
     match target.settings.get("profile") {
+        Some(profile) if target.name == "store" => format!("built-in {profile} store"),
         Some(profile) => format!("{} {profile}", target.name),
+        None if target.name == "store" => "the built-in store".to_string(),
         None => target.name.clone(),
     }
 }
@@ -94,17 +99,21 @@ pub(super) fn targets(runs: &[&RunRecord]) -> String {
     }
 }
 
-/// A target with all changed settings: `store raft with bug elect-by-half`.
+/// A target with all changed settings: `redis (wait=0)`.
 pub(super) fn target_in_full(of: &TargetRecord) -> String {
     let mut settings = Vec::new();
     if let Some(nodes) = of.unusual_nodes() {
         settings.push(units::counted(nodes.into(), "node"));
     }
     for (name, value) in of.changed().filter(|(name, _)| *name != "profile") {
-        settings.push(format!("{name} {value}"));
+        settings.push(format!("{name}={value}"));
     }
 
-    if settings.is_empty() { target(of) } else { format!("{} with {}", target(of), row(&settings)) }
+    if settings.is_empty() {
+        target(of)
+    } else {
+        format!("{} ({})", target(of), settings.join(", "))
+    }
 }
 
 /// Returns `first` with only the settings that all `runs` share. If they differ in the number of
@@ -127,12 +136,12 @@ pub(crate) fn control<'s>(suite: &'s SuiteRecord, canary: &RunRecord) -> Option<
     suite.runs.iter().find(is_its)
 }
 
-/// Formats what tells `shown` from `other`, such as a canary from its control: `wait 0`.
+/// Formats what tells `shown` from `other`, such as a canary from its control: `wait=0`.
 pub(super) fn contrast(shown: &TargetRecord, other: &TargetRecord) -> String {
     let mut settings = Vec::new();
     for (name, value) in differing(other, shown) {
         settings.push(match value {
-            Some(value) => format!("{name} {value}"),
+            Some(value) => format!("{name}={value}"),
             None => format!("no {name}"),
         });
     }
@@ -158,10 +167,10 @@ pub(crate) fn differing<'t>(
 }
 
 /// Maximum columns of a target in the table of runs.
-const TARGET_MAX: usize = 20;
+const TARGET_MAX: usize = 26;
 
 /// An anomaly of a kind: `lost write`.
-pub(super) fn anomaly(kind: AnomalyKind) -> String {
+pub(crate) fn anomaly(kind: AnomalyKind) -> String {
     anomalies(1, kind).replacen("1 ", "", 1)
 }
 
@@ -202,35 +211,35 @@ pub(super) fn all(found: &BTreeMap<AnomalyKind, u64>) -> String {
     row(&found.into_iter().map(|(kind, number)| anomalies(*number, *kind)).collect::<Vec<_>>())
 }
 
-/// Summarizes the findings of a run: `57 lost writes, 1 more kind`, `nothing` or `undecided`.
+/// Names a run's most telling symptom: `57 lost writes`, `a node crashed` or `no anomalies`.
 pub(crate) fn finding(run: &RunRecord) -> String {
-    let mut found: Vec<_> = found(&run.judgements).into_iter().collect();
-    // Many stale reads must not hide a few lost writes.
-    found.sort_by_key(|(kind, number)| {
-        (*kind != AnomalyKind::LostWrite, std::cmp::Reverse(*number))
-    });
+    if let Some(check) = run.workloads().find_map(failed_check) {
+        return check;
+    }
 
-    match &found[..] {
-        [] => finding_without_anomaly(run),
-        [(kind, number)] => anomalies(*number, *kind),
-        [(kind, number), others @ ..] => {
-            let others = units::counted(others.len() as u64, "more kind");
-            format!("{}, {others}", anomalies(*number, *kind))
-        }
+    // The checker of sums reports one anomaly for each counter, however many increments it lacks.
+    let sums = run.judgements.iter().find(|judgement| judgement.checker == sums::NAME);
+    if let Some(counters) = sums.and_then(|sums| sums.found.get(&AnomalyKind::LostWrite)) {
+        return format!("lost writes in {}", units::counted(*counters, "counter"));
+    }
+
+    let expected = run.main_kind().and_then(|kind| found(&run.judgements).remove_entry(&kind));
+    match expected.or(distinct(&run.judgements).first().copied()) {
+        Some((kind, number)) => anomalies(number, kind),
+        None => finding_without_anomaly(run),
     }
 }
 
 fn finding_without_anomaly(run: &RunRecord) -> String {
-    if let Some(check) = failed_check(run) {
-        return check;
-    }
-
     match gate_names(run, Outcome::is_broken).first() {
-        Some(gate) if run.result == RunResult::Fail => format!("broken gate {gate}"),
+        _ if run.check(&CheckName::NoCrash).is_some_and(|check| check.outcome.is_broken()) => {
+            "a node crashed".to_string()
+        }
+        Some(gate) if run.result == RunResult::Fail => format!("gate {gate} failed"),
         _ if run.verdict == Verdict::Unknown && run.result != RunResult::Pass => {
             "undecided".to_string()
         }
-        _ => "nothing".to_string(),
+        _ => "no anomalies".to_string(),
     }
 }
 
@@ -248,12 +257,15 @@ pub(super) fn outage(outage: Option<Interval>) -> String {
 /// Names a user's check that failed: the expected one, or else the first.
 pub(super) fn failed_check(run: &RunRecord) -> Option<String> {
     if let Some(incident) = run.main_incident() {
-        return Some(format!("failed {}", incident.check));
+        return Some(match &incident.check {
+            CheckName::Assertion(message) => format!("assertion failed: {message}"),
+            _ => format!("{} failed", incident.process),
+        });
     }
 
     let failed = run.user_checks.iter().filter(|check| check.end == CheckEnd::Exited(1));
     let check = failed.min_by_key(|check| run.expect != Expect::FailCheck(check.name.clone()))?;
-    Some(format!("failed check {}", check.name))
+    Some(format!("check script {} failed", check.name))
 }
 
 /// All operations of a run that had an outcome, final reads left out.
@@ -333,10 +345,15 @@ fn victim(fault: &FaultRecord, node: NodeId) -> String {
 
     let is_alone = fault.victims.len() == 1;
     match fault.led.get(&node).map(Vec::as_slice) {
-        Some([group]) if is_alone => format!("{node} (leads {group})"),
+        Some([group]) if is_alone => format!("{node} (leader of {group})"),
         Some(groups) if is_alone => format!("{node} ({} groups)", groups.len()),
         _ => format!("{node} (leader)"),
     }
+}
+
+/// Formats a time to a tenth of a second: `3.8 s`.
+pub(super) fn seconds(time: Micros) -> String {
+    format!("{:.1} s", time.as_secs_f64())
 }
 
 /// Formats a duration for a table, or `-` if there is none.
@@ -353,11 +370,11 @@ pub(super) fn nodes(nodes: &[NodeId]) -> String {
 /// A fault where there is little room: `kill of leader`, `partition of n2 and n3`.
 pub(super) fn fault_in_short(fault: &FaultRecord) -> String {
     if fault.victims.len() == 1 && fault.victims == fault.leaders {
-        return format!("{} of leader", fault.kind);
+        return format!("{} of leader", fault_name(&fault.kind));
     }
     let victims = fault.victims.iter().map(|node| process_name(&fault.sidecars, *node));
     match &victims.collect::<Vec<_>>()[..] {
         [] => fault.kind.clone(),
-        victims => format!("{} of {}", fault.kind, row(victims)),
+        victims => format!("{} of {}", fault_name(&fault.kind), row(victims)),
     }
 }

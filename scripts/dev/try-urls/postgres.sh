@@ -56,7 +56,7 @@ start_pair() {
   "${as_owner[@]}" pg_basebackup -D "$dir/standby" -h "$dir" -p "$primary" -U postgres -R -c fast --no-sync
   serve standby "$port"
   await is_streaming "$primary"
-  pair=(--url "$(url "app:$password" "$primary")" --url "$(url "app:$password" "$port")" --observe 10s)
+  pair=(--url "$(url "app:$password" "$primary")" --url "$(url "app:$password" "$port")")
 
   cat >"$dir/fail-over" <<SH
 set -e
@@ -79,16 +79,17 @@ more_checks() {
   check 'a user who may not create tables' 4 'permission denied' --url "$(url "app:$password" "$port")"
 
   start_pair
-  check 'a failover to an asynchronous standby' 1 '^acknowledged writes lost +[1-9]' "${pair[@]}" \
+  check 'only a standby' 4 'read-only' "${pair[@]:2}"
+  check 'a failover to an asynchronous standby' 1 'Data lost \(RPO\) +[1-9]' "${pair[@]}" \
     --inject "sh '$dir/fail-over'"
 
   # The standby does not inherit an option of the command line, so it waits for no other after its promotion.
   start_pair -c 'synchronous_standby_names=*'
-  check 'a command that causes no failover' 3 'no failover was seen' "${pair[@]}" --inject true
+  check 'a command that causes no failover' 3 'no failover was seen' "${pair[@]}" --observe 3s --inject true
   local receiver
   receiver=$(sql "$port" -c 'SELECT pid FROM pg_stat_wal_receiver')
-  check 'a command that only stops writes for a while' 3 'no node took over' "${pair[@]}" \
-    --inject "kill -STOP $receiver; sleep 3; kill -CONT $receiver"
+  check 'a command that only stops writes for a while' 3 'no failover was seen' "${pair[@]}" \
+    --observe 3s --inject "kill -STOP $receiver; sleep 3; kill -CONT $receiver"
   check 'a command that fails and prints the password' 4 'exit code 7' "${pair[@]}" --inject "echo $password; exit 7"
-  check 'a failover to a synchronous standby' 0 '^acknowledged writes lost +0 of' "${pair[@]}" --inject "sh '$dir/fail-over'"
+  check 'a failover to a synchronous standby' 0 'Data lost \(RPO\) +0 of' "${pair[@]}" --inject "sh '$dir/fail-over'"
 }

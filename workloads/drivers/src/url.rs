@@ -105,7 +105,7 @@ pub fn invalid(why: impl std::fmt::Display) -> OpError {
 
 /// Returns the failure for an operation or a step that this mode lacks.
 pub fn unsupported(what: impl std::fmt::Debug) -> OpError {
-    OpError::Failed(format!("with --name, this driver does not know {what:?}"))
+    OpError::Failed(format!("with --name, this driver does not support {what:?}"))
 }
 
 /// Returns an error and its sources in one line.
@@ -164,7 +164,7 @@ impl<D: Database> Connection<D> {
                 if self.is_primary().await? {
                     self.database.create().await?;
                 } else if !self.database.has_arrived().await? {
-                    let why = "what was created at the primary has not arrived at this standby";
+                    let why = "the connection is read-only";
                     return Err(OpError::Failed(why.to_string()));
                 }
             }

@@ -1,7 +1,7 @@
 # Garage 2.2, an S3 store with quorums and no leader. Source: `consistency_mode` in its "Configuration file
-# format", which promises that a read sees the writes that were acknowledged before it.
+# format", which guarantees that a read sees the writes that were acknowledged before it.
 #
-# This is the description as it was tested. It lacks `bootstrap_peers`, so nodes that all restart early do not
+# This is the target as it was tested. It lacks `bootstrap_peers`, so nodes that all restart early do not
 # find each other again (docs/bugs.md).
 name: garage
 leaders: none

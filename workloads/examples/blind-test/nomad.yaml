@@ -1,4 +1,4 @@
-# The variables of Nomad 1.6.3, the last release under the MPL. Sources: "Variables HTTP API" and
+# Variables in Nomad 1.6.3, the last release under the MPL. Sources: "Variables HTTP API" and
 # "Consistency Modes" in its manual.
 name: nomad
 run: nomad agent -config {folder}/nomad.hcl

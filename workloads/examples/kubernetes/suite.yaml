@@ -1,7 +1,7 @@
 # Three etcd pods in Kubernetes, with Chaos Mesh for the network.
 #
 # This has not run on a real cluster yet. Only `splitbrain validate` has seen this file, and the commands in
-# cluster.sh follow the manuals of kubectl and Chaos Mesh. Use a cluster that you may break.
+# cluster.sh follow the kubectl and Chaos Mesh manuals. Use a cluster that you can afford to break.
 #
 # It expects the pods etcd-0, etcd-1 and etcd-2 of a StatefulSet with the label app=etcd, in the current
 # namespace of kubectl. Each pod needs an address that survives its replacement, such as a NodePort service

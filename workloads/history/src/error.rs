@@ -12,7 +12,7 @@ pub enum HistoryError {
     Empty,
     /// The file ends inside its first line.
     #[error(
-        "line 1, column 1: the history is cut off inside its header, so nothing in it can be \
+        "line 1, column 1: the history is truncated inside its header, so nothing in it can be \
          checked"
     )]
     HeaderCutOff,

@@ -345,9 +345,8 @@ impl Reader {
     /// Counts an event, if its sequence number is in range and greater than the previous one.
     fn count_event(&mut self, seq: u64) -> Result<(), EventError> {
         if let Some(last) = self.last_seq.filter(|last| *last >= seq) {
-            let what = format!(
-                "expected a \"seq\" greater than {last}, that of the event before, got {seq}"
-            );
+            let what =
+                format!("expected a \"seq\" greater than {last} (the previous event's), got {seq}");
             return event_error("seq", what);
         }
         if seq > SEQ_MAX {
@@ -366,14 +365,14 @@ impl Reader {
             None | Some(ClientState::Idle) => Ok(()),
             Some(ClientState::Open(_, line) | ClientState::Probing(line)) => {
                 let what = format!(
-                    "client {client} invokes an operation, but its operation of line {line} is \
+                    "client {client} invokes an operation, but its operation from line {line} is \
                      still open"
                 );
                 event_error("client", what)
             }
             Some(ClientState::Retired(line)) => {
                 let what = format!(
-                    "client {client} continues, but its operation of line {line} ended with \
+                    "client {client} continues, but its operation from line {line} ended with \
                      \"info\" and may still be running"
                 );
                 let help = Some("continue with a new client number");
@@ -447,7 +446,7 @@ impl Reader {
         self.header.probe_events = self.probe_events;
 
         let Some(ClientState::Open(id, _)) = self.clients.get(&client) else {
-            let what = format!("client {client} ends an operation that it has not begun");
+            let what = format!("client {client} completes an operation that it never invoked");
             let help = Some("a line before this one may be missing");
             return Err(EventError { field: "client", what, help });
         };
@@ -455,7 +454,7 @@ impl Reader {
         if let Outcome::Ok(reply) = &outcome
             && !operation.op.is_answered_by(reply)
         {
-            let what = format!("this reply does not fit the operation \"{}\"", operation.op);
+            let what = format!("this response does not match the operation \"{}\"", operation.op);
             return event_error("ok", what);
         }
 

@@ -218,10 +218,10 @@ levels! {
     STRONG_SESSION_SERIALIZABLE ["strong-session-serializable"], Transactions,
         cycles(RwEdges::Any, Order::Sessions),
         implies [SERIALIZABLE, STRONG_SESSION_SNAPSHOT_ISOLATION],
-        "one order of all transactions explains every answer and keeps the order of each session";
+        "one order of all transactions explains every response and preserves session order";
     SERIALIZABLE ["serializable", "conflict-serializable", "pl-3"], Transactions,
         cycles(RwEdges::Any, Order::Dependencies), implies [REPEATABLE_READ, SNAPSHOT_ISOLATION],
-        "one order of all transactions explains every answer";
+        "one order of all transactions explains every response";
     STRONG_SNAPSHOT_ISOLATION ["strong-snapshot-isolation"], Transactions,
         cycles(RwEdges::Apart, Order::RealTime),
         implies [STRONG_SESSION_SNAPSHOT_ISOLATION, STRONG_READ_COMMITTED],
@@ -239,16 +239,16 @@ levels! {
         "like snapshot-isolation, but readers can see independent writes in different orders";
     CONSISTENT_VIEW ["consistent-view", "pl-2+"], Transactions,
         cycles(RwEdges::One, Order::Dependencies), implies [CURSOR_STABILITY, READ_ATOMIC],
-        "a transaction that sees another one misses nothing that this one saw or wrote";
+        "a transaction that sees another one misses nothing that the other saw or wrote";
     REPEATABLE_READ ["repeatable-read", "pl-2.99"], Transactions,
         cycles(RwEdges::Any, Order::Dependencies), implies [CURSOR_STABILITY, READ_ATOMIC],
-        "like serializable, except for reads by a condition instead of a key";
+        "like serializable, except for predicate reads";
     LINEARIZABLE ["linearizable", "atomic"], Operations,
         Rule::Linearizable, implies [SEQUENTIAL, BOUNDED_STALENESS, REGULAR, EVENTUAL],
         "operations take effect one after the other, each between its start and its end";
     SEQUENTIAL ["sequential", "sequentially-consistent"], Operations,
         cycles(RwEdges::Any, Order::Sessions), implies [CAUSAL],
-        "one order of all operations explains every answer and keeps the order of each client";
+        "one order of all operations explains every response and preserves each client's order";
     CAUSAL ["causal", "causal-convergence", "causal+", "ccv", "awdit-causal"], Both,
         Rule::CommitOrder { visible: VisibleWriters::CausalPast, sessions: true },
         implies [STRONG_SESSION_READ_ATOMIC, MONOTONIC_READS, MONOTONIC_WRITES, READ_YOUR_WRITES],
@@ -262,8 +262,8 @@ levels! {
     STRONG_SESSION_ATOMIC_VIEW ["strong-session-atomic-view", "awdit-read-committed"], OnRequest,
         Rule::CommitOrder { visible: VisibleWriters::ReadEarlier, sessions: true },
         implies [MONOTONIC_ATOMIC_VIEW, STRONG_SESSION_READ_COMMITTED],
-        "like monotonic-atomic-view, and each session commits in its order (read committed in \
-         AWDIT and Plume)";
+        "like monotonic-atomic-view, and each session commits in order (read committed in AWDIT \
+         and Plume)";
     CURSOR_STABILITY ["cursor-stability", "pl-cs"], Transactions,
         Rule::LostUpdates, implies [READ_COMMITTED],
         "like read-committed, and no update of a value that was read is lost";
@@ -281,11 +281,11 @@ levels! {
         "like read-committed, and a transaction commits after those that ended before it began";
     STRONG_SESSION_READ_COMMITTED ["strong-session-read-committed"], OnRequest,
         cycles(RwEdges::None, Order::Sessions), implies [READ_COMMITTED],
-        "like read-committed, and each session commits in its order";
+        "like read-committed, and each session commits in order";
     READ_COMMITTED ["read-committed", "pl-2"], Transactions,
         Rule::CommitOrder { visible: VisibleWriters::None, sessions: false }, implies [READ_UNCOMMITTED],
-        "a transaction sees only what was committed, and no half of another one's writes to an \
-         object";
+        "a transaction sees only committed data, and never another transaction's intermediate \
+         writes";
     READ_UNCOMMITTED ["read-uncommitted", "pl-1"], Transactions,
         Rule::WriteOrder, implies [],
         "transactions overwrite each other in one order";
@@ -300,17 +300,18 @@ levels! {
         "a session sees its own writes";
     BOUNDED_STALENESS ["bounded-staleness"], Operations,
         Rule::Stale, implies [CONSISTENT_PREFIX],
-        "reads can be older than their start by at most this time, such as 500ms";
+        "reads can be stale by at most this time, such as 500ms";
     CONSISTENT_PREFIX ["consistent-prefix"], Operations,
         Rule::Stale, implies [],
-        "reads can be old, but all see the writes in the same order";
+        "reads can be stale, but all see the writes in the same order";
     REGULAR ["regular"], OnRequest,
         Rule::Convergence(Conflicts::LastWriterWins), implies [],
         "a read returns the last acknowledged write or a concurrent one, as with quorums of \
          R + W > N";
     EVENTUAL ["eventual", "eventually-consistent"], OnRequest,
         Rule::Convergence(Conflicts::AnyConcurrent), implies [],
-        "reads can be old, but in the end all nodes agree on a state that the conflict rule allows";
+        "reads can be stale, but all nodes eventually agree on a state that the conflict rule \
+         allows";
 }
 
 /// A consistency or isolation level. The common ones are constants. The others are parsed from their names,

@@ -36,11 +36,11 @@ pub enum InvalidOperations {
     DuplicateSeq { what: String, seq: u64 },
     /// An operation has a definite outcome but no completion.
     #[error(
-        "{what}: has an answer, but no completion; expected the event at which the answer came"
+        "{what}: has a response, but no completion; expected the event at which the response came"
     )]
     MissingCompletion { what: String },
     /// A reply does not fit its request.
-    #[error("{what}: the reply {reply} does not fit the operation")]
+    #[error("{what}: the response {reply} does not match the operation")]
     MismatchedReply { what: String, reply: String },
     /// A sequence number exceeds [`SEQ_MAX`].
     #[error("{what}: sequence number {seq}; expected at most {SEQ_MAX}")]
@@ -213,9 +213,9 @@ mod tests {
         c2 "read r1": completed at sequence number 5, but invoked at sequence number 6; expected every operation to end after it began
         c2 "read r1": completed at sequence number 6, but invoked at sequence number 6; expected every operation to end after it began
         c2 "read r1": sequence number 5 is also used by another event; expected a different one for every event. Number the events one by one; if events have the same time, number invocations first
-        c2 "read r1": has an answer, but no completion; expected the event at which the answer came
-        c2 "read r1": has an answer, but no completion; expected the event at which the answer came
-        c2 "read r1": the reply Incremented(Value(1)) does not fit the operation
+        c2 "read r1": has a response, but no completion; expected the event at which the response came
+        c2 "read r1": has a response, but no completion; expected the event at which the response came
+        c2 "read r1": the response Incremented(Value(1)) does not match the operation
         c2 "read r1": sequence number 18446744073709551615; expected at most 9223372036854775807
         "#);
     }

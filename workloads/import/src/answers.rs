@@ -61,7 +61,7 @@ impl ResponseSummary {
     pub(crate) fn expect_known_effects(&self) -> Result<(), HistoryError> {
         let Some(line) = self.unknown_effect() else { return Ok(()) };
         let what = format!(
-            "the operation of line {line} has an unknown outcome and does not say what it wrote"
+            "the operation on line {line} has an unknown outcome and does not say what it wrote"
         );
         Err(HistoryError::incompatible(what)
             .with_help("record its key and value in the :invoke or the :info event"))
@@ -502,7 +502,7 @@ fn expect_confirmed_swap<'a>(raw: &RawOperation<'a>, answer: Edn<'a>) -> Result<
     }
 
     let what = format!(
-        "expected true, false or [from to] as the answer to a :cas, got {}",
+        "expected true, false or [from to] as the response to a :cas, got {}",
         shortened(&answer)
     );
     Err(raw.end_position.unwrap_or(raw.position).malformed(what))
@@ -586,7 +586,7 @@ fn expect_same_key(raw: &RawOperation<'_>, seen: Edn<'_>) -> Result<(), HistoryE
 
 fn other_answer(raw: &RawOperation<'_>, argument: &Edn<'_>, answer: &Edn<'_>) -> HistoryError {
     raw.end_position.unwrap_or(raw.position).malformed(format!(
-        "expected the answer to {} of line {}, got {}",
+        "expected the response to {} of line {}, got {}",
         shortened(argument),
         raw.position.line,
         shortened(answer)

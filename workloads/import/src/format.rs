@@ -101,11 +101,11 @@ fn unknown_format(start: &[u8]) -> HistoryError {
     if start.starts_with(b"\x1f\x8b") {
         HistoryError::unknown_format("a gzip file").with_help("unpack it first")
     } else if start.iter().take(64).any(|byte| *byte < b'\t' || *byte > 0xf7) {
-        let help = "convert a history.fressian or test.jepsen of Jepsen to EDN first";
+        let help = "convert Jepsen's history.fressian or test.jepsen to EDN first";
         HistoryError::unknown_format("binary data").with_help(help)
     } else if contains(first_line(start.trim_ascii_start()), b"jepsen.") {
-        let help = "from a jepsen.log keep only the lines of jepsen.util, or use the history.edn \
-                    or history.txt beside it";
+        let help = "from a jepsen.log keep only the jepsen.util lines, or use the history.edn or \
+                    history.txt beside it";
         HistoryError::unknown_format(excerpt(start)).with_help(help)
     } else {
         HistoryError::unknown_format(excerpt(start))

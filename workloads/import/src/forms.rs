@@ -302,7 +302,8 @@ impl Section {
             Section::Over => FileEnd { are_enclosed: true, cut_off: None },
             Section::Enclosed { closing, opened } => {
                 let error = position.malformed(format!(
-                    "the history is cut off: expected '{}' to close the bracket of line {}, column {}",
+                    "the history is truncated: expected '{}' to close the bracket of line {}, \
+                     column {}",
                     char::from(closing),
                     opened.line,
                     opened.column
@@ -611,7 +612,7 @@ mod tests {
         ]
         .map(|text| read(text).unwrap_err());
         insta::assert_snapshot!(errors.join("\n"), @r#"
-    line 1, column 8: the history is cut off: expected ']' to close the bracket of line 1, column 1
+    line 1, column 8: the history is truncated: expected ']' to close the bracket of line 1, column 1
     line 1, column 9: this bracket is not closed: the file ends before its '}'
     line 1, column 1: expected a value for each key of this map
     line 1, column 5: expected nothing after the end of the history

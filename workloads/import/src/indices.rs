@@ -24,7 +24,7 @@ impl IndexDisorder {
     pub(crate) fn into_error(self) -> HistoryError {
         let IndexDisorder { position, last, index } = self;
         let what = format!(
-            "expected an :index greater than {last}, that of the event before, got {index}: events \
+            "expected an :index greater than {last} (the previous event's), got {index}: events \
              are missing, duplicated or out of order"
         );
         let help = "if the lines are in order and :index counts something else, remove it";
@@ -50,7 +50,7 @@ impl Indices {
         let twice = self.all.windows(2).find(|pair| pair[0] == pair[1]);
         match twice {
             Some(twice) if !self.decreases => Ok(Some(format!(
-                "that of the lines, not of :index: several events have the :index {}",
+                "by line, not by :index: several events have the :index {}",
                 twice[0]
             ))),
             _ => Err(disorder.into_error()),

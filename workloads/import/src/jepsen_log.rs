@@ -179,7 +179,7 @@ fn parse_event<'a>(
     let Some(at) = event_offset(text) else {
         let shown: String = String::from_utf8_lossy(text).chars().take(80).collect();
         let what = format!("expected an event such as \"0 :invoke :write 1\", got \"{shown}\"");
-        let help = "keep only the lines of jepsen.util";
+        let help = "keep only the jepsen.util lines";
         return Err(HistoryError::at_column(line, 1, what).with_help(help));
     };
 
@@ -218,7 +218,7 @@ fn parse_fields<'a>(bytes: &'a [u8], arena: &'a Bump) -> ParseResult<Event<'a>> 
     };
 
     let rest =
-        std::str::from_utf8(&bytes[error_start..]).unwrap_or("an error that is no UTF-8").trim();
+        std::str::from_utf8(&bytes[error_start..]).unwrap_or("an error that is not UTF-8").trim();
     if rest.is_empty() {
         return Ok(event);
     }

@@ -57,8 +57,8 @@ pub fn read(input: &mut dyn BufRead, options: &ReadOptions) -> Result<ParsedFile
     let mut remarks = Vec::new();
     let (mut history, format) = match format {
         Format::Jsonl if options.initial.is_some() => {
-            let what = "in a jsonl history every key begins without a value";
-            return Err(HistoryError::incompatible(what).with_help("leave out --initial"));
+            let what = "in a jsonl history every key starts without a value";
+            return Err(HistoryError::incompatible(what).with_help("omit --initial"));
         }
         Format::Jsonl => (expect_model(jsonl::read(input)?, options)?, format),
         Format::Plume => {
@@ -94,7 +94,7 @@ fn expect_model(history: History, options: &ReadOptions) -> Result<ParsedHistory
                 expected.name(),
                 history.model().name()
             );
-            Err(HistoryError::incompatible(what).with_help("leave out --model"))
+            Err(HistoryError::incompatible(what).with_help("omit --model"))
         }
         _ => Ok(history),
     }

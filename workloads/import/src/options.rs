@@ -90,7 +90,7 @@ macro_rules! choices {
 
 choices! {
     /// The meaning of a successful read of `nil`.
-    NilRead, nil_read, "--nil-read", "a read is answered with nil" {
+    NilRead, nil_read, "--nil-read", "a read returns nil" {
         /// The key was absent, the set empty, or the counter 0.
         Absent "absent",
         /// The result is unknown, as in Knossos.
@@ -118,7 +118,7 @@ choices! {
         UntilInfo "until-info",
     }
     /// The meaning of `:ok` with the value `false` for a compare-and-set or an acquire.
-    OkFalse, ok_false, "--ok-false", "an acquire is answered with false" {
+    OkFalse, ok_false, "--ok-false", "an acquire returns false" {
         /// The store rejected the request because the value differed or the lock was held.
         Refused "refused",
         /// The request had no effect, for any reason, as with `:fail`.
@@ -126,7 +126,7 @@ choices! {
     }
     /// The event that has the written value, if invocation and completion differ.
     Written, written, "--written",
-    "a write is answered with another value than it was invoked with" {
+    "a write completes with a different value than it was invoked with" {
         /// The invocation. The completion has something else, such as a revision.
         Invocation "invocation",
         /// The completion.
@@ -134,7 +134,7 @@ choices! {
     }
     /// The meaning of `[a b]` as the value of a register operation.
     Pairs, pairs, "--pairs",
-    "a read names no key and is answered with a pair" {
+    "a read names no key and returns a pair" {
         /// A key and a value, as with Jepsen's `independent`.
         Keys "keys",
         /// A single value of the only register.

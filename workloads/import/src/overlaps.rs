@@ -47,7 +47,7 @@ impl Overlaps {
                 "more than {OPEN_MAX} operations of one process are open, the first since line \
                  {line}"
             );
-            return Err(next.malformed(what).with_help("give each client a :process of its own"));
+            return Err(next.malformed(what).with_help("give each client its own :process"));
         }
 
         invocation.overtaken.get_or_insert(next);
@@ -117,13 +117,11 @@ impl Overlaps {
         if !are_identical || has_other_outcome {
             let line = invocation.position.line;
             let what = format!(
-                ":{function} {} may be the answer to line {line} or to another operation that was \
-                 open at the same time",
+                ":{function} {} may be the response to line {line} or to another operation that \
+                 was open at the same time",
                 shortened(&value)
             );
-            return Err(position
-                .malformed(what)
-                .with_help("give each client a :process of its own"));
+            return Err(position.malformed(what).with_help("give each client its own :process"));
         }
 
         for other in others {

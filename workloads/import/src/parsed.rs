@@ -160,7 +160,7 @@ impl ParsedHistory {
     pub(super) fn into_truncated(self) -> Option<Self> {
         match self {
             Self::Operations(history) => Some(Self::Operations(history.into_truncated())),
-            other => other.without_pass("no violation was found before the file ends too early"),
+            other => other.without_pass("no violation was found, but the file is truncated"),
         }
     }
 }

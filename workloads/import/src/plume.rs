@@ -201,7 +201,9 @@ impl TransactionCollector {
         let new_index = self.transactions.len();
         let index = match line.transaction {
             id if id < ABORTED => {
-                return Err("a transaction from 0 on, or -1 for an aborted one".to_string());
+                return Err(
+                    "a non-negative transaction number, or -1 for an aborted one".to_string()
+                );
             }
             // No isolation level constrains the reads of an aborted transaction.
             ABORTED if !line.is_write => return Ok(None),

@@ -1,6 +1,6 @@
-# antietcd 1.3, an etcd replacement in JavaScript (package antietcd of npm). Clients and nodes use the
+# antietcd 1.3, an etcd replacement in JavaScript (npm package antietcd). Clients and nodes use the
 # same port. It speaks etcd's JSON gateway with small differences: numbers are numbers, compared values
-# are plain text, and a comparison has no `result`. By default reads can be stale; here they must not.
+# are plain text, and a comparison has no `result`. By default reads can be stale; here they must not be.
 name: antietcd
 about: antietcd, a replacement for etcd in JavaScript
 run: >-

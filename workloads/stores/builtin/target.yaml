@@ -1,8 +1,8 @@
 # The built-in store. Its API is explained in docs/reference/http-api.md.
 name: store
-about: "the built-in store: one leader, one per shard, many or none; every protection can be switched off"
+about: "the built-in store: one leader, one per shard, many or none; every safeguard can be switched off"
 set:
-  profile: { default: raft, about: a named set of all protections }
+  profile: { default: raft, about: a named set of all safeguards }
   bug: { about: "a seeded bug, activated in the store's code" }
   writes:
     values: [timed-statements]
@@ -14,10 +14,10 @@ set:
   restart:
     values: [without-peers]
     about: the operator restarts a node without `--peer`, and corrects that only if the node refuses
-  segment-bytes: { about: "the size of the files of the log, if not 16 MiB" }
+  segment-bytes: { about: "the log segment size, if not 16 MiB" }
   spares:
     values: ["1", "2"]
-    about: number of spare nodes that the fault `membership` can add
+    about: number of spare nodes that the `membership` fault can add
 
 # `--dial` keeps a member behind its proxy after `add` has announced its own address.
 run: >-

@@ -6,8 +6,8 @@ about: Cassandra; no leader, and any node coordinates a request
 leaders: none
 set:
   version: { about: "an installed release other than the default; NAME@VERSION sets this" }
-  reads: { default: one, values: [one, quorum, all], about: "the consistency level of reads" }
-  writes: { default: one, values: [one, quorum, all], about: "the consistency level of writes" }
+  reads: { default: one, values: [one, quorum, all], about: "the read consistency level" }
+  writes: { default: one, values: [one, quorum, all], about: "the write consistency level" }
   lwt:
     default: "false"
     values: ["false", "true"]
@@ -20,7 +20,7 @@ set:
   read-repair:
     default: blocking
     values: [blocking, none]
-    about: "read_repair: whether a read writes the newest value back before it answers"
+    about: "read_repair: whether a read writes the newest value back before responding"
   hints: { default: "true", values: ["true", "false"], about: "hinted_handoff_enabled" }
   internode-timeout:
     default: "true"
@@ -34,8 +34,8 @@ set:
   converges:
     default: "true"
     values: ["true", "false"]
-    about: whether the replicas must become equal; only a repair guarantees that
-  options: { about: "more options for Java, such as `-Dcassandra.settings.write_request_timeout=5s`" }
+    about: whether the replicas must converge; only a repair guarantees that
+  options: { about: "extra Java options, such as `-Dcassandra.settings.write_request_timeout=5s`" }
 survives: kill
 run: sh {folder}/start.sh [{options}...]
 links: namespaces

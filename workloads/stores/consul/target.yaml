@@ -2,14 +2,14 @@
 # "Consistency Modes" and "Sessions") and experiments. A server advertises its listen ports and gossips over
 # UDP, so each needs its own network namespace.
 name: consul
-about: Consul's key-value store and locks, replicated by Raft
+about: Consul's key-value store and locks, replicated with Raft
 set:
   version: { about: "an installed release other than the default; NAME@VERSION sets this" }
   program: { default: consul, about: "the agent, such as `/usr/bin/consul`" }
   reads:
     default: default
     values: [default, consistent, stale]
-    about: the consistency mode of reads
+    about: the read consistency mode
   session-checks:
     default: serfHealth
     values: [serfHealth, none]

@@ -8,9 +8,9 @@ set:
   accepted:
     default: ok
     values: [ok, unknown]
-    about: "what clients make of the status 202, which says that the write quorum was missed"
-  copies: { default: "3", counts: nodes, about: "on how many nodes a document is stored (`n`)" }
-  quorums: { about: "parameters of reads and writes, such as `r=3&w=3`; by default a majority of the copies" }
+    about: "how clients treat status 202, which means that the write quorum was missed"
+  copies: { default: "3", counts: nodes, about: "how many nodes store each document (`n`)" }
+  quorums: { about: "read and write parameters, such as `r=3&w=3`; by default a majority of the copies" }
 leaders: none
 links: namespaces
 # net_ticktime is 60 s by default. A node takes that long to notice a partition, and requests wait.

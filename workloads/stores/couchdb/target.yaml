@@ -1,14 +1,14 @@
-# CouchDB 3.3: separate servers, each with a continuous replication from every other one. Sources: the manual
+# CouchDB 3.3: separate servers, each replicating continuously from every other one. Sources: the manual
 # (https://docs.couchdb.org, "Replication and conflict model") and experiments.
 name: couchdb
-about: CouchDB servers that replicate from each other; every server takes writes
+about: CouchDB servers that replicate from each other; every server accepts writes
 set:
   version: { about: "an installed release other than the default; NAME@VERSION sets this" }
   conflicts:
     default: ignore
     values: [ignore, resolve]
     about: "whether clients read and replace only the winning revision, or all conflicting revisions"
-  config: { about: "a file with more configuration, by its absolute path" }
+  config: { about: "the absolute path of an extra configuration file" }
 leaders: many
 run: sh {folder}/start.sh
 env:

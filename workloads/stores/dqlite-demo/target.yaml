@@ -1,5 +1,5 @@
 # The demo program of go-dqlite 1.11 (Debian package go-dqlite). A node advertises its listen address, so
-# each needs its own network namespace. The status is always 200; errors begin with `Error: `.
+# each needs its own network namespace. The status is always 200; errors start with `Error: `.
 name: dqlite-demo
 about: the key-value demo of dqlite, which replicates SQLite with Raft
 run: dqlite-demo --api {client} --db {peer} --dir {data} [--join {seed.peer}]

@@ -5,14 +5,14 @@ about: etcd, through its v3 JSON gateway
 set:
   version: { about: "an installed release other than the default; NAME@VERSION sets this" }
   program: { default: etcd, about: "the server, such as `/opt/bin/etcd`" }
-  options: { about: "more options for etcd, such as `--heartbeat-interval=50 --election-timeout=500`" }
+  options: { about: "extra etcd options, such as `--heartbeat-interval=50 --election-timeout=500`" }
   snapshot:
     default: caught-up
     values: [caught-up, as-is]
     about: whether the member that is backed up must have caught up first
-  election-timeout: { about: "the election timeout in milliseconds, from 250; heartbeats are then sent every 50" }
+  election-timeout: { about: "the election timeout in milliseconds, at least 250; heartbeats are then sent every 50 ms" }
   snapshot-count: { about: "the number of entries after which a member saves a snapshot" }
-  spares: { values: ["1", "2"], about: "number of spare nodes that the fault `membership` can add" }
+  spares: { values: ["1", "2"], about: "number of spare nodes that the `membership` fault can add" }
 run: >-
   {program} --name {node} --data-dir {data}
   --listen-peer-urls http://{peer} --initial-advertise-peer-urls http://{advertised}

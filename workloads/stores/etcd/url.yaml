@@ -1,4 +1,4 @@
-# The part of the description of `splitbrain run etcd --url URL` that is particular to this store.
+# The store-specific part of the target for `splitbrain run etcd --url URL`.
 name: etcd
 driver: splitbrain-etcd
 # Every member takes writes, so roles do not matter.

@@ -2,7 +2,7 @@
 # (https://mariadb.com/kb), MariaDB's script galera_recovery, and experiments. A server advertises its
 # listen address, so each needs its own network namespace.
 name: galera
-about: MariaDB with Galera; every node takes writes
+about: MariaDB with Galera; every node accepts writes
 set:
   flush:
     default: "1"
@@ -10,7 +10,7 @@ set:
     about: "innodb_flush_log_at_trx_commit: 0 writes the log once a second, and not at every commit"
   flush-every:
     default: "1"
-    about: "innodb_flush_log_at_timeout: after how many seconds the log is written with `flush: 0`"
+    about: "innodb_flush_log_at_timeout: seconds between log writes with `flush: 0`"
   sync-wait:
     default: "0"
     about: "wsrep_sync_wait: with 1, reads wait until the node has applied what was committed before"
@@ -18,7 +18,7 @@ set:
     default: plain
     values: [plain, for-update]
     about: "whether transactions read with `FOR UPDATE`"
-  options: { about: "more options for the servers, such as `--innodb-snapshot-isolation=ON`" }
+  options: { about: "extra server options, such as `--innodb-snapshot-isolation=ON`" }
 survives: power-cut
 run: sh {folder}/start.sh [{options}...]
 first: --wsrep-new-cluster

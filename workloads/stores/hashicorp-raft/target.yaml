@@ -1,8 +1,8 @@
-# A small key-value store on hashicorp/raft, the library of Consul, Nomad and Vault. Its source is in server/.
+# A small key-value store on hashicorp/raft, the library behind Consul, Nomad and Vault. Its source is in server/.
 name: hashicorp-raft
 about: a key-value store on the Go library hashicorp/raft
 set:
-  snapshot-entries: { default: "8192", about: "the entries between two snapshots, and those that the log keeps before one" }
+  snapshot-entries: { default: "8192", about: "the number of entries between snapshots, and of older entries that the log retains" }
   heartbeat-fast-path: { default: "true", values: ["true", "false"], about: whether heartbeats are handled outside the main thread }
 run: >-
   raft-kv --id {node} --client {client} --peer {peer} --data {data}

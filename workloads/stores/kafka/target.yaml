@@ -15,12 +15,12 @@ set:
     values: ["false", "true"]
     about: "unclean.leader.election.enable: whether a replica that is not in sync may become the leader"
   flush-messages: { default: "", about: "flush.messages: sync the log after this many messages; by default never" }
-  retries: { default: "true", values: ["true", "false"], about: "whether a producer sends a message again after an error" }
+  retries: { default: "true", values: ["true", "false"], about: "whether a producer resends a message after an error" }
   idempotence:
     default: "true"
     values: ["true", "false"]
-    about: "enable.idempotence: whether brokers recognise a message that is sent again; needs `acks: all`"
-  partitions: { default: "4", about: "the number of partitions, at least the `logs` of the workload" }
+    about: "enable.idempotence: whether brokers recognize a resent message; needs `acks: all`"
+  partitions: { default: "4", about: "the number of partitions, at least the workload's `logs`" }
   session-timeout-ms: { default: "3000", about: "broker.session.timeout.ms; Kafka's default is 9000" }
   replica-lag-ms: { default: "5000", about: "replica.lag.time.max.ms; Kafka's default is 30000" }
 # Brokers rely on replication, and by default never sync their logs.

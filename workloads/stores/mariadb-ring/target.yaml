@@ -1,10 +1,10 @@
-# MariaDB 10.6 or later with circular replication: every server takes writes, and replicates from the one
+# MariaDB 10.6 or later with circular replication: every server accepts writes, and replicates from the one
 # before it. Sources: "Multi-Master Ring Replication" and "Multi-Source Replication" in the manual
 # (https://mariadb.com/kb), and experiments.
 name: mariadb-ring
-about: MariaDB with circular replication; every server takes writes
+about: MariaDB with circular replication; every server accepts writes
 set:
-  writers: { default: all, values: [all, n1], about: "which servers take writes; the others are `read_only`" }
+  writers: { default: all, values: [all, n1], about: "which servers accept writes; the others are `read_only`" }
   topology: { default: ring, values: [ring, all-to-all], about: "whether a server replicates from the previous one, or from all others" }
   exec-mode:
     default: STRICT
@@ -13,8 +13,8 @@ set:
   primary-key: { default: name, values: [name, auto-increment], about: "whether clients choose the primary key, or the server generates it" }
   auto-increment-increment:
     default: "1"
-    about: "auto_increment_increment; with the number of servers, each generates different keys, because its offset is its ID"
-  options: { about: "more options for the servers, such as `--sync-binlog=1`" }
+    about: "auto_increment_increment; if set to the number of servers, each server generates different keys, because its offset is its ID"
+  options: { about: "extra server options, such as `--sync-binlog=1`" }
 leaders: many
 # By default, the binary log and the replication positions are not synced.
 survives: kill

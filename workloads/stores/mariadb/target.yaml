@@ -2,17 +2,17 @@
 # operator.sh does what a person would do. Sources: "Semisynchronous Replication" and "Global Transaction
 # ID" in the manual.
 name: mariadb
-about: MariaDB with GTIDs and, if wanted, semi-synchronous replication; an operator promotes replicas
+about: MariaDB with GTIDs and optional semi-synchronous replication; an operator promotes replicas
 set:
   semi-sync: { default: "0", values: ["0", "1"], about: whether a commit waits until a replica has received it }
-  semi-sync-timeout: { default: "10000", about: for how many milliseconds it waits }
-  replica-delay: { default: "0", about: "for how many seconds replicas wait before they apply a commit (MASTER_DELAY)" }
-  backup-of: { default: primary, values: [primary, replica], about: "whether the first primary is backed up or n2, a replica" }
+  semi-sync-timeout: { default: "10000", about: how long a commit waits in milliseconds }
+  replica-delay: { default: "0", about: "how many seconds replicas wait before they apply a commit (MASTER_DELAY)" }
+  backup-of: { default: primary, values: [primary, replica], about: "which node to back up: the initial primary, or the replica n2" }
   transaction-reads:
     default: plain
     values: [plain, for-update]
     about: "whether transactions read with `FOR UPDATE`"
-  options: { about: "more options for the servers, such as `--sync-binlog=0`" }
+  options: { about: "extra server options, such as `--sync-binlog=0`" }
 survives: power-cut
 run: sh {folder}/operator.sh start [{options}...]
 check: sh {folder}/check.sh [{options}...]

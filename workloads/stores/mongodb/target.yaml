@@ -17,18 +17,18 @@ set:
   read-concern:
     default: local
     values: [local, majority, snapshot, linearizable]
-    about: "the level of reads; transactions use `snapshot` instead of `linearizable`"
+    about: "the read concern; transactions use `snapshot` instead of `linearizable`"
   read-preference:
     default: primary
     values: [primary, nearest]
-    about: "whether only the primary answers reads, or the node of the client"
+    about: "whether only the primary serves reads, or the client's own node"
   causal:
     default: "false"
     values: ["false", "true"]
-    about: "whether clients of the workload `sessions` use causally consistent sessions"
+    about: "whether clients of the `sessions` workload use causally consistent sessions"
   election-timeout: { default: "10000", about: "electionTimeoutMillis; the driver sets the heartbeat interval to a fifth of it" }
-  options: { about: "more options for mongod, such as `--journalCommitInterval=10`" }
-  spares: { values: ["1", "2"], about: "number of spare nodes that the fault `membership` can add" }
+  options: { about: "extra mongod options, such as `--journalCommitInterval=10`" }
+  spares: { values: ["1", "2"], about: "number of spare nodes that the `membership` fault can add" }
 run: sh {folder}/start.sh [{options}...]
 spare: sh {folder}/start.sh [{options}...]
 include: [start.sh]

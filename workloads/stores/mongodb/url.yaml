@@ -1,4 +1,4 @@
-# The part of the description of `splitbrain run mongodb --url URL` that is particular to this store.
+# The store-specific part of the target for `splitbrain run mongodb --url URL`.
 name: mongodb
 driver: splitbrain-mongodb
 role: /role

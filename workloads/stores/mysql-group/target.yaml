@@ -9,10 +9,10 @@ set:
     default: BEFORE_ON_PRIMARY_FAILOVER
     values: [EVENTUAL, BEFORE_ON_PRIMARY_FAILOVER, BEFORE, AFTER, BEFORE_AND_AFTER]
     about: group_replication_consistency
-  reads: { default: primary, values: [primary, any], about: at which members clients read }
+  reads: { default: primary, values: [primary, any], about: which members serve reads }
   expel-timeout:
     default: "0"
-    about: "group_replication_member_expel_timeout: how many more seconds the group waits for a member that has been silent for 5 s (MySQL's own default is 5)"
+    about: "group_replication_member_expel_timeout: how many more seconds the group waits for a member that has not responded for 5 s (MySQL's own default is 5)"
   semi-sync: null
   semi-sync-timeout: null
   wait-point: null

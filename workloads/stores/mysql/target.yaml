@@ -1,8 +1,8 @@
-# MySQL 8.4 or later: a source and replicas with GTIDs. There is no automatic failover; the operator is that
-# of MariaDB, with another dialect.sh. Sources: the chapter "Replication" of the manual, and experiments.
+# MySQL 8.4 or later: a source and replicas with GTIDs. There is no automatic failover; the operator is shared
+# with MariaDB, except for dialect.sh. Sources: the chapter "Replication" of the manual, and experiments.
 name: mysql
 like: mariadb
-about: MySQL with GTIDs and, if wanted, semi-synchronous replication; an operator promotes replicas
+about: MySQL with GTIDs and optional semi-synchronous replication; an operator promotes replicas
 set:
   version: { about: "an installed release other than the default; NAME@VERSION sets this" }
   program: { default: mysqld, about: "the server, such as `/usr/sbin/mysqld`" }
@@ -23,8 +23,8 @@ set:
     default: gtid
     values: [gtid, file-offset]
     about: "where a replica continues after a failover: after its own GTIDs, or at the new source's current file and offset"
-  replica-delay: { about: "for how many seconds replicas wait before they apply a commit (SOURCE_DELAY)" }
-  options: { about: "more options for the servers, such as `--innodb-flush-log-at-trx-commit=2`" }
+  replica-delay: { about: "how many seconds replicas wait before they apply a commit (SOURCE_DELAY)" }
+  options: { about: "extra server options, such as `--innodb-flush-log-at-trx-commit=2`" }
   backup-of: null
 timeouts: { start: 90s }
 on-disk: { log: "#innodb_redo/#ib_redo*" }

@@ -1,4 +1,4 @@
-# The part of the description of `splitbrain run mysql --url URL` that is particular to this store.
+# The store-specific part of the target for `splitbrain run mysql --url URL`.
 name: mysql
 driver: splitbrain-mariadb
 role: /role

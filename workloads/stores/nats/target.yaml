@@ -1,12 +1,12 @@
-# A key-value bucket of NATS JetStream with three replicas. Sources: `nats-server --help`, the manual
+# A NATS JetStream key-value bucket with three replicas. Sources: `nats-server --help`, the manual
 # (https://docs.nats.io) and experiments.
 name: nats
-about: a key-value bucket of NATS JetStream, replicated by Raft
+about: a NATS JetStream key-value bucket, replicated with Raft
 set:
   version: { about: "an installed release other than the default; NAME@VERSION sets this" }
   program: { default: nats-server, about: "the server, such as `/opt/bin/nats-server`" }
   sync: { values: [always], about: "`always` syncs every write (sync_interval, since 2.10); the default is every 2 minutes" }
-  reads: { default: any, values: [any, leader], about: "who answers reads; the client libraries make buckets with `any`" }
+  reads: { default: any, values: [any, leader], about: "which servers serve reads; the client libraries create buckets with `any`" }
 survives: kill
 run: >-
   {program} --name {node} --addr {client.host} --port {client.port} --jetstream --store_dir {data}

@@ -1,11 +1,11 @@
 # OpenLDAP 2.5 with N-way multi-provider replication. Sources: the administrator's guide
 # (https://www.openldap.org/doc/admin25/replication.html), slapd.conf(5), slapo-syncprov(5) and experiments.
 name: openldap
-about: OpenLDAP; every provider takes writes, and the change with the later timestamp (CSN) wins
+about: OpenLDAP; every provider accepts writes, and the change with the later timestamp (CSN) wins
 set:
   syncdata: { default: default, values: [default, accesslog], about: "whether whole entries are replicated, or single changes from a log (delta-syncrepl)" }
   sessionlog: { default: "0", about: "how many changes a provider remembers for consumers that reconnect (syncprov-sessionlog)" }
-  checkpoint: { default: "0", about: "after how many writes the contextCSN is saved; with 0 only at a clean stop (syncprov-checkpoint)" }
+  checkpoint: { default: "0", about: "writes between contextCSN checkpoints; 0 saves it only at a clean shutdown (syncprov-checkpoint)" }
   sets: { default: entries, values: [entries, values], about: "whether each element of a set is an entry, or a value of one entry" }
   directive: { about: "one more line for the database in slapd.conf, such as `dbnosync`" }
 leaders: many

@@ -2,10 +2,10 @@
 # Sources: "Replication modes" and "DCS Failsafe Mode" in the manual (https://patroni.readthedocs.io), and
 # experiments. A single etcd is enough, because to Patroni any failure of etcd is a timeout.
 name: patroni
-about: PostgreSQL with Patroni on etcd, which promotes standbys by itself
+about: PostgreSQL with Patroni on etcd, which promotes standbys automatically
 set:
-  program: { default: patroni, about: "the agent, such as one of another version" }
-  ttl: { default: "5", about: "after how many seconds a leader that is gone is replaced; Patroni 3.2 and later take no less than 20" }
+  program: { default: patroni, about: "the agent, for example a different version" }
+  ttl: { default: "5", about: "seconds until a failed leader is replaced; Patroni 3.2 and later require at least 20" }
   synchronous-mode:
     default: "false"
     values: ["false", "true"]
@@ -17,7 +17,7 @@ set:
   failsafe-mode:
     default: "false"
     values: ["false", "true"]
-    about: whether a primary goes on without etcd while it reaches all members (failsafe_mode)
+    about: whether a primary continues without etcd while it reaches all members (failsafe_mode)
 services:
   etcd:
     run: >-

@@ -25,11 +25,11 @@ set:
   isolation:
     default: read-committed
     values: [serializable, repeatable-read, read-committed]
-    about: the isolation level of transactions
+    about: the transaction isolation level
   clients:
     values: [stay]
-    about: "with `stay`, no client moves to the primary, so standbys get their share of the transactions that only read"
-  options: { about: "more options for the servers, such as `-c fsync=off`" }
+    about: "with `stay`, no client moves to the primary, so standbys get their share of the read-only transactions"
+  options: { about: "extra server options, such as `-c fsync=off`" }
 survives: power-cut
 run: sh {folder}/operator.sh start [{options}...]
 when:

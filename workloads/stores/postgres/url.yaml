@@ -1,4 +1,4 @@
-# The part of the description of `splitbrain run postgres --url URL` that is particular to this store.
+# The store-specific part of the target for `splitbrain run postgres --url URL`.
 name: postgres
 driver: splitbrain-postgres
 role: /role

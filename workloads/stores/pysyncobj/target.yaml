@@ -4,7 +4,7 @@ name: pysyncobj
 about: a key-value store on the Raft library PySyncObj
 set:
   version: { about: "an installed release other than the default; NAME@VERSION sets this" }
-  snapshot-entries: { default: "5000", about: the length of the log at which a node makes a snapshot }
+  snapshot-entries: { default: "5000", about: the log length at which a node takes a snapshot }
 run: /usr/bin/python3 {folder}/server.py {client} {peer} {advertised} {others.advertised} {data} {snapshot-entries}
 include: [server.py]
 version: /usr/bin/python3 -c "import pysyncobj.version as v; print(v.VERSION)"

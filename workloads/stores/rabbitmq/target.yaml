@@ -5,7 +5,7 @@ name: rabbitmq
 about: RabbitMQ with a quorum queue or a classic queue; clients publish with confirms
 set:
   version: { about: "an installed release other than the default; NAME@VERSION sets this" }
-  queue: { default: quorum, values: [quorum, classic], about: "the type of the queue; a classic queue is on one node" }
+  queue: { default: quorum, values: [quorum, classic], about: "the queue type; a classic queue is on one node" }
   messages: { default: persistent, values: [persistent, transient], about: "whether publishers ask for messages that survive a restart" }
 links: namespaces
 sidecars: { epmd: epmd }

@@ -5,9 +5,9 @@ about: Redis Cluster, three shards with a master and a replica each; acknowledge
 nodes: 6
 set:
   version: { about: "an installed release other than the default; NAME@VERSION sets this" }
-  program: { default: redis, about: "what stands before `-server` and `-cli`, such as `/opt/bin/redis`" }
-  wait: { default: "0", values: ["0", "1"], about: "how many replicas must have a write before it counts (the command WAIT)" }
-  options: { about: "more options for the servers, such as `--cluster-require-full-coverage no`" }
+  program: { default: redis, about: "the prefix of `-server` and `-cli`, such as `/opt/bin/redis`" }
+  wait: { default: "0", values: ["0", "1"], about: "how many replicas must have a write before it counts (the WAIT command)" }
+  options: { about: "extra server options, such as `--cluster-require-full-coverage no`" }
   appendonly: { default: "no", values: ["yes", "no"], about: "whether a server keeps a log" }
   sync: { default: everysec, values: [always, everysec, "no"], about: "when the log is synced (appendfsync)" }
 survives: nothing

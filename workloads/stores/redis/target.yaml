@@ -4,14 +4,14 @@ name: redis
 about: Redis with Sentinel; replication is asynchronous, so acknowledged writes can be lost
 set:
   version: { about: "an installed release other than the default; NAME@VERSION sets this" }
-  program: { default: redis, about: "what stands before `-server` and `-cli`, such as `valkey` or `/opt/bin/redis`" }
-  wait: { default: "0", counts: others, about: "how many replicas must have a write before it counts (the command WAIT)" }
-  options: { about: "more options for the servers, such as `--repl-timeout 5`" }
+  program: { default: redis, about: "the prefix of `-server` and `-cli`, such as `valkey` or `/opt/bin/redis`" }
+  wait: { default: "0", counts: others, about: "how many replicas must have a write before it counts (the WAIT command)" }
+  options: { about: "extra server options, such as `--repl-timeout 5`" }
   appendonly: { default: "no", values: ["yes", "no"], about: "whether a server keeps a log" }
   sync: { default: everysec, values: [always, everysec, "no"], about: "when the log is synced (appendfsync)" }
-  rewrite-size: { about: "the size from which the log is rewritten (auto-aof-rewrite-min-size)" }
+  rewrite-size: { about: "the size at which the log is rewritten (auto-aof-rewrite-min-size)" }
   min-replicas: { default: "0", counts: others, about: "how many replicas a master needs to accept writes (min-replicas-to-write)" }
-  backup-of: { default: master, values: [master, replica], about: "whether the first master is backed up or n2, a replica" }
+  backup-of: { default: master, values: [master, replica], about: "which node to back up: the initial master, or the replica n2" }
 survives: nothing
 when: { appendonly: { "yes": { survives: kill } } }
 run: "{program}-server {folder}/redis.conf [{options}...] [--auto-aof-rewrite-min-size {rewrite-size}]"

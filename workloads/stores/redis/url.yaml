@@ -1,4 +1,4 @@
-# The part of the description of `splitbrain run redis --url URL` that is particular to this store.
+# The store-specific part of the target for `splitbrain run redis --url URL`.
 name: redis
 driver: splitbrain-redis
 role: /role

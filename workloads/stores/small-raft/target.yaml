@@ -1,7 +1,7 @@
-# A plain Raft in one file of Python, as a subject for `splitbrain explore`. It shares no code with the
+# A plain Raft in one Python file, as a subject for `splitbrain explore`. It shares no code with the
 # built-in store, and has no hooks for tests. We wrote it and its two bugs ourselves.
 name: small-raft
-about: a plain Raft store in Python, in which a forgotten vote or the bug of figure 8 can be turned on
+about: a plain Raft store in Python, in which a forgotten vote or the figure 8 bug can be turned on
 set:
   bug:
     values: [forgotten-vote, figure-8]

@@ -2,11 +2,11 @@
 # (https://zookeeper.apache.org/doc/r3.8.0/zookeeperAdmin.html) and experiments. A server advertises its
 # listen address, so each needs its own network namespace.
 name: zookeeper
-about: ZooKeeper, replicated by its protocol Zab
+about: ZooKeeper, replicated with the Zab protocol
 set:
   version: { about: "an installed release other than the default; NAME@VERSION sets this" }
   reads: { default: plain, values: [sync, plain], about: "whether clients send `sync` before each read" }
-  options: { about: "more options for Java, such as `-Dzookeeper.forceSync=no`" }
+  options: { about: "extra Java options, such as `-Dzookeeper.forceSync=no`" }
   snapshot-count: { about: "the largest number of transactions between two snapshots (snapCount)" }
 run: sh {folder}/start.sh [{options}...] [-Dzookeeper.snapCount={snapshot-count}]
 ports: [election]

@@ -1,4 +1,4 @@
-# One command of a workload is killed, paused or cut off. The command asks n1 for its status.
+# One workload command is killed, paused or cut off. The command asks n1 for its status.
 suite: client
 target: store
 defaults: { clients: 1, duration: 5s }
@@ -13,4 +13,4 @@ runs:
       - client: { action: kill, at: 1s, for: 300ms }
       - client: { action: pause, at: 2s, for: 300ms }
       - client: { action: cut-off, at: 3s, for: 300ms }
-    require: [{ fault: client, at_least: 3 }]
+    require: [{ fault: client, at-least: 3 }]

@@ -1,4 +1,4 @@
-# Clocks that run too fast and too slow. No promise of this store depends on them, so nothing may go
+# Clocks that run too fast and too slow. None of this store's guarantees depends on them, so nothing may go
 # wrong.
 suite: clock-drift
 target: { store: { nodes: 3, profile: raft } }

@@ -1,4 +1,4 @@
-# Clocks that jump. No promise of this store depends on them, so nothing may go wrong.
+# Clocks that jump. None of this store's guarantees depends on them, so nothing may go wrong.
 suite: clock-jump
 target: { store: { nodes: 3, profile: raft } }
 defaults: { clients: 9, rate: 300, duration: 6s, timeout: 1s }
@@ -23,4 +23,4 @@ runs:
       - clock-jump: { node: leader, by: 3s, clock: steady, at: 3s, for: 1s }
     gates: { recovery: "<= 4s", lost-writes: "= 0" }
     require:
-      - { fault: clock-jump, form: steady, at_least: 2 }
+      - { fault: clock-jump, form: steady, at-least: 2 }

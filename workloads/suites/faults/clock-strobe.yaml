@@ -1,4 +1,4 @@
-# Wall clocks that step back and forth. No promise of this store depends on them, so nothing may go wrong.
+# Wall clocks that step back and forth. None of this store's guarantees depends on them, so nothing may go wrong.
 suite: clock-strobe
 target: { store: { nodes: 3, profile: raft } }
 defaults: { clients: 9, rate: 200, duration: 5s, timeout: 1s }

@@ -1,5 +1,5 @@
-# A node may have only a few files open, as after an operator's mistake: it accepts no connection
-# any more. `prlimit` is part of util-linux.
+# A node's open file limit is set too low, as by an operator's mistake, so it stops accepting
+# connections. `prlimit` is part of util-linux.
 suite: command
 target: store
 defaults: { clients: 9, rate: 300, duration: 6s, timeout: 1s }

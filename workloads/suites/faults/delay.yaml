@@ -1,4 +1,4 @@
-# Every link is delayed, by a varying time.
+# Every link has a variable delay.
 suite: delay
 target: { store: { nodes: 3, profile: raft } }
 defaults: { clients: 9, rate: 200, duration: 5s, timeout: 1s }

@@ -1,4 +1,4 @@
-# The disk is full: for files that grow, or for every write.
+# The disk is full, and rejects either writes that grow a file or all writes.
 suite: disk-full
 target: { store: { nodes: 3, profile: raft } }
 defaults: { clients: 9, rate: 300, duration: 6s, timeout: 1s }

@@ -10,4 +10,4 @@ runs:
       - disk-slow: { node: follower, by: 200ms, at: 3500ms, for: 1500ms }
     gates: { lost-writes: "= 0" }
     require:
-      - { fault: disk-slow, at_least: 2 }
+      - { fault: disk-slow, at-least: 2 }

@@ -21,4 +21,4 @@ runs:
       - disk-torn: { node: all, at: 4500ms, for: 300ms }
     gates: { recovery: "<= 5s", lost-writes: "= 0" }
     require:
-      - { fault: disk-torn, at_least: 2 }
+      - { fault: disk-torn, at-least: 2 }

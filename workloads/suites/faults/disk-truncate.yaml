@@ -1,4 +1,4 @@
-# A file of the log has lost its end. A node that notices this does not start.
+# A log file is truncated. A node that notices this does not start.
 suite: disk-truncate
 target: { store: { nodes: 3, profile: raft } }
 defaults: { clients: 9, rate: 300, duration: 6s, timeout: 1s }

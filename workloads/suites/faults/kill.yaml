@@ -7,7 +7,7 @@ runs:
   - name: leader
     workload: { register: { keys: 8 } }
     faults:
-      - kill: { node: leader, when: { acknowledged: 30 }, for: 1s, at_most: 4s }
+      - kill: { node: leader, when: { acknowledged: 30 }, for: 1s, at-most: 4s }
     gates: { recovery: "<= 4s", lost-writes: "= 0" }
     require:
       - { fault: kill, hits: leader, while: steady }
@@ -22,7 +22,7 @@ runs:
       - kill: { node: majority, at: 4s, for: 500ms }
     gates: { recovery: "<= 4s", lost-writes: "= 0" }
     require:
-      - { fault: kill, at_least: 2 }
+      - { fault: kill, at-least: 2 }
 
   # Every new leader is killed, and a follower besides. `keep` makes sure that a majority of nodes
   # has no fault.

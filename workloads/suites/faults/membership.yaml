@@ -1,4 +1,4 @@
-# An operator changes the members of the cluster while it serves, and also during other faults.
+# An operator changes cluster membership under load, and also during other faults.
 # seeded-bugs.yaml shows what happens if a store allows two changes at once.
 suite: membership
 target: { store: { nodes: 3, spares: 1, profile: raft } }

@@ -6,7 +6,7 @@ runs:
   - name: isolate-the-leader
     workload: { register: { keys: 8 } }
     faults:
-      - partition: { isolate: leader, when: { acknowledged: 30 }, until: { other_leader: true }, at_most: 4s }
+      - partition: { isolate: leader, when: { acknowledged: 30 }, until: { other-leader: true }, at-most: 4s }
     gates: { recovery: "<= 4s", lost-writes: "= 0" }
     require:
       - { fault: partition, form: isolate, hits: leader }

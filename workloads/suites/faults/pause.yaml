@@ -1,4 +1,4 @@
-# SIGSTOP: the leader is paused until another node leads, and then continues.
+# SIGSTOP: the leader is paused until another node takes over, and then resumes.
 suite: pause
 target: { store: { nodes: 3, profile: raft } }
 defaults: { clients: 9, rate: 200, duration: 8s, timeout: 1s }
@@ -6,7 +6,7 @@ runs:
   - name: leader
     workload: { register: { keys: 8 } }
     faults:
-      - pause: { node: leader, when: { acknowledged: 30 }, until: { other_leader: true }, at_most: 4s }
+      - pause: { node: leader, when: { acknowledged: 30 }, until: { other-leader: true }, at-most: 4s }
     gates: { recovery: "<= 4s", lost-writes: "= 0" }
     require:
       - { fault: pause, hits: leader }

@@ -1,4 +1,4 @@
-# An operator makes a follower the leader, although the present leader is healthy.
+# An operator makes a follower the leader, although the current leader is healthy.
 suite: promote
 target: { store: { nodes: 3, profile: raft } }
 defaults: { clients: 9, rate: 200, duration: 6s, timeout: 1s }

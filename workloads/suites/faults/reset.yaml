@@ -1,4 +1,4 @@
-# Connections are reset in the middle of requests, again and again.
+# Connections are repeatedly reset in the middle of requests.
 suite: reset
 target: { store: { nodes: 3, profile: raft } }
 defaults: { clients: 9, rate: 200, duration: 6s, timeout: 1s }

@@ -1,4 +1,4 @@
-# Every node is stopped and started, one after the other, while the cluster serves.
+# The nodes are restarted one at a time, under load.
 suite: rolling-restart
 target: { store: { nodes: 3, profile: raft } }
 defaults: { clients: 9, rate: 200, duration: 9s, timeout: 1s }

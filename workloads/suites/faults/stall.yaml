@@ -1,4 +1,4 @@
-# A thread of the leader stops as it writes to the log, and returns late, when another node leads.
+# One of the leader's threads stalls while writing to the log, and resumes after a failover.
 suite: stall
 target: { store: { nodes: 3, profile: raft } }
 defaults: { clients: 9, rate: 200, duration: 9s, timeout: 1s }
@@ -6,7 +6,7 @@ runs:
   - name: leader
     workload: { register: { keys: 8 } }
     faults:
-      - stall: { node: leader, function: "splitbrain_node::storage::", at: 1s, until: { other_leader: true }, at_most: 4s }
+      - stall: { node: leader, function: "splitbrain_node::storage::", at: 1s, until: { other-leader: true }, at-most: 4s }
     gates: { lost-writes: "= 0" }
     require:
       - { fault: stall, hits: leader }

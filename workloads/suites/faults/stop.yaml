@@ -6,7 +6,7 @@ runs:
   - name: leader
     workload: { register: { keys: 8 } }
     faults:
-      - stop: { node: leader, when: { acknowledged: 30 }, until: { other_leader: true }, at_most: 4s }
+      - stop: { node: leader, when: { acknowledged: 30 }, until: { other-leader: true }, at-most: 4s }
     gates: { recovery: "<= 4s", lost-writes: "= 0" }
     require:
       - { fault: stop, hits: leader, while: steady }

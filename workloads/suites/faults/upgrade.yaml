@@ -1,5 +1,5 @@
-# Nodes are started with another program, and then with their own again. A fresh clone has only one
-# build, so the other program is a copy. This proves that the programs were exchanged, but not that
+# Nodes are restarted with a different program, and then with the original. A fresh clone has only one
+# build, so the other program is a copy. This proves that the programs were swapped, but not that
 # two builds are compatible. To test another build of your store, write its path instead of `copy`.
 suite: upgrade
 target: { store: { nodes: 3, profile: raft } }

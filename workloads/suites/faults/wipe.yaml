@@ -1,4 +1,4 @@
-# A node loses its disk and gets all data from the others again.
+# A node loses its disk and recovers all its data from the others.
 suite: wipe
 target: { store: { nodes: 3, profile: raft } }
 defaults: { clients: 9, rate: 200, duration: 6s, timeout: 1s }

@@ -1,5 +1,5 @@
-# Runs of the suite `cassandra` on the profiles of the built-in store that imitate Cassandra. They
-# have no lightweight transactions. workloads/stores/cassandra/README.md compares both.
+# Tests from the `cassandra` suite on the built-in profiles that imitate Cassandra. They
+# have no lightweight transactions. workloads/stores/cassandra/README.md compares the two.
 suite: cassandra
 target: { store: { profile: cassandra-quorum } }
 defaults: { clients: 30, rate: 30, duration: 14s, timeout: 3s }

@@ -1,5 +1,5 @@
-# The runs of the suite `couchdb` on the profile of the built-in store that imitates CouchDB.
-# workloads/stores/couchdb/README.md compares both.
+# The tests from the `couchdb` suite on the built-in profile that imitates CouchDB.
+# workloads/stores/couchdb/README.md compares the two.
 suite: couchdb
 target: { store: { profile: couchdb } }
 consistency: eventual

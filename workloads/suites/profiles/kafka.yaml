@@ -1,22 +1,22 @@
-# The runs of the suite `kafka` on the profile of the built-in store that imitates it. The page of Kafka
-# compares both. The profile has `min-in-sync: 2`, and no producer sends a message again.
+# The tests from the `kafka` suite on the built-in profile that imitates it. The Kafka page
+# compares the two. The profile has `min-in-sync: 2`, and its producers never retry.
 suite: kafka
 target: { store: { profile: kafka-isr } }
 defaults: { clients: 18, rate: 60, duration: 7s, timeout: 1s }
 runs:
   - name: leader-killed
     workload: log
-    faults: [{ kill: { node: leader, at: 2s, until: { other_leader: true }, at_most: 4s } }]
+    faults: [{ kill: { node: leader, at: 2s, until: { other-leader: true }, at-most: 4s } }]
 
   - name: leader-paused
     workload: log
-    faults: [{ pause: { node: leader, at: 2s, until: { other_leader: true }, at_most: 4s } }]
+    faults: [{ pause: { node: leader, at: 2s, until: { other-leader: true }, at-most: 4s } }]
 
   - name: canary-leader-cut-off
     target: { set: { replication: async, level: durable } }
     workload: log
     faults:
-      - partition: { isolate: leader, scope: peers, at: 2s, until: { other_leader: true }, at_most: 4s }
+      - partition: { isolate: leader, scope: peers, at: 2s, until: { other-leader: true }, at-most: 4s }
     expect: { fail: lost-write }
     control: { set: { replication: isr } }
 
@@ -29,6 +29,6 @@ runs:
 
   - name: canary-power-lost
     workload: log
-    faults: [{ disk-loss: { node: all, at: 2s, until: { acknowledged: 20 }, at_most: 1s } }]
+    faults: [{ disk-loss: { node: all, at: 2s, until: { acknowledged: 20 }, at-most: 1s } }]
     expect: { fail: lost-write }
     control: { store: { profile: raft } }

@@ -1,5 +1,5 @@
-# The runs of the suite `mariadb-ring` on the profile of the built-in store that imitates circular replication.
-# It has no bounded reads. workloads/stores/mariadb-ring/README.md compares both.
+# The tests from the `mariadb-ring` suite on the built-in profile that imitates circular replication.
+# It has no bounded reads. workloads/stores/mariadb-ring/README.md compares the two.
 suite: mariadb-ring
 target: { store: { profile: mysql-circular } }
 consistency: eventual

@@ -1,5 +1,5 @@
-# The runs of the suite `mariadb` on the profiles of the built-in store that imitate it. docs/stores.md
-# compares both. Here no operator promotes anybody.
+# The tests from the `mariadb` suite on the built-in profiles that imitate it. docs/stores.md
+# compares the two. Here no operator promotes a replica.
 suite: mariadb
 target: { store: { profile: mysql-async } }
 defaults: { clients: 9, rate: 200, duration: 8s, timeout: 1s }

@@ -1,5 +1,5 @@
-# The runs of the suite `mongodb` on the profile of the built-in store that imitates it. The page of the store
-# compares both.
+# The tests from the `mongodb` suite on the built-in profile that imitates it. The store's page
+# compares the two.
 suite: mongodb
 target: { store: { profile: mongodb-majority } }
 defaults: { clients: 12, rate: 200, duration: 7s, timeout: 1s }

@@ -1,4 +1,4 @@
-# The run of the suite `mysql-relay-log` on the profile of the built-in store that imitates it.
+# The test from the `mysql-relay-log` suite on the built-in profile that imitates it.
 suite: mysql-relay-log
 runs:
   - name: replica-loses-power
@@ -9,7 +9,7 @@ runs:
     duration: 9s
     faults:
       - disk-loss: { node: n2, at: 3s, for: 1s }
-      - kill: { node: n1, at: 3500ms, until: { other_leader: true }, at_most: 5s }
+      - kill: { node: n1, at: 3500ms, until: { other-leader: true }, at-most: 5s }
       - promote: { node: n2, at: 6s, for: 1s }
     expect: { fail: lost-write }
     control: { store: { nodes: 2, profile: mysql-semi-sync, set: { election: manual, demote: never, fallback: never, apply-delay: 2s, level: durable } } }

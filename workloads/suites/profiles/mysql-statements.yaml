@@ -1,4 +1,4 @@
-# The runs of the suite `mysql-statements` on the profile of the built-in store that imitates it. Its `now()`
+# The tests from the `mysql-statements` suite on the built-in profile that imitates it. Its `now()`
 # is MySQL's `SYSDATE()`; it has nothing like MySQL's `NOW()`.
 suite: mysql-statements
 defaults: { clients: 4, rate: 60, duration: 5s, timeout: 1s }

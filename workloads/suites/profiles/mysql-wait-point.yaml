@@ -1,4 +1,4 @@
-# The run of the suite `mysql-wait-point` on the profile of the built-in store that imitates it.
+# The test from the `mysql-wait-point` suite on the built-in profile that imitates it.
 suite: mysql-wait-point
 runs:
   - name: source-cut-off-and-killed
@@ -10,7 +10,7 @@ runs:
     duration: 9s
     faults:
       - partition: { isolate: n2, scope: peers, at: 1s, for: 2500ms }
-      - kill: { node: n1, at: 2500ms, until: { other_leader: true }, at_most: 6s }
+      - kill: { node: n1, at: 2500ms, until: { other-leader: true }, at-most: 6s }
       - promote: { node: n2, at: 3500ms, for: 1s }
     expect: { fail: stale-read }
     control: { store: { nodes: 2, profile: mysql-semi-sync, set: { election: manual, demote: never, fallback: never, wait-point: after-sync } } }

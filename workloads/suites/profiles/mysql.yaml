@@ -1,4 +1,4 @@
-# The runs of the suite `mysql` on the profiles of the built-in store that imitate it. The store's page compares
+# The tests from the `mysql` suite on the built-in profiles that imitate it. The store's page compares
 # both. The profiles include a failover tool, so no operator promotes a replica or restarts the old source.
 suite: mysql
 target: { store: { profile: mysql-async } }

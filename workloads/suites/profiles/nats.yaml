@@ -1,5 +1,5 @@
-# The runs of the suite `nats` on the profile of the built-in store that imitates it. docs/stores.md
-# compares both.
+# The tests from the `nats` suite on the built-in profile that imitates it. docs/stores.md
+# compares the two.
 suite: nats
 target: { store: { profile: raft, set: { reads: leader } } }
 defaults: { clients: 9, rate: 150, duration: 12s, timeout: 1500ms }

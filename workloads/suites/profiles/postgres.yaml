@@ -1,5 +1,5 @@
-# The runs of the suite `postgres` on the profile of the built-in store that imitates it. docs/stores.md
-# compares both.
+# The tests from the `postgres` suite on the built-in profile that imitates it. docs/stores.md
+# compares the two.
 suite: postgres
 target: { store: { profile: postgres-sync } }
 defaults: { clients: 9, rate: 200, duration: 8s, timeout: 1s }

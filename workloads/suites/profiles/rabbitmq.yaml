@@ -1,9 +1,9 @@
-# The run of the suite `rabbitmq` with a quorum queue, on the profile of the built-in store that imitates it.
-# docs/stores.md compares both.
+# The test from the `rabbitmq` suite with a quorum queue, on the built-in profile that imitates it.
+# docs/stores.md compares the two.
 suite: rabbitmq
 target: { store: { profile: raft } }
 defaults: { clients: 9, rate: 100, duration: 12s, timeout: 2s }
 runs:
   - name: queue-leader-cut-off
     workload: { set: { lists: 0 } }
-    faults: [{ partition: { isolate: leader, at: 1s, until: { acknowledged: 100 }, at_most: 10s } }]
+    faults: [{ partition: { isolate: leader, at: 1s, until: { acknowledged: 100 }, at-most: 10s } }]

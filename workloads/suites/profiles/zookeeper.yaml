@@ -1,5 +1,5 @@
-# The runs of the suite `zookeeper` on the profile of the built-in store that imitates it. docs/stores.md
-# compares both.
+# The tests from the `zookeeper` suite on the built-in profile that imitates it. docs/stores.md
+# compares the two.
 suite: zookeeper
 target: { store: { profile: raft } }
 defaults: { clients: 9, rate: 150, duration: 10s, timeout: 1500ms }

@@ -212,7 +212,7 @@ impl Needs {
     /// because another selector can avoid it.
     fn unmet_by(&self, target: &Description) -> Option<String> {
         if self.has_peers && target.is_external() {
-            let reason = "the links between its nodes do not pass splitbrain; use `scope: clients` or `command`";
+            let reason = "the links between its nodes do not pass through splitbrain; use `scope: clients` or `command`";
             return Some(reason.to_string());
         }
 
@@ -276,7 +276,7 @@ impl Feature {
 
 /// Returns the reason for a refusal, unless the description has `keys`.
 fn require_keys(are_present: bool, keys: &str) -> Option<String> {
-    if are_present { None } else { Some(format!("its description has no {keys}")) }
+    if are_present { None } else { Some(format!("the target has no {keys}")) }
 }
 
 /// Returns why the nodes of `target` cannot be killed with evidence, if they cannot.
@@ -322,11 +322,11 @@ fn refuse_unknown_task(fault: &AnyFault, target: &Description) -> Option<Refusal
 
     let names: Vec<&str> = target.admin.tasks.keys().map(String::as_str).collect();
     let help = if names.is_empty() {
-        "add it to `tasks` of the description; see docs/reference/targets.md".to_string()
+        "add it to the target's `tasks`; see docs/reference/targets.md".to_string()
     } else {
         format!("it has the tasks {}", names.join(", "))
     };
-    Some(Refusal { reason: format!("its description has no task `{name}`"), advice: Some(help) })
+    Some(Refusal { reason: format!("the target has no task `{name}`"), advice: Some(help) })
 }
 
 /// Refuses a fault that the description lists in `refuses`, or whose needs the target does not meet.
@@ -359,7 +359,7 @@ fn refuse_unknown_leader(
 
     let reason = Feature::Leader.missing_from(target)?;
     let help = if schedule.needs_leader() {
-        "remove `follow`, `leader_is` and `other_leader`; `for` and `acknowledged` need no leader"
+        "remove `follow`, `leader-is` and `other-leader`; `for` and `acknowledged` need no leader"
     } else if fault.form() == Some("leader-side") {
         "write `isolate: random` or `halves: random` instead"
     } else {

@@ -93,19 +93,19 @@ macro_rules! registry {
 
 registry! {
     process::kill::Kill.node = "kill":
-        "kill nodes with SIGKILL; start them again on the same data",
+        "kill nodes with SIGKILL; restart them on the same data",
     process::stop::Stop.node = "stop":
-        "stop nodes with SIGTERM; start them again on the same data",
+        "stop nodes with SIGTERM; restart them on the same data",
     process::rolling_restart::RollingRestart = "rolling-restart":
         "restart every node with SIGTERM, one after the other",
     process::upgrade::Upgrade.node = "upgrade":
-        "restart nodes with another program on the same data, and go back",
+        "restart nodes with another program on the same data, then downgrade",
     disk::wipe::Wipe.node = "wipe":
-        "kill a node and delete its data; start it with an empty disk",
+        "kill a node and delete its data; restart it with an empty disk",
     process::pause::Pause.node = "pause":
-        "freeze nodes with SIGSTOP; continue them with SIGCONT",
+        "freeze nodes with SIGSTOP; resume them with SIGCONT",
     process::slow::Slow.node = "slow":
-        "slow nodes down: stop and continue them many times a second",
+        "slow nodes down: stop and resume them many times a second",
     process::stall::Stall.node = "stall":
         "stop a thread at a function and freeze its process; that thread returns late",
     process::client::Client = "client":
@@ -113,45 +113,45 @@ registry! {
     admin::promote::Promote.node = "promote":
         "tell a node to become the leader, as an operator would",
     admin::membership::Membership.node = "membership":
-        "add, remove or replace a member of the cluster while clients use it",
+        "add, remove or replace a cluster member while clients use it",
     network::partition::Partition = "partition":
         "cut links between nodes: isolate, halves, majorities-ring, bridge, ...",
     network::delay::Delay.node = "delay":
-        "delay the bytes on the links of nodes",
+        "delay the traffic on nodes' links",
     network::bandwidth::Bandwidth.node = "bandwidth":
-        "limit the bytes per second on the links of nodes",
+        "limit the bandwidth of nodes' links",
     network::reset::Reset.node = "reset":
-        "reset the open connections of nodes, once or repeatedly",
+        "reset nodes' open connections, once or repeatedly",
     network::half_open::HalfOpen.node = "half-open":
         "make nodes forget their connections; the other ends do not notice",
     network::packet::Packet.node = "packet":
         "drop, duplicate or reorder TCP and UDP packets between nodes",
     disk::loss::DiskLoss.node = "disk-loss":
-        "cut the power of nodes: data that was not synced is lost",
+        "simulate a power failure: unsynced data is lost",
     disk::torn::DiskTorn.node = "disk-torn":
-        "cut the power of nodes in the middle of writes: only parts are on the disk",
+        "simulate a power failure that leaves writes partly on disk",
     disk::full::DiskFull.node = "disk-full":
-        "leave no free space on the disks of nodes",
+        "leave no free space on nodes' disks",
     disk::error::DiskError.node = "disk-error":
-        "make writes or syncs of nodes fail with an input/output error",
+        "make nodes' writes or syncs fail with an I/O error",
     disk::slow::DiskSlow.node = "disk-slow":
-        "delay every sync of nodes",
+        "delay every sync on nodes' disks",
     disk::flip::DiskFlip.node = "disk-flip":
-        "kill a node, flip one bit of its data, and start it again",
+        "kill a node, flip one bit of its data, and restart it",
     disk::truncate::DiskTruncate.node = "disk-truncate":
-        "kill a node, cut off the end of one of its files, and start it again",
+        "kill a node, truncate one of its files, and restart it",
     disk::rollback::DiskRollback.node = "disk-rollback":
-        "kill a node, put back an old copy of its data, and start it again",
+        "kill a node, restore an old copy of its data, and restart it",
     disk::syscall::Syscall = "syscall":
         "delay one system call on a file, or make it fail",
     clock::drift::ClockDrift.node = "clock-drift":
-        "make the clocks of nodes run too slow or too fast",
+        "make nodes' clocks run too slow or too fast",
     clock::jump::ClockJump.node = "clock-jump":
-        "set a clock of nodes forward or back",
+        "set nodes' clocks forward or back",
     clock::strobe::ClockStrobe.node = "clock-strobe":
-        "set the wall clock of nodes forward and back many times",
+        "set nodes' wall clocks forward and back many times",
     admin::task::RunTask.node = "task":
-        "run an operator's task of the description, such as resharding",
+        "run one of the target's operator tasks, such as resharding",
     admin::command::Command.node = "command":
         "run a command that breaks something, and one that heals it",
 }

@@ -272,7 +272,7 @@ fn add_holder(
     let occupied = Occupied::for_claim(claim, holders);
     let fault = choose(&occupied)?;
     if let Some(node) = fault.reserves.iter().find(|node| occupied.reserved.contains(node)) {
-        return Err(Skip::wait(format!("{node} is under another fault")));
+        return Err(Skip::wait(format!("{node} already has an active fault")));
     }
     check_sidecars(holders, claim, &fault.reserves, testbed)?;
 

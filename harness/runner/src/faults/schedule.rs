@@ -28,17 +28,18 @@ pub struct Schedule {
     pub every: Option<Time>,
     /// With `every`: the largest random delay that is added to each start.
     pub jitter: Option<Time>,
-    /// The condition on which the fault starts. It is checked from `at` on, and requires `at_most`.
+    /// The condition on which the fault starts. It is checked from `at` on, and requires `at-most`.
     pub when: Option<Condition>,
     /// The event on which the fault starts. Events count from `at` on.
     pub trigger: Option<Trigger>,
     /// The time after which the fault is healed, at most the length of the load.
     #[serde(rename = "for")]
     pub lasts: Option<Time>,
-    /// The condition on which the fault is healed. Requires `at_most`.
+    /// The condition on which the fault is healed. Requires `at-most`.
     pub until: Option<Condition>,
     /// The longest wait for `when` or `trigger`, after which the fault is skipped. With `until`, it is
     /// the longest time that the fault is active.
+    #[serde(rename = "at-most", alias = "at_most")]
     pub at_most: Option<Time>,
     /// With `at`, `when` or `trigger`: the latest time of the heal, counted from the start of the load.
     /// A fault that has not started by then is skipped.
@@ -97,16 +98,19 @@ impl Schedule {
 #[serde(deny_unknown_fields)]
 pub struct Condition {
     /// This node is the leader.
+    #[serde(rename = "leader-is", alias = "leader_is")]
     pub leader_is: Option<NodeId>,
     /// At least this many writes were acknowledged: with `when` since the load started, with
     /// `until` since the fault became active.
     pub acknowledged: Option<u64>,
     /// Only in `until`: the victims acknowledged at least this many writes since the fault became
     /// active. It is refused if the fault keeps clients from the victims.
+    #[serde(rename = "acknowledged-by-victim", alias = "acknowledged_by_victim")]
     pub acknowledged_by_victim: Option<u64>,
     /// Only in `until`: a node other than the victims is the leader. One that had already been replaced
     /// when the fault began does not count.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    #[serde(rename = "other-leader", alias = "other_leader")]
     pub other_leader: bool,
     /// Only in `until`: this event has happened since the fault became active, and its `delay` is over.
     /// It cannot be a system call.
@@ -121,11 +125,11 @@ impl Condition {
 }
 
 impl fmt::Display for Condition {
-    /// Writes, for example, "50 writes acknowledged by the victim and another node leads".
+    /// Writes, for example, "50 writes acknowledged by the victim and another node is the leader".
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let mut parts = Vec::new();
         if let Some(node) = self.leader_is {
-            parts.push(format!("{node} leads"));
+            parts.push(format!("{node} is the leader"));
         }
         if let Some(count) = self.acknowledged {
             parts.push(format!("{count} writes acknowledged"));
@@ -134,7 +138,7 @@ impl fmt::Display for Condition {
             parts.push(format!("{count} writes acknowledged by the victim"));
         }
         if self.other_leader {
-            parts.push("another node leads".to_string());
+            parts.push("another node is the leader".to_string());
         }
         if let Some(trigger) = &self.trigger {
             parts.push(trigger.to_string().trim_start_matches("on ").to_string());

@@ -102,7 +102,7 @@ impl Selector {
             Selector::Leader | Selector::LeaderOf(_) => Ok(vec![view.free_leader()?]),
             Selector::Follower | Selector::FollowerOf(_) => {
                 if view.followers.is_empty() {
-                    return Err(Skip::wait("no node follows"));
+                    return Err(Skip::wait("there is no follower"));
                 }
                 one_free(&view.followers, view, rng)
             }
@@ -110,7 +110,7 @@ impl Selector {
                 let mut others = view.followers.clone();
                 others.retain(|node| Some(*node) != view.source);
                 if others.is_empty() {
-                    return Err(Skip::wait("no other node follows"));
+                    return Err(Skip::wait("there is no other follower"));
                 }
                 one_free(&others, view, rng)
             }
@@ -122,7 +122,7 @@ impl Selector {
                 let leaders: BTreeSet<NodeId> =
                     view.groups.values().filter_map(|group| group.leader).collect();
                 if leaders.is_empty() {
-                    return Err(Skip::wait("no node leads"));
+                    return Err(Skip::wait("there is no leader"));
                 }
                 view.all_free(leaders)
             }
@@ -169,11 +169,11 @@ impl Selector {
         let mut problems = Vec::new();
         if self.is_role() && !self.is_leader() && nodes == 1 {
             let message = "a cluster of one node has no follower";
-            problems.push(Problem::at(keys, message).with_help("raise `nodes` of the target"));
+            problems.push(Problem::at(keys, message).with_help("raise the target's `nodes`"));
         }
         if *self == Selector::Minority && nodes < 3 {
             let message = format!("a cluster of {nodes} cannot lose a node and keep a majority");
-            let help = "raise `nodes` of the target to 3 or more";
+            let help = "raise the target's `nodes` to 3 or more";
             problems.push(Problem::at(keys, message).with_help(help));
         }
         problems

@@ -403,7 +403,10 @@ fn a_fault_on_the_leader_waits_while_there_is_none() {
         fault_of("stop", json!({ "node": "leader" })),
         fault_of("delay", json!({ "node": "leader", "by": "5ms" })),
     ] {
-        assert_eq!(fault.resolve(&leaderless, &mut rng).unwrap_err(), Skip::wait("no node leads"));
+        assert_eq!(
+            fault.resolve(&leaderless, &mut rng).unwrap_err(),
+            Skip::wait("there is no leader")
+        );
     }
 }
 
@@ -532,13 +535,9 @@ fn damage_needs_a_declared_file_role_and_a_rollback_must_fit_into_the_run() {
         (
             "cache",
             "disk-truncate: { node: n1, files: log",
-            "does not say which files its log is in",
+            "does not specify which files hold its log",
         ),
-        (
-            "store",
-            "disk-rollback: { node: n1, age: 4s",
-            "would put it back 4s later, after the end",
-        ),
+        ("store", "disk-rollback: { node: n1, age: 4s", "would restore it 4s later, after the end"),
     ] {
         let suite = format!(
             "suite: s\ntarget: {target}\nruns:\n- name: a\n  workload: register\n  duration: 5s\n  \

@@ -27,13 +27,13 @@ pub struct Trigger {
     /// pattern for the file, relative to the data directory.
     #[serde(rename = "match")]
     pub pattern: Option<String>,
-    /// With `fault-active` and `fault-healed`: only the fault with this label counts, also if its event
-    /// came before the wait. If that fault is skipped, the wait ends at once.
+    /// With `fault-active` and `fault-healed`: only the fault with this label counts, even if its
+    /// event came before the wait. If that fault is skipped, the wait ends at once.
     pub label: Option<String>,
     /// Only events at this node count: `leader`, `follower`, or a name such as `n2`. With `after` it
     /// can be `source`, the node of the previous event.
     pub node: Option<Selector>,
-    /// The number of the event that fires, counted over all nodes. Default: 1.
+    /// Which occurrence of the event fires the trigger, counted across all nodes. Default: 1.
     pub nth: Option<u32>,
     /// The time between the event and the fault; none by default. A system call is held meanwhile, and
     /// its delay can be at most 10s.
@@ -46,7 +46,7 @@ pub struct Trigger {
     pub during: During,
 }
 
-/// An event that a trigger waits for. The keys are those of a trigger.
+/// An event that a trigger waits for. Its keys have the same meaning as a trigger's.
 #[skip_serializing_none]
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
@@ -56,12 +56,12 @@ pub struct Awaited {
     /// Which events of that kind count.
     #[serde(rename = "match")]
     pub pattern: Option<String>,
-    /// For the events of faults: only the fault with this label counts.
+    /// For fault events: only the fault with this label counts.
     pub label: Option<String>,
     /// Only events at this node count. From the second event on, `source` is the node of the previous
     /// one.
     pub node: Option<Selector>,
-    /// The number of the event that ends the wait. Default: 1.
+    /// Which occurrence of the event ends the wait. Default: 1.
     pub nth: Option<u32>,
     /// The time until the next event is awaited.
     pub delay: Option<Time>,
@@ -82,11 +82,11 @@ pub enum During {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "kebab-case")]
 pub enum EventKind {
-    /// A node reports that it leads, and did not before.
+    /// A node reports that it has become the leader.
     BecameLeader,
-    /// A node reports that it follows, and did not before.
+    /// A node reports that it has become a follower.
     BecameFollower,
-    /// A node reports that it is a candidate, and did not before.
+    /// A node reports that it has become a candidate.
     BecameCandidate,
     /// A node reports a higher epoch than any node has before.
     NewEpoch,
@@ -183,7 +183,7 @@ impl Trigger {
         let is_on_calls = self.sequence().all(|awaited| awaited.event.call().is_some());
         if self.during == During::FirstStart && !is_on_calls {
             let message = "only system calls can be awaited during the first start";
-            let help = "choose events that begin with `file-`, or remove `during`";
+            let help = "choose events that start with `file-`, or remove `during`";
             problems.push(Problem::at(&["during"], message).with_help(help));
         }
         problems
@@ -222,12 +222,12 @@ impl Awaited {
     fn match_error(&self) -> Option<String> {
         match (self.event, self.pattern.as_deref()) {
             (EventKind::LogLine, None | Some("")) => {
-                Some("`log-line` needs a text in `match`".into())
+                Some("`log-line` needs a string in `match`".into())
             }
             (EventKind::LogLine, _) | (_, None) => None,
             (EventKind::FaultActive | EventKind::FaultHealed, Some(name)) => {
                 let is_known = KINDS.iter().any(|kind| kind.name == name);
-                if is_known { None } else { Some(format!("`{name}` is no kind of fault")) }
+                if is_known { None } else { Some(format!("`{name}` is not a kind of fault")) }
             }
             (event, _) if event.call().is_some() => self.files().err(),
             (event, _) => Some(format!("`match` has no meaning for `{event}`")),

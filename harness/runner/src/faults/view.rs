@@ -123,7 +123,7 @@ impl ClusterView {
 
     /// Returns the leader, unless there is none or another fault has reserved it.
     pub fn free_leader(&self) -> Result<NodeId, Skip> {
-        let leader = self.leader.ok_or_else(|| Skip::wait("no node leads"))?;
+        let leader = self.leader.ok_or_else(|| Skip::wait("there is no leader"))?;
         self.free(leader)
     }
 }

@@ -176,7 +176,7 @@ impl<'a> Wait<'a> {
         let Progress { steps_left, count } = match &self.stage {
             Stage::Event(occurrences) => occurrences.progress(),
             Stage::NotObserving => return "could not observe that event".to_string(),
-            _ => return "the delay was not over".to_string(),
+            _ => return "the delay had not elapsed".to_string(),
         };
 
         let mut text = format!("saw {}", units::counted(count, "matching event"));

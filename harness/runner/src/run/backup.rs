@@ -38,7 +38,7 @@ impl ActiveRun<'_> {
 
         for (client, read) in &reads {
             let reply = backup::answer(&copy, read)
-                .with_context(|| format!("a backup does not answer {read}"))?;
+                .with_context(|| format!("a backup cannot serve {read}"))?;
             recorder.complete(*client, Route::to(OPERATOR), &Outcome::Ok(reply));
         }
         Ok(copy.len() as u64)
@@ -47,7 +47,7 @@ impl ActiveRun<'_> {
     /// Runs the backup command, and parses the content of the restored copy from its output.
     async fn restore(&self) -> anyhow::Result<BTreeMap<Key, Value>> {
         let line = self.target.description().admin.backup.as_deref();
-        let line = line.context("the description of the target has no `backup`")?;
+        let line = line.context("the target has no `backup`")?;
         let (status, output) = self.cluster.run_for(OPERATOR, line, BOUND).await?;
         if status != 0 {
             bail!("the backup failed with exit code {status}: {output}");

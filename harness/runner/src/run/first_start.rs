@@ -212,7 +212,7 @@ fn never_served(error: &anyhow::Error) -> TargetFailure {
     let text = secret::masked(&format!("{error:#}"));
     let (first, details) = text.split_at(text.find('\n').unwrap_or(text.len()));
     TargetFailure {
-        summary: format!("the cluster never served: {first}"),
+        summary: format!("the cluster never became available: {first}"),
         log_line: None,
         details: details.to_string(),
     }

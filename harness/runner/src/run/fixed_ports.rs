@@ -45,7 +45,7 @@ impl PortLock {
             return Ok(lock);
         }
 
-        tracing::warn!("waiting for another run that names the same port at localhost");
+        tracing::warn!("waiting for another run that uses the same port on localhost");
         loop {
             tokio::time::sleep(RETRY_INTERVAL).await;
             ensure!(!*interrupt.borrow(), "interrupted");

@@ -45,7 +45,7 @@ impl ActiveRun<'_> {
         let unknown: BTreeSet<GroupId> = &owners.groups() - &hosted;
         if !unknown.is_empty() {
             let message = format!(
-                "`owner` names {}, but the status of the nodes has only {}",
+                "`owner` names {}, but the nodes' status has only {}",
                 quoted_names(&unknown),
                 quoted_names(&hosted)
             );

@@ -1,5 +1,6 @@
 //! The sequence of phases of a run, from a started cluster to a stopped one.
 
+use std::collections::BTreeSet;
 use std::convert::Infallible;
 use std::pin::pin;
 use std::sync::Arc;
@@ -9,10 +10,13 @@ use futures_util::future::try_join_all;
 use splitbrain_history::Micros;
 use splitbrain_history::operation::NodeId;
 use splitbrain_history::verdict::AnomalyKind;
-use splitbrain_record::{Backup, Diagnostic, Event, FaultRecord, Phase, StopRecord};
+use splitbrain_record::{
+    Backup, Diagnostic, Event, ExitCause, FaultRecord, Phase, ProcessChange, StopRecord,
+};
 use splitbrain_testbed::cluster::Frozen;
+use splitbrain_testbed::host::log_tail;
 use splitbrain_testbed::local::cpu_time::CpuTime;
-use splitbrain_testbed::results::secret;
+use splitbrain_testbed::results::{logs, secret};
 use splitbrain_testbed::status::ClusterStatus;
 use splitbrain_testbed::target::GroupId;
 use splitbrain_testbed::target::disk::DiskControl;
@@ -260,7 +264,7 @@ impl ActiveRun<'_> {
         let (what, cause) = match silent.first() {
             Some(node) => {
                 let names: Vec<String> = silent.iter().map(NodeId::to_string).collect();
-                let what = format!("{} did not answer", names.join(", "));
+                let what = format!("{} did not respond", names.join(", "));
                 (what, self.cluster.why_not_ready(*node).await)
             }
             None => {
@@ -358,15 +362,20 @@ impl ActiveRun<'_> {
     /// Lets the faults run for the planned duration, heals them, and waits until there is enough evidence.
     async fn run_faults(&self, injection: &mut Injection) -> anyhow::Result<()> {
         // A run with a backup does not stop after its faults, because the backup must be made under load.
-        let stops_after_faults =
-            self.plan.stop == Stop::AfterFaults && self.observed().plan.backup.is_none();
+        let stops_after_faults = matches!(self.plan.stop, Stop::AfterFaults | Stop::AfterFailover)
+            && self.observed().plan.backup.is_none();
         tokio::select! {
             () = tokio::time::sleep(self.plan.duration.duration()) => {}
             () = self.outcome_is_certain(injection.ended(), injection.failed()), if stops_after_faults => {}
+            over = self.observed().await_failover(), if self.plan.stop == Stop::AfterFailover => over?,
         }
 
         self.begin_heal();
         self.heal(injection).await?;
+        if self.plan.stop == Stop::AfterFailover {
+            // The heal may bring the old primary back, which must not accept writes.
+            self.outcome_is_certain(async {}, injection.failed()).await;
+        }
 
         tokio::select! {
             () = injection.failed() => Ok(()),
@@ -490,6 +499,23 @@ impl ActiveRun<'_> {
             let line = secret::masked(&line).chars().take(LOG_LINE_MAX).collect();
             self.events.emit(Event::CrashLogged { node, line });
         }
+
+        // Such a line often only announces the error, as Python's "Traceback" does.
+        let crashed = self.events.records().into_iter().filter_map(|record| match record.event {
+            Event::CrashLogged { node, .. }
+            | Event::Process {
+                node,
+                change: ProcessChange::Exited { cause: ExitCause::Crash, .. },
+                ..
+            } => Some(node),
+            _ => None,
+        });
+        for node in BTreeSet::from_iter(crashed) {
+            if let Some(line) = log_tail::crash_line(&self.directory.node(node)) {
+                self.events
+                    .emit(Event::CrashCause { node, line: logs::printable(&line, LOG_LINE_MAX) });
+            }
+        }
     }
 
     /// Starts to inject the faults of the load.
@@ -560,16 +586,19 @@ fn describe_leaders(status: &ClusterStatus) -> Diagnostic {
     let leaders: Vec<String> = status.leaders(group).map(|(node, _)| node.to_string()).collect();
     let (seen, help) = match &leaders[..] {
         [] => (
-            "no node says that it leads".to_string(),
-            "if the store is leaderless, add `leaders: none` to its description; otherwise see",
+            "no node claims to be the leader".to_string(),
+            "if the store is leaderless, add `leaders: none` to the target; otherwise see",
         ),
-        [leader] => (format!("only {leader} says that it leads"), "see"),
+        [leader] => (format!("only {leader} claims to be the leader"), "see"),
         _ => (
-            format!("{} nodes say that they lead: {}", leaders.len(), leaders.join(", ")),
-            "if every node accepts writes, add `leaders: many` to the description; if the store is sharded, `group` and `owner`; otherwise see",
+            format!("{} nodes claim to be the leader: {}", leaders.len(), leaders.join(", ")),
+            "if every node accepts writes, add `leaders: many` to the target; if the store is sharded, `group` and `owner`; otherwise see",
         ),
     };
-    Diagnostic::new(format!("= note: {seen}"), format!("{help} the logs in nodes/ of the run"))
+    Diagnostic::new(
+        format!("= note: {seen}"),
+        format!("{help} the logs in the run's nodes/ directory"),
+    )
 }
 
 /// Like [`describe_leaders`], for one group of a sharded store: says whom each replica follows.
@@ -582,5 +611,5 @@ fn describe_leaders_of_shard(status: &ClusterStatus, group: GroupId) -> Diagnost
     }
 
     let note = format!("= note: in group {group}, {}", views.join(", "));
-    Diagnostic::new(note, "see the logs in nodes/ of the run")
+    Diagnostic::new(note, "see the logs in the run's nodes/ directory")
 }

@@ -94,7 +94,7 @@ impl Recording {
             recorder.finish().context("cannot write the history")
         });
         progress.await.context("the progress display crashed")?;
-        written.await.context("writing the files of the run crashed")?
+        written.await.context("the writer of the run's files crashed")?
     }
 }
 

@@ -9,21 +9,21 @@ use crate::faults::KINDS;
 /// Help for a missing key, by that key.
 #[rustfmt::skip]
 const MISSING: [(&str, &str); 5] = [
-    ("node", "add for example `node: leader`; there are `leader`, `follower`, `random`, `minority`, \
-              `majority`, `all`, and nodes such as `n1`"),
-    ("workload", "add for example `workload: register`; `splitbrain list workloads` prints all"),
-    ("name", "add for example `name: leader-killed`"),
-    ("suite", "begin the file with the name of the suite, such as `suite: failover`"),
+    ("node", "for example, add `node: leader`; the choices are `leader`, `follower`, `random`, \
+              `minority`, `majority`, `all`, and nodes such as `n1`"),
+    ("workload", "for example, add `workload: register`; `splitbrain list workloads` lists them"),
+    ("name", "for example, add `name: leader-killed`"),
+    ("suite", "start the file with the suite's name, such as `suite: failover`"),
     ("runs", "add `runs:` and below it `- name: first`, `workload: register`, and its `faults`"),
 ];
 
 /// Help for a value of the wrong type, by its key.
 #[rustfmt::skip]
 const WRONG_TYPE: [(&str, &str); 5] = [
-    ("", "begin with `suite: failover`; `splitbrain init` writes a first suite"),
+    ("", "start with `suite: failover`; `splitbrain init` writes a first suite"),
     ("node", "name one node or a role; another node needs a fault of its own"),
     ("workload", "name one workload here, and any others in `alongside`"),
-    ("gates", "write for example `gates: { recovery: \"<= 3s\" }`"),
+    ("gates", "for example, write `gates: { recovery: \"<= 3s\" }`"),
     ("known", "say which bug it is: `known: { anomaly: lost-write, issue: https://example.org/1 }`"),
 ];
 
@@ -54,7 +54,7 @@ pub(super) fn refine(failure: &Failure<'_>, advice: &mut Advice) {
         (ErrorKind::WrongType(Expected::Map), [_, ..]) => not_a_map(failure, advice),
         (ErrorKind::WrongType(Expected::List), _) => None,
         (ErrorKind::WrongType(_), [.., Step::Index(_)]) if key == "faults" => {
-            Some("write for example `- kill: { node: leader, at: 2s, for: 1s }`".to_string())
+            Some("for example, write `- kill: { node: leader, at: 2s, for: 1s }`".to_string())
         }
         (ErrorKind::WrongType(_), _) => lookup(&WRONG_TYPE, key),
         (ErrorKind::Invalid(_), [.., Step::Key(gates), _]) if gates == "gates" => {
@@ -89,8 +89,8 @@ fn missing_anomaly(key: &str, name: &str, advice: &mut Advice) -> String {
     advice.problem.message = format!("`{name}` needs an anomaly");
     advice.problem.label(format!("expected a map such as `{{ {name}: stale-read }}`"));
     format!(
-        "say which one must be found; `splitbrain list anomalies` prints all. A run that \
-         must pass needs no `{key}`"
+        "say which one must be found; `splitbrain list anomalies` lists them. A test that must \
+         pass needs no `{key}`"
     )
 }
 
@@ -118,9 +118,9 @@ fn not_a_map(failure: &Failure<'_>, advice: &mut Advice) -> Option<String> {
     if parent == "faults"
         && let Some(victim_key) = victim_key
     {
-        advice.problem.label("expected a map with the parameters of the fault");
+        advice.problem.label("expected a map with the fault's parameters");
         return Some(format!(
-            "write for example `{key}: {{ {victim_key}: leader, at: 2s, for: 1s }}`"
+            "for example, write `{key}: {{ {victim_key}: leader, at: 2s, for: 1s }}`"
         ));
     }
 
@@ -198,14 +198,14 @@ fn proper_place(failure: &Failure<'_>, key: &str) -> Option<String> {
     let in_workload =
         format!("to the workload, as in `workload: {{ {workload}: {{ {key}: ... }} }}`");
     let places = [
-        (Path::from_keys(&["defaults"]), "in a run, or in `defaults` for all runs"),
+        (Path::from_keys(&["defaults"]), "in a test, or in `defaults` for all tests"),
         (
             Path::from_keys(&["target", "store"]),
             "to the target, as in `target: { store: { nodes: 3 } }`",
         ),
-        (run.clone(), "in a run, which begins with `- name: ` under `runs`"),
-        (fault.clone(), "under `faults` of a run, after `- `"),
-        (run.key("gates"), "under `gates` of a run"),
+        (run.clone(), "in a test, which starts with `- name: ` under `runs`"),
+        (fault.clone(), "under a test's `faults`, after `- `"),
+        (run.key("gates"), "under a test's `gates`"),
         (fault.key("kill"), "in a fault, as in `kill: { node: leader, at: 2s, for: 1s }`"),
         (Path::root(), "at the top of the suite, without indentation"),
         (run.key("workload").key(workload), &in_workload),

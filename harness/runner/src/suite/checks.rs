@@ -15,12 +15,13 @@ use super::limits;
 /// The checks of a run, by name.
 pub type Checks = BTreeMap<String, CheckSpec>;
 
-/// A check, written as its command alone or as a map.
+/// A check script, written as its command alone or as a map.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, JsonSchema)]
 #[serde(transparent)]
 pub struct CheckSpec(#[schemars(with = "Either<String, Check>")] pub Check);
 
-/// A command that runs after the final reads. Exit code 0 means that it holds, and 1 that it fails.
+/// A command that runs after the final reads. Exit code 0 means that the check passed, and 1 that it
+/// failed.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 #[schemars(rename = "CheckWithOptions")]

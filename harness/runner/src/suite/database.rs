@@ -36,14 +36,25 @@ pub struct Failover {
     pub inject: String,
     /// The script that undoes it.
     pub heal: Option<String>,
-    /// The time between the two.
-    pub observe: Time,
+    /// The time between the two; `None` for as long as the failover takes, up to 30 s.
+    pub observe: Option<Time>,
 }
 
 /// Returns the names of the stores that can be tested by URL.
 pub fn stores() -> Vec<&'static str> {
     let stores = embedded::descriptions().map(|(store, _)| store);
     stores.filter(|store| embedded::file(store, FILE).is_some()).collect()
+}
+
+/// Returns the store that a URL's scheme names, such as `NAME://`, `NAMEs://` or `NAME+srv://`. The name can also
+/// be the driver's, for a fork that shares it.
+pub fn store_of(url: &str) -> Option<&'static str> {
+    let (scheme, _) = url.split_once("://")?;
+    let driver = Some(format!("splitbrain-{scheme}"));
+    stores().into_iter().find(|store| {
+        scheme.starts_with(store)
+            || description(store).is_some_and(|own| own.client.driver == driver)
+    })
 }
 
 /// Parses the value of `--observe`.
@@ -106,7 +117,7 @@ fn target(test: &Test) -> Result<Json, String> {
 }
 
 /// Transactions that meet often. The run passes at the weakest level that is in common use, and the
-/// answer names the strongest that held.
+/// summary says which others held.
 fn isolation_run() -> Json {
     json!({
         "name": "no-faults",
@@ -122,12 +133,13 @@ fn isolation_run() -> Json {
 /// Single appends and reads of lists, in which every lost write shows. The load ends when the database has
 /// served again for a while.
 fn failover_run(failover: &Failover) -> Json {
+    let observe = failover.observe.unwrap_or(Time::from_secs(30));
     let script = |script: &String| format!(r#"env script={script} sh -c 'eval "$script"'"#);
     let mut fault = json!({
         "node": "n1",
         "inject": script(&failover.inject),
         "at": "3s",
-        "for": failover.observe,
+        "for": observe,
     });
     if let Some(heal) = &failover.heal {
         fault["heal"] = json!(script(heal));
@@ -138,9 +150,9 @@ fn failover_run(failover: &Failover) -> Json {
         "workload": "append",
         "clients": 8,
         "rate": 50,
-        "duration": failover.observe.plus(COMMANDS_AND_RECOVERY),
+        "duration": observe.plus(COMMANDS_AND_RECOVERY),
         "timeout": "2s",
-        "stop": "after-faults",
+        "stop": if failover.observe.is_some() { "after-faults" } else { "after-failover" },
         "faults": [{ "command": fault }],
     })
 }
@@ -155,7 +167,8 @@ mod tests {
         for store in stores() {
             let script = "{env.SCRIPT}".to_string();
             let observe = parse_observe("35m").unwrap();
-            let failover = Failover { inject: script.clone(), heal: Some(script), observe };
+            let failover =
+                Failover { inject: script.clone(), heal: Some(script), observe: Some(observe) };
 
             for failover in [None, Some(failover)] {
                 let urls = vec!["{env.FIRST}".to_string(), "{env.SECOND}".to_string()];

@@ -50,7 +50,7 @@ impl PlannedRun {
             .checks
             .iter()
             .find(|(_, check)| reads_node_files(&check.0.command, description))?;
-        Some(format!("the check {name} reads the files of nodes, but it runs on this machine"))
+        Some(format!("the check script {name} reads the nodes' files, but it runs on this machine"))
     }
 
     /// Returns why a placeholder in the description, a setting or the command of a fault has no value on a host.
@@ -127,7 +127,7 @@ mod tests {
             ("a", "run: kv, links: namespaces", "clients: 1", "links: namespaces"),
             ("a", "run: 'kv {env.KEY}'", "clients: 1", "{env.NAME}"),
             ("a", "run: 'kv {n1.data}'", "clients: 1", "another node"),
-            ("a", "run: kv", "checks: { c: 'test -d {data}' }", "the check c"),
+            ("a", "run: kv", "checks: { c: 'test -d {data}' }", "check script c"),
         ] {
             assert!(refusal(hosts, target, run).unwrap().contains(why), "{why}");
         }

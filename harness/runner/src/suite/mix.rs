@@ -20,6 +20,7 @@ pub struct Mix {
     /// to twice this.
     pub pause: Time,
     /// The number of faults to draw, from 1 to 1000. There are fewer if the load ends first.
+    #[serde(rename = "at-most", alias = "at_most")]
     pub at_most: u16,
     /// Recurring windows without any fault.
     pub quiet: Option<Quiet>,

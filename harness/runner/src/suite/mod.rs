@@ -67,7 +67,7 @@ pub use splitbrain_testbed::config::write;
 /// The version of the suite format that this build reads and writes.
 pub const FORMAT_VERSION: u32 = 1;
 
-/// A Splitbrain suite: a store to test, and the runs that test it.
+/// A Splitbrain suite: a store and the tests to run against it.
 #[skip_serializing_none]
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
@@ -81,28 +81,28 @@ pub struct Suite {
     /// The seed of all random choices, such as `42` or `0x5eed`; random by default. `--seed` overrides
     /// it.
     pub seed: Option<Seed>,
-    /// The store to test in every run that names no target of its own.
+    /// The store to test in every test that names no target of its own.
     pub target: Option<TargetSpec>,
-    /// The consistency level that the target promises, unless a run says otherwise. By default the
+    /// The consistency level that the target guarantees, unless a test says otherwise. By default the
     /// strongest.
     pub consistency: Option<Level>,
     /// Which of several writes of a key the target may keep under `eventual` and `regular`, unless a
-    /// run says otherwise. By default `any-concurrent` and `last-writer-wins`, respectively.
+    /// test says otherwise. By default `any-concurrent` and `last-writer-wins`, respectively.
     pub conflicts: Option<Conflicts>,
-    /// The regions of every run that has none of its own.
+    /// The regions for tests that don't set their own.
     pub regions: Option<Regions>,
     /// The machines on which the nodes run, as `ssh` names them. By default the nodes run on this one.
     /// `--hosts` overrides it.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub hosts: Vec<HostName>,
-    /// The load of every run that does not set its own, and the checks of every run.
+    /// The default load, and the check scripts for every test.
     #[serde(default, skip_serializing_if = "is_default")]
     pub defaults: Defaults,
     /// The messages of the assertions that must hold in at least one run, or `"*"` for every one that is
     /// declared. Other "sometimes" assertions that never held are only listed.
     #[serde(default, rename = "require-assertions", skip_serializing_if = "BTreeSet::is_empty")]
     pub require_assertions: BTreeSet<String>,
-    /// The runs, at most 200, in the order of execution.
+    /// The tests, at most 200, in execution order.
     pub runs: Vec<Run>,
 }
 
@@ -110,7 +110,7 @@ fn format_version() -> u32 {
     FORMAT_VERSION
 }
 
-/// The load and the checks of a run.
+/// A test's load and check scripts.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields, default)]
 pub struct Defaults {
@@ -120,10 +120,10 @@ pub struct Defaults {
     pub rate: Rate,
     /// The length of the load, from 1s to 1h. Faults happen during this time.
     pub duration: Time,
-    /// The time after which a client gives up an operation, whose outcome is then unknown. It is from
-    /// 10ms to 60s, and at most `duration`.
+    /// The time after which a client gives up on an operation, whose outcome is then unknown. It is
+    /// from 10ms to 60s, and at most `duration`.
     pub timeout: Time,
-    /// Your own checks, by name: commands that run after the final reads of every run.
+    /// Your check scripts, by name: commands that run after each test's final reads.
     #[serde(skip_serializing_if = "Checks::is_empty")]
     pub checks: Checks,
 }
@@ -140,76 +140,81 @@ impl Default for Defaults {
     }
 }
 
-/// One run: a new cluster, a workload, and faults.
+/// One test: a new cluster, a workload, and faults.
 #[skip_serializing_none]
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct Run {
-    /// The name of the run and of its directory, unique in the suite: up to 64 letters, digits, `-`,
-    /// `_` and `.`.
+    /// The name of the test and its run directory, unique in the suite: up to 64 letters, digits,
+    /// `-`, `_` and `.`.
     pub name: String,
-    /// The store to test. By default that of the suite.
+    /// The store to test. Defaults to the suite's target.
     pub target: Option<TargetSpec>,
-    /// The operations of the clients, and the checkers that judge them.
+    /// The clients' operations, and the checkers that analyze them.
     #[schemars(schema_with = "schema::workload")]
     pub workload: WorkloadSpec,
-    /// Further workloads that run at the same time. All share the clients and the rate, and each is judged.
+    /// Additional workloads that run at the same time. All share the clients and the rate, and each
+    /// is checked.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(schema_with = "schema::workloads")]
     pub alongside: Vec<WorkloadSpec>,
-    /// The consistency level that the target promises. By default that of the suite.
+    /// The consistency level that the target guarantees. Defaults to the suite's level.
     pub consistency: Option<Level>,
-    /// Which of several writes of a key the target may keep under `eventual` and `regular`. By default
-    /// the rule of the suite, or else `any-concurrent` and `last-writer-wins`, respectively.
+    /// Which of several writes of a key the target may keep under `eventual` and `regular`. Defaults
+    /// to the suite's rule if it has one, otherwise to `any-concurrent` and `last-writer-wins`,
+    /// respectively.
     pub conflicts: Option<Conflicts>,
-    /// Simulated distances between groups of nodes. By default those of the suite.
+    /// Simulated distances between groups of nodes. Defaults to the suite's regions.
     pub regions: Option<Regions>,
-    /// The number of clients, from 1 to 1000. They are distributed over the nodes in turn. By default
-    /// that of `defaults`.
+    /// The number of clients, from 1 to 1000. They are distributed over the nodes in turn. Inherited
+    /// from `defaults` if omitted.
     pub clients: Option<u16>,
     /// The operations per second of all clients together, from 1 to 100000, whether or not the target
-    /// keeps up. With `max`, each client sends its next operation as soon as the last one has ended. By
-    /// default that of `defaults`.
+    /// keeps up. With `max`, each client sends its next operation as soon as the last one has ended.
+    /// Inherited from `defaults` if omitted.
     pub rate: Option<Rate>,
-    /// The length of the load, from 1s to 1h. Faults happen during this time. By default that of
-    /// `defaults`.
+    /// The length of the load, from 1s to 1h. Faults happen during this time. Inherited from
+    /// `defaults` if omitted.
     pub duration: Option<Time>,
-    /// The time after which a client gives up an operation, whose outcome is then unknown. It is from
-    /// 10ms to 60s, and at most `duration`. By default that of `defaults`.
+    /// The time after which a client gives up on an operation, whose outcome is then unknown. It is
+    /// from 10ms to 60s, and at most `duration`. Inherited from `defaults` if omitted.
     pub timeout: Option<Time>,
-    /// The seed of this run. By default derived from the seed of the suite and the name of the run.
+    /// This test's seed. By default it is derived from the suite's seed and the test's name.
     pub seed: Option<Seed>,
     /// The faults to inject, each with its schedule.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub faults: Vec<FaultSpec>,
-    /// Further faults, drawn at random.
+    /// Additional faults, drawn at random.
     pub mix: Option<Mix>,
     /// Whether a fault waits until all faults with an earlier time have begun or were skipped; `false`
     /// by default. `replay` writes this key into its plan.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    #[serde(rename = "in-order", alias = "in_order")]
     pub in_order: bool,
-    /// Whether all files are synced before the load, so that no power cut loses what the first start
-    /// wrote; `true` by default.
+    /// Whether all files are synced before the load, so that no power failure loses what the first
+    /// start wrote; `true` by default.
     #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[serde(rename = "sync-before-load", alias = "sync_before_load")]
     pub sync_before_load: Option<bool>,
     /// Thresholds on measured values, such as `recovery: "<= 3s"`.
     #[serde(default, skip_serializing_if = "Gates::is_empty")]
     pub gates: Gates,
-    /// Your own checks, by name: commands that run after the final reads, besides those of `defaults`.
+    /// Your check scripts, by name: commands that run after the final reads, in addition to the
+    /// scripts in `defaults`.
     #[serde(default, skip_serializing_if = "Checks::is_empty")]
     pub checks: Checks,
-    /// The longest time that a connected majority may leave writes unanswered; it must be shorter than
-    /// the load. For a target that promises progress, the default is half of the load, but at least 5s
-    /// and at most `timeouts.settle`. With `leaders: many` it is 3s, or twice the `timeout` if that is
-    /// longer.
+    /// The longest time that a connected majority may take to respond to writes; it must be shorter
+    /// than the load. For a target that guarantees progress, the default is half of the load, but at
+    /// least 5s and at most `timeouts.settle`. With `leaders: many` it is 3s, or twice the `timeout`
+    /// if that is longer.
     pub liveness: Option<Time>,
     /// The time at which the store is backed up, counted from the start of the load. A restored copy is
     /// compared with the history.
     pub backup: Option<Time>,
-    /// The situations that the faults must hit, or else the run is undecided.
+    /// The situations that the faults must hit. Otherwise the run is undecided.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub require: Vec<Requirement>,
-    /// Known bugs of the target, whose anomalies do not fail the run.
+    /// Known bugs of the target, whose anomalies do not fail the test.
     #[serde(
         default,
         deserialize_with = "known::one_or_several",
@@ -220,7 +225,7 @@ pub struct Run {
     /// The condition that ends the run; `at-end` by default.
     #[serde(default, skip_serializing_if = "is_default")]
     pub stop: Stop,
-    /// The expected verdict; `pass` by default. Anything else makes the run a canary.
+    /// The expected verdict; `pass` by default. Anything else makes the test a canary.
     #[serde(default = "pass", skip_serializing_if = "is_pass")]
     pub expect: Expect,
     /// Anomalies and gates that a canary may show besides its anomaly and that anomaly's usual

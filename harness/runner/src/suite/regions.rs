@@ -128,7 +128,9 @@ impl Regions {
         {
             problems
                 .add(Path::root().key("clients"), format!("there is no region `{region}`"))
-                .help("name one of `nodes`, or remove it: then each client is where its node is");
+                .help(
+                    "name one of `nodes`, or remove it: then each client is in its node's region",
+                );
         }
         problems.0
     }
@@ -138,7 +140,7 @@ impl Regions {
         let path = Path::root().key("nodes");
         if self.nodes.len() < 2 {
             problems
-                .add(path.clone(), "there is only one region, so nothing is far away")
+                .add(path.clone(), "there is only one region, so there is no distance to simulate")
                 .help("name two regions or more, such as `{ eu: [n1, n2], us: [n3] }`");
         }
 
@@ -168,7 +170,7 @@ impl Regions {
                 let message = format!("the round trip between `{first}` and `{second}` is missing");
                 problems
                     .add(path.clone(), message)
-                    .help(format!("add for example `{first}-{second}: 80ms`"));
+                    .help(format!("for example, add `{first}-{second}: 80ms`"));
             }
         }
 

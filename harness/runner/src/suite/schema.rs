@@ -48,7 +48,7 @@ fn settings(kind: &Description) -> Json {
         let switch = json!({ "description": "A switch; `splitbrain list switches` explains it." });
         keys["set"] = json!({
             "type": "object",
-            "description": "Single switches that differ from the profile.",
+            "description": "Individual switches that differ from the profile.",
             "properties": Json::from_iter(switches.iter().map(|name| (name, switch.clone()))),
             "additionalProperties": false,
         });

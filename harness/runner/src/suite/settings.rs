@@ -74,7 +74,7 @@ pub fn apply(
     // but a node in one of five. `change.nodes` is 0 if the size stays as it is.
     if let Some(run) = suite.runs.iter().find(|run| is_renumbered(&suite, run, change.nodes)) {
         let message = format!(
-            "--set: the run `{}` names a sidecar or a service by a number that depends on `nodes`",
+            "--set: the test `{}` names a sidecar or a service by a number that depends on `nodes`",
             run.name
         );
         let help = format!(
@@ -143,8 +143,8 @@ pub fn check(suite: &Suite, kinds: &KnownTargets) -> Result<(), String> {
         let what = if label.is_empty() { message.clone() } else { format!("{message}; {label}") };
         let error = match path[..] {
             [_, Step::Index(run), ..] => Diagnostic::new(
-                format!("--set: in the run `{}`, {what}", suite.runs[run].name),
-                "choose other runs with --only",
+                format!("--set: in the test `{}`, {what}", suite.runs[run].name),
+                "choose other tests with --only",
             ),
             _ => Diagnostic::new(format!("--set: {what}"), help.unwrap_or_default()),
         };
@@ -302,7 +302,7 @@ runs:
         assert_eq!(error.matches("has no setting `synk`").count(), 1, "{error}");
         assert!(error.contains("`sync`?"), "{error}");
         assert!(planned(&["sync=always"]).unwrap_err().contains("`sync` is not a number"));
-        assert!(planned(&["nodes=2"]).unwrap_err().contains("in the run `killed`, "));
+        assert!(planned(&["nodes=2"]).unwrap_err().contains("in the test `killed`, "));
         assert!(planned(&["sync=0", "sync=1"]).unwrap_err().contains("`sync` is given twice"));
     }
 

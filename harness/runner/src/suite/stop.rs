@@ -17,6 +17,9 @@ pub enum Stop {
     AtEnd,
     /// The load ends when all faults are healed and writes succeed again, or at its planned end.
     AfterFaults,
+    /// Like `after-faults`, but the faults are healed early once clients have seen a failover and writes have
+    /// then succeeded for 5 s.
+    AfterFailover,
     /// The run ends at the first violation, or at the expected anomaly if it is a canary.
     OnViolation,
     /// The run ends as soon as this anomaly is proven.
@@ -42,7 +45,7 @@ impl Stop {
     pub fn trigger(self, expect: &Expect) -> Option<StopTrigger> {
         let after_effect = matches!(expect, Expect::Fail(_));
         match self {
-            Stop::AtEnd | Stop::AfterFaults => None,
+            Stop::AtEnd | Stop::AfterFaults | Stop::AfterFailover => None,
             Stop::OnViolation if !expect.anomaly().is_none_or(is_provable_early) => None,
             Stop::OnViolation => Some(StopTrigger { kind: expect.anomaly(), after_effect }),
             Stop::Proven(kind) => {

@@ -96,7 +96,7 @@ fn kind_of(name: &str, path: &Path) -> Result<Option<CommandKind>, Diagnostic> {
     let resembles = |prefix: &&str| name.to_lowercase().starts_with(&prefix[..5]);
     if prefixes.iter().any(resembles) && is_executable(path) {
         let help =
-            format!("{}; begin its name with `helper_` if it is not a command", one_of(&prefixes));
+            format!("{}; start its name with `helper_` if it is not a command", one_of(&prefixes));
         return Err(Diagnostic::new(
             format!("{name} has no known prefix, so it would never run"),
             help,
@@ -127,7 +127,7 @@ fn check_executable(path: &Path, spec: &CommandsSpec) -> Result<(), Diagnostic> 
 
     let start = String::from_utf8_lossy(&start);
     let Some(line) = start.split('\n').next().and_then(|line| line.strip_prefix("#!")) else {
-        let help = "begin it with a line such as `#!/bin/sh` or `#!/usr/bin/env python3`";
+        let help = "start it with a line such as `#!/bin/sh` or `#!/usr/bin/env python3`";
         return Err(Diagnostic::new(format!("{name} names no interpreter"), help));
     };
     if line.ends_with('\r') {

@@ -12,7 +12,7 @@ pub(super) struct AmbiguityArgs {
     /// result)
     #[arg(long, value_name = "MEANING", help_heading = HEADING)]
     pub(super) nil_read: Option<NilRead>,
-    /// Order of the events: by `lines` or by `time`
+    /// Event order: by `lines` or by `time`
     #[arg(long, value_name = "BY", help_heading = HEADING)]
     pub(super) order: Option<EventOrder>,
     /// Extent of a session: a `process`, a process `until-info` (up to an unknown outcome), or
@@ -24,15 +24,13 @@ pub(super) struct AmbiguityArgs {
     /// or the lock was held) or `failed` (for any reason)
     #[arg(long, value_name = "MEANING", help_heading = HEADING)]
     pub(super) ok_false: Option<OkFalse>,
-    /// Event that has the written value, if the two events of a write differ: `invocation` or
-    /// `completion`
+    /// Event that holds the written value, if a write's two events differ: `invocation` or `completion`
     #[arg(long, value_name = "EVENT", help_heading = HEADING)]
     pub(super) written: Option<Written>,
-    /// Meaning of pairs such as [1 2] in a history of registers: `keys` with their values, or
-    /// `values`
+    /// Meaning of pairs such as [1 2] in a register history: `keys` with their values, or `values`
     #[arg(long, value_name = "MEANING", help_heading = HEADING)]
     pub(super) pairs: Option<Pairs>,
-    /// Unknown field of the events that does not change what an operation means; may be repeated
+    /// Unknown event field that is safe to ignore; can be repeated
     #[arg(long, value_name = "NAME", value_delimiter = ',', help_heading = HEADING)]
     pub(super) ignore_field: Vec<String>,
 }

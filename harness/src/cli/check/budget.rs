@@ -54,7 +54,8 @@ impl StatusLine {
         let budget = self.budget;
         write!(
             io::stderr().lock(),
-            "\r\x1b[Ksearching for an order: {explained} of {of} answers explained, {seconds} s of {budget}"
+            "\r\x1b[Ksearching for an order: {explained} of {of} responses explained, {seconds} s \
+             of {budget}"
         )
         .ok();
     }

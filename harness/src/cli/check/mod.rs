@@ -38,24 +38,24 @@ pub(super) struct Args {
     /// line
     #[arg(value_name = "HISTORY|RUN", required = true)]
     paths: Vec<PathBuf>,
-    /// Format of the history; `auto` detects it from the first lines
+    /// History format; `auto` detects it from the first lines
     #[arg(long, default_value = "auto", value_parser = formats(), help_heading = "History")]
     format: String,
     /// Data type that the operations act on; `auto` detects it from the operations
     #[arg(long, default_value = "auto", value_parser = models(), help_heading = "History")]
     model: String,
-    /// Initial value, such as 0, nil, x=0,y=1 or held, or the total of a bank; by default the usual
-    /// one of the tool that wrote the history
+    /// Initial value, such as 0, nil, x=0,y=1 or held, or a bank's total; the default depends on the
+    /// tool that wrote the history
     #[arg(long, value_name = "VALUE", help_heading = "History")]
     initial: Option<String>,
     /// Consistency level to check instead of the strongest, such as snapshot-isolation; see
     /// `splitbrain list levels`
     #[arg(long, value_name = "LEVEL", help_heading = "History")]
     consistency: Option<Level>,
-    /// Conflict rule of the levels eventual and regular: last-writer-wins, any-concurrent or siblings
+    /// Conflict rule for the eventual and regular levels: last-writer-wins, any-concurrent or siblings
     #[arg(long, value_name = "RULE", requires = "consistency", help_heading = "History")]
     conflicts: Option<Conflicts>,
-    /// Time limit of the search in each history; a history without a verdict by then is undecided
+    /// Time limit for each history; a history without a verdict by then is undecided
     #[arg(long, value_name = "TIME", default_value = "1m")]
     budget: Time,
     #[command(flatten)]
@@ -89,8 +89,8 @@ pub(super) fn main(args: &Args) -> CommandResult {
     if let Some(suite) = SuiteDirectory::open(path) {
         if args.consistency.is_some() {
             return Err(Failure::usage(Diagnostic::new(
-                "--consistency does not apply to the directory of a suite, whose runs are judged as they \
-                 were run",
+                "--consistency does not apply to a suite directory, whose runs are checked at \
+                 their original levels",
                 format!("give the directories of its runs: {}/*/", path.display()),
             )));
         }
@@ -160,7 +160,7 @@ fn level(args: &Args) -> Result<Option<Level>, Failure> {
         Some(with_rule) => Ok(Some(with_rule)),
         None => Err(Failure::usage(Diagnostic::new(
             format!("{level} has no conflict rule"),
-            "leave out --conflicts, or ask for --consistency eventual or regular",
+            "omit --conflicts, or ask for --consistency eventual or regular",
         ))),
     }
 }
@@ -237,7 +237,7 @@ fn report_operations(path: &Path, args: &Args, history: &History, judged: &Judge
     // A read of a value that no operation wrote may only mean that the data did not begin empty.
     if is_foreign && may_lack_initial_value(args, judgements, &judged.file.remarks) {
         let help =
-            "none was given; help: if something was there at first, say so with --initial VALUE";
+            "none was given; help: if there was an initial value, give it with --initial VALUE";
         rows.push(("initial", help.to_string()));
     }
 

@@ -91,7 +91,7 @@ pub(super) fn rejudge_run(
 /// Returns the error for a run that has a plan, but lacks other files.
 fn incomplete_run(directory: &RunDirectory) -> Failure {
     let message = format!(
-        "{} is missing or does not begin with the setup of the run, or the files of a workload in \
+        "{} is missing or does not start with the run's setup, or the files of a workload in \
          `alongside` are missing, so the run cannot be judged",
         directory.events().display()
     );

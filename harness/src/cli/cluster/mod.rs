@@ -29,10 +29,10 @@ pub(super) enum Command {
 pub(super) struct ShowArgs {
     /// Suite file; by default the built-in release suite
     suite: Option<PathBuf>,
-    /// Name of the run; by default the first run of the suite
+    /// Test name; by default the suite's first test
     #[arg(long, value_name = "NAME")]
     only: Option<String>,
-    /// Override a setting of the store, as `splitbrain run --set` does
+    /// Override a store setting, as `splitbrain run --set` does
     #[arg(long, value_name = "NAME=VALUE")]
     set: Vec<Assignment>,
 }

@@ -19,24 +19,21 @@ use super::editor::SavedTerminal;
 use super::prompt::{self, Exit};
 use crate::cli::output::Output;
 use crate::cli::style::StyleArgs;
-use crate::cli::{CommandResult, Failure, print, sources, subject, with_pool};
-
-const TOO_LITTLE: &str = "\nNo violation was found. A pass needs more evidence than a few operations by \
-                          hand: `splitbrain run` collects it.\n";
+use crate::cli::{CommandResult, Failure, sources, subject, with_pool};
 
 #[derive(clap::Args)]
 pub(in crate::cli) struct Args {
-    /// Name from `splitbrain list targets`, file with a description, or suite whose target to start;
-    /// by default the built-in store
+    /// Target name (see `splitbrain list targets`), target file, or suite file; by default the built-in
+    /// store
     #[arg(default_value = "store", hide_default_value = true)]
     store: PathBuf,
-    /// Override a setting of the store, such as profile=async or nodes=5
+    /// Override a store setting, such as profile=async or nodes=5
     #[arg(long, value_name = "NAME=VALUE")]
     set: Vec<Assignment>,
-    /// With a suite: the run whose target to start; by default the first
+    /// With a suite: the test whose target to start; by default the first
     #[arg(long, value_name = "NAME")]
     only: Option<String>,
-    /// Seed of the random choices, such as which follower a fault hits
+    /// Seed for random choices, such as which follower a fault hits
     #[arg(long, value_name = "SEED")]
     seed: Option<Seed>,
     /// Directory for the results
@@ -69,9 +66,6 @@ pub(in crate::cli) fn main(args: &Args, verbose: bool) -> CommandResult {
         batch.directory.link_as_latest().context("cannot link `latest` to the new results")?;
         let summary = batch.conclude(vec![record], 1)?;
         output.publish_suite(&batch.directory, &summary, verbose)?;
-        if summary.result == RunResult::Undecided {
-            print(TOO_LITTLE);
-        }
         Ok(ExitCode::from_result(summary.result))
     })
 }

@@ -103,7 +103,7 @@ impl Header {
     pub(super) fn why_other_programs(&self, programs: &BTreeSet<String>) -> Option<String> {
         let tested = self.programs.difference(programs).next()?;
         let now = programs.difference(&self.programs).next()?;
-        Some(format!("has tested {tested}, and not {now}"))
+        Some(format!("tested {tested}, not {now}"))
     }
 
     /// Returns whether it has the current version, and names a part that exists.
@@ -141,7 +141,7 @@ impl Log {
 
         let Header { subject, part: (number, of), command, .. } = &log.header;
         let message = format!(
-            "{} holds another search: part {number}/{of} of {subject}",
+            "{} holds a different search: part {number}/{of} of {subject}",
             directory.display()
         );
         let command = command.as_deref().unwrap_or("the same arguments as before");
@@ -156,7 +156,7 @@ impl Log {
 
         text.and_then(|text| Log::parse(&text)).map_err(|problem| {
             let message = format!("{}: {problem}", path.display());
-            usage(Diagnostic::new(message, "give a directory that this release has written"))
+            usage(Diagnostic::new(message, "give a directory written by this release"))
         })
     }
 
@@ -234,9 +234,7 @@ mod tests {
 
         assert!(resume("kv 1.0").is_ok());
         assert!(resume("kv 1.0").is_ok());
-        assert!(
-            resume("kv 2.0").unwrap_err().to_string().contains("tested kv 1.0, and not kv 2.0")
-        );
+        assert!(resume("kv 2.0").unwrap_err().to_string().contains("tested kv 1.0, not kv 2.0"));
     }
 
     #[test]

@@ -38,7 +38,7 @@ pub fn open(paths: &[PathBuf]) -> anyhow::Result<Vec<Results>> {
         if let Some(problem) = why_unfit(&part, &parts) {
             return Err(usage(Diagnostic::new(
                 format!("{} {problem}", path.display()),
-                "give each part of one `explore --part` once, when it has ended",
+                "give each part of one `explore --part` once, after it has finished",
             )));
         }
         parts.push(part);
@@ -51,7 +51,10 @@ fn why_unfit(part: &Results, earlier: &[Results]) -> Option<String> {
     let header = &part.log.header;
     for other in earlier {
         if !header.belongs_with(&other.log.header) {
-            return Some(format!("is of another search than {}", other.directory.path().display()));
+            return Some(format!(
+                "belongs to a different search than {}",
+                other.directory.path().display()
+            ));
         }
         if let Some(why) = header.why_other_programs(&other.log.header.programs) {
             return Some(why);

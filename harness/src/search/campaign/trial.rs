@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use serde::{Deserialize, Serialize};
 use splitbrain_history::Micros;
 use splitbrain_record::{AssertionCoverage, Effect, FaultRecord, RunRecord, RunResult, Symptom};
-use splitbrain_reports::text::ExploreStep;
+use splitbrain_reports::text::{ExploreStep, plan_sentence};
 use splitbrain_testbed::FileCall;
 use splitbrain_testbed::config::units::Time;
 use splitbrain_testbed::target::description::exploration::Harm;
@@ -19,6 +19,12 @@ pub struct Trial {
     pub plan: String,
     /// The names of the choices that led to the plan.
     pub parts: Vec<String>,
+    /// What its faults did, in one sentence.
+    #[serde(default)]
+    pub sentence: String,
+    /// The kinds of fault that took effect.
+    #[serde(default)]
+    pub faults: BTreeSet<String>,
     /// In a sweep over stall points: those that no thread reached. They are not among `parts`.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub missed: Vec<String>,
@@ -98,6 +104,8 @@ impl Trial {
             name: plan.clone(),
             plan,
             parts: Vec::new(),
+            sentence: String::new(),
+            faults: BTreeSet::new(),
             missed: Vec::new(),
             seconds: 0.0,
             took: Micros(0),
@@ -121,6 +129,12 @@ impl Trial {
 
         Trial {
             name: record.name.clone(),
+            sentence: plan_sentence(record),
+            faults: faults
+                .iter()
+                .filter(|fault| fault.took_effect())
+                .map(|fault| fault.kind.clone())
+                .collect(),
             is_complete: record.load > Micros(0) && has_effect && !has_skipped,
             latency: record.latency.p50,
             assertions: splitbrain_judge::assertion_coverage(std::slice::from_ref(record)),
@@ -132,7 +146,7 @@ impl Trial {
     pub(in crate::search) fn to_step(&self) -> ExploreStep<'_> {
         ExploreStep {
             name: &self.name,
-            parts: &self.parts,
+            plan: &self.sentence,
             result: self.result,
             is_known: self.failure.is_none() && !self.known.is_empty(),
             is_complete: self.is_complete,

@@ -235,7 +235,7 @@ impl<'a> Sweep<'a> {
             .into_iter()
             .find_map(|kind| description.general.refuses.get(kind));
         if let Some(why) = why_no_power_loss {
-            gaps.notes.push(format!("Loss of power was not tried: {why}."));
+            gaps.notes.push(format!("Power failures were not tried: {why}."));
         }
 
         let mut crashes = Vec::new();
@@ -257,7 +257,8 @@ impl<'a> Sweep<'a> {
             && crashes.iter().any(|crash| crash.needs_file_layer());
         if needs_mount && let Some(why) = disk::cannot_mount() {
             gaps.notes.push(format!(
-                "Loss of power is not possible on this machine: {why}. `--waive machine` accepts that."
+                "Power failures cannot be simulated on this machine: {why}. `--waive machine` \
+                 accepts that."
             ));
             gaps.is_serious |= !self.scope.waived.contains(&Waiver::Machine);
             crashes.retain(|crash| !crash.needs_file_layer());
@@ -353,7 +354,8 @@ impl Gaps {
 
         if known > 0 {
             self.notes.push(format!(
-                "Known bugs showed in {known} of {trials} crashes, and may hide other damage there."
+                "Known bugs appeared in {known} of {trials} crashes, and may hide other damage \
+                 there."
             ));
             self.is_serious |= known == trials;
         }
@@ -365,8 +367,8 @@ impl Gaps {
             // The data of the clients is then somewhere else, and no crash has met it.
             self.is_serious |= phase == Phase::Load;
         } else if phase == Phase::Load && !points.iter().any(Point::changes_names) {
-            let note = "load renamed and deleted no file, so the store may not have made a snapshot. \
-                        `snapshots` in the description can make that frequent.";
+            let note = "load did not rename or delete any file, so the store may not have taken a \
+                        snapshot. `snapshots` in the target can make snapshots more frequent.";
             self.notes.push(note.to_string());
         }
     }

@@ -33,19 +33,19 @@ const LAST_ENTRIES: Time = Time::from_millis(150);
 pub enum Phase {
     /// The first start, until the cluster is ready
     FirstStart,
-    /// The first writes of the clients
+    /// The clients' first writes
     FirstWrites,
     /// The load and its snapshots, at the leader if there is one
     Load,
     /// The same at a follower
     Follower,
-    /// The start after a kill
+    /// The restart after a kill
     Restart,
-    /// A node that was down for long catches up
+    /// A node catches up after a long outage
     CatchUp,
     /// The leader was killed
     Election,
-    /// An operator runs the tasks of the description, one after the other
+    /// An operator runs the target's tasks in order
     Task,
 }
 
@@ -277,11 +277,11 @@ enum Downtime {
 /// Returns a fault that kills `node` after this many acknowledged writes. It waits at most for `limit`.
 fn kill(node: Selector, writes: u32, downtime: Downtime, limit: Time) -> Json {
     let when = json!({ "acknowledged": writes });
-    let mut fault = json!({ "node": node, "at": Time::ZERO, "when": when, "at_most": limit });
+    let mut fault = json!({ "node": node, "at": Time::ZERO, "when": when, "at-most": limit });
     match downtime {
         Downtime::Brief => fault["for"] = json!(DOWN),
         Downtime::UntilWrites(further) => fault["until"] = json!({ "acknowledged": further }),
-        Downtime::UntilOtherLeader => fault["until"] = json!({ "other_leader": true }),
+        Downtime::UntilOtherLeader => fault["until"] = json!({ "other-leader": true }),
     }
     json!({ "kill": fault })
 }
@@ -290,7 +290,7 @@ fn kill(node: Selector, writes: u32, downtime: Downtime, limit: Time) -> Json {
 fn tasks_in_turn(names: &[String], limit: Time) -> Vec<Json> {
     let mut faults = Vec::new();
     for (earlier, name) in names.iter().enumerate() {
-        let mut task = json!({ "name": name, "at": Time::ZERO, "at_most": limit, "for": limit });
+        let mut task = json!({ "name": name, "at": Time::ZERO, "at-most": limit, "for": limit });
         if earlier == 0 {
             task["when"] = json!({ "acknowledged": BEFORE_KILL });
         } else {

@@ -51,10 +51,12 @@ impl Crash {
     pub(super) fn legend(self) -> (&'static str, &'static str) {
         match self {
             Crash::Kill => ("kill", "the node is killed"),
-            Crash::Power => ("power", "it also loses what it has not synced"),
-            Crash::Torn => ("torn", "it loses random sectors of that"),
-            Crash::Hold => ("hold", "the call waits while the node runs on, then it is killed"),
-            Crash::Outage => ("outage", "the call waits, then all nodes lose power"),
+            Crash::Power => ("power", "it also loses unsynced data"),
+            Crash::Torn => ("torn", "it loses random unsynced sectors"),
+            Crash::Hold => {
+                ("hold", "the call blocks while the node keeps running, then the node is killed")
+            }
+            Crash::Outage => ("outage", "the call blocks, then all nodes lose power"),
         }
     }
 
@@ -200,7 +202,7 @@ impl<'a> Planner<'a> {
         // crash point. All must take effect, or the run could pass without ever reaching its crash point.
         let kills = run.faults.iter().filter(|spec| spec.fault.kind() == "kill").count();
         let require =
-            if kills > 1 { json!([{ "fault": "kill", "at_least": kills }]) } else { json!([]) };
+            if kills > 1 { json!([{ "fault": "kill", "at-least": kills }]) } else { json!([]) };
         run.require = from_json(&require).map_err(usage)?;
 
         from_yaml(&plan.name, &suite::write(&suite, &[]), &self.subject.kinds)

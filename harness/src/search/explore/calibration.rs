@@ -116,9 +116,11 @@ impl Failover {
     /// Returns a sentence for the report.
     pub(super) fn describe(self) -> String {
         match self {
-            Failover::Measured(Cause::Cut, time) => format!("A failover after a cut takes {time}."),
+            Failover::Measured(Cause::Cut, time) => {
+                format!("A failover after a partition takes {time}.")
+            }
             Failover::Measured(Cause::Kill, time) => {
-                format!("A failover takes {time} after a kill; a cut between nodes caused none.")
+                format!("A failover takes {time} after a kill; a partition caused none.")
             }
             Failover::Measured(Cause::Promotion, time) => {
                 format!("A failover needs `promote`, and takes {time}.")
@@ -126,7 +128,7 @@ impl Failover {
             Failover::Measured(Cause::Outage, time) => {
                 format!("Writes pause for {time} when a node is cut off.")
             }
-            Failover::Given(time) => format!("A failover takes {time}, as --election says."),
+            Failover::Given(time) => format!("A failover takes {time}, according to --election."),
             Failover::Missing => format!(
                 "No other node took over from the leader, so faults are scaled to {ELECTION_ASSUMED}; --election changes that."
             ),

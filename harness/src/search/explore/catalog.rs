@@ -55,7 +55,7 @@ pub(super) enum Need {
     NoKnownLeader,
     /// There are many leaders, or none.
     NoSingleLeader,
-    /// Another node takes over by itself when the leader dies.
+    /// Another node takes over automatically when the leader crashes.
     Failover,
     /// Another node takes over when the leader is cut off from its peers.
     FailoverByCut,
@@ -78,13 +78,13 @@ pub(super) struct Part {
     is: Vec<String>,
     /// The parts of other dimensions with which it combines; by default all.
     only: BTreeMap<Dimension, Vec<String>>,
-    /// Whether it is a promise, or a size that a promise names.
+    /// Whether it is a guarantee, or a size that a guarantee names.
     #[serde(skip)]
     pub is_promised: bool,
     pub needs: Vec<Need>,
     /// For a moment: a file operation that stores make only in some states.
     awaits: Option<EventKind>,
-    /// For a shape: the dimensions that it draws, besides the promise, the load and the size.
+    /// For a shape: the dimensions that it draws, besides the guarantee, the load and the size.
     parts: Vec<Dimension>,
     pub choose: Choices,
     pub faults: Vec<Json>,
@@ -211,9 +211,7 @@ impl Catalog {
         let Some(unknown) = names.find(|name| self.find(name).is_none()) else { return Ok(()) };
 
         Err(usage(Diagnostic::new(
-            format!(
-                "`except-parts` of the description: expected a shape or a part, got `{unknown}`"
-            ),
+            format!("`except-parts` in the target: expected a shape or a part, got `{unknown}`"),
             "docs/reference/search.md lists them",
         )))
     }
@@ -262,7 +260,7 @@ impl Catalog {
         for (index, variant) in subject.variants.iter().enumerate() {
             let name = &variant.name;
             if self.find(name).is_some() {
-                let message = format!("the name of the promise `{name}` is in use");
+                let message = format!("the guarantee name `{name}` is already in use");
                 return Err(usage(Diagnostic::new(message, "choose another")));
             }
 

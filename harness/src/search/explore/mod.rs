@@ -235,7 +235,7 @@ fn check_variants(space: &Space) -> anyhow::Result<()> {
         let plan = PlannedRun { consistency: None, ..variant.base.clone() };
         if let Err(why) = space.check(&plan) {
             let target = variant.describe();
-            return Err(usage(format!("with `explore` of the description, {target}: {why}")));
+            return Err(usage(format!("with `explore` in the target, {target}: {why}")));
         }
     }
     Ok(())
@@ -260,7 +260,7 @@ fn why_incomplete(run: &FinishedRun) -> Option<String> {
     run.record.faults.iter().find_map(|fault| {
         let name = format!("fault {} ({})", fault.id.0, fault.kind);
         if let Effect::Skipped(why) = &fault.effect {
-            return Some(format!("{name} did not begin: {why}"));
+            return Some(format!("{name} did not start: {why}"));
         }
 
         let planned = run.plan.faults.iter().find(|planned| planned.id == fault.id)?;

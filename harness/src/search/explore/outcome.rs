@@ -41,7 +41,7 @@ pub(in crate::search) fn stopped_by(log: &Log) -> Option<&Trial> {
 
 /// Writes the files of a search that goes on.
 pub(super) fn save_unfinished(campaign: &Campaign<'_>) -> anyhow::Result<ExploreReport> {
-    Ok(save(campaign, Some("the search has not ended"))?.0)
+    Ok(save(campaign, Some("the search has not finished"))?.0)
 }
 
 /// Writes the files of a search. `doubt` is a reason outside the log why it cannot pass.
@@ -123,7 +123,8 @@ pub(super) fn report(
         coverage: names.map(|name| (name.clone(), coverage(log, name))).collect(),
         offer,
         findings,
-        known: count_known_bugs(log),
+        faults: count_each(log.plans().flat_map(|trial| &trial.faults)),
+        known: count_each(log.plans().flat_map(|trial| &trial.known)),
         never_held: assertions(log).never_held(),
         undecided_runs: kept_runs(&undecided, directory),
         command: log.header.command.clone(),
@@ -137,11 +138,10 @@ fn assertions(log: &Log) -> AssertionCoverage {
     AssertionCoverage::sum(log.trials.iter().map(|trial| &trial.assertions))
 }
 
-/// Returns the number of plans that have shown each known bug, by its issue.
-fn count_known_bugs(log: &Log) -> BTreeMap<String, usize> {
+fn count_each<'n>(names: impl Iterator<Item = &'n String>) -> BTreeMap<String, usize> {
     let mut counts: BTreeMap<String, usize> = BTreeMap::new();
-    for issue in log.plans().flat_map(|trial| &trial.known) {
-        *counts.entry(issue.clone()).or_default() += 1;
+    for name in names {
+        *counts.entry(name.clone()).or_default() += 1;
     }
     counts
 }
@@ -213,12 +213,12 @@ fn decide(
         None if !missing.is_empty() => (
             RunResult::Fail,
             format!(
-                "a required assertion held in no run: {}",
+                "a required assertion never held: {}",
                 splitbrain_judge::wording::messages(&missing)
             ),
         ),
         None if log.trials.iter().all(|trial| trial.known.is_empty()) => {
-            (RunResult::Pass, "no plan broke a promise".to_string())
+            (RunResult::Pass, "no plan violated a guarantee".to_string())
         }
         None => (RunResult::Pass, "only known bugs were found".to_string()),
     }
@@ -230,11 +230,11 @@ fn decide(
 fn lack_of_evidence(log: &Log, offer: &Offer, findings: &[Finding]) -> Option<&'static str> {
     // Only a missed time limit needs a confirmation, so any finding here is one.
     if !findings.is_empty() {
-        return Some("a time limit was missed, and no repetition confirmed that");
+        return Some("a time limit was missed, but no repetition confirmed it");
     }
 
     if log.trials.is_empty() {
-        return Some("no plan was possible, or none ran to its end");
+        return Some("no plan was possible, or none ran to completion");
     }
 
     // A plan is evidence only if it passed and is complete: its load and its faults happened as planned.
@@ -246,15 +246,15 @@ fn lack_of_evidence(log: &Log, offer: &Offer, findings: &[Finding]) -> Option<&'
     }
     let has_other_causes = inconclusive.len() > due_to_known_bugs;
     if has_other_causes && inconclusive.len() >= passed.len() {
-        return Some("most plans did not test enough");
+        return Some("most plans collected too little evidence");
     }
 
     if !passed.iter().any(|trial| tests_selected_faults(trial, offer)) {
-        return Some("no plan with the selected faults was complete");
+        return Some("no plan with the selected faults completed");
     }
     if offer.parts.iter().any(|part| is_promised_but_untested(part, log)) {
         return Some(
-            "a promise, or one of its sizes, was not tested; `--shape NAME` selects promises",
+            "a guarantee, or one of its sizes, was not tested; `--shape NAME` selects guarantees",
         );
     }
 

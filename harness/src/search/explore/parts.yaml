@@ -17,7 +17,7 @@
 #   1E..3E      a random time, or with 1..9 a random number
 #   $a + 50ms   a sum of times
 #
-# `at` is 600ms by default, or 200ms with a trigger, and `at_most` is the duration. These variables come from
+# `at` is 600ms by default, or 200ms with a trigger, and `at-most` is the duration. These variables come from
 # the description: $task, $service, $scope (with or without the links to services), $widest-scope (with them),
 # $replica (a follower, or any node if no leader is known), $lag (the time after which a follower needs a
 # snapshot), $drop-old-entries ($restart-others if only that makes a leader send one) and $slow-clock (the keys
@@ -106,7 +106,7 @@ parts:
       choose: { ready: [{ event: fault-healed, label: term, delay: 0.5E }] }
       faults:
         - partition: { isolate: all, scope: clients, action: reject, until: { trigger: $healed } }
-        - kill: { node: leader, label: term, at: 800ms, until: { other_leader: true }, at_most: 6E + 2s }
+        - kill: { node: leader, label: term, at: 800ms, until: { other-leader: true }, at-most: 6E + 2s }
 
     # The old leader is cut off with entries of its own, and returns when its successor has been harmed.
     - name: new-leader
@@ -115,7 +115,7 @@ parts:
       only: { size: [cluster] }
       choose: { ready: [{ event: became-leader, delay: 0s..0.5E }], wait: [6E + 4s], clients: [30] }
       faults:
-        - partition: { isolate: leader, action: stall, until: { trigger: $harmed }, at_most: $wait }
+        - partition: { isolate: leader, action: stall, until: { trigger: $harmed }, at-most: $wait }
 
     # Each node has taken writes alone. They exchange them just after the harm has begun.
     - name: merging
@@ -146,7 +146,7 @@ parts:
     - name: acknowledgement
       only: { harm: [crash, cut, pause], victim: [source, leader, all-nodes] }
       choose:
-        start: [{ label: harm, at: $at, at_most: $wait, trigger: { after: [$ready], event: acknowledged-write } }]
+        start: [{ label: harm, at: $at, at-most: $wait, trigger: { after: [$ready], event: acknowledged-write } }]
 
     - name: file-write
       only: { harm: [crash], victim: [source] }
@@ -154,7 +154,7 @@ parts:
         call: [file-write]
         nth: [1, 2..6]
         start: &at-call
-          - { label: harm, at: $at, at_most: $wait, trigger: { after: [$ready], event: $call, node: $where, nth: $nth } }
+          - { label: harm, at: $at, at-most: $wait, trigger: { after: [$ready], event: $call, node: $where, nth: $nth } }
 
     - name: file-sync
       only: { harm: [crash], victim: [source] }
@@ -336,8 +336,8 @@ parts:
         - $hold:
             node: minority
             trigger: $harmed
-            until: { other_leader: true, acknowledged: 10, trigger: $healed }
-            at_most: 6E + 8s
+            until: { other-leader: true, acknowledged: 10, trigger: $healed }
+            at-most: 6E + 8s
 
     # The victim recovers, and takes writes that the other follower misses. So it succeeds the leader, and
     # the others recover from it.
@@ -355,7 +355,7 @@ parts:
             node: leader
             label: succession
             trigger: { after: [{ event: fault-active, label: rival }], event: acknowledged-write, nth: 20 }
-            until: { other_leader: true }
+            until: { other-leader: true }
 
     - name: victim-restarts
       only: { victim: [one-node] }

@@ -92,7 +92,7 @@ impl Planner {
         let never_usable = survey::unusable(&space, Calibration::ASSUMED);
         for (name, refusal) in &never_usable {
             if let Refusal::Malformed(why) = refusal {
-                return Err(usage(format!("a plan with the part {name} is wrong: {why}")));
+                return Err(usage(format!("a plan with the part {name} is invalid: {why}")));
             }
         }
 
@@ -112,7 +112,7 @@ impl Planner {
         };
 
         if !planner.usable().any(|part| part.dimension == Dimension::Load) {
-            let help = "check --workload, --consistency and the promises of the description";
+            let help = "check --workload, --consistency and the target's `promises`";
             return Err(usage(Diagnostic::new("no workload fits this target", help)));
         }
 

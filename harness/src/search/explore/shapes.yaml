@@ -56,7 +56,7 @@ parts:
         rate: [0.7R]
         mix:
           - pause: 1E + 500ms
-            at_most: 100
+            at-most: 100
             faults:
               - kill: { node: random, for: 100ms, weight: 3 }
               - kill: { node: leader, for: 2E, weight: 3 }
@@ -79,7 +79,7 @@ parts:
         rate: [2R]
         duration: [6E + 6s]
         stop: [at-end]
-        mix: [{ pause: 150ms, at_most: 100, faults: [{ disk-torn: { node: random, for: 200ms, down: 50ms } }] }]
+        mix: [{ pause: 150ms, at-most: 100, faults: [{ disk-torn: { node: random, for: 200ms, down: 50ms } }] }]
       faults: [{ disk-slow: { node: all, by: 80ms, at: 300ms, for: 6E + 5s } }]
 
     # A node that is cut off may give up on the others only after seconds, and then answer from its own copy.
@@ -103,15 +103,15 @@ parts:
       only: &usual { size: [usual-size] }
       choose: &measuring { rate: [0.5R], timeout: [1s], duration: [60s], snapshots: [false] }
       faults:
-        - partition: { isolate: leader, until: { other_leader: true }, at_most: 20s }
-        - partition: { isolate: source, trigger: { event: became-leader, delay: 1500ms }, until: { other_leader: true }, at_most: 20s }
+        - partition: { isolate: leader, until: { other-leader: true }, at-most: 20s }
+        - partition: { isolate: source, trigger: { event: became-leader, delay: 1500ms }, until: { other-leader: true }, at-most: 20s }
 
     - name: failover-by-kill
       weight: 0
       needs: [known-leader]
       only: *usual
       choose: *measuring
-      faults: [{ kill: { node: leader, until: { other_leader: true }, at_most: 20s } }]
+      faults: [{ kill: { node: leader, until: { other-leader: true }, at-most: 20s } }]
 
     - name: failover-by-promotion
       weight: 0
@@ -119,7 +119,7 @@ parts:
       only: *usual
       choose: *measuring
       faults:
-        - kill: { node: leader, until: { other_leader: true }, at_most: 20s }
+        - kill: { node: leader, until: { other-leader: true }, at-most: 20s }
         - promote: { node: follower, trigger: { event: fault-active }, for: 2s }
 
     - name: outage-by-cut
@@ -180,7 +180,7 @@ parts:
           - disk-loss: { node: follower, trigger: { event: became-leader }, for: 1ms, down: $later }
         duration: [12E + 14s]
       faults:
-        - partition: { isolate: all, action: stall, until: { trigger: { event: fault-healed, nth: 2 } }, at_most: 1E + 3s }
+        - partition: { isolate: all, action: stall, until: { trigger: { event: fault-healed, nth: 2 } }, at-most: 1E + 3s }
         - delay: { node: follower, by: $latency, until: { trigger: { event: became-leader, delay: 100ms } } }
         - kill: { node: leader, until: { trigger: { event: became-leader } } }
         - kill: { node: follower, for: 1ms }
@@ -189,7 +189,7 @@ parts:
           partition: { isolate: source, action: stall, trigger: { event: became-leader }, until: { trigger: { event: became-leader, delay: 0.5E } } }
         - $voter
         # The three heals are those of the delay, of C and of B.
-        - partition: { isolate: all, action: stall, trigger: { event: became-leader }, until: { trigger: { event: fault-healed, nth: 3 } }, at_most: 4E + 6s }
+        - partition: { isolate: all, action: stall, trigger: { event: became-leader }, until: { trigger: { event: fault-healed, nth: 3 } }, at-most: 4E + 6s }
 
     # The same in a store with pre-votes, which an operator's request to lead skips. C has the longer log,
     # so B cannot pass a pre-vote of its own.

@@ -174,7 +174,7 @@ impl Space {
     fn workload(&self, variant: &Variant, workload: WorkloadSpec) -> Result<WorkloadSpec, String> {
         if !self.workloads.is_empty() && !self.workloads.iter().any(|name| name == workload.name())
         {
-            return Err("--workload names another".to_string());
+            return Err("--workload selects a different one".to_string());
         }
         if !self.subject.given.is_suite {
             variant.check_workload(&workload)?;
@@ -316,7 +316,7 @@ impl FaultContext<'_> {
             return Err(problem.message.clone());
         }
         if self.nodes == 1 && schedule.needs_leader() {
-            return Err("a cluster of one node has no other leader".to_string());
+            return Err("a single-node cluster has no other leader".to_string());
         }
         if fault.role() == Some(Selector::Source) && schedule.trigger.is_none() {
             return Err("no event singles out a node".to_string());
@@ -329,13 +329,13 @@ impl FaultContext<'_> {
     fn check_clocks(&self, fault: &AnyFault) -> Result<(), String> {
         match fault.needs().skew {
             Skew::None => Ok(()),
-            _ if self.has_leases => {
-                Err("the leases of this workload need correct clocks".to_string())
+            _ if self.has_leases => Err("this workload's leases need correct clocks".to_string()),
+            Skew::SteadyJump(_) => {
+                Err("a jump in the monotonic clock can break any lease".to_string())
             }
-            Skew::SteadyJump(_) => Err("a steady clock that jumps can break any lease".to_string()),
             Skew::Rate(percent) if percent.abs_diff(100) > max_drift(&self.variant.description) => {
                 Err(format!(
-                    "`explore.max-drift` of the description does not allow a clock at {percent}%"
+                    "`explore.max-drift` in the target does not allow a clock at {percent}%"
                 ))
             }
             _ => Ok(()),
@@ -377,11 +377,13 @@ fn check_need(need: Need, variant: &Variant, calibration: Calibration) -> Result
             (variant.description.general.leaders != Leaders::One, "the target has one leader")
         }
         Need::NoKnownLeader => (!has_leader, "the target has one leader"),
-        _ if !has_leader => (false, "the target names no leader"),
+        _ if !has_leader => (false, "the target reports no leader"),
         Need::KnownLeader => return Ok(()),
-        Need::Failover => (calibration.fails_over_by(Cause::Kill), "no node took over by itself"),
+        Need::Failover => {
+            (calibration.fails_over_by(Cause::Kill), "no node took over automatically")
+        }
         Need::FailoverByCut => {
-            (calibration.fails_over_by(Cause::Cut), "no node took over after a cut")
+            (calibration.fails_over_by(Cause::Cut), "no node took over after a partition")
         }
         Need::ManualFailover => {
             (calibration.fails_over_by(Cause::Promotion), "no failover needed `promote`")

@@ -305,7 +305,7 @@ fn a_misspelled_fault_in_a_part_is_an_error() {
     let error =
         Explorer::new(subject(full(), Given::default()), options, Seed(7), None, &|_| {}).err();
 
-    assert!(error.unwrap().to_string().contains("the part mine is wrong"));
+    assert!(error.unwrap().to_string().contains("part mine is invalid"));
 }
 
 #[test]

@@ -11,6 +11,7 @@ use splitbrain_record::{
     RunRecord, RunResult, Symptom, WorkerExit,
 };
 use splitbrain_runner::faults::{Feature, Needs, Resource};
+use splitbrain_testbed::host::log_tail;
 use splitbrain_testbed::target::description::exploration::{Harm, KnownFinding};
 
 use super::log_lines;
@@ -101,8 +102,10 @@ fn record_failure(
     let is_at_worst_a_crash =
         matches!(Severity::for_symptom(&worst.symptom), Severity::Crash | Severity::TimeLimit);
     if is_at_worst_a_crash && has_refused_damage(run) {
-        let why =
-            format!("a node stopped on its damaged or missing data, as it may: {}", worst.what);
+        let why = format!(
+            "a node stopped because of damaged or missing data, which is allowed: {}",
+            worst.what
+        );
         return Some(untested(Cause::Interrupted, why));
     }
 
@@ -120,7 +123,7 @@ fn record_failure(
     run.trial.known = remove_known(&mut failure, &known.for_run(&run.record));
     if failure.symptoms.is_empty() {
         let issues = Outcome::Held(run.trial.known.join(", "));
-        return Some(Check::new(CheckName::KnownBugs, "none is past its date", issues));
+        return Some(Check::new(CheckName::KnownBugs, "none has expired", issues));
     }
 
     run.trial.failure = Some(failure);
@@ -321,7 +324,7 @@ fn fatal_line(run: &FinishedRun, crashed: NodeId) -> Option<String> {
     });
 
     // The message of a panic can continue after the line that matched a pattern of the description.
-    let line = match (listed, log_lines::of_crash(&run.directory, crashed)) {
+    let line = match (listed, log_tail::crash_line(&run.directory.node(crashed))) {
         (Some(listed), Some(whole)) if whole.contains(&listed) => Some(whole),
         (listed, guessed) => listed.or(guessed),
     };

@@ -4,7 +4,7 @@ use std::cmp::Reverse;
 use std::collections::{HashMap, HashSet};
 
 use splitbrain_history::operation::NodeId;
-use splitbrain_testbed::host::log_tail::{self, LogTail, is_error};
+use splitbrain_testbed::host::log_tail::{self, is_error};
 use splitbrain_testbed::results::directory::RunDirectory;
 use splitbrain_testbed::results::hash::sha256;
 use splitbrain_testbed::results::secret;
@@ -63,16 +63,6 @@ pub(super) fn unusual(
     let mut lines: Vec<LogLine> = by_pattern.into_values().collect();
     lines.sort_by_cached_key(|line| (!is_error(&line.example), Reverse(line.count), line.pattern));
     lines
-}
-
-/// Returns the line that most likely explains the crash of a node. A heal may have started it again since.
-pub(super) fn of_crash(run: &RunDirectory, node: NodeId) -> Option<String> {
-    let directory = run.node(node);
-    let fatal_line =
-        |file: &&str| log_tail::fatal_line(&log_tail::tail(&directory.join(file), BYTES_MAX).ok()?);
-
-    let last_error = || LogTail::read(&directory, [0, 0]).error_line.filter(|line| is_error(line));
-    LOGS.iter().rev().find_map(fatal_line).or_else(last_error)
 }
 
 /// Returns `false` for most lines of stack traces.

@@ -149,6 +149,12 @@ fn describe(group: &Group<'_>, log: &Log, directory: &SuiteDirectory) -> Finding
         plans: group.plans().len(),
         run: trial.name.clone(),
         parts: trial.parts.clone(),
+        // A sweep's parts name the exact point.
+        plan: if log.header.kind == Kind::Explore {
+            trial.sentence.clone()
+        } else {
+            trial.parts.join(", ")
+        },
         why: observation.what.clone(),
         fatal_line: observation.fatal_line.clone(),
         log_lines: telling_lines(group, shown, log),

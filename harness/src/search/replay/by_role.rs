@@ -88,7 +88,7 @@ mod tests {
             "  - kill: { node: leader, at: 1s, for: 1s }\n  \
              - partition: { isolate: follower, at: 3s, before: 5s, for: 1s }\n  \
              - pause: { node: leader, at: 3s, for: 1s }\n  \
-             - kill: { node: n3, at: 9s, when: { acknowledged: 9 }, at_most: 2s, for: 1s }\n",
+             - kill: { node: n3, at: 9s, when: { acknowledged: 9 }, at-most: 2s, for: 1s }\n",
         );
         let timings = BTreeMap::from([
             (FaultId(1), timing(1_400_400, 1_000_000, &[2])),
@@ -114,7 +114,7 @@ mod tests {
         let plan = planned(
             "  - kill: { node: n1, at: 1s, for: 1s }\n  \
              - kill: { node: n2, at: 3s, for: 1s, drawn: true }\n  \
-             - kill: { node: n3, at: 5s, when: { acknowledged: 9 }, at_most: 2s, for: 1s }\n",
+             - kill: { node: n3, at: 5s, when: { acknowledged: 9 }, at-most: 2s, for: 1s }\n",
         );
         let timings = BTreeMap::from([(FaultId(1), timing(1_000_000, 1_000_000, &[1]))]);
 

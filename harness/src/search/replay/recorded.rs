@@ -73,7 +73,7 @@ fn find_directory(path: &Path, only: Option<&str>) -> anyhow::Result<RunDirector
     };
 
     if !directory.plan().is_file() {
-        return Err(not_a_run(path, "is not the directory of a run: it has no plan.yaml"));
+        return Err(not_a_run(path, "is not a run directory: it has no plan.yaml"));
     }
     Ok(directory)
 }
@@ -81,8 +81,7 @@ fn find_directory(path: &Path, only: Option<&str>) -> anyhow::Result<RunDirector
 fn not_a_run(path: &Path, problem: &str) -> anyhow::Error {
     usage(Diagnostic::new(
         format!("{} {problem}", path.display()),
-        "give the directory of a run, such as runs/latest/leader-killed, or the directory of a \
-         suite with --only",
+        "give a run directory, such as runs/latest/leader-killed, or a suite directory with --only",
     ))
 }
 

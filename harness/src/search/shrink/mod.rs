@@ -91,7 +91,7 @@ impl End {
         match self {
             End::Minimal => "no smaller plan fails as often",
             End::Interrupted => "interrupted",
-            End::OutOfTime => "the time limit of --budget was reached",
+            End::OutOfTime => "the --budget time limit was reached",
         }
     }
 }
@@ -113,7 +113,7 @@ impl RecordedFailure {
             Symptom::Anything => {
                 let path = recorded.directory.path().display();
                 let message = format!(
-                    "{path} did not fail, or the summary of its suite is missing: expected an anomaly \
+                    "{path} did not fail, or its suite's summary is missing: expected an anomaly \
                      or a failed gate"
                 );
                 let help = format!("repeat the run until it fails: splitbrain replay {path} -n 10");

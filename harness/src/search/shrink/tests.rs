@@ -136,7 +136,7 @@ fn a_load_that_matters_after_the_last_fault_is_not_cut() {
 fn conditions_are_cut_with_the_load_and_all_faults_can_be_removed() {
     let plan = planned(
         "  duration: 30s\n  faults:\n  \
-         - partition: { isolate: leader, at: 2s, until: { other_leader: true }, at_most: 20s }\n",
+         - partition: { isolate: leader, at: 2s, until: { other-leader: true }, at-most: 20s }\n",
     );
     let fails = |plan: &PlannedRun| partitions(plan) == 1;
     let (best, _) = search(plan.clone(), Vec::new(), fails);

@@ -124,7 +124,7 @@ impl<'a> StallSweep<'a> {
     /// Shows a finished run, and saves a summary that does not pass if this process is killed.
     fn announce(&self, campaign: &Campaign<'_>, trial: &Trial) -> anyhow::Result<()> {
         let parts = points::summary(&trial.parts);
-        (self.progress)(&ExploreStep { parts: &parts, ..trial.to_step() });
+        (self.progress)(&ExploreStep { plan: &parts.join(", "), ..trial.to_step() });
         campaign.save_unfinished_summary()
     }
 
@@ -142,7 +142,7 @@ impl<'a> StallSweep<'a> {
 
         let with_known = log.trials.iter().filter(|trial| !trial.known.is_empty()).count();
         if with_known > 0 {
-            notes.push(format!("Known bugs showed in {with_known} runs."));
+            notes.push(format!("Known bugs appeared in {with_known} runs."));
         }
         notes
     }
@@ -214,7 +214,9 @@ fn decide(
     }
     match lack_of_evidence(rows, findings, is_any_selected) {
         Some(doubt) => (RunResult::Undecided, doubt.to_string()),
-        None if rows.is_empty() => (RunResult::Pass, "other parts have all points".to_string()),
+        None if rows.is_empty() => {
+            (RunResult::Pass, "all points belong to other parts".to_string())
+        }
         None => (RunResult::Pass, "the store survived every stall that was tried".to_string()),
     }
 }
@@ -228,13 +230,13 @@ fn lack_of_evidence(
     let count = |outcome| rows.iter().filter(|row| row.outcome == outcome).count();
 
     if !findings.is_empty() {
-        Some("a time limit was missed, and no repetition confirmed that")
+        Some("a time limit was missed, but no repetition confirmed it")
     } else if !is_any_selected {
         Some("none of the selected functions runs under load")
     } else if count(StallOutcome::NotTried) > 0 {
-        Some("no run failed, but the budget ended first; --resume continues")
+        Some("no run failed, but the budget ran out; --resume continues")
     } else if count(StallOutcome::Undecided) > 0 {
-        Some("no run failed, but those of some points decided nothing")
+        Some("no run failed, but some stall points were inconclusive")
     } else if count(StallOutcome::NotReached) * UNREACHED_ONE_IN > rows.len() {
         Some("many points were not reached")
     } else {

@@ -103,12 +103,12 @@ impl<'a> Planner<'a> {
 
     /// Returns a run that pauses the leader until another node leads.
     pub(super) fn failover(&self, name: &str) -> anyhow::Result<PlannedRun> {
-        let until = json!({ "other_leader": true });
+        let until = json!({ "other-leader": true });
         let pause = json!({
             "node": "leader",
             "at": "1s",
             "until": until,
-            "at_most": FAILOVER_MAX,
+            "at-most": FAILOVER_MAX,
             "drawn": true,
         });
         self.plan(name, FAILOVER_MAX.plus(TIME_AROUND), vec![json!({ "pause": pause })])
@@ -161,7 +161,7 @@ impl<'a> Planner<'a> {
             fault["trigger"] =
                 json!({ "after": after, "event": "acknowledged-write", "nth": WRITES_BETWEEN });
             fault["at"] = json!("500ms");
-            fault["at_most"] = json!(duration);
+            fault["at-most"] = json!(duration);
             fault["for"] = json!(length);
             fault["label"] = json!(label(number));
             // A stall waits for a function that may never be called. `drawn` marks the fault as optional,

@@ -183,7 +183,7 @@ fn open_port(
 /// Returns 128 random bits in hexadecimal. They do not come from the seed, which reports publish.
 pub(super) fn password() -> anyhow::Result<String> {
     let mut bytes = [0; 16];
-    SysRng.try_fill_bytes(&mut bytes).context("the kernel gives no random bytes")?;
+    SysRng.try_fill_bytes(&mut bytes).context("cannot get random bytes from the kernel")?;
     Ok(format!("{:032x}", u128::from_le_bytes(bytes)))
 }
 
@@ -197,7 +197,7 @@ fn plain_path(directory: PathBuf) -> anyhow::Result<(PathBuf, Option<TempDir>)> 
     }
 
     let (link, holder) = link_temporarily(&directory)
-        .with_context(|| format!("cannot make a temporary link to {}", directory.display()))?;
+        .with_context(|| format!("cannot create a temporary link to {}", directory.display()))?;
     Ok((link, Some(holder)))
 }
 

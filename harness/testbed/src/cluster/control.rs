@@ -304,7 +304,7 @@ impl Cluster {
     async fn change_data(&self, node: NodeId, change: DataChange) -> anyhow::Result<()> {
         let _guard = self.activity.read().await;
         if change.needs_node_down() && self.process(node).await.is_some() {
-            bail!("{node} still runs, but its data can only be changed while it is down");
+            bail!("{node} is still running, but its data can only be changed while it is down");
         }
         self.host.files().change_data(node, change).await
     }
@@ -371,7 +371,7 @@ impl Cluster {
         for sidecar in self.with_sidecars(node) {
             ensure!(
                 self.exit(sidecar).await.is_some(),
-                "{node} was only partly stopped: its sidecar {sidecar} did not end within {} s of {signal}",
+                "{node} was only partly stopped: its sidecar {sidecar} did not exit within {} s of {signal}",
                 self.timeouts().stop.as_secs()
             );
         }
@@ -382,7 +382,7 @@ impl Cluster {
         {
             self.signal(node, Signal::Kill).await?;
             let message = format!(
-                "{node} still answers after {signal} ended its first process; process {} had to be killed",
+                "{node} still responds after {signal} ended its first process; process {} had to be killed",
                 survivor.pid
             );
             let help = "run the server in the foreground, with `exec` in a script";
@@ -401,9 +401,8 @@ impl Cluster {
             return Ok(());
         }
         let status = self.host.exit_status(node, self.timeouts().stop).await;
-        let status =
-            status.with_context(|| format!("{node} has no process after it was started again"))?;
-        bail!(self.describe_exit(node, status, "when it was started again").await)
+        let status = status.with_context(|| format!("{node} has no process after its restart"))?;
+        bail!(self.describe_exit(node, status, "on restart").await)
     }
 
     /// Implements [`NodeChange::Join`].
@@ -436,7 +435,7 @@ impl Cluster {
             self.start_node(node).await?;
             if !self.wait_until_ready(node).await? {
                 let tail = self.latest_output(node).await;
-                bail!(tail.failure(format!("{node} ends again every time it is started"), ""));
+                bail!(tail.failure(format!("{node} crashes on every restart"), ""));
             }
         }
 
@@ -455,7 +454,7 @@ fn refusal(
 ) -> anyhow::Result<Option<String>> {
     match (result, request.and_then(|request| request.command.as_ref())) {
         (Err(output), Some(_)) => {
-            bail!("the command of `{key}` failed for {node}: {}", output.trim())
+            bail!("the `{key}` command failed for {node}: {}", output.trim())
         }
         (result, _) => Ok(result.err()),
     }

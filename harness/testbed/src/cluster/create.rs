@@ -26,6 +26,7 @@ use crate::network::switch::NamespaceSwitch;
 use crate::network::{AllLinks, LinkChange, Links as _, Proxies, UnknownPeer};
 use crate::placement::{Kind, Placement};
 use crate::results::directory::RunDirectory;
+use crate::results::log_index::Indexer;
 use crate::ssh::{Callbacks, HostName, Hosts, HostsSpec, SshHost};
 use crate::status::StatusPoller;
 use crate::target::client::driver::Driver;
@@ -95,11 +96,17 @@ impl Cluster {
             links.change(&[link], LinkChange::SetDistance(distance)).await?;
         }
 
+        let clock = events.clone();
+        let nodes = Vec::from_iter(topology.nodes.keys().copied());
+        let indexer = Indexer::start(&directory, &nodes, move || clock.now())
+            .context("cannot create the log index")?;
+
         let tails =
             topology.nodes.keys().map(|node| (*node, NodeTails::new(directory.node(*node))));
         Ok(Cluster {
             assertions: Arc::new(Assertions::new(events.clone())),
             assertion_files: Arc::new(Mutex::new(tails.collect())),
+            log_indexer: Mutex::new(Some(indexer)),
             command_clients: Mutex::default(),
             poller: StatusPoller::new(spec.polling, target.description().timeouts().status),
             target,

@@ -41,9 +41,12 @@ impl Cluster {
 
         self.own_tables.0.store(true, Ordering::Relaxed);
         if let Err(why) = self.ask_any_node("prepare").await {
+            // No failover is under way, so a second attempt to clean up would fare no better.
+            self.ask_any_node("cleanup").await.ok();
+            self.own_tables.0.store(false, Ordering::Relaxed);
             bail!(Diagnostic::new(
                 format!("the test's own tables or keys cannot be created: {why}"),
-                "one URL must be that of the primary, with a user who may create them",
+                "one URL must point to the primary, with a user who may create them",
             ));
         }
 
@@ -59,7 +62,7 @@ impl Cluster {
             while let Err(why) = self.ask_driver(node, "prepare").await {
                 if Instant::now() >= deadline {
                     let message = format!(
-                        "the test's own tables or keys did not arrive within {} s: {why}",
+                        "the test's own tables or keys were not replicated within {} s: {why}",
                         timeout.as_secs()
                     );
                     let help = "all URLs must belong to one cluster whose replication works";
@@ -81,7 +84,7 @@ impl Cluster {
         let deadline = Instant::now() + self.timeouts().start;
         while let Err(why) = self.ask_any_node("cleanup").await {
             if Instant::now() >= deadline {
-                return tracing::warn!("no server carries out the cleanup: {why}");
+                return tracing::warn!("no server accepted the cleanup: {why}");
             }
             sleep(RETRY_PAUSE).await;
         }
@@ -90,8 +93,8 @@ impl Cluster {
         for node in NodeId::first(self.target.nodes()) {
             if self.ask_driver(node, "status").await.is_err() {
                 tracing::warn!(
-                    "URL {} does not answer; that server keeps the test's own tables or keys until \
-                     it follows the primary again",
+                    "URL {} is not responding; that server keeps the test's own tables or keys \
+                     until it follows the primary again",
                     node.0
                 );
             }

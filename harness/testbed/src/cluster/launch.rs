@@ -174,7 +174,7 @@ impl Cluster {
 
             if !has_warned && began.elapsed() >= STEP_WARNING {
                 has_warned = true;
-                tracing::warn!("{title} still fails, and is tried again: {why}");
+                tracing::warn!("{title} is still failing, retrying: {why}");
             }
             last_logged = why;
             tokio::time::sleep(POLL_INTERVAL * 5).await;
@@ -213,7 +213,7 @@ impl Cluster {
         let names_address = description.mentions(|name| name.split('.').next() == Some("client"));
         if description.has_own_processes() && !names_address {
             why.push_str(
-                "\n  = note: a node must listen at `{client}`, which the description never uses",
+                "\n  = note: a node must listen at `{client}`, which the target never uses",
             );
         }
         why
@@ -231,7 +231,7 @@ impl Cluster {
     async fn copy_inputs(&self, node: NodeId) -> anyhow::Result<()> {
         for (name, original) in &self.target.description().launch.copies {
             let contents = std::fs::read(original)
-                .with_context(|| format!("cannot read {original}, of which {node} needs a copy"))?;
+                .with_context(|| format!("cannot read {original} to copy it for {node}"))?;
 
             let is_public = std::fs::metadata(original)?.mode() & nix::libc::S_IROTH != 0;
             let file =
@@ -274,7 +274,7 @@ impl Cluster {
         let log = self.directory.node(node).join("before.log");
         append(&log, &output)?;
         if code != 0 {
-            let message = format!("{} ended with exit code {code}{}", failed(), log_tail(&log));
+            let message = format!("{} exited with code {code}{}", failed(), log_tail(&log));
             bail!(Diagnostic::new(message, format!("see {}", log.display())));
         }
         Ok(())
@@ -302,7 +302,7 @@ impl Cluster {
                 return Ok(false);
             }
             if Instant::now() >= deadline {
-                let summary = format!("{node} did not answer for {} s", timeout.as_secs());
+                let summary = format!("{node} did not respond for {} s", timeout.as_secs());
                 let note = format!("\n  {}", self.readiness(node).await);
                 bail!(self.latest_output(node).await.failure(summary, &note));
             }

@@ -48,6 +48,7 @@ use crate::assertions::Assertions;
 use crate::assertions::files::NodeTails;
 use crate::command_client::CommandClient;
 use crate::results::directory::RunDirectory;
+use crate::results::log_index::Indexer;
 use crate::status::Polling;
 use crate::target::disk::DiskControl;
 use crate::target::{Target, Topology};
@@ -79,6 +80,7 @@ pub struct Cluster {
     exits: Arc<ExitLog>,
     assertions: Arc<Assertions>,
     assertion_files: Arc<Mutex<BTreeMap<NodeId, NodeTails>>>,
+    log_indexer: Mutex<Option<Indexer>>,
     command_clients: Mutex<Vec<Arc<CommandClient>>>,
     /// Whether the nodes run under tracers.
     is_traced: bool,
@@ -237,12 +239,13 @@ impl Cluster {
         self.proxies.shutdown().await;
         self.host.disconnect().await;
         self.read_assertions(true).await;
+        drop(self.log_indexer.lock().take());
 
         if let Err(error) = self.directory.erase_secrets() {
             tracing::warn!("a secret may be left in {}: {error}", self.directory.path().display());
         }
         if let Some(why) = self.proxies.exhausted() {
-            result = result.and(Err(anyhow!("a connection was not carried: {why}")));
+            result = result.and(Err(anyhow!("a connection was not forwarded: {why}")));
         }
         result
     }

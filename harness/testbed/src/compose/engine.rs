@@ -73,7 +73,7 @@ pub(super) fn agent_image(program: &Path) -> anyhow::Result<String> {
     let mut hasher = DefaultHasher::new();
     (program, file.len(), file.modified()?).hash(&mut hasher);
     let image = format!("splitbrain-agent:{:016x}", hasher.finish());
-    output(shell(IMPORT, &image).arg(program), "make the image of the helper containers")?;
+    output(shell(IMPORT, &image).arg(program), "build the helper container image")?;
     Ok(image)
 }
 

@@ -238,7 +238,7 @@ impl ComposeHost {
     async fn restart_container(&self, previous: &MainProcess) -> anyhow::Result<String> {
         let node = previous.node;
         let finished = value_of(&previous.finished, ENGINE_TIMEOUT).await;
-        let finished = finished.with_context(|| format!("the container of {node} did not end"))?;
+        let finished = finished.with_context(|| format!("{node}'s container did not exit"))?;
 
         self.topology.nodes[&node].mark_log_start();
         self.agents.of_nodes[&node].call::<()>(ComposeCall::RotateAssertions).await?;
@@ -294,8 +294,8 @@ impl ComposeHost {
         let node = process.node;
         if !was_alive {
             let status = value_of(&process.exit, ENGINE_TIMEOUT).await;
-            let status = status.with_context(|| format!("the container of {node} did not end"))?;
-            bail!(TargetFailure::new(format!("{node}: the process has ended ({status})")));
+            let status = status.with_context(|| format!("{node}'s container did not exit"))?;
+            bail!(TargetFailure::new(format!("{node}: the process has exited ({status})")));
         }
 
         self.events.emit(Event::Process { node, pid: process.pid, change });
@@ -369,7 +369,7 @@ impl Host for ComposeHost {
 
     /// Starts a node's container unless it is running, and follows its output and its exit.
     async fn start(&self, node: NodeId, program: Option<&Replacement>) -> anyhow::Result<()> {
-        ensure!(program.is_none(), "the program of a container cannot be replaced");
+        ensure!(program.is_none(), "a container's program cannot be replaced");
 
         // Start the container. Its log also has the output of earlier starts, so note the time at which
         // that of this start begins, for `docker logs --since`. "0" selects all output.

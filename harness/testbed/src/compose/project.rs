@@ -257,7 +257,7 @@ impl Project {
             let services = self.services().join(", ");
             bail!(Diagnostic::new(
                 format!("the Compose file has no service `{name}`"),
-                format!("it has {services}; COMPOSE_PROFILES enables those with `profiles`"),
+                format!("it has {services}; COMPOSE_PROFILES enables services with `profiles`"),
             ));
         }
 
@@ -298,7 +298,7 @@ impl Project {
         let count = ports.len();
         let example = ports.first().map_or("PORT".to_string(), u16::to_string);
         bail!(Diagnostic::new(
-            format!("the service `{service}` has {count} ports, so the one for clients is unknown"),
+            format!("the service `{service}` has {count} ports, so its client port is unknown"),
             format!(
                 "add `client-port: {example}` to the target, with the port inside the container"
             ),

@@ -111,7 +111,7 @@ impl Failure<'_> {
     fn how_to_add(&self, key: &str) -> String {
         let examples = self.schema.at(&self.path.key(key)).strings("examples");
         match examples.first() {
-            Some(example) => format!("add for example `{key}: {example}`"),
+            Some(example) => format!("for example, add `{key}: {example}`"),
             None => self.see_docs(key),
         }
     }
@@ -195,14 +195,14 @@ impl Advice {
 
         match (expected, node.text()) {
             (Expected::List, Some("none" | "no" | "null" | "false")) => {
-                self.help(format!("leave `{}` out", failure.key()));
+                self.help(format!("omit `{}`", failure.key()));
             }
             // The value is itself an item of a list, so a list within a list is expected.
             (Expected::List, Some(item)) if failure.is_item() => {
-                self.help(format!("put it into brackets: `[{item}]`"));
+                self.help(format!("put it in brackets: `[{item}]`"));
             }
             (Expected::List, text) => {
-                self.help("begin each item with `- `");
+                self.help("start each item with `- `");
                 // Only a scalar has a text. To find further errors, a map is read as the only item.
                 if text.is_none() {
                     self.repair = Some(Repair::WrapInList);
@@ -237,11 +237,13 @@ impl Advice {
         let got = failure.node().text().unwrap_or_default();
 
         if got.contains(['“', '”', '„', '‘', '’']) {
-            self.help("write straight quotes, `\"` or `'`: YAML reads all others as letters");
+            self.help(
+                "write straight quotes, `\"` or `'`: YAML reads all others as ordinary characters",
+            );
         } else if let Some(value) = valid.correct(got) {
             self.suggest(format!("write {}", failure.written(&value)), Repair::Replace(value));
         } else if valid.is_time && got.parse::<u32>().is_ok() {
-            let help = format!("add the unit: `{got}s` are seconds, `{got}ms` milliseconds");
+            let help = format!("add a unit: `{got}s` for seconds, `{got}ms` for milliseconds");
             self.suggest(help, Repair::Replace(format!("{got}s")));
         } else {
             self.help(valid.describe(failure));
@@ -299,7 +301,7 @@ impl<'s> ValidValues<'s> {
         if self.is_time {
             "write a number and its unit, without a sign, such as `3s`".to_string()
         } else if let Some(example) = self.examples.first() {
-            format!("write for example {}", failure.written(example))
+            format!("for example, write {}", failure.written(example))
         } else if self.is_number {
             format!("write the number in digits, such as {}", failure.written("10"))
         } else if !self.words.is_empty() {

@@ -134,12 +134,17 @@ impl de::Error for Error {
     }
 
     fn unknown_field(key: &str, expected: &'static [&'static str]) -> Error {
-        ErrorKind::UnknownKey(key.to_string(), expected.to_vec()).into()
+        ErrorKind::UnknownKey(key.to_string(), without_old_spellings(expected)).into()
     }
 
     fn missing_field(key: &'static str) -> Error {
         ErrorKind::MissingKey(key).into()
     }
+}
+
+/// Drops aliases such as `at_most`, which serde lists among the fields but errors should not offer.
+fn without_old_spellings(keys: &[&'static str]) -> Vec<&'static str> {
+    keys.iter().copied().filter(|key| !key.contains('_')).collect()
 }
 
 /// The deserializer of one node.
@@ -352,7 +357,7 @@ impl<'de> SeqAccess<'de> for TupleElements<'_> {
         seed.deserialize(reader).map(Some).map_err(|mut error| {
             // The last struct knows only its own keys, but the message must offer all.
             if let (ErrorKind::UnknownKey(_, known), [_]) = (&mut error.kind, &error.path[..]) {
-                known.extend(taken.iter());
+                known.extend(without_old_spellings(&taken));
             }
             error
         })

@@ -97,7 +97,9 @@ impl Document {
     fn is_worth_reporting(&self, error: &Error) -> bool {
         let node = self.root.follow(&error.path);
         let follows_removal = match error.kind {
-            ErrorKind::MissingKey(key) => node.removed_keys.iter().any(|removed| removed == key),
+            ErrorKind::MissingKey(key) => {
+                node.removed_keys.iter().any(|removed| removed.replace('_', "-") == key)
+            }
             _ => node.is_partial,
         };
 

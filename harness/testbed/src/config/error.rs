@@ -86,7 +86,7 @@ impl DocumentError {
 
         let count = units::counted(self.problems.len() as u64, "problem");
         let more =
-            if self.is_incomplete { ", and perhaps more in what could not be read" } else { "" };
+            if self.is_incomplete { ", and possibly more in the unreadable parts" } else { "" };
         format!("{out}{}: {count}{more}; nothing was run\n", self.file)
     }
 }

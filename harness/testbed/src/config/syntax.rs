@@ -65,7 +65,7 @@ pub(super) fn second_document(span: Span, is_explicit: bool) -> Box<LocatedProbl
     }
 
     let message = "this is not valid YAML: the text continues after the end of the document";
-    let help = "write `key: value` in each line; `splitbrain init` writes a first suite";
+    let help = "write `key: value` on each line; `splitbrain init` writes a first suite";
     Box::new(LocatedProblem::new(span, message, help))
 }
 
@@ -132,7 +132,7 @@ impl<'t> Context<'t> {
         if !["//", "/*", "--", ";"].into_iter().any(|sign| rest.starts_with(sign)) {
             return None;
         }
-        Some(self.error(self.at, "this is not a YAML comment", "begin comments with ` # `"))
+        Some(self.error(self.at, "this is not a YAML comment", "start comments with ` # `"))
     }
 
     /// Finds a line that is indented with a tab.
@@ -141,7 +141,7 @@ impl<'t> Context<'t> {
         let index = self.lines.iter().take(self.at.line + 1).position(has_tab)?;
 
         let at = Position { line: index + 1, column: self.lines[index].find('\t')? };
-        let help = "indent it with spaces; YAML allows no tabs there";
+        let help = "indent it with spaces; YAML does not allow tabs there";
         Some(self.error(at, "this line is indented with a tab", help))
     }
 
@@ -202,7 +202,7 @@ impl<'t> Context<'t> {
     /// Finds a closing bracket at an error that is outside of all brackets.
     fn extra_bracket(&self) -> Option<LocatedProblem> {
         let extra = self.after(self.at).chars().next().filter(|c| ['}', ']'].contains(c))?;
-        Some(self.error(self.at, format!("this `{extra}` closes nothing"), "remove it"))
+        Some(self.error(self.at, format!("this `{extra}` is unmatched"), "remove it"))
     }
 
     /// Finds a bracket, not after the error, that is still open at the end of the text.
@@ -219,7 +219,7 @@ impl<'t> Context<'t> {
     fn mistake_in_brackets(&self, open: Position) -> Option<LocatedProblem> {
         let before = self.before();
         if before.trim().is_empty() && before.len() <= indentation(self.line(open.line)) + 2 {
-            let help = format!("indent it further than the key in line {}", open.line);
+            let help = format!("indent it further than the key on line {}", open.line);
             return Some(self.error(self.at, "this line is not indented far enough", help));
         }
 
@@ -252,7 +252,7 @@ impl<'t> Context<'t> {
         let (key, value) = self.before().split_once(": ")?;
 
         let word = last_word(value);
-        let help = format!("put the value in quotes, or begin a new line before `{word}`");
+        let help = format!("put the value in quotes, or start a new line before `{word}`");
         let at = self.at.with_column(key.chars().count() + 2);
         Some(self.error(at, "this value has a colon in it", help))
     }

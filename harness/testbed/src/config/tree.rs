@@ -107,8 +107,10 @@ impl Node {
         }
     }
 
+    /// Finds a key or its old spelling, so that an error about `at-most` also points at `at_most`.
     fn entry(&self, key: &str) -> Option<&Entry> {
-        self.entries().iter().find(|entry| entry.key == key)
+        let find = |key: &str| self.entries().iter().find(|entry| entry.key == key);
+        find(key).or_else(|| find(&key.replace('-', "_")))
     }
 
     /// Returns the value of a key.

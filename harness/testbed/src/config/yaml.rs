@@ -27,7 +27,7 @@ type YamlResult<T> = Result<T, Box<LocatedProblem>>;
 pub(super) fn parse(text: &str) -> YamlResult<(Node, Vec<LocatedProblem>)> {
     let start = Span::empty(Marker::new(0, 1, 0));
     if text.len() > FILE_MAX {
-        let message = format!("a file has at most {FILE_MAX} bytes, got {}", text.len());
+        let message = format!("a file can have at most {FILE_MAX} bytes, got {}", text.len());
         return fail(start, message, "split it into several files");
     }
 
@@ -188,7 +188,7 @@ impl<'t> Builder<'t> {
     fn build_entry(&mut self, next: &mut usize, depth: usize) -> YamlResult<Entry> {
         let Node { value: key, span: key_span, .. } = self.build_node(next, depth)?;
         let Value::Scalar(_, key) = key else {
-            let help = "put a value that begins with `{` or `[` in quotes";
+            let help = "put a value that starts with `{` or `[` in quotes";
             return fail(key_span, "a map or a list cannot be a key", help);
         };
 

@@ -31,7 +31,7 @@ impl Running {
                 return Ok(status);
             }
             if Instant::now() >= deadline {
-                bail!("the command did not end within {} s", timeout.as_secs());
+                bail!("the command did not finish within {} s", timeout.as_secs());
             }
             sleep(POLL_INTERVAL).await;
         }

@@ -45,6 +45,14 @@ pub fn fatal_line(text: &str) -> Option<String> {
     Some(lines[index..].iter().take(count).copied().collect::<Vec<_>>().join(" "))
 }
 
+/// Returns the line that most likely explains the crash of the node in `directory`. It searches far back, because
+/// the node may have restarted since.
+pub fn crash_line(directory: &Path) -> Option<String> {
+    let fatal = |file: &&str| fatal_line(&tail(&directory.join(file), 16 * BYTES).ok()?);
+    let last_error = || LogTail::read(directory, [0, 0]).error_line.filter(|line| is_error(line));
+    LOGS.iter().rev().find_map(fatal).or_else(last_error)
+}
+
 /// Returns whether a line looks like an error message.
 pub fn is_error(line: &str) -> bool {
     let lowercase = line.to_lowercase();

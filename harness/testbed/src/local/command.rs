@@ -22,7 +22,7 @@ const OUTPUT_MAX: u64 = 64 << 20;
 
 /// The error that a command did not end in time, and was killed. Secrets are masked.
 #[derive(Debug, thiserror::Error)]
-#[error("`{command}` did not end within {limit:?}; it printed: {output}")]
+#[error("`{command}` did not finish within {limit:?}; it printed: {output}")]
 pub struct TimedOut {
     command: String,
     limit: Duration,

@@ -371,7 +371,7 @@ impl LocalHost {
             // The directory through which the harness tells the layer which faults to inject.
             let orders = absolute(run.disk(node))?;
             std::fs::create_dir_all(&orders)
-                .with_context(|| format!("cannot make {}", orders.display()))?;
+                .with_context(|| format!("cannot create {}", orders.display()))?;
             // A store with a fault layer of its own only needs more arguments. Others run on our file layer.
             argv = match self.target.disk_layer(&orders) {
                 Some(arguments) => [argv, arguments].concat(),

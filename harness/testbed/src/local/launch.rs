@@ -55,7 +55,7 @@ fn launch(
     prctl::set_pdeathsig(Signal::SIGKILL).map_err(|error| format!("set PDEATHSIG: {error}"))?;
     // The reaper may have died before the line above; then the signal never comes.
     if getppid().as_raw() != reaper {
-        return Err("the supervising process has ended".into());
+        return Err("the supervising process has exited".into());
     }
 
     // The reaper's blocked signals are inherited; the node starts with none.
@@ -63,7 +63,7 @@ fn launch(
 
     let mut go = [0];
     if socket.read(&mut go).map_err(|error| format!("wait for the start: {error}"))? == 0 {
-        return Err("the supervising process has ended".into());
+        return Err("the supervising process has exited".into());
     }
 
     let error = Command::new(&program).args(args).stdin(Stdio::null()).exec();

@@ -37,9 +37,9 @@ pub(crate) const COMMAND: &str = "__namespace";
 pub(crate) const ENTER: &str = "__enter";
 
 /// The advice to give if the kernel refuses to create a namespace.
-pub(crate) const HELP: &str = "run as root, or let users make namespaces, for example with `sysctl \
-     kernel.unprivileged_userns_clone=1` or `sysctl kernel.apparmor_restrict_unprivileged_userns=0`; \
-     `user.max_net_namespaces` must not be 0";
+pub(crate) const HELP: &str = "run as root, or let users create namespaces, for example with \
+     `sysctl kernel.unprivileged_userns_clone=1` or `sysctl \
+     kernel.apparmor_restrict_unprivileged_userns=0`; `user.max_net_namespaces` must not be 0";
 
 /// The running program, even if its file has been replaced. The launcher of a node is the same program.
 const OWN_PROGRAM: &str = "/proc/self/exe";
@@ -171,7 +171,7 @@ impl Namespace {
     /// If the kernel refuses; see [`HELP`].
     pub fn make() -> Result<Namespace> {
         let address = RunAddress::take()?;
-        let (mut sockets, theirs) = UnixStream::pair().context("cannot make a socket")?;
+        let (mut sockets, theirs) = UnixStream::pair().context("cannot create a socket")?;
         sockets.write_all(&address.ip().octets())?;
 
         let process = Command::new(OWN_PROGRAM)
@@ -252,7 +252,7 @@ pub(crate) fn gain_namespace_privileges() -> Result<()> {
     let user = geteuid();
     let group = getegid();
     if !user.is_root() {
-        unshare(CloneFlags::CLONE_NEWUSER).context("cannot make a user namespace")?;
+        unshare(CloneFlags::CLONE_NEWUSER).context("cannot create a user namespace")?;
         fs::write("/proc/self/setgroups", "deny")?;
         fs::write("/proc/self/uid_map", format!("{user} {user} 1"))?;
         fs::write("/proc/self/gid_map", format!("{group} {group} 1"))?;
@@ -267,14 +267,14 @@ fn make(harness: &mut UnixStream) -> Result<OwnedFd> {
     let address = Ipv4Addr::from(octets);
 
     gain_namespace_privileges()?;
-    unshare(CloneFlags::CLONE_NEWNET).context("cannot make a network namespace")?;
+    unshare(CloneFlags::CLONE_NEWNET).context("cannot create a network namespace")?;
     let of_node = File::open("/proc/self/ns/net")?;
 
     // The node must not see the far end. That gets a second namespace, which its socket keeps alive.
-    unshare(CloneFlags::CLONE_NEWNET).context("cannot make a network namespace")?;
+    unshare(CloneFlags::CLONE_NEWNET).context("cannot create a network namespace")?;
     SWITCH_END
         .add_veth(NODE_END, mac_of(address), of_node.as_fd())
-        .context("cannot make a veth pair")?;
+        .context("cannot create a veth pair")?;
     SWITCH_END.set_up()?;
     let port = packet_socket::open(SWITCH_END.name).context("cannot open a packet socket")?;
 

@@ -39,7 +39,7 @@ pub enum ProcessError {
     #[error("start the supervising process: {0}")]
     NoReaper(#[source] io::Error),
     /// The reaper exited during the run, and the kernel is killing its children.
-    #[error("the process that supervises the nodes has ended during the run; was it killed?")]
+    #[error("the process that supervises the nodes exited during the run; was it killed?")]
     ReaperLost,
     /// The reaper could not carry out a request.
     #[error("{purpose}: {operation}: {reason}")]
@@ -60,7 +60,7 @@ pub enum ProcessError {
         operation: &'static str,
     },
     /// The process had exited, so it could not be paused or resumed.
-    #[error("{purpose}: {operation}: the process has ended ({status})")]
+    #[error("{purpose}: {operation}: the process has exited ({status})")]
     Ended {
         /// What the process is for.
         purpose: Purpose,
@@ -373,12 +373,10 @@ impl Process {
     ///
     /// [`ProcessError::Unconfirmed`] if it does not exit in time.
     pub async fn wait(&self, within: Duration) -> Result<ExitStatus, ProcessError> {
-        let state =
-            self.wait_until("wait for the end", within, |state| state.exit.is_some()).await?;
-        state.exit.ok_or(ProcessError::Unconfirmed {
-            purpose: self.purpose,
-            operation: "wait for the end",
-        })
+        let state = self.wait_until("wait for exit", within, |state| state.exit.is_some()).await?;
+        state
+            .exit
+            .ok_or(ProcessError::Unconfirmed { purpose: self.purpose, operation: "wait for exit" })
     }
 
     /// Returns whether no member of its family can run.

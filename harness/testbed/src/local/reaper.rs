@@ -226,7 +226,7 @@ impl Supervisor {
     fn run(&mut self, pid: u32) -> Result<u32, String> {
         let release = self.children.get_mut(&pid).and_then(|child| child.release.take());
         let mut release =
-            release.ok_or_else(|| format!("process {pid} does not wait to be run"))?;
+            release.ok_or_else(|| format!("process {pid} is not waiting to be run"))?;
 
         let mut error = String::new();
         // Exec takes about a millisecond. The timeout keeps a stuck launcher from blocking the

@@ -170,7 +170,7 @@ impl Reported {
         let Some(purpose) = self.processes.lock().get(&group).map(|process| process.purpose) else {
             return;
         };
-        tracing::info!("{purpose}: process {pid} has ended ({status})");
+        tracing::info!("{purpose}: process {pid} has exited ({status})");
         self.on_exit.lock()(Exit { purpose, pid, status, cause });
     }
 }

@@ -75,7 +75,7 @@ impl InUseGuard {
         let mut lock = None;
         // Locked before it has its name, so that no sweep finds it unlocked.
         let marked = dir.replace(Path::new(RUNNING), |mut file| {
-            writeln!(file, "splitbrain process {} still writes here", std::process::id())?;
+            writeln!(file, "splitbrain process {} is still writing here", std::process::id())?;
             let locked = Flock::lock(file.try_clone()?, FlockArg::LockExclusiveNonblock);
             lock = Some(locked.map_err(|_| io::ErrorKind::Unsupported)?);
             Ok(())
@@ -225,7 +225,7 @@ mod tests {
         assert_eq!(writer(out.path()), Some(Writer { process, alive: true }));
         drop(mark);
         assert_eq!(writer(out.path()), None, "it ended by itself");
-        fs::write(out.path().join(RUNNING), "splitbrain process 7 still writes here").unwrap();
+        fs::write(out.path().join(RUNNING), "splitbrain process 7 is still writing here").unwrap();
         assert_eq!(writer(out.path()), Some(Writer { process: Some(7), alive: false }));
     }
 

@@ -6,8 +6,8 @@
 //!   .splitbrain                                shows that Splitbrain created this directory
 //!   running                                    while a harness writes here
 //!   leader-killed/
-//!     plan.yaml  history.jsonl  events.jsonl
-//!     counterexample.txt  minimal.jsonl          on a failure
+//!     plan.yaml  history.jsonl  events.jsonl  log-index.txt
+//!     counterexample.txt  minimal.jsonl  timeline.svg   on a failure
 //!     alongside-watch/                           the history and events of a further workload
 //!     commands/00001-first_setup.py/  scratch/   the files of the user's own workload
 //!     nodes/n1/{stdout.log,stderr.log,data/}
@@ -304,6 +304,16 @@ impl RunDirectory {
     /// The event log: phases, processes, roles and faults.
     pub fn events(&self) -> PathBuf {
         self.path.join("events.jsonl")
+    }
+
+    /// The times at which the nodes' logs grew.
+    pub fn log_index(&self) -> PathBuf {
+        self.path.join("log-index.txt")
+    }
+
+    /// The plots of a failed run.
+    pub fn timeline(&self) -> PathBuf {
+        self.path.join("timeline.svg")
     }
 
     /// The explanation of the first anomaly.

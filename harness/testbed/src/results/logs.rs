@@ -17,6 +17,9 @@ pub const CHUNK: u64 = 4 << 20;
 /// The bytes at the end of a log that remain after a pass.
 const KEPT: u64 = 16 << 20;
 
+/// How the first line of a trimmed log starts. The number of bytes follows.
+const TRIMMED: &str = "[splitbrain removed the first ";
+
 /// Returns `None` for a node that was never started, and so has no log.
 fn open_at(log: &Path, offset: u64) -> Option<File> {
     let mut file = nofollow::open(log, Access::Read).ok()?;
@@ -74,9 +77,14 @@ fn trim_to(directory: &Dir, log: &str, kept: u64) -> io::Result<()> {
 
     file.seek(SeekFrom::Start(excess))?;
     directory.replace(Path::new(log), |mut trimmed| {
-        writeln!(trimmed, "[splitbrain removed the first {excess} bytes of this log]")?;
+        writeln!(trimmed, "{TRIMMED}{excess} bytes of this log]")?;
         io::copy(&mut file, &mut trimmed).map(drop)
     })
+}
+
+/// Returns how many bytes were removed from the log that begins with `start`, if any were.
+pub(super) fn trimmed_bytes(start: &[u8]) -> Option<u64> {
+    String::from_utf8_lossy(start).strip_prefix(TRIMMED)?.split(' ').next()?.parse().ok()
 }
 
 /// Frees the disk space of all but the last `kept` bytes of a log that is still being written.

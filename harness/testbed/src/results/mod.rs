@@ -4,6 +4,7 @@ pub mod abandoned;
 pub mod compressed;
 pub mod directory;
 pub mod hash;
+pub mod log_index;
 pub mod logs;
 pub mod nofollow;
 pub mod secret;

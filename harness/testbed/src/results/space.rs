@@ -56,7 +56,7 @@ fn require(folder: &Path, needed: u64) -> anyhow::Result<()> {
         return Ok(());
     };
 
-    let message = format!("the disk of {} is full: {shortage}", folder.display());
+    let message = format!("the disk holding {} is full: {shortage}", folder.display());
     let help =
         "remove old results with `splitbrain prune`, or give --out a directory on another disk";
     anyhow::bail!(Diagnostic::new(message, help))
@@ -71,7 +71,10 @@ mod tests {
         let folder = tempfile::tempdir().unwrap();
         assert!(require(folder.path(), 0).is_ok());
         let error = require(folder.path(), u64::MAX).unwrap_err().to_string();
-        assert!(error.starts_with(&format!("the disk of {}", folder.path().display())), "{error}");
+        assert!(
+            error.starts_with(&format!("the disk holding {}", folder.path().display())),
+            "{error}"
+        );
         assert!(error.contains(" are free, and a run needs "), "{error}");
     }
 }

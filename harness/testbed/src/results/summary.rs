@@ -50,12 +50,12 @@ pub fn not_a_suite(path: &Path) -> anyhow::Error {
         && SuiteDirectory::open(suite).is_some()
         && RunDirectory::open(path).is_some()
     {
-        let help = format!("the directory of its suite is {}", suite.display());
+        let help = format!("its suite directory is {}", suite.display());
         return error("is the directory of a single run", &help);
     }
 
-    let help = "give the directory of a suite, such as runs/latest";
-    error("is not the directory of a suite: it has no summary.json", help)
+    let help = "give a suite directory, such as runs/latest";
+    error("is not a suite directory: it has no summary.json", help)
 }
 
 /// Returns a summary without runs, for tests.
@@ -80,6 +80,7 @@ pub fn empty(result: splitbrain_record::RunResult) -> SuiteRecord {
         has_answer: false,
         given_settings: Vec::new(),
         scenarios: Vec::new(),
+        database: None,
         result,
         exit_code: splitbrain_judge::ExitCode::from_result(result) as u8,
         exit_reason: String::new(),

@@ -80,7 +80,8 @@ impl Write for WriteBehind {
     fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
         let mut waiting = self.file.waiting.lock();
         if waiting.failure.is_none() && waiting.bytes.len() + bytes.len() > WAITING_MAX {
-            let what = format!("the disk stalls: {} MiB wait to be written", WAITING_MAX >> 20);
+            let what =
+                format!("the disk is stalled: {} MiB are waiting to be written", WAITING_MAX >> 20);
             waiting.failure = Some(io::Error::new(io::ErrorKind::TimedOut, what));
         }
         if let Some(failure) = &waiting.failure {

@@ -93,7 +93,7 @@ fn serve(output: impl AsFd) -> anyhow::Result<()> {
     let removed = agent.files.lock().take().map(TempDir::close).transpose();
 
     killed?;
-    removed.context("cannot remove the files of the run")?;
+    removed.context("cannot remove the run's files")?;
     ended
 }
 
@@ -368,7 +368,7 @@ impl Agent {
 
         let copier = Copier::new(directory, &own, self.sender.clone());
         let run = HostRun { host, proxies, own, secret, copier, watcher: Mutex::default() };
-        ensure!(self.run.set(run).is_ok(), "the run has been prepared before");
+        ensure!(self.run.set(run).is_ok(), "the run has already been prepared");
         Ok(Prepared { has_file_layer, tunnel, addresses: own_addresses()? })
     }
 
@@ -490,14 +490,14 @@ impl Agent {
         run.copier.send_logs()?;
         for &node in &run.own {
             if let Err(error) = block_in_place(|| run.copier.send_files(node)) {
-                let note = format!("the files of {node} were copied only in part: {error}");
+                let note = format!("{node}'s files were only partly copied: {error}");
                 self.report(Report::Event(Event::Note(note)));
             }
         }
 
         killed?;
         match run.proxies.exhausted() {
-            Some(why) => Err(anyhow!("a connection was not carried: {why}")),
+            Some(why) => Err(anyhow!("a connection was not forwarded: {why}")),
             None => Ok(()),
         }
     }
@@ -532,7 +532,7 @@ fn full_disk(error: anyhow::Error) -> anyhow::Error {
 
 /// Locks the loopback address of the run on this host.
 fn lock_address(ip: Ipv4Addr) -> Result<RunAddress, Diagnostic> {
-    let help = "it must be another machine than this one and the other hosts";
+    let help = "each host must be a separate machine, and not this one";
     RunAddress::at(ip).map_err(|error| Diagnostic::new(error, help))
 }
 

@@ -85,7 +85,7 @@ impl Host for SshHost {
     }
 
     async fn run(&self, node: NodeId, _: &[String], _: Duration) -> anyhow::Result<(u16, String)> {
-        bail!("a command for {node} has the paths of this machine, but must run on its host")
+        bail!("a command for {node} uses paths on this machine, but must run on its host")
     }
 
     async fn set_cleanup(&self, node: NodeId, line: Option<&str>) -> anyhow::Result<()> {

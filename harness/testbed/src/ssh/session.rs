@@ -111,7 +111,7 @@ impl Session {
 
     /// Follows the [`script`], which prints a marked line at each of its steps.
     fn start_agent(&mut self, host: &HostName) -> anyhow::Result<()> {
-        let help = format!("`ssh {host} true` must succeed without asking anything");
+        let help = format!("`ssh {host} true` must succeed without prompting");
         let theirs =
             self.next_line().map_err(|error| self.failed("cannot log in", error, &help))?;
         let ours = format!("Linux {}", std::env::consts::ARCH);
@@ -160,7 +160,7 @@ impl Session {
         while matches!(self.ssh.try_wait(), Ok(None)) && Instant::now() < deadline {
             std::thread::sleep(Duration::from_millis(5));
         }
-        format!("the connection has ended{}", self.quote_errors())
+        format!("the connection was closed{}", self.quote_errors())
     }
 
     /// Returns the last three lines of the standard error of `ssh`, indented to continue a message.

@@ -307,7 +307,7 @@ impl ClusterStatus {
 
     /// Returns why a node keeps the cluster from settling: it is silent, or one of its replicas lags.
     fn why_node_lags(&self, node: NodeId, goals: &CommitIndices) -> Option<String> {
-        let Some(status) = self.status(node) else { return Some("does not answer".to_string()) };
+        let Some(status) = self.status(node) else { return Some("is not responding".to_string()) };
         for replica in &status.replicas {
             if let Some(why) = self.why_replica_lags(replica, goals) {
                 return Some(why + &replica.group.suffix());

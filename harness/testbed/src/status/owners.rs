@@ -158,7 +158,7 @@ impl Owners {
                 // A node that has just been paused must not hold up the questions about all other keys.
                 let owner = tokio::select! {
                     owner = target.owner(&topology, node, &key, timeout) => owner,
-                    _ = status.wait_for(|status| !status.answers(node)) => Err("no answer".to_string()),
+                    _ = status.wait_for(|status| !status.answers(node)) => Err("no response".to_string()),
                 };
 
                 match owner {

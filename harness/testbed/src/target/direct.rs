@@ -93,7 +93,7 @@ impl DirectRequest<'_> {
         } else if is_listening(self.address, self.limit).await {
             return Ok(Response::default());
         } else {
-            return Err(Transient(format!("nothing listens at {}", self.address)));
+            return Err(Transient(format!("nothing is listening at {}", self.address)));
         };
 
         if self.is_success(&answer) { Ok(answer) } else { Err(self.error_for(&answer)) }
@@ -145,7 +145,7 @@ impl DirectRequest<'_> {
         let answer = exchange::send(built.expect("the request has a method")).await;
         answer.map_err(|outcome| match outcome {
             Outcome::Fail(_) => Permanent("its URL or one of its headers is not valid".to_string()),
-            _ => Transient(format!("no answer within {} ms", self.limit.as_millis())),
+            _ => Transient(format!("no response within {} ms", self.limit.as_millis())),
         })
     }
 

@@ -41,7 +41,7 @@ fn find_mount_obstacle() -> Option<String> {
     }
 
     let stderr = String::from_utf8_lossy(&tried.stderr);
-    let why = format!("it needs a mount namespace, which cannot be made here: {stderr}");
+    let why = format!("it needs a mount namespace, which cannot be created here: {stderr}");
     Some(why.trim_end().to_string())
 }
 

@@ -307,7 +307,7 @@ impl Names<'_> {
     fn words_of_setting(&self, name: &str) -> Result<Vec<String>, String> {
         let line = self.spec.settings.get(name).or_else(|| self.spec.set.get(name));
         let words = shlex::split(line.map_or("", String::as_str));
-        let words = words.ok_or_else(|| format!("a quote does not end in the setting `{name}`"))?;
+        let words = words.ok_or_else(|| format!("unclosed quote in the setting `{name}`"))?;
         Ok(words.iter().map(|word| template::setting(word)).collect())
     }
 
@@ -319,8 +319,7 @@ impl Names<'_> {
     /// cannot be inserted into a script safely.
     pub(super) fn words(&self, line: &str) -> Result<Vec<String>, String> {
         template::require_environment(line)?;
-        let split =
-            shlex::split(line).ok_or_else(|| format!("a quote does not end in `{line}`"))?;
+        let split = shlex::split(line).ok_or_else(|| format!("unclosed quote in `{line}`"))?;
 
         let mut words: Vec<String> = Vec::new();
         let mut rest = &split[..];
@@ -337,7 +336,7 @@ impl Names<'_> {
         }
 
         if words.is_empty() {
-            return Err(format!("expected a command line, but nothing is left of `{line}`"));
+            return Err(format!("expected a command line, but `{line}` expands to nothing"));
         }
         Ok(words)
     }

@@ -42,7 +42,7 @@ pub(crate) fn find_program_in(
     } else {
         format!("{word} is not on PATH")
     };
-    let help = "install it, or give its path; a path begins where splitbrain is started";
+    let help = "install it, or give its path; paths are relative to the current directory";
     Err(Diagnostic::new(message, help))
 }
 
@@ -71,7 +71,7 @@ pub(super) fn output(
     }
 
     match format!("{stdout}\n{stderr}").trim() {
-        "" => Err(format!("{name} ended with {status} and printed nothing")),
+        "" => Err(format!("{name} exited with {status} and printed nothing")),
         printed => Err(printed.to_string()),
     }
 }
@@ -113,7 +113,7 @@ fn wait_or_kill(child: &mut Child) -> io::Result<ExitStatus> {
         if Instant::now() >= deadline {
             child.kill()?;
             child.wait()?;
-            return Err(io::Error::other(format!("no end within {BOUND:?}")));
+            return Err(io::Error::other(format!("timed out after {BOUND:?}")));
         }
         std::thread::sleep(Duration::from_millis(2));
     }

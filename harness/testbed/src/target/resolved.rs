@@ -382,7 +382,7 @@ impl Target {
         let is_for_the_store = step.line().is_some_and(|(_, path)| !path.starts_with("http"));
         if is_for_the_store && !step.ok.is_given() && !ok.accepts(&answer) {
             let why =
-                format!("status {}, but no success by `ok`: {}", answer.status, answer.excerpt());
+                format!("status {}, but `ok` does not match: {}", answer.status, answer.excerpt());
             return Err(RequestError::Transient(why));
         }
 
@@ -452,7 +452,7 @@ impl Target {
 
 /// Returns the error for a description that cannot be used.
 fn unusable(message: String) -> Diagnostic {
-    let help = "see the keys of a target description in docs/reference/targets.md";
+    let help = "see the target keys in docs/reference/targets.md";
     Diagnostic::new(secret::masked(&message), help)
 }
 

@@ -80,7 +80,8 @@ impl Target {
         let answer = self.ask_about(Some(&stored), request, topology, node, None, limit).await?;
 
         let at = request.group.as_deref().unwrap_or("/group");
-        let nothing = || format!("`group: {at}` finds nothing in the answer {}", answer.excerpt());
+        let nothing =
+            || format!("`group: {at}` finds nothing in the response {}", answer.excerpt());
         group_named(&answer.find(at)).ok_or_else(nothing)
     }
 

@@ -112,7 +112,7 @@ impl<R: Read + AsFd> Read for Timed<R> {
         let ready = poll(&mut [PollFd::new(self.0.as_fd(), PollFlags::POLLIN)], timeout);
         match ready {
             Ok(0) => {
-                let why = format!("it was silent for {} s", self.1.as_secs_f64());
+                let why = format!("it did not respond for {} s", self.1.as_secs_f64());
                 Err(io::Error::new(ErrorKind::TimedOut, why))
             }
             Ok(_) => self.0.read(buffer),

@@ -115,7 +115,7 @@ fn explain_no_match(
              `splitbrain explore --stall-points` lists the functions that run",
         ),
         _ => Diagnostic::new(
-            format!("{} has no names of its functions", program.display()),
+            format!("{} has no function symbols", program.display()),
             "use a build that is not stripped",
         ),
     }

@@ -5,7 +5,7 @@ use std::fmt;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-/// A text that the name of a function must contain, in which `*` stands for any text. No other character is
+/// Text that a function's name must contain, in which `*` stands for any text. No other character is
 /// special, so a name such as `main.(*Log).Append` matches itself.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(try_from = "String")]
@@ -29,7 +29,7 @@ impl TryFrom<String> for FunctionPattern {
 
     fn try_from(text: String) -> Result<FunctionPattern, String> {
         if text.is_empty() {
-            return Err("expected the name of a function or a part of it, got an empty text".into());
+            return Err("expected all or part of a function name, got an empty string".into());
         }
         Ok(FunctionPattern(text))
     }

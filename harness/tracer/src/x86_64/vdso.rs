@@ -158,7 +158,7 @@ impl Replacement {
         clocks: &Clocks,
     ) -> anyhow::Result<Registers> {
         let error = io::Error::from_raw_os_error(-result as i32);
-        ensure!(result == BASE as i64, "it cannot map the code of the false clocks: {error}");
+        ensure!(result == BASE as i64, "it cannot map the code that skews its clocks: {error}");
 
         memory.write(BASE, &CODE)?;
         memory.write_words(DATA + KERNEL_CLOCK_GETTIME, &[self.clock_gettime as i64])?;

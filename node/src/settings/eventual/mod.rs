@@ -133,8 +133,8 @@ impl EventualSettings {
             Rule {
                 is_broken: quorums.is_some() && self.conflicts == Conflicts::Arrival,
                 switches: &["conflicts"],
-                why: "a read compares the answers of several replicas, which have no common order \
-                      of arrival",
+                why: "a read compares the responses of several replicas, which have no common \
+                      order of arrival",
                 help: "set conflicts=last-writer-wins or siblings, or leaders=many",
             },
             Rule {
@@ -147,7 +147,7 @@ impl EventualSettings {
             Rule {
                 is_broken: self.heartbeat.is_zero() || self.failure_timeout / 2 < self.heartbeat,
                 switches: &["heartbeat", "failure-timeout"],
-                why: "a healthy node must be heard at least twice within the failure timeout",
+                why: "a healthy node must be heard from at least twice within the failure timeout",
                 help: "set heartbeat above 0ms, and failure-timeout to several times the heartbeat",
             },
             Rule {

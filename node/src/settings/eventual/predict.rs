@@ -57,8 +57,8 @@ impl EventualSettings {
                 Anomaly::Resurrected,
                 if grace > usual_lag { Cause::Outage } else { Cause::Concurrency },
                 &["tombstone-grace"],
-                "a node that missed a delete for longer than the grace time gives the old value \
-                 back to the others",
+                "a node that missed a delete for longer than the grace period resurrects the old \
+                 value on the other nodes",
             );
         }
 
@@ -67,8 +67,8 @@ impl EventualSettings {
                 Anomaly::LostWrite,
                 Cause::Outage,
                 &["fsync"],
-                "a power failure loses everything that was not synced; the crash of a process \
-                 alone loses nothing",
+                "a power failure loses everything that was not synced; a process crash alone \
+                 loses nothing",
             );
         }
 
@@ -82,7 +82,7 @@ impl EventualSettings {
                 Anomaly::LostUpdate,
                 Cause::Concurrency,
                 &["conflicts"],
-                "of two writes that did not see each other, one is discarded",
+                "one of two concurrent writes is discarded",
             );
         }
 
@@ -100,7 +100,7 @@ impl EventualSettings {
                 Anomaly::Divergence,
                 Cause::Concurrency,
                 &["conflicts"],
-                "two leaders write the same key, and each then applies the write of the other",
+                "two leaders write the same key, and each then applies the other's write",
             );
         }
     }
@@ -193,7 +193,7 @@ impl EventualSettings {
             Anomaly::StaleRead,
             Cause::Concurrency,
             &["leaders"],
-            "a leader answers from its own data, which lacks the latest writes of the others",
+            "a leader serves reads from its own data, which lacks the other leaders' latest writes",
         );
 
         found.add(
@@ -207,7 +207,7 @@ impl EventualSettings {
         let (cause, why) = if own.auto_increment_offset {
             let data_loss =
                 if self.fsync == Fsync::Always { Cause::LostDisk } else { Cause::Outage };
-            (data_loss, "a leader that has lost data generates its numbers again")
+            (data_loss, "a leader that has lost data generates the same numbers again")
         } else {
             (Cause::Concurrency, "two leaders generate the same next number")
         };
@@ -228,7 +228,7 @@ impl Leaderless {
                 Cause::LostDisk,
                 &["n", "r", "w"],
                 "a read and a write can share only one replica; if it has lost its disk, it \
-                 answers without the write",
+                 responds without the write",
             );
         }
 

@@ -12,8 +12,8 @@ use crate::settings::{Bugs, Fsync, Profile};
 pub(in crate::settings) const PROFILES: [Profile<EventualSettings>; 8] = [
     Profile {
         name: "multi-leader",
-        meaning: "every node takes writes and passes them to all others; the write with the latest \
-                  hybrid logical time wins",
+        meaning: "every node accepts writes and replicates them to all others; the write with the \
+                  latest hybrid logical time wins",
         row: multi_leader,
     },
     Profile {
@@ -24,25 +24,25 @@ pub(in crate::settings) const PROFILES: [Profile<EventualSettings>; 8] = [
     },
     Profile {
         name: "couchdb",
-        meaning: "like CouchDB servers that replicate to each other: every node takes writes, \
+        meaning: "like CouchDB servers that replicate to each other: every node accepts writes, \
                   keeps all conflicting versions, and shows the same one of them as the winner",
         row: couchdb,
     },
     Profile {
         name: "mysql-circular",
-        meaning: "like MySQL with circular replication: every node takes writes and passes them to \
-                  the next, and nothing resolves conflicts",
+        meaning: "like MySQL with circular replication: every node accepts writes and replicates \
+                  them to the next, and nothing resolves conflicts",
         row: mysql_circular,
     },
     Profile {
         name: "cassandra-one",
-        meaning: "like Cassandra at consistency level ONE: one of three replicas answers, and the \
-                  write with the latest wall clock time wins",
+        meaning: "like Cassandra at consistency level ONE: one of three replicas responds, and \
+                  the write with the latest wall clock time wins",
         row: || cassandra(1),
     },
     Profile {
         name: "cassandra-quorum",
-        meaning: "like Cassandra at consistency level QUORUM: two of three replicas answer, and \
+        meaning: "like Cassandra at consistency level QUORUM: two of three replicas respond, and \
                   the write with the latest wall clock time wins",
         row: || cassandra(2),
     },
@@ -54,7 +54,7 @@ pub(in crate::settings) const PROFILES: [Profile<EventualSettings>; 8] = [
     },
     Profile {
         name: "sloppy-counters",
-        meaning: "as sloppy-siblings, and with counters that merge concurrent additions",
+        meaning: "like sloppy-siblings, with counters that merge concurrent additions",
         row: || EventualSettings { counters: Counters::Crdt, ..sloppy_siblings() },
     },
 ];

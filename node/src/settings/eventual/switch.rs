@@ -23,7 +23,7 @@ pub(in crate::settings) static COMMON: &[Switch<EventualSettings>] = &[
     ),
     words!(
         "timestamps", timestamps,
-        "where the timestamp of a write comes from: a hybrid logical clock, which is ahead of \
+        "where a write's timestamp comes from: a hybrid logical clock, which is ahead of \
          everything that the node has seen (hybrid), or the node's wall clock (wall)",
         "hybrid, wall",
         "hybrid" => Timestamps::Hybrid, "wall" => Timestamps::Wall
@@ -54,7 +54,7 @@ pub(in crate::settings) static COMMON: &[Switch<EventualSettings>] = &[
     span!(
         "failure-timeout",
         failure_timeout,
-        "the silence after which another node counts as down"
+        "how long a node can go without responding before it is considered down"
     ),
     heartbeat!(),
     fsync!(),
@@ -79,12 +79,12 @@ pub(in crate::settings) static MULTI_LEADER: &[Switch<MultiLeader>] = &[
 
 pub(in crate::settings) static LEADERLESS: &[Switch<Leaderless>] = &[
     number!("n", n, "number of replicas of each key"),
-    number!("r", r, "number of replicas that must answer a read"),
+    number!("r", r, "number of replicas that must respond to a read"),
     number!("w", w, "number of replicas that must have a write on disk before it is acknowledged"),
     words!(
         "read-repair", read_repair,
-        "when a read updates replicas that have old data: after it has answered (background); \
-         before it answers, until w replicas hold its result (blocking); or never (off)",
+        "when a read updates replicas that have stale data: after it responds (background); \
+         before it responds, until w replicas hold its result (blocking); or never (off)",
         "background, blocking, off",
         "background" => ReadRepair::Background, "blocking" => ReadRepair::Blocking,
         "off" => ReadRepair::Off

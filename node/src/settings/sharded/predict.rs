@@ -25,8 +25,8 @@ impl ShardedSettings {
             found.push(Prediction::without_faults(
                 Anomaly::NonLinearizable,
                 &["cross-shard-reads"],
-                "a list reads each shard at another moment, so it can hold a write and lack an \
-                 earlier one",
+                "a list reads each shard at a different time, so it can include a write but miss \
+                 an earlier one",
             ));
         }
         found

@@ -7,8 +7,8 @@ use crate::settings::{Election, Fsync, Profile, Reads, Replication, Settings};
 pub(in crate::settings) const PROFILES: [Profile<ShardedSettings>; 3] = [
     Profile {
         name: "sharded",
-        meaning: "four Raft groups that divide the hash slots, with all protections on: \
-                  transactions across shards are strictly serializable, also while ranges move",
+        meaning: "four Raft groups that divide the hash slots, with all safeguards on: \
+                  transactions across shards are strictly serializable, even while ranges move",
         row: || ShardedSettings::new(raft()),
     },
     Profile {
@@ -19,8 +19,8 @@ pub(in crate::settings) const PROFILES: [Profile<ShardedSettings>; 3] = [
     },
     Profile {
         name: "leased-ranges",
-        meaning: "ranges of keys, each a Raft group that reads under a lease, and transactions \
-                  across them with a replicated decision",
+        meaning: "key ranges, each a Raft group that reads under a lease, and transactions across \
+                  them with a replicated decision",
         row: leased_ranges,
     },
 ];

@@ -60,8 +60,8 @@ pub(in crate::settings) static SHARDED: &[Switch<ShardedSettings>] = &[
     },
     words!(
         "ownership-check", checks_ownership,
-        "where it is checked that a group owns a key: when the group applies a write or answers a \
-         read (apply), or only in the router, whose map can be out of date (router)",
+        "where key ownership is checked: when the group applies a write or serves a read (apply), \
+         or only in the router, whose map can be out of date (router)",
         "apply, router",
         "apply" => true, "router" => false
     ),
@@ -104,8 +104,8 @@ pub(in crate::settings) static SHARDED: &[Switch<ShardedSettings>] = &[
     },
     words!(
         "cross-shard-reads", locks_reads,
-        "whether a read of several shards locks its keys in all of them (locked), or asks each \
-         shard at another moment (unlocked)",
+        "whether a read of several shards locks its keys in all of them (locked), or reads each \
+         shard at a different time (unlocked)",
         "locked, unlocked",
         "locked" => true, "unlocked" => false
     ),

@@ -87,7 +87,7 @@ pub fn with_required_assertions(mut runs: Vec<RunRecord>) -> Vec<RunRecord> {
         && let Some(last) = runs.last_mut()
     {
         let outcome = Outcome::broken(format!(
-            "a required assertion held in no run: {}",
+            "a required assertion never held: {}",
             wording::messages(&missing)
         ));
         let check = Check::new(CheckName::RequiredAssertions, "each holds in some run", outcome);

@@ -42,7 +42,7 @@ pub(crate) fn evidence(run: &Facts<'_>, judgements: &[Judgement]) -> Vec<Check> 
         required.extend(local_reads.iter().map(|read| (read.to_string(), Some(node))));
     }
 
-    let rule = "every key and every node answers after the heal";
+    let rule = "every key and every node responds after the heal";
     let final_reads =
         Check::new(CheckName::FinalReads, rule, responses(run.history, &required, Micros(0)));
     let mut checks =
@@ -59,7 +59,7 @@ fn durable(run: &Facts<'_>, judgements: &[Judgement], required: &[FinalRead]) ->
         judgements.iter().any(|judgement| judgement.found.contains_key(&AnomalyKind::LostWrite));
     let outcome = match (run.restart_failure, time_of(run.events, Phase::Restart)) {
         (Some(why), _) => {
-            let help = "if the store cannot come back from that, set `survives` in its description";
+            let help = "if the store cannot recover from that, set `survives` in its target";
             run.unknown(Cause::NoResponse, &format!("{why}; {help}"))
         }
         (None, Some(_)) if has_loss => record::Outcome::Broken(record::Proof {
@@ -116,7 +116,7 @@ fn is_answered(read: &Operation) -> bool {
 fn durability(run: &Facts<'_>, judgements: &[Judgement]) -> Check {
     let check = |observed, is_met| {
         let outcome = record::Outcome::evidence(is_met, Cause::TooLittleLoad, observed);
-        Check::new(CheckName::Durability, "writes meet each fault, and are read back", outcome)
+        Check::new(CheckName::Durability, "writes overlap each fault and are read back", outcome)
     };
 
     if let Some(why) = run.faults.iter().find_map(|fault| why_missed_by_writes(run, fault)) {

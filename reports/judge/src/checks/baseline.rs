@@ -1,4 +1,4 @@
-//! Decides the exit code of `splitbrain gate` from a suite and its comparison with a baseline.
+//! Decides the exit code of `splitbrain compare` from a suite and its comparison with a baseline.
 
 use splitbrain_record::{RunResult, SuiteRecord};
 
@@ -21,7 +21,7 @@ pub fn against_baseline(now: &SuiteRecord, comparison: &Comparison) -> (ExitCode
             (ExitCode::Undecided, "undecided: some runs of the baseline could not be compared")
         }
         RunResult::Pass if now.exit_code != 0 => {
-            (ExitCode::Undecided, "undecided: the suite was stopped before its end")
+            (ExitCode::Undecided, "undecided: the suite was stopped early")
         }
         RunResult::Pass => (own, "every run ended as expected, and none got worse"),
         _ => (own, own.meaning()),

@@ -34,7 +34,7 @@ fn came_back(run: &Facts<'_>) -> Vec<Check> {
             }
             None => run.too_slow(&what),
         };
-        checks.push(Check::new(CheckName::CameBack, "every node comes back from a fault", outcome));
+        checks.push(Check::new(CheckName::CameBack, "every node recovers from a fault", outcome));
     }
     checks
 }
@@ -56,6 +56,14 @@ fn settled(run: &Facts<'_>) -> Check {
         Some(Settling::After(time)) => Outcome::Held(units::after(*time)),
         Some(Settling::NoPositions) => {
             Outcome::Held("all respond; none reports a log position".into())
+        }
+        Some(Settling::HasPrimary) => {
+            let outcome = Outcome::Held("one does; the other nodes may be down".into());
+            return Check::new(
+                CheckName::Settled,
+                "one primary responds after the failover",
+                outcome,
+            );
         }
         Some(Settling::Never { why, .. }) => run.too_slow(&format!("never: {why}")),
         None => Facts::not_reached(),

@@ -48,7 +48,9 @@ pub(crate) fn checks(
             }),
             (Verdict::Fail, Some(Recheck { how, .. })) => Outcome::Unknown(
                 Cause::HarnessBug,
-                format!("the brute force disagrees with the checker: {how}; it found {violation}"),
+                format!(
+                    "the brute-force search disagrees with the checker: {how}; it found {violation}"
+                ),
             ),
         };
         checks.push(Check::new(CheckName::Checker(checker.clone()), "no anomaly", outcome));

@@ -92,7 +92,7 @@ fn before_and_during_faults(run: &Facts<'_>) -> Check {
             return result(
                 false,
                 format!(
-                    "none that reached the store by the end of {}; begin it later",
+                    "none that reached the store by the end of {}; start it later",
                     wording::fault(fault)
                 ),
             );
@@ -100,7 +100,7 @@ fn before_and_during_faults(run: &Facts<'_>) -> Check {
         if !all_drivers(run).any(|driver| active.touches(driver.began, driver.ended + PAUSE_MAX)) {
             return result(
                 false,
-                format!("none during {}; begin it earlier", wording::fault(fault)),
+                format!("none during {}; start it earlier", wording::fault(fault)),
             );
         }
     }

@@ -33,14 +33,14 @@ fn outcome(run: &Facts<'_>, judgements: &[Judgement]) -> Outcome {
     }
 
     let why = if let Some(node) = run.overdue_stop {
-        format!("{node} did not end in time; if it is only slow, raise `timeouts.stop`")
+        format!("{node} did not exit in time; if it is only slow, raise `timeouts.stop`")
     } else if run.is_audit_overdue {
         "the final audit ran out of time; if the store is only slow, raise `timeouts.settle`"
             .to_string()
     } else if run.is_interrupted {
         "interrupted".to_string()
     } else if !run.is_complete {
-        "the events are cut off before the end".to_string()
+        "the event log is truncated".to_string()
     } else if let Some(stop) = &run.live_check.stopped {
         return stopped_early(stop, judgements);
     } else {

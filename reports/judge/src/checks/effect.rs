@@ -67,11 +67,11 @@ fn why_missed(fault: &FaultRecord, run: &Facts<'_>) -> Option<String> {
         // A power cut can lose nothing if no file changed. But if a node did not come back from it
         // (`failure`), it had an effect anyway, and may be the reason why nothing was written.
         OnData::UnsyncedLost if !data_directory_changed && fault.failure.is_none() => {
-            Some(format!("the load changed no file that a power cut reaches; {KEEP_IN_DATA}"))
+            Some(format!("the load changed no file that a power failure reaches; {KEEP_IN_DATA}"))
         }
         OnData::Moved if moved_no_key(fault, run) => Some(
-            "no key that the load had written changed its owner; move a range with such keys, or \
-             give the task `keeps-owners: true`"
+            "no key that the load had written changed owner; move a range with such keys, or give \
+             the task `keeps-owners: true`"
                 .to_string(),
         ),
         _ => None,

@@ -156,9 +156,9 @@ fn undeclared_refusal(history: &History, node: NodeId) -> Option<String> {
 
     writes.all(|write| write.outcome == *first).then(|| {
         format!(
-            "every write at {node} ended with \"{reason}\"; if the store does nothing when it answers \
-             so, list that answer in `fails` of the description; for status 307 or 308, add \
-             `redirect: location` instead"
+            "every write at {node} ended with \"{reason}\"; if this response means that nothing \
+             was written, list it in the target's `fails`; for status 307 or 308, add `redirect: \
+             location` instead"
         )
     })
 }
@@ -187,7 +187,7 @@ fn groups(history: &History, groups: &Groups, faults: &[FaultRecord]) -> Option<
     // accepted only in a run with an operator's task, which may move replicas on purpose.
     let has_task = faults.iter().any(FaultRecord::is_task);
     if !has_task && let Some(node) = drained_node(history, groups) {
-        problems.push(format!("{node} has no replica any more"));
+        problems.push(format!("{node} no longer has a replica"));
     }
 
     let is_met = serving > 0 && problems.is_empty();
@@ -275,7 +275,7 @@ fn traffic(history: &History, faults: &[FaultRecord]) -> Option<Check> {
         }
     }
     let (count, node, fault) = counts.into_iter().min()?;
-    let rule = format!("open operations at each victim >= {INTO_EACH_FAULT}");
+    let rule = format!("in-flight operations at each victim >= {INTO_EACH_FAULT}");
     let observed = format!("lowest: {count} at {node} in fault {fault}");
     let outcome = Outcome::evidence(count >= INTO_EACH_FAULT, Cause::TooLittleLoad, observed);
     Some(Check::new(CheckName::TrafficIntoFaults, rule, outcome))
@@ -359,7 +359,7 @@ fn distances(regions: &RegionsRecord) -> Check {
         observed.push(format!("{from}-{to} {measured} of {planned}"));
     }
 
-    let rule = "bytes between regions take as long as the suite says, or longer";
+    let rule = "latency between regions is at least what the suite specifies";
     let outcome =
         Outcome::evidence(is_met && !observed.is_empty(), Cause::FaultMissed, observed.join(", "));
     Check::new(CheckName::Regions, rule, outcome)

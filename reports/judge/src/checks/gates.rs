@@ -89,8 +89,8 @@ fn availability(run: &Facts<'_>) -> Option<Reading> {
 
 fn leader_changes(run: &Facts<'_>) -> Measured {
     let changes = leaders::changes(run.events, run.load());
-    let changes =
-        changes.ok_or_else(|| run.unknown(Cause::NoResponse, "no node said that it leads"))?;
+    let changes = changes
+        .ok_or_else(|| run.unknown(Cause::NoResponse, "no node claimed to be the leader"))?;
     Ok(from_zero_if_starved(run, Reading::count(changes)))
 }
 

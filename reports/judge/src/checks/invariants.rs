@@ -63,8 +63,8 @@ fn events_before(events: &[EventRecord], end: Micros) -> &[EventRecord] {
 fn rule(invariant: Invariant) -> &'static str {
     match invariant {
         Invariant::ElectionSafety => "no epoch has two leaders",
-        Invariant::MonotonicEpoch => "epochs never fall",
-        Invariant::MonotonicCommit => "a running node's committed position never falls",
+        Invariant::MonotonicEpoch => "epochs never decrease",
+        Invariant::MonotonicCommit => "a running node's committed position never decreases",
     }
 }
 
@@ -124,8 +124,9 @@ fn two_leaders(events: &[EventRecord]) -> Vec<Violation> {
         let then = units::moment(first_at);
         let now = units::moment(at);
         let group = group.suffix();
-        let what =
-            format!("{other} led epoch {epoch}{group} at {then}, and so did {node} at {now}");
+        let what = format!(
+            "{other} was leader in epoch {epoch}{group} at {then}, and so was {node} at {now}"
+        );
         violations.push(Violation { at, what });
     }
     violations
@@ -201,7 +202,8 @@ fn old_epoch(events: &[EventRecord], at: Micros, leadership: Leadership) -> Opti
     let started = units::moment(started_at);
     let now = units::moment(at);
     let what = format!(
-        "{} led epoch {}{} at {then}, but {node}, started at {started}, led epoch {epoch} at {now}",
+        "{} was leader in epoch {}{} at {then}, but {node}, started at {started}, was leader in \
+         epoch {epoch} at {now}",
         higher.node,
         higher.epoch,
         group.suffix()

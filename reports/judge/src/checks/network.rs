@@ -60,7 +60,7 @@ impl<'a> Network<'a> {
         } else {
             Outcome::Held(list(&self.findings)?)
         };
-        Some(Check::new(CheckName::Network, "no traffic evades a fault", outcome))
+        Some(Check::new(CheckName::Network, "no traffic bypasses a fault", outcome))
     }
 
     /// Describes the traffic that our network dropped and a real one would have carried, with advice.

@@ -39,7 +39,7 @@ fn anomaly_time(culprit: &Operation) -> Micros {
 
 /// Requires that no known bug is past its `until`. Returns `None` if the run has no known bugs.
 pub(crate) fn known_bugs(run: &Facts<'_>) -> Option<Check> {
-    let check = |outcome| Check::new(CheckName::KnownBugs, "none is past its date", outcome);
+    let check = |outcome| Check::new(CheckName::KnownBugs, "none has expired", outcome);
 
     let mut names = Vec::new();
     for bug in &run.setup.known {

@@ -45,7 +45,7 @@ fn waits(faults: &[FaultRecord]) -> Option<Check> {
     let (id, why) = unmet.next()?;
 
     let why = format!(
-        "fault {}: {why}; raise `at_most` and `duration`, or end the fault with `for`",
+        "fault {}: {why}; raise `at-most` and `duration`, or end the fault with `for`",
         id.0
     );
     let outcome = Outcome::Unknown(Cause::FaultMissed, why);

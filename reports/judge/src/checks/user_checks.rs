@@ -18,11 +18,11 @@ fn outcome(UserCheckRecord { name, end, output }: &UserCheckRecord) -> Outcome {
     match end {
         CheckEnd::Exited(0) => Outcome::Held("exit code 0".to_string()),
         CheckEnd::Exited(1) if is_crash_report(output) => {
-            unknown(format!("the check itself crashed; see check-{name}.log"))
+            unknown(format!("the check script crashed; see check-{name}.log"))
         }
         CheckEnd::Exited(1) => Outcome::broken("exit code 1"),
         CheckEnd::Exited(code) => {
-            unknown(format!("exit code {code}, which is neither 0 (holds) nor 1 (fails)"))
+            unknown(format!("exit code {code}, which is neither 0 (passes) nor 1 (fails)"))
         }
         CheckEnd::Unfinished(why) => unknown(why.clone()),
     }

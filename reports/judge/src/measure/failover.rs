@@ -4,13 +4,16 @@ use std::collections::BTreeSet;
 
 use splitbrain_history::operation::NodeId;
 use splitbrain_history::{History, Micros};
-use splitbrain_record::{Effect, Event, EventRecord, Role};
+use splitbrain_record::{Effect, Event, EventRecord, FaultStep, Role};
 
 use super::doubt::Doubt;
-use super::gaps;
+use super::{Window, gaps};
 
 /// Writes must stop for longer than it takes clients to reconnect.
 const STOP_MIN: Micros = Micros(200_000);
+
+/// How long writes must succeed before a failover counts as over.
+const STABLE_FOR: Micros = Micros(5_000_000);
 
 /// Returns the evidence of a failover after the time `began`: another node took over or, where clients
 /// cannot see that, writes stopped. A few failed requests show only that connections were closed.
@@ -19,22 +22,57 @@ pub fn effect(history: &History, events: &[EventRecord], began: Micros) -> Effec
         return Effect::None(format!("no failover was seen: no node took over from {leader}"));
     }
 
-    let writes = gaps::writes(&history.operations);
-    let acknowledged = writes.iter().filter(|write| write.reply().is_some());
-    let (before, after): (Vec<&&_>, Vec<&&_>) =
-        acknowledged.partition(|write| gaps::ended_at(write) < began);
-    let writers: BTreeSet<NodeId> = before.iter().filter_map(|write| write.node).collect();
-    let mut later_writers = after.iter().filter_map(|write| write.node);
-    if let Some(node) = later_writers.find(|node| !writers.contains(node)) {
+    if let Some(node) = new_writer(history, began) {
         return Effect::Seen(format!("{node} began to acknowledge writes"));
     }
 
     let doubt = Doubt::new(events, &[]);
-    let gaps = gaps::find(&writes, began);
+    let gaps = gaps::find(&gaps::writes(&history.operations), began);
     if gaps.iter().any(|gap| doubt.interval(gap.certain, gap.possible).at_least >= STOP_MIN) {
         return Effect::Seen("writes stopped".to_string());
     }
     Effect::None("no failover was seen: writes continued at the same nodes".to_string())
+}
+
+/// Returns whether the first fault of a running load has caused a failover, and neither writes nor roles have
+/// been disturbed for [`STABLE_FOR`].
+pub fn is_over(history: &History, events: &[EventRecord]) -> bool {
+    let mut steps = events.iter().filter(|record| {
+        matches!(
+            record.event,
+            Event::Fault { step: FaultStep::Requested { .. } | FaultStep::InForce, .. }
+        )
+    });
+    let (Some(began), Some(active)) = (steps.next(), steps.next()) else { return false };
+
+    let elections = events
+        .iter()
+        .filter(|record| matches!(record.event, Event::Role { role: Role::Leader, .. }));
+    let resumed = outages(history, began.us).into_iter().map(|outage| outage.to);
+    let stable_since =
+        resumed.chain(elections.map(|record| record.us)).fold(active.us, Micros::max);
+
+    let last_write =
+        history.operations.iter().rfind(|write| write.op.is_acknowledged_write(&write.outcome));
+    last_write.is_some_and(|write| write.invoked.at.saturating_sub(stable_since) >= STABLE_FOR)
+        && matches!(effect(history, events, began.us), Effect::Seen(_))
+}
+
+/// Returns the first node that acknowledged writes only after the time `began`.
+pub(super) fn new_writer(history: &History, began: Micros) -> Option<NodeId> {
+    let writes = gaps::writes(&history.operations);
+    let acknowledged = writes.iter().filter(|write| write.reply().is_some());
+    let (before, after): (Vec<&&_>, Vec<&&_>) =
+        acknowledged.partition(|write| gaps::ended_at(write) < began);
+
+    let writers: BTreeSet<NodeId> = before.iter().filter_map(|write| write.node).collect();
+    after.iter().filter_map(|write| write.node).find(|node| !writers.contains(node))
+}
+
+/// Returns the periods since `began` in which writes stopped.
+pub(super) fn outages(history: &History, began: Micros) -> Vec<Window> {
+    let gaps = gaps::find(&gaps::writes(&history.operations), began);
+    gaps.iter().filter(|gap| gap.certain.length() >= STOP_MIN).map(|gap| gap.possible).collect()
 }
 
 /// Returns the leader if the nodes report roles, and no other node has ever claimed to lead. `None` for a

@@ -1,9 +1,7 @@
 //! Chooses the main anomaly of a run: the one that reports draw, the second checker confirms, and
 //! `replay` and `shrink` look for.
 //!
-//! The expected kind comes first. Then comes a lost write, which is the most serious anomaly and
-//! often causes stale reads of the same key. Otherwise it is the first anomaly of the first
-//! checker.
+//! The expected kind comes first, and then the most telling one.
 
 use splitbrain_history::verdict::{Anomaly, AnomalyKind, Judgement};
 
@@ -21,11 +19,34 @@ pub fn main_anomaly(
     judgements: &[Judgement],
     expected: Option<AnomalyKind>,
 ) -> Option<MainAnomaly<'_>> {
-    let first_of_kind = |kind| all_anomalies(judgements).find(|shown| shown.anomaly.kind == kind);
-    expected
-        .and_then(first_of_kind)
-        .or_else(|| first_of_kind(AnomalyKind::LostWrite))
-        .or_else(|| all_anomalies(judgements).next())
+    all_anomalies(judgements).min_by_key(|MainAnomaly { anomaly, judgement }| {
+        (
+            Some(anomaly.kind) != expected,
+            is_part_of_resurrection(anomaly, judgement),
+            rank(anomaly.kind),
+        )
+    })
+}
+
+/// Returns whether this is a lost write to a register whose deleted value came back. The old value then
+/// replaces all writes before the delete as well.
+pub(crate) fn is_part_of_resurrection(anomaly: &Anomaly, judgement: &Judgement) -> bool {
+    let is_set = anomaly.key.as_str().ends_with('/');
+    anomaly.kind == AnomalyKind::LostWrite
+        && !is_set
+        && judgement
+            .anomalies
+            .iter()
+            .any(|other| other.kind == AnomalyKind::Resurrected && other.key == anomaly.key)
+}
+
+/// Orders anomalies from the most to the least telling. The last ones are side effects of many flaws.
+pub fn rank(kind: AnomalyKind) -> u8 {
+    match kind {
+        AnomalyKind::LostWrite => 0,
+        AnomalyKind::SpuriousMismatch | AnomalyKind::OutOfOrder | AnomalyKind::NonLinearizable => 2,
+        _ => 1,
+    }
 }
 
 /// Returns each listed anomaly with its judgement, in the order of the checkers.

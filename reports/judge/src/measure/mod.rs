@@ -7,6 +7,7 @@ pub mod availability;
 pub mod cluster;
 pub mod convergence;
 pub mod coverage;
+pub mod database;
 pub mod doubt;
 pub mod failover;
 pub mod fault_coverage;

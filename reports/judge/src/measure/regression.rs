@@ -176,7 +176,7 @@ pub fn compare(now: &SuiteRecord, baseline: &[SuiteRecord], least: f64) -> Compa
     let mut uncompared = Vec::new();
     for (name, before) in &tests_before {
         let Some(now) = tests_now.get(name) else {
-            uncompared.push((name.clone(), "the new suite has no such run".to_string()));
+            uncompared.push((name.clone(), "the new suite has no such test".to_string()));
             continue;
         };
         match before.iter().chain(now).find_map(|run| differs(now[0], run)) {
@@ -259,7 +259,7 @@ fn tests<'s>(
 /// Returns the parameter in which two runs differ, if that makes them incomparable.
 fn differs(now: &RunRecord, then: &RunRecord) -> Option<String> {
     if now.target.name != then.target.name || now.target.nodes != then.target.nodes {
-        return Some("it has another target or another number of nodes".to_string());
+        return Some("its target or number of nodes differs".to_string());
     }
     if let Some(change) = changed_setting(&now.target.settings, &then.target.settings) {
         return Some(change);
@@ -269,7 +269,7 @@ fn differs(now: &RunRecord, then: &RunRecord) -> Option<String> {
         return Some(format!("its workload is {}, was {}", now.workload, then.workload));
     }
     if now.clients != then.clients || now.rate != then.rate || now.timeout != then.timeout {
-        return Some("it has other clients, another rate or another timeout".to_string());
+        return Some("its clients, rate or timeout differ".to_string());
     }
 
     let tolerance = then.load.0 * LOAD_TOLERANCE / 100 + now.timeout.0;

@@ -55,8 +55,12 @@ fn commands_that_tested_nothing_do_not_pass() {
     lacks("drivers", |execution| execution.kind = CommandKind::Finally);
     lacks("drivers", |execution| execution.sent = Some(0));
     lacks("assertions", |execution| execution.kind = CommandKind::ParallelDriver);
-    lacks("served-around-faults", |execution| execution.ended = Micros(0));
-    lacks("served-around-faults", |execution| execution.began = Micros(60_000_000));
+    lacks("served-around-faults", |execution| {
+        (execution.began, execution.ended) = (Micros(0), Micros(0))
+    });
+    lacks("served-around-faults", |execution| {
+        (execution.began, execution.ended) = (Micros(60_000_000), Micros(60_000_000))
+    });
 }
 
 #[test]

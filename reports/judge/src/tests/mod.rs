@@ -204,7 +204,7 @@ fn a_crash_before_the_load_is_a_problem_of_the_environment() {
 #[test]
 fn a_known_bug_fails_the_run_when_it_is_overdue_or_absent() {
     let next_day = (r#""day":"2026-11-21""#, r#""day":"2026-11-22""#);
-    insta::assert_snapshot!(decision("known-bug", &[next_day], &[]), @"fail: gate known-bugs: required none is past its date, measured stale-read (#7) was to be fixed by 2026-11-21");
+    insta::assert_snapshot!(decision("known-bug", &[next_day], &[]), @"fail: gate known-bugs: required none has expired, measured stale-read (#7) was to be fixed by 2026-11-21");
     let known =
         (r#""expectation""#, r##""known":[{"anomaly":"stale-read","issue":"#7"}],"expectation""##);
     insta::assert_snapshot!(decision("pass", &[known], &[]), @"fail: no stale-read was found; if the bug is fixed, remove it from `known`: stale-read (#7)");
@@ -253,7 +253,7 @@ fn a_canary_without_its_anomaly_fails_only_if_every_fault_worked() {
     fail: no lost-write was found although every fault took effect
     undecided: fault 1 (kill of n2) had no effect: process 102 of n2 ended, process 104 replaced it
     undecided: fault 1 (kill of n2) had no effect: process 102 of n2 ended, process 104 replaced it
-    fail: gate came-back: required every node comes back from a fault, measured n2 hangs (fault 1, kill)
+    fail: gate came-back: required every node recovers from a fault, measured n2 hangs (fault 1, kill)
     ");
 }
 

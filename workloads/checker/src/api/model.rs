@@ -212,7 +212,7 @@ impl<M: NondeterministicModel> Specification<M::Input, M::Output> for M {
         recorded.retain(|call| !matches!(call.completion, Completion::Fail(_)));
         let answered = recorded.iter().filter_map(RecordedCall::ended).count() as u64;
         if answered == 0 {
-            return Report::undecided("no call was answered, so nothing can be checked");
+            return Report::undecided("no call got a response, so nothing can be checked");
         }
 
         let parts = match split_by_partition(self, recorded) {
@@ -234,7 +234,7 @@ impl<M: NondeterministicModel> Specification<M::Input, M::Output> for M {
         if let Some(why) = undecided_reason {
             return Report::undecided(why);
         }
-        Report::pass(format!("linearizable: one order explains {}", counted(answered, "answer")))
+        Report::pass(format!("linearizable: one order explains {}", counted(answered, "response")))
     }
 }
 
@@ -334,7 +334,7 @@ fn explain<'m, M: NondeterministicModel>(
         sentences.push(format!("Earlier calls are left out; they can lead to the state {start}."));
     }
     sentences.push(format!(
-        "c{}'s \"{}\" is the first answer that no order of all calls explains.",
+        "c{}'s \"{}\" is the first response that no order of all calls explains.",
         recorded[excerpt.refused].client,
         describe(excerpt.refused)
     ));

@@ -125,8 +125,8 @@ fn expect_decidable(calls: &[Recorded], level: Level) -> Result<(), String> {
         let Some(ended) = call.ended() else { continue };
         if last_of_client.insert(call.client, ended) > Some(call.began) {
             return Err(format!(
-                "{level} needs the order of each client's calls, but c{} has two open at event {}; give each \
-                 task a client number of its own",
+                "{level} needs the order of each client's calls, but c{} has two open at event \
+                 {}; give each task a separate client number",
                 call.client, call.began
             ));
         }
@@ -224,7 +224,10 @@ fn to_operation(call: &Recorded) -> Result<Operation, String> {
     let outcome = match &call.completion {
         Completion::Ok(_, response) => {
             let Some(reply) = reply(&op, response) else {
-                return Err(at_event(format!("{response:?} is no response to {:?}", call.input)));
+                return Err(at_event(format!(
+                    "{response:?} is not a valid response to {:?}",
+                    call.input
+                )));
             };
             Outcome::Ok(reply)
         }
@@ -335,13 +338,13 @@ fn show(calls: &[Recorded], anomaly: &Anomaly) -> Counterexample {
         let text = match &call.completion {
             Completion::Ok(_, response) => describe(&call.input, Some(response)),
             Completion::Fail(_) => describe(&call.input, None) + " (failed)",
-            Completion::Unknown => describe(&call.input, None) + " (no answer)",
+            Completion::Unknown => describe(&call.input, None) + " (no response)",
         };
         shown.push(ShownCall::new(call, text, *id == anomaly.culprit));
     }
 
     let mut sentences = anomaly.explanation.clone();
-    sentences.push("(Times stand for the numbers of events: event 12 is at 0.012 s.)".to_string());
+    sentences.push("(Times stand for event numbers: event 12 is at 0.012 s.)".to_string());
     Counterexample { kind: anomaly.kind, calls: shown, sentences }
 }
 

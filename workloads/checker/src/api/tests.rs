@@ -85,14 +85,14 @@ fn a_stale_read_is_shown_with_the_write_that_it_saw_and_one_that_it_missed() {
     insta::assert_snapshot!(check(&Register, &recorder), @r#"
     FAIL  not linearizable: no order explains the 200 calls
 
-    non-linearizable: no order of the operations explains every answer
+    non-linearizable: no order of the operations explains every response
 
       events 231-240  c2  Put(1117) -> 1117
       events 281-290  c2  Put(1142) -> 1142
     > events 297-306  c0  Get -> 1117
 
     Earlier calls are left out; they can lead to the state 1119.
-    c0's "Get -> 1117" is the first answer that no order of all calls explains.
+    c0's "Get -> 1117" is the first response that no order of all calls explains.
     In one order of all calls, the state is 1142 when this call begins.
     "#);
 }
@@ -228,7 +228,7 @@ fn a_search_ends_when_the_caller_says_so() {
     recorder.invoke(0, Input::Get).ok(0);
 
     let report = check_while(&Register, &recorder, || false).to_string();
-    assert!(report.starts_with("UNDECIDED") && report.contains("its time was over"), "{report}");
+    assert!(report.starts_with("UNDECIDED") && report.contains("it ran out of time"), "{report}");
 }
 
 #[test]
@@ -253,7 +253,7 @@ fn a_write_skew_breaks_only_serializability() {
     T2: c2 read y=absent, wrote x=1, acknowledged at 0.004 s.
     T1 must come before T2, because T1 found x absent, and T2 wrote x=1.
     T2 must come before T1, because T2 found y absent, and T1 wrote y=1: a contradiction.
-    (Times stand for the numbers of events: event 12 is at 0.012 s.)
+    (Times stand for event numbers: event 12 is at 0.012 s.)
     "#);
 }
 
@@ -315,8 +315,8 @@ fn mistakes_in_recording_are_explained() {
     let reports = [overlapping, mixed, unfit]
         .map(|recorder| check(&Level::SEQUENTIAL, &recorder).to_string());
     insta::assert_snapshot!(reports.join("\n"), @r#"
-    UNDECIDED  sequential needs the order of each client's calls, but c1 has two open at event 2; give each task a client number of its own
+    UNDECIDED  sequential needs the order of each client's calls, but c1 has two open at event 2; give each task a separate client number
     UNDECIDED  expected one data type, got Write { key: "x", value: 1 } and Append { key: "y", value: 1 }; use a recorder for each
-    UNDECIDED  the call at event 1: Done is no response to Read { key: "x" }
+    UNDECIDED  the call at event 1: Done is not a valid response to Read { key: "x" }
     "#);
 }

@@ -46,7 +46,7 @@ pub(crate) fn check(history: &History) -> Option<Judgement> {
 
     // The verdict is `unknown`, with this reason, only if the loop has found no anomaly.
     let undecided = format!(
-        "no answer to `{}` was understood, such as {}; check the target description or the driver",
+        "no response to `{}` was understood, such as {}; check the target or the driver",
         first.op.kind(),
         raw_answer(first)
     );
@@ -69,7 +69,7 @@ fn explain(operation: &Operation, kind: AnomalyKind) -> String {
     };
 
     let mut sentence = format!(
-        "{node} answered `{}` at {at} with {problem} {}.",
+        "{node} responded to `{}` at {at} with {problem} {}.",
         operation.op,
         raw_answer(operation)
     );

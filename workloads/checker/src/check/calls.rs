@@ -80,10 +80,10 @@ pub(super) fn check_linearizable<M: Searchable>(
     match M::decide(history, budget) {
         Decision::Possible => match no_pass_reason(history) {
             Some(reason) => Judgement::unknown(name, reason),
-            None => passed(name, "an order of all operations explains every answer"),
+            None => passed(name, "an order of all operations explains every response"),
         },
         Decision::Impossible(dead_end) => {
-            let summary = "not linearizable: no order of the operations explains every answer";
+            let summary = "not linearizable: no order of the operations explains every response";
             let proof = M::explain(history, &dead_end, budget);
             failed(history, name, summary, AnomalyKind::NonLinearizable, proof)
         }
@@ -234,8 +234,7 @@ fn explain_by_search<M: Model>(
     }
 
     if !counterexample.is_minimal {
-        let note =
-            "Perhaps not all of these operations are needed; finding out would take too long.";
+        let note = "This counterexample may not be minimal; shrinking it would take too long.";
         sentences.push(note.to_string());
     }
     Contradiction { refused: dead_end.refused, calls: counterexample.calls, sentences }

@@ -75,7 +75,9 @@ pub(super) fn summarize<'h>(
     let mut of_final_state =
         judgements.iter().filter(|judgement| table::needs_final_reads(&judgement.checker));
     if of_final_state.any(|judgement| judgement.found.contains_key(&AnomalyKind::LostWrite)) {
-        return Some(LevelSummary::without_any("the final reads lack an acknowledged write"));
+        return Some(LevelSummary::without_any(
+            "the final reads are missing an acknowledged write",
+        ));
     }
     if history.has_final_reads() && agreement::check(history).verdict == Verdict::Fail {
         return Some(LevelSummary::without_any(AnomalyKind::Divergence.meaning()));

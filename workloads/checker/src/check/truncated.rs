@@ -36,21 +36,21 @@ pub(crate) fn judge(
         return unknown("; earlier events are missing, too, so nothing in it can be checked");
     }
     if needs_final_reads(name) {
-        return unknown("; this checker needs all reads at the end");
+        return unknown("; this checker needs all final reads");
     }
     let Some(prefix) = as_whole else { return unknown("") };
 
     let judgement = from_prefix_judgement(check(prefix));
     match judgement.verdict {
         Verdict::Fail => judgement,
-        _ => unknown("; no violation was found in the part that is there"),
+        _ => unknown("; no violation was found in the available part"),
     }
 }
 
 /// Returns an `unknown` judgement that says that the history is cut off, followed by `why`.
 fn unknown_because_cut_off(name: &str, history: &History, why: &str) -> Judgement {
     let mut unknown = unjudged(name, history)
-        .unwrap_or_else(|| Judgement::unknown(name, "the history is cut off"));
+        .unwrap_or_else(|| Judgement::unknown(name, "the history is truncated"));
     unknown.summary.push_str(why);
     unknown
 }
@@ -58,10 +58,10 @@ fn unknown_because_cut_off(name: &str, history: &History, why: &str) -> Judgemen
 /// Converts a judgement of the prefix to one of the truncated history.
 pub(crate) fn from_prefix_judgement(mut judgement: Judgement) -> Judgement {
     if judgement.verdict != Verdict::Fail {
-        let why = "the history is cut off; no violation was found in the part that is there";
+        let why = "the history is truncated; no violation was found in the available part";
         return Judgement::unknown(&judgement.checker, why);
     }
-    judgement.summary = format!("{}, before the file was cut off", summarize(&judgement.found));
+    judgement.summary = format!("{}, before the file was truncated", summarize(&judgement.found));
     judgement
 }
 
@@ -101,15 +101,15 @@ mod tests {
     #[test]
     fn a_violation_before_the_cut_fails_and_nothing_passes() {
         insta::assert_snapshot!(summaries(&cut("register", STALE, 1)), @"
-        linearizable: fail: 1 stale-read, before the file was cut off
-        lost-write: unknown: the history is cut off after 4 operations: its trailer is missing; this checker needs all reads at the end
-        agreement: unknown: the history is cut off after 4 operations: its trailer is missing; this checker needs all reads at the end
+        linearizable: fail: 1 stale-read, before the file was truncated
+        lost-write: unknown: the history is truncated after 4 operations: its trailer is missing; this checker needs all final reads
+        agreement: unknown: the history is truncated after 4 operations: its trailer is missing; this checker needs all final reads
         ");
         // Without the completion of the stale read there is no violation.
         insta::assert_snapshot!(summaries(&cut("register", STALE, 4)), @"
-        linearizable: unknown: the history is cut off after 3 operations: its trailer is missing; no violation was found in the part that is there
-        lost-write: unknown: the history is cut off after 3 operations: its trailer is missing; this checker needs all reads at the end
-        agreement: unknown: the history is cut off after 3 operations: its trailer is missing; this checker needs all reads at the end
+        linearizable: unknown: the history is truncated after 3 operations: its trailer is missing; no violation was found in the available part
+        lost-write: unknown: the history is truncated after 3 operations: its trailer is missing; this checker needs all final reads
+        agreement: unknown: the history is truncated after 3 operations: its trailer is missing; this checker needs all final reads
         ");
     }
 
@@ -126,9 +126,9 @@ mod tests {
         agreement: unknown: no node was asked for its own data: the history has no final local reads (not every target offers them)
         ");
         insta::assert_snapshot!(summaries(&cut("set", lines, 3)), @"
-        linearizable: fail: 1 stale-read, before the file was cut off
-        lost-write: unknown: the history is cut off after 2 operations: its trailer is missing; this checker needs all reads at the end
-        agreement: unknown: the history is cut off after 2 operations: its trailer is missing; this checker needs all reads at the end
+        linearizable: fail: 1 stale-read, before the file was truncated
+        lost-write: unknown: the history is truncated after 2 operations: its trailer is missing; this checker needs all final reads
+        agreement: unknown: the history is truncated after 2 operations: its trailer is missing; this checker needs all final reads
         ");
     }
 
@@ -141,9 +141,9 @@ mod tests {
         let holed = jsonl::read(holed.as_bytes()).unwrap();
         assert!(!holed.complete && !holed.is_prefix());
         insta::assert_snapshot!(summaries(&holed), @"
-        linearizable: unknown: the history is cut off after 3 operations: its trailer is missing; earlier events are missing, too, so nothing in it can be checked
-        lost-write: unknown: the history is cut off after 3 operations: its trailer is missing; earlier events are missing, too, so nothing in it can be checked
-        agreement: unknown: the history is cut off after 3 operations: its trailer is missing; earlier events are missing, too, so nothing in it can be checked
+        linearizable: unknown: the history is truncated after 3 operations: its trailer is missing; earlier events are missing, too, so nothing in it can be checked
+        lost-write: unknown: the history is truncated after 3 operations: its trailer is missing; earlier events are missing, too, so nothing in it can be checked
+        agreement: unknown: the history is truncated after 3 operations: its trailer is missing; earlier events are missing, too, so nothing in it can be checked
         ");
         assert!(cut("register", STALE, 1).is_prefix());
     }

@@ -57,7 +57,7 @@ pub fn check(history: &History) -> Judgement {
     if finals.keys.is_empty() {
         // An imported history has no nodes. Its clients stand for them.
         let why = match history.header.nodes {
-            0 => "no read is marked as final, so the final state is not known",
+            0 => "no read is marked as final, so the final state is unknown",
             _ => {
                 "no node was asked for its own data: the history has no final local reads (not every \
                   target offers them)"
@@ -119,7 +119,8 @@ fn compare_all(
             let why = if current.len() < reads.len() {
                 "was updated after a final read began"
             } else {
-                "has an unanswered update, which may have taken effect between its final reads"
+                "has an update with no response, which may have taken effect between its final \
+                 reads"
             };
             doubt = Some(format!("{} {why}", object.key));
         }
@@ -260,7 +261,7 @@ fn explain(history: &History, candidate: &Candidate<OperationId>) -> Anomaly {
             read_time(majority)
         ),
         _ => {
-            format!("{} and {} give different answers about {key}.", node(majority), node(culprit))
+            format!("{} and {} return different results for {key}.", node(majority), node(culprit))
         }
     };
     candidate.anomaly(&key, [majority.id], vec![explanation])
@@ -283,7 +284,7 @@ fn describe_difference(held: &[Value], expected: &[Value], than: &str) -> String
     .collect();
 
     if parts.is_empty() {
-        format!("holds the same elements in another order than {than}")
+        format!("holds the same elements in a different order than {than}")
     } else {
         parts.join(" and ")
     }

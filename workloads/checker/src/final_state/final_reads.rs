@@ -125,7 +125,7 @@ impl<'h> FinalReads<'h> {
             Some(Replicas { reads, incomplete: None }) => Ok(reads),
             Some(Replicas { incomplete: Some(why), .. }) => Err(why.clone()),
             None if self.keys.is_empty() => Err("no final read shows what the nodes hold".into()),
-            None => Err(format!("no final read of {} was answered", object.key)),
+            None => Err(format!("no final read of {} got a response", object.key)),
         }
     }
 }
@@ -227,14 +227,14 @@ impl<'h> LastReads<'h> {
             ));
         }
         if self.local.values().all(|read| read.reply().is_none()) {
-            return Some(format!("no node says that it is a replica of {key}"));
+            return Some(format!("no node claims to be a replica of {key}"));
         }
 
         let denies =
             |node: &&NodeId| self.local.get(*node).is_some_and(|read| read.outcome.is_no_replica());
         let node = self.replicas.iter().find(denies)?;
         Some(format!(
-            "{node} answered a local read of {key}, but at the end says that it is not a replica"
+            "{node} served a local read of {key}, but at the end reports that it is not a replica"
         ))
     }
 }
@@ -294,7 +294,7 @@ impl UnansweredFinals {
     pub fn doubt(&self) -> Option<String> {
         let client = self.reads.first()?.client;
         Some(format!(
-            "the final read of {client} got no answer, so its node may not have converged"
+            "the final read of {client} got no response, so its node may not have converged"
         ))
     }
 }

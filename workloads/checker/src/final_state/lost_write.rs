@@ -220,7 +220,7 @@ impl<'h> WriteAudit<'h> {
         let ((Some(Reply::Listed(held)), _) | (_, Some(StepReply::Listed(held)))) =
             (final_read.reply(), result_for(final_read, object.key))
         else {
-            let why = format!("the final read of {} is no list", object.key);
+            let why = format!("the final read of {} is not a list", object.key);
             return self.tally.skip(adds.len(), why);
         };
 

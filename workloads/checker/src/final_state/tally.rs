@@ -141,7 +141,7 @@ impl Tally {
             _ if self.acknowledged == 0 => "no write was acknowledged, so none can be lost".into(),
             _ if self.superseded == 0 => format!("none of {all} is lost{conflicts}"),
             _ => format!(
-                "{} of {all} verified; other writes hide the rest{conflicts}",
+                "{} of {all} verified; the rest may have been overwritten{conflicts}",
                 self.observed
             ),
         }

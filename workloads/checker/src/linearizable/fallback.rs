@@ -174,8 +174,7 @@ fn explain_by_states(
     }
     if !counterexample.is_minimal {
         explanation.push(
-            "Perhaps not all of these operations are needed; finding out would take too long."
-                .into(),
+            "This counterexample may not be minimal; shrinking it would take too long.".into(),
         );
     }
 
@@ -196,7 +195,11 @@ fn explain_refused_calls(last: &LastState, calls: &[CallOf<Register>]) -> String
         let description = Register.show_call(&call.input, call.output.as_ref());
         answers.push(format!("{} \"{description}\"", call.client));
     }
-    format!("If it was {}, none of these answers was possible: {}.", last.state, answers.join(", "))
+    format!(
+        "If it was {}, none of these responses was possible: {}.",
+        last.state,
+        answers.join(", ")
+    )
 }
 
 /// Formats "1, 2 or 3".

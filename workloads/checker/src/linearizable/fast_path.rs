@@ -61,7 +61,7 @@ impl ObservationCheck {
     pub fn vacuous_reason(self) -> Option<&'static str> {
         match self {
             ObservationCheck { is_answered: false, .. } => {
-                Some("no operation was answered, so nothing can be checked")
+                Some("no operation got a response, so nothing can be checked")
             }
             ObservationCheck { has_read: true, has_observation: false, .. } => {
                 Some("no read showed a value, so nothing can be checked")

@@ -106,7 +106,10 @@ impl ListCounts {
         let appends = counted(self.appends, "append");
         let reads = counted(self.reads, "read");
         let lists = counted(self.lists, "list");
-        (Verdict::Pass, format!("one order of {appends} and {reads} of {lists} exists, key by key"))
+        (
+            Verdict::Pass,
+            format!("found a valid order of {appends} and {reads} of {lists}, key by key"),
+        )
     }
 }
 
@@ -640,7 +643,7 @@ fn sentence(history: &History, violation: ListViolation) -> String {
             format!("{}; {}, which includes {value}.", describe(failed), saw(read))
         }
         ListViolation::IncompatibleOrder { longest, other, values: [left, right] } => format!(
-            "{}; {}: both begin alike, but then one continues with {left} and the other with \
+            "{}; {}: they share a prefix, but then one continues with {left} and the other with \
              {right}. A list never loses or moves an element.",
             saw(longest),
             saw(other)
@@ -682,7 +685,7 @@ fn describe_retries(history: &History, by: OperationId) -> Option<String> {
     match history.operations.iter().filter(is_same).count() {
         0 | 1 => None,
         times => Some(format!(
-            "{request} was sent {times} times, but is the same request and must be done once"
+            "{request} was sent {times} times, but is the same request and must be applied once"
         )),
     }
 }

@@ -105,7 +105,7 @@ pub fn witness_registers(
     budget: Budget<'_>,
 ) -> Result<Vec<(Key, Vec<OperationId>)>, String> {
     if !history.complete {
-        return Err("the history is cut off".to_string());
+        return Err("the history is truncated".to_string());
     }
     if let Some(why) = beyond_registers(history) {
         return Err(why);
@@ -144,7 +144,7 @@ fn witness_key(
     let blocks = check_key(&versions, &mut sink);
     if sink.found {
         return Err(format!(
-            "there is no order of the operations on {key} that explains every answer"
+            "there is no order of the operations on {key} that explains every response"
         ));
     }
     Ok(witness::order(&versions, &blocks))
@@ -294,15 +294,15 @@ impl Coverage {
             ordered.push_str(&format!(" and {}", counted(self.final_reads, "final read")));
         }
         let keys = counted(self.keys, "key");
-        (Verdict::Pass, format!("one order of all {ordered} on {keys} exists"))
+        (Verdict::Pass, format!("found a valid order of all {ordered} on {keys}"))
     }
 
     /// Returns the reason why the history cannot pass even without an anomaly, if there is one.
     fn undecided_reason(&self) -> Option<String> {
         if let Some((key, why)) = &self.first_undecided {
             return Some(format!(
-                "{} of {} keys with {} operations are undecided: of {key}, {why}; the others \
-                 are linearizable",
+                "{} of {} keys with {} operations are undecided: for {key}, {why}; the others are \
+                 linearizable",
                 self.undecided_keys, self.keys, self.undecided_operations
             ));
         }

@@ -55,7 +55,7 @@ pub fn check_set(history: &History) -> Judgement {
     } else {
         let adds = counted(sets.iter().map(|set| set.elements.len() as u64).sum(), "add");
         let lists = counted(lists, "list");
-        (Verdict::Pass, format!("one order of all {adds} and {lists} exists"))
+        (Verdict::Pass, format!("found a valid order of all {adds} and {lists}"))
     };
 
     findings
@@ -114,7 +114,7 @@ fn first_adds(history: &History) -> FxHashMap<(&Key, Value), &Operation> {
 /// [`crate::recheck::replay`] to verify. Fails if the history has none.
 pub fn witness_set(history: &History) -> Result<Vec<OperationId>, String> {
     if !history.complete {
-        return Err("the history is cut off".to_string());
+        return Err("the history is truncated".to_string());
     }
     let judgement = check_set(history);
     if judgement.verdict == Verdict::Fail {

@@ -148,7 +148,7 @@ fn a_search_over_budget_is_undecided_and_reports_where() {
     assert_eq!(judgement.verdict, Verdict::Unknown);
     insta::assert_snapshot!(
         judgement.summary,
-        @"1 of 1 keys with 103 operations are undecided: of r1, the search gave up between the events 203 and 205: more than 2000000 configurations in all; an order explains the first 102 of 103 answers; the others are linearizable"
+        @"1 of 1 keys with 103 operations are undecided: for r1, the search gave up between the events 203 and 205: more than 2000000 configurations in total; an order explains the first 102 of 103 responses; the others are linearizable"
     );
 }
 

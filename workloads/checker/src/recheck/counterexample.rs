@@ -66,7 +66,7 @@ pub fn minimal(
     // serializability for transactions. Any other judgement without a level has no such excerpt.
     let Some(level) = level_judged(history, judgement) else {
         let checker = registered_checker(history, judgement)
-            .ok_or("the level of consistency needs no single order of all operations")?;
+            .ok_or("the consistency level needs no single order of all operations")?;
         return Ok(recheck::minimal::minimal(history, anomaly, checker));
     };
     // The convergent levels are `eventual` and `regular`.
@@ -74,7 +74,7 @@ pub fn minimal(
         return Ok(eventual::excerpt::extract(history, anomaly));
     }
     if history.header.kind == Kind::Set {
-        return Err("the second checker does not know the weaker levels of sets");
+        return Err("the second checker does not support weaker levels for sets");
     }
 
     // At the other levels, a proof can rest on operations that it does not name, and then passes by itself.
@@ -97,17 +97,17 @@ fn why_not_minimal(
         // `needs_final_reads` is true of a checker that judges only the final reads. In this kind of
         // history, those are steps of transactions.
         (Kind::RwRegister, _) if table::needs_final_reads(&judgement.checker) => {
-            "it knows final reads only of single operations"
+            "it supports final reads only of single operations"
         }
         // The history names no nodes, so the final reads that differ are those of clients.
         (_, AnomalyKind::Divergence)
             if history.header.nodes == 0
                 && !history.header.consistency.is_some_and(|level| level.is_convergent()) =>
         {
-            "it compares only the answers of nodes"
+            "it compares only the nodes' responses"
         }
         _ if judgement.checker == answers::NAME => {
-            "the answer is wrong in any order of the operations"
+            "the response is wrong in any order of the operations"
         }
         (Kind::Counter, AnomalyKind::Phantom) => {
             "all increments together prove how high a counter can be, not a few of them"
@@ -116,7 +116,7 @@ fn why_not_minimal(
             "the total comes from all increments, not from the order of a few operations"
         }
         (Kind::Bank | Kind::SolventBank, AnomalyKind::LostWrite) => {
-            "it does not know the transfers of a bank"
+            "it does not support bank transfers"
         }
         (_, AnomalyKind::WrongTotal) => {
             "the total comes from all transfers, not from the order of a few operations"
@@ -133,7 +133,7 @@ fn why_not_minimal(
         (Kind::Watch | Kind::Log | Kind::LogWithDuplicates | Kind::Jobs, kind)
             if kind != AnomalyKind::Divergence =>
         {
-            "it does not know watches, logs and jobs"
+            "it does not support watches, logs and jobs"
         }
         (Kind::Queue, _) if queue::is_counted(history, anomaly) => {
             "all operations together prove it, because the outcome of some dequeues is unknown"

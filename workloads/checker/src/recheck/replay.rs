@@ -44,7 +44,7 @@ pub fn replay(history: &History, orders: &[Vec<OperationId>]) -> Result<(), Stri
 
             let first_order = *order_of_key.entry(operation.op.key()).or_insert(number);
             if first_order != number {
-                return wrong("is in another order than the other operations on its key");
+                return wrong("is in a different order than the other operations on its key");
             }
 
             if is_before(end(operation), latest_begin) {
@@ -53,7 +53,7 @@ pub fn replay(history: &History, orders: &[Vec<OperationId>]) -> Result<(), Stri
             latest_begin = latest_begin.max(Some(operation.invoked.seq));
 
             if !apply(&mut state, &operation.op, &operation.outcome) {
-                return wrong("has another answer at this position");
+                return wrong("has a different response at this position");
             }
         }
     }
@@ -61,7 +61,9 @@ pub fn replay(history: &History, orders: &[Vec<OperationId>]) -> Result<(), Stri
     for (index, operation) in history.operations.iter().enumerate() {
         if must_be_ordered(operation) && !is_done[index] {
             let op = &operation.op;
-            return Err(format!("operation {index}, \"{op}\", was answered and is in no order"));
+            return Err(format!(
+                "operation {index}, \"{op}\", got a response but is missing from the order"
+            ));
         }
     }
     Ok(())
@@ -154,12 +156,12 @@ pub fn replay_calls<M: Model + ?Sized>(
 
         match model.step(&state, &call.input, output) {
             Some(next) => state = next,
-            None => return wrong("has another answer at this position"),
+            None => return wrong("has a different response at this position"),
         }
     }
 
     match (0..calls.len()).find(|index| calls[*index].ended.is_some() && !is_done[*index]) {
         None => Ok(()),
-        Some(index) => Err(format!("call {index} ended and is in no order")),
+        Some(index) => Err(format!("call {index} completed but is missing from the order")),
     }
 }

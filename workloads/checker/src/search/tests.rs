@@ -540,7 +540,7 @@ fn a_search_over_budget_reports_its_window() {
     match decide(&Register, &calls, budget) {
         Decision::Undecided(overrun) => {
             assert_eq!((overrun.from, overrun.to), (139, 300), "{overrun:?}");
-            let why = "more than 1000 configurations at once; an order explains the first 42 of 62 answers";
+            let why = "more than 1000 configurations at once; an order explains the first 42 of 62 responses";
             assert_eq!(overrun.why, why);
         }
         other => panic!("{other:?}"),

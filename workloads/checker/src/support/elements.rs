@@ -73,8 +73,8 @@ pub(crate) fn as_registers(
     let reads = sets.iter().map(|set| set.reads.saturating_mul(set.steps.len())).sum::<usize>();
     if reads > READS_MAX {
         return Err(format!(
-            "the reads of all elements show {reads} single ones, which are too many for this level; help: \
-             linearizable has no such limit"
+            "the whole-set reads expand to {reads} element reads, which is too many for this \
+             level; help: linearizable has no such limit"
         ));
     }
 

@@ -179,7 +179,7 @@ fn describe_effect(operation: &Operation) -> String {
         (Op::Delete { key }, _) => format!("deleted {key}"),
         (Op::WriteSiblings { key, value, seen }, _) => format!("wrote {key}={value}{}", over(seen)),
         (Op::Increment { key, by }, Some(Reply::Incremented(sum))) => {
-            format!("raised {key} by {by} to {sum}")
+            format!("incremented {key} by {by} to {sum}")
         }
         (Op::Increment { key, by }, _) => format!("raised {key} by {by}"),
         (Op::Add { key, by }, _) => format!("added {by} to {key}"),
@@ -210,7 +210,7 @@ fn describe_effect(operation: &Operation) -> String {
             format!("found {lock} no longer held under token {token}")
         }
         (Op::WriteGuarded { resource, value, token }, Some(Reply::StaleToken)) => {
-            format!("was refused to write {resource}={value} under token {token}")
+            format!("was denied a write of {resource}={value} under token {token}")
         }
         (Op::WriteGuarded { resource, value, token }, _) => {
             format!("wrote {resource}={value} under token {token}")
@@ -260,7 +260,7 @@ fn with_outcome(operation: &Operation, happened: &str, sent: &str, times: Times)
                 "{client} {sent}{node_suffix} at {invoked} and was told that it failed ({reason})"
             )
         }
-        _ => format!("{client} {sent}{node_suffix} at {invoked} and got no answer"),
+        _ => format!("{client} {sent}{node_suffix} at {invoked} and got no response"),
     }
 }
 
@@ -297,7 +297,7 @@ fn describe_step(step: &Step, result: &StepReply) -> String {
         (Step::Write(key, value), _) => format!("wrote {key}={value}"),
         (Step::Append(key, value), _) => format!("appended {value} to {key}"),
         (Step::Increment(key, by), StepReply::Incremented(sum)) => {
-            format!("raised {key} by {by} to {sum}")
+            format!("incremented {key} by {by} to {sum}")
         }
         (Step::Delete(key), _) => format!("deleted {key}"),
         (other, _) => other.to_string(),

@@ -68,7 +68,7 @@ pub(crate) fn numbered<T>(
 pub(crate) fn outcome<T>(operation: &Observation<T>) -> &'static str {
     match (operation.is_failed, operation.ended) {
         (true, _) => " (failed)",
-        (false, None) => " (no answer)",
+        (false, None) => " (no response)",
         (false, Some(_)) => "",
     }
 }

@@ -10,11 +10,11 @@ pub(crate) fn unjudged(name: &str, history: &History) -> Option<Judgement> {
     let count = history.operations.len();
     if !history.complete {
         let operations = counted(count as u64, "operation");
-        let why = format!("the history is cut off after {operations}: its trailer is missing");
+        let why = format!("the history is truncated after {operations}: its trailer is missing");
         return Some(Judgement::unknown(name, why));
     }
     if count == 0 {
-        return Some(Judgement::unknown(name, "the history is empty: it holds no operation"));
+        return Some(Judgement::unknown(name, "the history is empty: it has no operations"));
     }
     None
 }

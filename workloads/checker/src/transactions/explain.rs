@@ -101,9 +101,9 @@ impl Cycle {
         };
 
         let order = if has(|how| *how == Dependency::RealTime) {
-            ", with the order of time"
+            ", with real-time order"
         } else if has(|how| *how == Dependency::Session) {
-            ", with the order of a session"
+            ", with session order"
         } else {
             ""
         };
@@ -233,8 +233,8 @@ impl Transactions<'_> {
                 self.describe(by)
             ),
             TxnEvidence::Forked { other, values: [left, right], .. } => format!(
-                "{}; {reader}: both begin alike, but then one continues with {left} and the other \
-                 with {right}. A list never loses or moves an element.",
+                "{}; {reader}: they share a prefix, but then one continues with {left} and the \
+                 other with {right}. A list never loses or moves an element.",
                 self.describe(other)
             ),
             TxnEvidence::Aborted { value, by, .. } => {
@@ -283,8 +283,8 @@ impl Transactions<'_> {
         let lines =
             operations.iter().map(|operation| format!("{}.", explanation::operation(operation)));
 
-        let end = "No answer shows in which order these values were written, but in each order the \
-                   transactions depend on each other in a cycle.";
+        let end = "No response shows in which order these values were written, but in each order \
+                   the transactions depend on each other in a cycle.";
         lines.chain([end.to_string()]).collect()
     }
 
@@ -319,7 +319,7 @@ impl Transactions<'_> {
     /// Summarizes a cycle in one clause: "c4 missed x=2 of c1, which had ended before".
     pub(super) fn brief(&self, cycle: &Cycle) -> String {
         if cycle.is_by_cases || !cycle.orders.is_empty() && !cycle.steps.iter().any(Step::is_rw) {
-            return "the answers fit no order in which the values were written".to_string();
+            return "the responses fit no order in which the values were written".to_string();
         }
 
         match cycle.steps.iter().find_map(|step| self.missed_version(step)) {
@@ -500,7 +500,9 @@ impl<'a, 'h> CycleExplainer<'a, 'h> {
                 let seen = txns.describe_value(read);
                 let other = txns.describe_value(txns.version_by(step.from, read));
                 let reader = self.name(reader);
-                format!("{reader} read {key}={seen} of {target} and not {key}={other} of {source}")
+                format!(
+                    "{reader} read {key}={seen} from {target} and not {key}={other} from {source}"
+                )
             }
             Dependency::Overwritten(version) => self.why_overwritten(step, version),
             Dependency::Wr(version) => self.why_wr(step, version),
@@ -533,9 +535,9 @@ impl<'a, 'h> CycleExplainer<'a, 'h> {
         if !self.txns.is_list(version) {
             format!("{reader} read {key}={value}, which {writer} wrote")
         } else if self.txns.reads.get(step.to).contains(&version) {
-            format!("{reader} read {key}, whose last element was {value} of {writer}")
+            format!("{reader} read {key}, whose last element was {value} from {writer}")
         } else {
-            format!("{reader} read {key}, which had {value} of {writer}")
+            format!("{reader} read {key}, which had {value} from {writer}")
         }
     }
 
@@ -552,7 +554,7 @@ impl<'a, 'h> CycleExplainer<'a, 'h> {
         match read.and_then(|read| self.txns.versions[read as usize].value) {
             None => format!("{reader} found {key} absent, and {writer} wrote {key}={next}"),
             Some(seen) => {
-                format!("{reader} read {key}={seen}, which is older than {next} of {writer}")
+                format!("{reader} read {key}={seen}, which is older than {next} from {writer}")
             }
         }
     }
@@ -569,18 +571,20 @@ impl<'a, 'h> CycleExplainer<'a, 'h> {
         };
 
         if !object.is_list {
-            return format!("{key}={earlier} of {source} is older than {next} of {target}");
+            return format!("{key}={earlier} from {source} is older than {next} from {target}");
         }
         if !object.order[..object.known].contains(&later) {
             return format!(
                 "{target} appended {next} to {key}, which no read contains, and the longest read \
-                 ends with {earlier} of {source}"
+                 ends with {earlier} from {source}"
             );
         }
 
         // The order of the appends comes from the longest read.
         let reader = self.name(object.read_by().expect("a read has the order").0);
-        format!("{reader} read {key} with {earlier} of {source} directly before {next} of {target}")
+        format!(
+            "{reader} read {key} with {earlier} from {source} directly before {next} from {target}"
+        )
     }
 
     /// Returns the version before `later` that the source of the dependency wrote or read.

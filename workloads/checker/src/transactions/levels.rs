@@ -43,9 +43,9 @@ fn forbids_read(row: &LevelSpec, single: &Candidate<TxnEvidence>) -> bool {
 /// Returns a note on the definition used, for level names that have several in the literature.
 fn definition(row: &LevelSpec) -> &'static str {
     if *row == level::READ_COMMITTED {
-        " (Adya's PL-2; for that of AWDIT and Plume ask for awdit-read-committed)"
+        " (Adya's PL-2; for AWDIT's and Plume's definition, use awdit-read-committed)"
     } else if *row == level::READ_ATOMIC {
-        " (without sessions; for that of AWDIT and Plume ask for awdit-read-atomic)"
+        " (without sessions; for AWDIT's and Plume's definition, use awdit-read-atomic)"
     } else {
         ""
     }
@@ -68,7 +68,7 @@ impl Analysis<'_> {
     pub(crate) fn judge_level(&mut self, row: &'static LevelSpec) -> Judgement {
         let cycles = self.counterexamples(row);
 
-        let proven = format!("{{}} keep the level {}{}", row.name, definition(row));
+        let proven = format!("{{}} satisfy {}{}", row.name, definition(row));
         self.judge(row.name, cycles, |single| !forbids_read(row, single), &proven)
     }
 
@@ -129,30 +129,30 @@ impl Analysis<'_> {
     fn why_unknown(&self, row: &LevelSpec) -> String {
         if self.lacks_real_time(row) {
             return format!(
-                "the file does not say which transaction ended before another one began, so it cannot \
-                 show that it keeps {}; help: ask for a level without real time, such as --consistency \
-                 strong-session-serializable",
+                "the file does not say which transaction ended before another one began, so it \
+                 cannot show that it satisfies {}; help: ask for a level without real time, such \
+                 as --consistency strong-session-serializable",
                 row.name
             );
         }
 
         let transactions = counted(self.transactions.answered, "transaction");
         if self.transactions.budget.is_time_over() {
-            return format!("the time was over before {transactions} were judged");
+            return format!("time ran out before {transactions} were checked");
         }
         if let Some(no_pass_reason) = self.no_pass_reason() {
             return no_pass_reason;
         }
 
         if matches!(row.rule, Rule::WriteOrder) {
-            "transactions wrote over uncommitted values that they had read \
-             of each other, which is a dirty write only if the store writes in place; read-committed \
-             is broken either way"
+            "transactions overwrote uncommitted values that they had read from each other, which \
+             is a dirty write only if the store writes in place; read-committed is violated \
+             either way"
                 .to_string()
         } else if is_searched(row) {
             format!("the versions of {transactions} have too many possible orders")
         } else {
-            format!("this history does not show whether it keeps {}", row.name)
+            format!("this history does not show whether it satisfies {}", row.name)
         }
     }
 
@@ -239,7 +239,7 @@ impl Analysis<'_> {
         }
 
         let (weakest, mut cycle) = refuted?;
-        let conclusion = format!("This breaks {}, which {} implies.", weakest.name, row.name);
+        let conclusion = format!("This violates {}, which {} implies.", weakest.name, row.name);
         cycle.conclusion.get_or_insert(conclusion);
         Some(cycle)
     }

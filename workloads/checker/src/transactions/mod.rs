@@ -248,7 +248,7 @@ impl<'h> Analysis<'h> {
             |single: &Candidate<TxnEvidence>| is_of_lists && of_list_checker.contains(&single.kind);
 
         let cycles = self.counterexamples(&level::STRICT_SERIALIZABLE);
-        self.judge(NAME, cycles, is_reported, "one order of {} explains every answer")
+        self.judge(NAME, cycles, is_reported, "one order of {} explains every response")
     }
 
     /// Explains why this history cannot prove any level, if it cannot.
@@ -260,7 +260,7 @@ impl<'h> Analysis<'h> {
             return txns.no_pass_reason.clone();
         }
         if txns.answered == 0 {
-            return Some("no transaction was answered, so nothing can be checked".to_string());
+            return Some("no transaction got a response, so nothing can be checked".to_string());
         }
         if txns.answered_reads == 0 {
             return Some("nothing was read, so nothing can be checked".to_string());

@@ -45,7 +45,7 @@ fn search(history: &History, budget: Budget<'_>) -> Judgement {
         call.output.is_some() && history.operation(*id).client != ClientId::INITIAL
     };
     if !calls.iter().any(is_answered) {
-        return unknown("no operation was answered, so nothing can be checked");
+        return unknown("no operation got a response, so nothing can be checked");
     }
 
     let transactions = counted(calls.len() as u64, "transaction");
@@ -60,7 +60,7 @@ fn search(history: &History, budget: Budget<'_>) -> Judgement {
         // The importer dropped information that could reveal a violation.
         (SearchResult::Linearizable, Some(doubt)) => unknown(doubt),
         (SearchResult::Linearizable, None) => {
-            let summary = format!("one order of {transactions} explains every answer");
+            let summary = format!("one order of {transactions} explains every response");
             Judgement { verdict: Verdict::Pass, ..unknown(&summary) }
         }
     }

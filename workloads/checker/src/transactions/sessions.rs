@@ -128,11 +128,11 @@ fn summarize(
         return (Verdict::Unknown, why.to_string());
     }
     if !is_complete {
-        return (Verdict::Unknown, "the budget ended before all reads were judged".to_string());
+        return (Verdict::Unknown, "time ran out before all reads were checked".to_string());
     }
 
     let kept = match only {
-        Some(_) => "kept the promise",
+        Some(_) => "satisfied the guarantee",
         None => "saw their session's own writes and never went back",
     };
     (Verdict::Pass, format!("{} {kept}", counted(reads, "read")))
@@ -209,7 +209,7 @@ fn expect_sequential(history: &History) -> Result<(), String> {
         if before.is_some_and(|end| end.is_none_or(|end| end > operation.invoked.seq)) {
             let client = operation.client;
             return Err(format!(
-                "{client} has two operations open at the same time, so their order is not known"
+                "{client} has two operations open at the same time, so their order is unknown"
             ));
         }
     }
@@ -229,9 +229,7 @@ fn writes_by_value(history: &History) -> Result<FxHashMap<(&Key, Value), &Operat
         };
 
         if *writers.entry(key).or_insert(operation.client) != operation.client {
-            return Err(format!(
-                "two clients wrote {key}, so the order of its values is not known"
-            ));
+            return Err(format!("two clients wrote {key}, so the order of its values is unknown"));
         }
         if writes.insert((key, value), operation).is_some() {
             return Err(format!("{value} was written twice: undecided"));

@@ -96,7 +96,7 @@ pub fn check_reads(history: &History) -> Judgement {
     }
 
     let (verdict, summary) = if reads == 0 {
-        (Verdict::Unknown, "no read was answered, so nothing can be checked".to_string())
+        (Verdict::Unknown, "no read got a response, so nothing can be checked".to_string())
     } else {
         let reads = counted(reads, "read");
         (Verdict::Pass, format!("only written values in {reads}, {with_siblings} with siblings"))

@@ -31,8 +31,8 @@ pub fn check(history: &History) -> Judgement {
     }
 
     let (clean_verdict, summary) = match count {
-        0 => (Verdict::Unknown, "no ID was given out, so nothing can be checked".to_string()),
-        _ => (Verdict::Pass, format!("{count} IDs, none of them given out twice")),
+        0 => (Verdict::Unknown, "no ID was issued, so nothing can be checked".to_string()),
+        _ => (Verdict::Pass, format!("{count} IDs, none of them issued twice")),
     };
     findings
         .judge(NAME, clean_verdict, summary, |candidate| explain(history, candidate))
@@ -53,7 +53,7 @@ fn explain(history: &History, candidate: &Candidate<DuplicateId>) -> Anomaly {
     let second = history.operation(candidate.culprit);
 
     let explanation = format!(
-        "{}; {}: {id} was given out twice.",
+        "{}; {}: {id} was issued twice.",
         explanation::operation(first),
         explanation::operation(second)
     );

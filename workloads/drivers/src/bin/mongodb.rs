@@ -498,7 +498,7 @@ impl MongoDb {
         }
 
         let latest = secondaries.into_iter().min_by_key(|(applied, _)| Reverse(*applied));
-        let (_, mut node) = latest.ok_or(OpError::Failed("no secondary answers".to_string()))?;
+        let (_, mut node) = latest.ok_or(OpError::Failed("no secondary responds".to_string()))?;
         node.admin(doc! { "replSetStepUp": 1 }).await.map(drop)
     }
 
@@ -531,7 +531,7 @@ impl MongoDb {
             Operation::CompareAndSet { key, expect, value } => {
                 node.compare_and_set(key, expect, value, write).await
             }
-            other => return Err(OpError::Failed(format!("this driver does not know {other:?}"))),
+            other => return Err(OpError::Failed(format!("this driver does not support {other:?}"))),
         };
 
         let mut answer = match outcome {

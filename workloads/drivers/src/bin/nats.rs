@@ -81,7 +81,7 @@ async fn execute_in_bucket(bucket: &Bucket, operation: Operation) -> Result<Json
         Operation::CompareAndSet { key, expect, value } => {
             compare_and_set(bucket, key, expect, value).await?
         }
-        other => return Err(OpError::Failed(format!("this driver does not know {other:?}"))),
+        other => return Err(OpError::Failed(format!("this driver does not support {other:?}"))),
     })
 }
 

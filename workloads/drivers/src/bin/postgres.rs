@@ -207,7 +207,7 @@ async fn execute(
         Operation::Status {} => postgres.status(client).await?,
         Operation::Transaction(request) => transact(client, postgres.isolation, request).await?,
         Operation::Prepare {} => json!({}),
-        other => return Err(OpError::Failed(format!("this driver does not know {other:?}"))),
+        other => return Err(OpError::Failed(format!("this driver does not support {other:?}"))),
     })
 }
 

@@ -71,7 +71,7 @@ impl Store for RabbitMq {
                 self.declare_queue(&connection.channel).await?;
                 json!({})
             }
-            other => return Err(OpError::Failed(format!("this driver does not know {other:?}"))),
+            other => return Err(OpError::Failed(format!("this driver does not support {other:?}"))),
         })
     }
 }

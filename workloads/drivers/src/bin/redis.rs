@@ -203,7 +203,7 @@ impl Redis {
             }
             (Operation::Prepare {}, Some(shards)) => shards.assign_names(redis).await,
             (Operation::Owner { key }, Some(shards)) => shards.owner(redis, &key).await,
-            (other, _) => Err(OpError::Failed(format!("this driver does not know {other:?}"))),
+            (other, _) => Err(OpError::Failed(format!("this driver does not support {other:?}"))),
         }
     }
 

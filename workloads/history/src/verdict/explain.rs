@@ -8,7 +8,7 @@ macro_rules! only_by_time {
         concat!(
             "\
 The cycle exists only because one transaction had ended before another one
-began. So the transactions do have an order, but not the order of real time.
+began. So the transactions do have an order, but not a real-time order.
 Serializability allows this; strict serializability does not.\n\n",
             $example
         )
@@ -20,7 +20,7 @@ macro_rules! only_by_session {
     ($example:literal) => {
         concat!(
             "\
-The cycle exists only because one client made one transaction before another. So
+The cycle exists only because one client ran one transaction before another. So
 the transactions do have an order, but not one that keeps the order of each
 session. Serializability allows this; strong session serializability does
 not.\n\n",
@@ -39,7 +39,7 @@ impl AnomalyKind {
 The store acknowledged a write. Later no read returns the value, although no
 later write replaced it.
 
-Reports show the lost writes of a run in the section LOSS.
+Reports show the lost writes of a run in the LOSS section.
 
 Example   c1 writes x=7 at n1 and gets ok; n1 crashes; every later read of x
           returns 3.
@@ -54,12 +54,12 @@ Counted   by the checker lost-write: acknowledged writes only. For a set, the
             }
             AnomalyKind::StaleRead => {
                 "\
-The store promised that reads are current, but a read returned a value that had
-been overwritten before the read began.
+The store guarantees that reads are current, but a read returned a value that
+had been overwritten before the read began.
 
 Example   c1 writes x=7 and gets ok; then c2 reads x and gets 3, the value
           before.
-Cause     a follower, or a leader that does not know its successor, answered
+Cause     a follower, or a deposed leader, served the read
           from its own data without asking a majority."
             }
             AnomalyKind::FlipFlop => {
@@ -68,7 +68,7 @@ Reads see two values in turn, although each was written only once. So neither of
 them can be the last value.
 
 Example   three reads, one after the other: x=3, x=7, x=3.
-Cause     two nodes answer from different data (split brain), or a node went
+Cause     two nodes serve different data (split brain), or a node went
           back to an older state."
             }
             AnomalyKind::FutureRead => {
@@ -85,18 +85,18 @@ A read returned a value that no client ever wrote in this run.
 Cause     damaged data that was not detected; data of another cluster or of an
           earlier run; or a counter that shows a sum which no set of increments
           can give. If the value is an error message that the store sends with
-          status 200, list it under `fails` in the target description, or
+          status 200, list it under `fails` in the target, or
           exclude it with `ok`."
             }
             AnomalyKind::MalformedAnswer => {
                 "\
-The store reported success, but the answer is broken JSON, or a field that the
-operation needs is missing or has the wrong type. Other answers to the same
-kind of operation were understood.
+The store reported success, but the response is invalid JSON, or a field that
+the operation needs is missing or has the wrong type. Other responses to the
+same kind of operation were understood.
 
 Cause     a damaged buffer, or an error that was sent as a success. If the
-          answer is a documented error, list it under `fails` in the target
-          description, or exclude it with `ok`."
+          response is a documented error, list it under `fails` in the target,
+          or exclude it with `ok`."
             }
             AnomalyKind::AbortedRead => {
                 "\
@@ -104,7 +104,7 @@ The store reported that a write had definitely failed, but a client read its
 value.
 
 Example   c1 writes x=7 and gets \"failed: no leader\"; c2 reads x=7.
-Cause     the store answered \"failed\" although it could not know: it had
+Cause     the store responded \"failed\" although it could not know: it had
           already sent the write to other nodes, which committed it later."
             }
             AnomalyKind::LostUpdate => {
@@ -114,7 +114,7 @@ overwrote the other without having seen it. An update is a compare-and-set, an
 increment of a counter, or a transaction that reads a key and writes it.
 
 Example   x is 3; c1 swaps 3 for 7 and gets ok; c2 swaps 3 for 9 and gets ok.
-Cause     two leaders at the same time; an answer that was given before the
+Cause     two leaders at the same time; a response that was sent before the
           command was replicated; or an isolation level that lets transactions
           do this, as \"read committed\" does."
             }
@@ -126,7 +126,7 @@ operation on an earlier version began.
 
 Example   x changes from 3 to 7 to 9. c1 reads 9. Only then c2 swaps 3 for 7 and
           gets ok.
-Cause     an answer from an old state, as with a stale read."
+Cause     a response from an old state, as with a stale read."
             }
             AnomalyKind::CyclicCas => {
                 "\
@@ -135,7 +135,7 @@ them wrote, in a cycle. So none of them can have been the first.
 
 Example   c1 swaps 7 for 9, c2 swaps 9 for 7, both get ok, and no other client
           wrote 7 or 9.
-Cause     several nodes answered compare-and-sets from different data."
+Cause     several nodes served compare-and-sets from different data."
             }
             AnomalyKind::SpuriousMismatch => {
                 "\
@@ -147,11 +147,11 @@ Cause     the condition was checked against an old state."
             }
             AnomalyKind::Duplicate => {
                 "\
-An element was in a list twice, was taken from a queue twice, or an ID was given
-out twice.
+An element was in a list twice, was taken from a queue twice, or an ID was
+issued twice.
 
 Example   7 is appended to a list once, and a read returns [3 7 7].
-Cause     a request was done twice: the client sent it again, or a node applied
+Cause     a request was applied twice: the client retried it, or a node applied
           its log again after a restart. Idempotency keys prevent this, unless
           they are off or forgotten."
             }
@@ -161,24 +161,24 @@ An element was seen, then it was missing, then it was seen again, although no
 client removed it. Or, under the levels eventual and regular, a key ends with a
 value that an acknowledged delete had removed.
 
-Cause     some of the nodes that answered had the element and others did not; or
+Cause     some nodes that responded had the element and others did not; or
           a node went back to an older state and caught up again; or a tombstone
           was dropped before every replica had it."
             }
             AnomalyKind::NonLinearizable => {
                 "\
-Every answer of a linearizable store can be explained by one order of all
+Every response of a linearizable store can be explained by one order of all
 operations, in which each operation takes effect at one moment between its
-request and its answer. Here no such order exists, and none of the more specific
-anomalies fits."
+request and its response. Here no such order exists, and none of the more
+specific anomalies fits."
             }
             AnomalyKind::Divergence => {
                 "\
 After the heal, when all nodes had applied all committed entries, every node was
-asked for its own data. The nodes do not hold the same.
+asked for its own data. The nodes' data differs.
 
 Cause     a replica skipped, repeated or removed something that the others have;
-          or a statement gives another result on each node, such as now() or
+          or a statement gives a different result on each node, such as now() or
           rand(); or nodes that accept writes independently resolve a conflict
           differently, or stopped replicating."
             }
@@ -192,7 +192,7 @@ Cause     one node acknowledged the elements, and another node decided their
             }
             AnomalyKind::PollSkip => {
                 "\
-A consumer of a log, or a client that watches a key, gets everything in its
+A consumer of a log, or a client that watches a key, gets everything in
 order. Here it got what came before and after a message or a change, but not
 that one.
 
@@ -213,7 +213,7 @@ Cause     its position was lost or stored too late, so it resumed from an older
             }
             AnomalyKind::InconsistentOffsets => {
                 "\
-An offset of a log belongs to one message forever. Here two clients saw
+A log offset belongs to one message forever. Here two clients saw
 different messages at the same offset.
 
 Cause     two nodes took messages at the same time; or a node lost messages that
@@ -222,15 +222,15 @@ Cause     two nodes took messages at the same time; or a node lost messages that
             AnomalyKind::IncompatibleOrder => {
                 "\
 A list only grows, so the shorter of two reads must be a prefix of the
-longer one. Here two reads begin alike and then differ.
+longer one. Here two reads share a prefix and then diverge.
 
 Example   one read returns [1 2 3], another one [1 3].
 Cause     two nodes appended to different copies of the list (split brain)."
             }
             AnomalyKind::WrongTotal => {
                 "\
-Money was only moved between accounts, but a read of all accounts found another
-total than in the beginning.
+Money was only moved between accounts, but a read of all accounts found a total
+that differs from the initial one.
 
 Cause     a read saw only half of a transfer, or only half of it survived."
             }
@@ -247,7 +247,7 @@ Cause     a transfer was compared with an old balance."
 A session wrote a value, got ok, and then read an older value.
 
 Cause     the read went to a follower that was behind, and neither the client
-          nor the store remembered how new the answer had to be.
+          nor the store remembered how new the response had to be.
 Term      \"read your writes\", a session guarantee (Terry et al., 1994)."
             }
             AnomalyKind::MonotonicReads => {
@@ -265,7 +265,7 @@ earlier one.
 
 Example   c1 writes x=1 and then y=2, both ok; c2 reads y=2, and then x without
           the 1.
-Cause     the writes of one session were applied in another order, or one of
+Cause     the writes of one session were applied in a different order, or one of
           them was lost.
 Term      \"monotonic writes\", a session guarantee (Terry et al., 1994)."
             }
@@ -276,7 +276,7 @@ write). Every isolation level forbids this (Adya, Liskov, O'Neil 2000)."
             }
             AnomalyKind::G1a => {
                 "\
-A transaction read a value of another transaction that had certainly failed
+A transaction read a value from another transaction that had definitely failed
 (aborted read). Read committed and stronger levels forbid this (Adya, Liskov,
 O'Neil 2000)."
             }
@@ -373,13 +373,13 @@ Cause     the steps of one transaction do not see each other, or they used
 The store granted the same lock to two clients. At that time neither of them
 had released it, and neither lease could have run out.
 
-Cause     two lock servers that both believe they lead, or a clock that runs too
-          fast."
+Cause     two lock servers that both believe they are the leader, or a clock
+          that runs too fast."
             }
             AnomalyKind::LockLost => {
                 "\
-A client held a lock. It was not released, and its time to live was certainly
-not over. Still the lock was free, or another client had it.
+A client held a lock. It was not released, and its time to live had definitely
+not expired. Yet the lock was free, or another client had it.
 
 Cause     the grant was acknowledged before enough replicas held it, and a node
           without it became the leader."

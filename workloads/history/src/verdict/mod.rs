@@ -82,26 +82,26 @@ anomalies! {
     FutureRead "future-read" "a read returned a value before its write began";
     Phantom "phantom" "a client was given a value that no client ever wrote";
     MalformedAnswer "malformed-answer"
-        "the store reported success, but its answer cannot be parsed or lacks a field";
-    AbortedRead "aborted-read" "a read returned a value whose write had certainly failed";
+        "the store reported success, but its response cannot be parsed or lacks a field";
+    AbortedRead "aborted-read" "a read returned a value whose write had definitely failed";
     LostUpdate "lost-update" "two updates started from the same value, so one of them is lost";
     ChainOrder "chain-order"
         "an operation on a later version ended before one on an earlier version began";
     CyclicCas "cyclic-cas"
         "successful compare-and-sets each expected what another one wrote, in a cycle";
     SpuriousMismatch "spurious-mismatch" "a request was refused, although its condition was met";
-    Duplicate "duplicate" "something that was added, taken or given out only once was seen twice";
+    Duplicate "duplicate" "something that was added, taken or issued only once was seen twice";
     Resurrected "resurrected" "a deleted value or a missing element came back";
-    NonLinearizable "non-linearizable" "no order of the operations explains every answer";
+    NonLinearizable "non-linearizable" "no order of the operations explains every response";
     Divergence "divergence" "nodes hold different data at the end";
-    OutOfOrder "out-of-order" "elements are in another order than the one in which they were added";
+    OutOfOrder "out-of-order" "elements are in a different order than they were added";
     PollSkip "poll-skip"
         "a consumer or a watcher missed something, but was given what came after it";
     NonmonotonicPoll "nonmonotonic-poll"
         "a consumer or a watcher was given something from before its position";
     InconsistentOffsets "inconsistent-offsets" "one offset or revision holds different messages or changes";
-    IncompatibleOrder "incompatible-order" "two reads of one list begin alike and then differ";
-    WrongTotal "wrong-total" "a read of all accounts found another total than transfers allow";
+    IncompatibleOrder "incompatible-order" "two reads of one list share a prefix and then diverge";
+    WrongTotal "wrong-total" "a read of all accounts found the wrong total";
     Overdraft "overdraft"
         "a read of all accounts found a negative balance, which this bank forbids";
     ReadYourWrites "read-your-writes" "a session read a value older than its own write";
@@ -109,31 +109,31 @@ anomalies! {
     MonotonicWrites "monotonic-writes"
         "a session saw a later write of another session, but not an earlier one";
     G0 "g0" "transactions overwrite each other in a cycle";
-    G1a "g1a" "a transaction read a value of a transaction that had certainly failed";
+    G1a "g1a" "a transaction read a value from a transaction that had definitely failed";
     G1b "g1b" "a transaction read a value that its writer later replaced in the same transaction";
     G1c "g1c" "transactions read and overwrite each other's values in a cycle";
     GSingle "g-single" "a cycle of transactions in which one missed a write of another";
     GNonadjacent "g-nonadjacent"
         "a cycle of transactions in which several missed a write of another, but no two in a row";
     G2 "g2" "a cycle of transactions in which several missed a write of another";
-    G0Process "g0-process" "like g0, in a cycle that also needs the order of a session";
-    G1cProcess "g1c-process" "like g1c, in a cycle that also needs the order of a session";
+    G0Process "g0-process" "like g0, in a cycle that also needs session order";
+    G1cProcess "g1c-process" "like g1c, in a cycle that also needs session order";
     GSingleProcess "g-single-process"
-        "like g-single, in a cycle that also needs the order of a session";
+        "like g-single, in a cycle that also needs session order";
     GNonadjacentProcess "g-nonadjacent-process"
-        "like g-nonadjacent, in a cycle that also needs the order of a session";
-    G2Process "g2-process" "like g2, in a cycle that also needs the order of a session";
-    G0RealTime "g0-realtime" "like g0, in a cycle that also needs the order of real time";
-    G1cRealTime "g1c-realtime" "like g1c, in a cycle that also needs the order of real time";
+        "like g-nonadjacent, in a cycle that also needs session order";
+    G2Process "g2-process" "like g2, in a cycle that also needs session order";
+    G0RealTime "g0-realtime" "like g0, in a cycle that also needs real-time order";
+    G1cRealTime "g1c-realtime" "like g1c, in a cycle that also needs real-time order";
     GSingleRealTime "g-single-realtime"
-        "like g-single, in a cycle that also needs the order of real time";
+        "like g-single, in a cycle that also needs real-time order";
     GNonadjacentRealTime "g-nonadjacent-realtime"
-        "like g-nonadjacent, in a cycle that also needs the order of real time";
-    G2RealTime "g2-realtime" "like g2, in a cycle that also needs the order of real time";
+        "like g-nonadjacent, in a cycle that also needs real-time order";
+    G2RealTime "g2-realtime" "like g2, in a cycle that also needs real-time order";
     Internal "internal" "a transaction read a value that its own earlier steps rule out";
     TwoHolders "two-holders" "two clients held the same lock at the same time";
     LockLost "lock-lost"
-        "a lock was lost before its time to live was over, although it was never released";
+        "a lock was lost before its time to live expired, although it was never released";
     TokenOrder "token-order"
         "a later grant of a lock has a smaller fencing token than an earlier one";
     StaleToken "stale-token"

@@ -77,7 +77,7 @@ impl<'c> Pairing<'c> {
             self.pair(position, &event, emit)?;
         }
 
-        let order = "that of their times; a \"line\" below is the number of an event in this order";
+        let order = "by time; a \"line\" below is an event's number in this order";
         self.remarks.push(Remark::Order(order.to_string()));
         Ok(())
     }
@@ -215,7 +215,7 @@ impl EventClock {
         if choices.options.level.is_none_or(|level| !Level::SERIALIZABLE.implies(level)) {
             choices.ask::<EventOrder>(line);
         }
-        let order = format!("that of the lines, although :time runs backwards in line {line}");
+        let order = format!("by line, although :time runs backwards in line {line}");
         remarks.push(Remark::Order(order));
     }
 }

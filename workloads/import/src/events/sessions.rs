@@ -158,7 +158,7 @@ impl SessionTracker {
     /// Reports what was assumed about the order of the operations and about their clients.
     pub(super) fn report_assumptions(&self, choices: &Choices<'_>, remarks: &mut Vec<Remark>) {
         if self.completions_only.is_some() {
-            let order = "that in which operations ended, as nothing says when they began";
+            let order = "by completion, because the file has no invocations";
             remarks.push(Remark::Order(order.to_string()));
             if let Some(line) = self.assumed_overlap
                 && choices.needs_real_time()
@@ -174,8 +174,8 @@ impl SessionTracker {
         }
         if let Some(process) = &self.continued_after_info {
             remarks.push(Remark::Clients(format!(
-                "{process} goes on after an operation of unknown outcome and stays one session; if it \
-                 connected again, say so with --sessions until-info"
+                "{process} continues after an operation of unknown outcome and stays one session; \
+                 if it reconnected, say so with --sessions until-info"
             )));
         }
     }
@@ -205,7 +205,7 @@ impl SessionTracker {
         }
 
         let process = event.process;
-        let what = format!("{process} ends an operation that it has not begun");
+        let what = format!("{process} completes an operation that it never invoked");
         let help = "a line before this one may be missing";
         let error = event.position.malformed(what).with_help(help);
         if self.count > 0 {

@@ -35,7 +35,7 @@ pub(super) fn operation(
     match raw.function {
         "read" => read_accounts(raw, keys),
         "transfer" => transfer(raw, keys),
-        _ => Err(raw.malformed("a function of a bank: transfer or read", &raw.argument)),
+        _ => Err(raw.malformed("a bank function: transfer or read", &raw.argument)),
     }
 }
 
@@ -45,7 +45,7 @@ fn read_accounts(raw: &RawOperation<'_>, keys: &mut Keys) -> Result<(Op, Outcome
         Completion::Ok(Edn::Map(balances)) => balances,
         Completion::Ok(Edn::Nil) => &[],
         Completion::Ok(other) => {
-            return Err(raw.malformed("balances such as {0 97, 1 3} as what was read", &other));
+            return Err(raw.malformed("balances such as {0 97, 1 3} as the read result", &other));
         }
         _ => return Ok((Op::transaction(Vec::new()), no_answer(raw))),
     };
@@ -192,11 +192,9 @@ fn remark_on_total(majority: &ReadsOfTotal<'_>, kind: &Kind) -> Result<Remark, S
             "only one read shows the total of the bank, so there is nothing to compare it with; {help}"
         ))
     } else if sum == 0 && *kind == Kind::SolventBank {
-        Err(format!(
-            "the reads find no money, and the total with which the bank began is not known; {help}"
-        ))
+        Err(format!("the reads find no money, and the bank's initial total is unknown; {help}"))
     } else {
-        Ok(Remark::Initial(format!("a total of {sum}, as most reads have it")))
+        Ok(Remark::Initial(format!("a total of {sum}, according to most reads")))
     }
 }
 

@@ -46,7 +46,7 @@ fn call(raw: &RawOperation<'_>, keys: &mut Keys) -> Result<ModelCall<Counter>, H
         // An absent counter is 0.
         "read" if seen == Edn::Nil => (Action::Read, Some(Output::Sum(0))),
         "read" => (Action::Read, Some(Output::Sum(number(raw, &seen)?))),
-        _ => return Err(raw.malformed("a function of a counter: add or read", &raw.argument)),
+        _ => return Err(raw.malformed("a counter function: add or read", &raw.argument)),
     };
 
     let key = keys.or_only(key.or(seen_key));

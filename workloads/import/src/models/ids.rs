@@ -27,7 +27,7 @@ fn no_pass_reason(raw: &[RawOperation<'_>]) -> Option<String> {
 /// Converts a request for an ID.
 fn operation(raw: &RawOperation<'_>) -> Result<(Op, Outcome), HistoryError> {
     if raw.function != "generate" {
-        return Err(raw.malformed("the function that gives out an id, generate", &raw.argument));
+        return Err(raw.malformed("the function that issues an ID, generate", &raw.argument));
     }
     let id = if let Completion::Ok(id) = &raw.end { value_of(id) } else { None };
     let outcome = id.map_or_else(|| no_answer(raw), |id| Outcome::Ok(Reply::Incremented(id)));

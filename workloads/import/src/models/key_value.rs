@@ -34,7 +34,7 @@ fn call(raw: &RawOperation<'_>, keys: &mut Keys) -> Result<ModelCall<KeyValue>, 
         "put" => Action::Put(string(&raw.argument)),
         "append" => Action::Append(string(&raw.argument)),
         "delete" => Action::Put(string(&Edn::Nil)),
-        _ => return Err(malformed("a function of a map of strings: get, put, append or delete")),
+        _ => return Err(malformed("a key-value function: get, put, append or delete")),
     };
     let output = raw.answer().map(|answer| match &action {
         Action::Get => Output::Got(string(&answer)),

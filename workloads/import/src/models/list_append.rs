@@ -28,7 +28,7 @@ pub(super) fn operation(
     let steps = match &raw.end {
         Completion::Ok(Edn::Sequence(answered)) if answered.len() == argument.len() => answered,
         Completion::Ok(other) => {
-            return Err(raw.malformed("an answer to each step of its transaction", other));
+            return Err(raw.malformed("a response to each step of its transaction", other));
         }
         _ => argument,
     };
@@ -82,6 +82,6 @@ fn reply(raw: &RawOperation<'_>, step: &Step, answer: &Edn<'_>) -> Result<StepRe
             }
             Ok(StepReply::Listed(listed))
         }
-        other => Err(raw.malformed("a list as what was read", other)),
+        other => Err(raw.malformed("a list as the read result", other)),
     }
 }

@@ -71,7 +71,7 @@ impl LogConverter {
             "assign" => AssignMode::Assigned,
             "subscribe" => AssignMode::Subscribed,
             _ => {
-                let expected = "a function of a log: send, poll, txn, assign or subscribe";
+                let expected = "a log function: send, poll, txn, assign or subscribe";
                 return Err(raw.malformed(expected, &raw.argument));
             }
         };
@@ -182,7 +182,7 @@ fn answered_steps<'t>(
         Some(answered) if answered.len() == requested.len() => Ok(answered),
         // One poll operation may contain several polls.
         Some(answered) if only_polls(answered) && only_polls(requested) => Ok(answered),
-        _ => Err(raw.malformed("an answer to each step of the transaction", answer)),
+        _ => Err(raw.malformed("a response to each step of the transaction", answer)),
     }
 }
 
@@ -221,7 +221,7 @@ fn expect_same_send(
     if let Some(key) = requested.get(1)
         && key != log
     {
-        return Err(raw.malformed(&format!("an answer for the log {key}"), answer));
+        return Err(raw.malformed(&format!("a response for the log {key}"), answer));
     }
     Ok(())
 }
@@ -243,7 +243,7 @@ fn parse_offset(raw: &RawOperation<'_>, offset: &Edn<'_>) -> Result<Option<u64>,
     match offset {
         Edn::Nil => Ok(None),
         Edn::Int(number) if *number >= 0 => Ok(Some(number.unsigned_abs())),
-        other => Err(raw.malformed("an offset, a whole number from 0 on", other)),
+        other => Err(raw.malformed("an offset, a non-negative integer", other)),
     }
 }
 

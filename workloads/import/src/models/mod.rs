@@ -119,8 +119,8 @@ fn expect_initial_applies(model: ModelName) -> Result<(), HistoryError> {
         return Ok(());
     }
 
-    let what = format!("the model {} always begins empty", model.name());
-    Err(HistoryError::incompatible(what).with_help("leave out --initial"))
+    let what = format!("the model {} always starts empty", model.name());
+    Err(HistoryError::incompatible(what).with_help("omit --initial"))
 }
 
 /// Returns whether the file follows Knossos, which initializes registers to 0. Enclosing brackets

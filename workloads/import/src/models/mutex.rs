@@ -94,8 +94,9 @@ fn stale_token(raw: &[RawOperation<'_>]) -> Result<Option<String>, HistoryError>
 
         if let Some(before) = newer {
             return Ok(Some(format!(
-                "line {}: the lock was {}d with {token}, after it had been acquired with {before}; if these are \
-                 fencing tokens, the order is broken, and this model does not know them",
+                "line {}: the lock was {}d with {token}, after it had been acquired with \
+                 {before}; if these are fencing tokens, the order is broken, and this model does \
+                 not support them",
                 raw.position.line, raw.function
             )));
         }

@@ -52,9 +52,9 @@ pub(super) fn several(
     other: &Edn<'_>,
 ) -> HistoryError {
     let what = format!(
-        "expected operations on one object, as the model {} knows only one, got {first} and \
+        "expected operations on one object, as the model {} supports only one, got {first} and \
          {other}",
         model.name()
     );
-    raw.position.malformed(what).with_help("put the operations of each into a file of its own")
+    raw.position.malformed(what).with_help("put each object's operations in a separate file")
 }

@@ -95,7 +95,7 @@ fn operation(raw: &RawOperation<'_>) -> Result<(Op, Outcome), HistoryError> {
 }
 
 fn no_function(raw: &RawOperation<'_>) -> HistoryError {
-    raw.malformed("a function of a queue: enqueue, dequeue or drain", &raw.argument)
+    raw.malformed("a queue function: enqueue, dequeue or drain", &raw.argument)
 }
 
 /// Converts the history of an unordered queue to calls for the search for a linearization, in one of two

@@ -66,7 +66,7 @@ impl RegisterConverter {
             ("write" | "delete", _) => (Op::Delete { key }, Reply::Deleted),
             ("cas", _) => self.compare_and_set(raw, key, value)?,
             _ => {
-                let expected = "a function of a register: read, write, cas or delete";
+                let expected = "a register function: read, write, cas or delete";
                 return Err(raw.malformed(expected, &raw.argument));
             }
         };
@@ -167,8 +167,8 @@ impl RegisterConverter {
     pub(super) fn finish(self, choices: &Choices<'_>) -> Result<(), HistoryError> {
         if let (Some(keyed), Some(unkeyed)) = (self.keyed, self.unkeyed) {
             let what = format!(
-                "expected a key in every operation or in none, but this one has a key and that of \
-                 line {} has none",
+                "expected a key in every operation or in none, but this one has a key and the one \
+                 on line {} has none",
                 unkeyed.line
             );
             let help = "if [a b] is one value, say so with --pairs values";

@@ -37,7 +37,7 @@ pub(super) fn history(
                 Some("each element to be added only once")
             }
             "read" | "add" | "write" => None,
-            _ => Some("a function of a grow-only set: add or read"),
+            _ => Some("a grow-only set function: add or read"),
         };
         if let Some(expected) = expected {
             return Err(raw.malformed(expected, &raw.argument));
@@ -120,6 +120,6 @@ fn elements(raw: &RawOperation<'_>, edn: &Edn<'_>) -> Result<Vec<Value>, History
             let present = items.iter().filter(|item| **item != Edn::Nil);
             present.map(|item| element(raw, item)).collect()
         }
-        other => Err(raw.malformed("a set, vector or list as what was read", other)),
+        other => Err(raw.malformed("a set, vector or list as the read result", other)),
     }
 }

@@ -131,7 +131,7 @@ fn gigabytes_without_client_events_are_read_in_little_memory() {
         // The last event may be truncated.
         let is_read = ended.as_ref().is_ok_and(|operations| *operations == 0);
         let is_cut = ended.as_ref().is_err_and(|error| {
-            error.contains("closed") || error.contains("cut off") || error.contains("empty")
+            error.contains("closed") || error.contains("truncated") || error.contains("empty")
         });
         assert!(is_read || is_cut, "{what}: {ended:?}");
         assert_eq!(taken, LENGTH, "{what}: {ended:?}");

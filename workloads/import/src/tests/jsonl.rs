@@ -92,12 +92,12 @@ fn a_file_truncated_after_its_header_is_read_but_never_passes() {
                 Verdict::Unknown
             };
             assert_eq!(judgement.verdict, expected, "{length}: {judgement:?}");
-            assert!(judgement.summary.contains("cut off"), "{}", judgement.summary);
+            assert!(judgement.summary.contains("truncated"), "{}", judgement.summary);
         }
     }
     for length in 1..header - 1 {
         let error = jsonl::read(&FILE.as_bytes()[..length]).unwrap_err().to_string();
-        assert!(error.contains("cut off inside its header"), "{length}: {error}");
+        assert!(error.contains("truncated inside its header"), "{length}: {error}");
     }
 }
 
@@ -141,7 +141,7 @@ fn an_empty_file_is_an_error_and_an_empty_history_is_undecided() {
     let none = "{\"history\":1,\"workload\":\"set\",\"nodes\":3}\n{\"end\":{\"events\":0}}\n";
     for judgement in judge(&read_text(none).unwrap()) {
         assert_eq!(judgement.verdict, Verdict::Unknown);
-        assert_eq!(judgement.summary, "the history is empty: it holds no operation");
+        assert_eq!(judgement.summary, "the history is empty: it has no operations");
     }
 }
 
@@ -184,13 +184,13 @@ fn inconsistencies_are_reported_with_their_line() {
         read(&mut "<html>\n".as_bytes()).unwrap_err().to_string(),
     ];
     insta::assert_snapshot!(errors.join("\n"), @r#"
-    line 2, column 17: client c1 ends an operation that it has not begun
+    line 2, column 17: client c1 completes an operation that it never invoked
       = help: a line before this one may be missing
-    line 3, column 17: client c1 invokes an operation, but its operation of line 2 is still open
-    line 4, column 17: client c1 continues, but its operation of line 3 ended with "info" and may still be running
+    line 3, column 17: client c1 invokes an operation, but its operation from line 2 is still open
+    line 4, column 17: client c1 continues, but its operation from line 3 ended with "info" and may still be running
       = help: continue with a new client number
-    line 3, column 2: expected a "seq" greater than 5, that of the event before, got 5
-    line 3, column 28: this reply does not fit the operation "read r"
+    line 3, column 2: expected a "seq" greater than 5 (the previous event's), got 5
+    line 3, column 28: this response does not match the operation "read r"
     line 2, column 65: unknown field `colour`, expected one of `seq`, `us`, `client`, `node`, `via`, `final`, `probe`, `waited`, `invoke`, `ok`, `fail`, `info`, `end`
     line 2, column 43: unknown name `reed`, expected one of `read`, `write`, `compare-and-set`, `delete`, `list`, `increment`, `add`, `read-siblings`, `write-siblings`, `append`, `read-list`, `enqueue`, `dequeue`, `read-queue`, `acquire`, `renew`, `release`, `write-guarded`, `read-guarded`, `watch`, `send`, `poll`, `transaction`, `once`
     line 2, column 38: expected a node such as "n1", got "x1"

@@ -84,9 +84,9 @@ fn binary_and_wrapped_files_are_rejected_with_help() {
     line 1, column 1: not a history: expected a header such as {"history":1,"workload":"register","nodes":3}, a line of jepsen.util, or EDN, got a gzip file
       = help: unpack it first
     line 1, column 1: not a history: expected a header such as {"history":1,"workload":"register","nodes":3}, a line of jepsen.util, or EDN, got binary data
-      = help: convert a history.fressian or test.jepsen of Jepsen to EDN first
+      = help: convert Jepsen's history.fressian or test.jepsen to EDN first
     line 1, column 1: not a history: expected a header such as {"history":1,"workload":"register","nodes":3}, a line of jepsen.util, or EDN, got binary data
-      = help: convert a history.fressian or test.jepsen of Jepsen to EDN first
+      = help: convert Jepsen's history.fressian or test.jepsen to EDN first
     line 1, column 1: not a history: expected a header such as {"history":1,"workload":"register","nodes":3}, a line of jepsen.util, or EDN, got the JSON object "{\"history\": [{\"process\": 0, \"type\": \"inv" around the events
       = help: keep only the array, for example with jq .history
     "#);
@@ -97,7 +97,7 @@ fn the_open_operations_of_a_process_are_limited() {
     let invocations = "{:type :invoke, :f :write, :value 1}\n".repeat(2000);
     insta::assert_snapshot!(error(invocations.as_bytes()), @"
     line 1002, column 1: more than 1000 operations of one process are open, the first since line 1
-      = help: give each client a :process of its own
+      = help: give each client its own :process
     ");
 }
 
@@ -307,10 +307,10 @@ fn options_are_applied_and_incompatible_ones_are_rejected() {
     --initial: expected free or held, for a mutex, got "x"
     line 1, column 1: expected acquire or release, the functions of a lock, got :read
     line 1, column 1: expected an event such as "0 :invoke :write 1", got "{:process 0, :type :invoke, :f :read}"
-      = help: keep only the lines of jepsen.util
+      = help: keep only the jepsen.util lines
     line 1, column 2: this line is not JSON
-    in a jsonl history every key begins without a value
-      = help: leave out --initial
+    in a jsonl history every key starts without a value
+      = help: omit --initial
     "#);
 }
 
@@ -335,7 +335,7 @@ fn inconsistent_events_are_reported_with_line_and_column() {
         open(&mut file.as_bytes(), &ReadOptions::default()).map(|_| file).unwrap_err().to_string()
     });
     insta::assert_snapshot!(errors.join("\n"), @r#"
-    line 1, column 1: process 0 ends an operation that it has not begun
+    line 1, column 1: process 0 completes an operation that it never invoked
       = help: a line before this one may be missing
     line 2, column 2: process 0 still has an open operation from line 1
     line 2, column 1: :read does not match the :write that was invoked in line 1

@@ -1,6 +1,6 @@
 # antietcd under a low load, because it rewrites its whole database for every change.
 #
-# Both runs sometimes fail because of a race in antietcd 1.3: a node drops its locks when it wins an
+# Both tests sometimes fail because of a race in antietcd 1.3: a node drops its locks when it wins an
 # election. A change that began earlier then finds no lock to release, throws "BUG: revision N not locked"
 # (antilocker.js), and the node exits.
 suite: antietcd

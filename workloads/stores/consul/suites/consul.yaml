@@ -21,7 +21,7 @@ runs:
   - name: leader-killed
     workload: &set { set: { lists: 0 } }
     duration: 12s
-    faults: [{ kill: { node: leader, at: 2s, until: { other_leader: true, acknowledged: 10 }, at_most: 9s } }]
+    faults: [{ kill: { node: leader, at: 2s, until: { other-leader: true, acknowledged: 10 }, at-most: 9s } }]
     gates: *nothing-lost
 
   # With default reads, a leader that wakes up may serve an old value, but not reliably enough for a canary.

@@ -1,4 +1,4 @@
-# A CouchDB cluster of three nodes, and what its answers 201 and 202 are worth.
+# A three-node CouchDB cluster, and what its 201 and 202 responses guarantee.
 # ../README.md explains the results.
 suite: couchdb-cluster
 target: couchdb-cluster

@@ -1,4 +1,4 @@
-# The demo of dqlite, with faults on random nodes, because it does not report its leader.
+# The dqlite demo, with faults on random nodes, because it does not report its leader.
 suite: dqlite-demo
 target: dqlite-demo
 defaults: { clients: 6, rate: 100, duration: 14s, timeout: 2s }

@@ -1,4 +1,4 @@
-# Two crashes during the first start after which a member never serves. Both runs fail.
+# Two crashes during the first start after which a member never serves. Both tests fail.
 # See README.md.
 suite: etcd-crash-points
 target: { etcd: { nodes: 1 } }

@@ -1,5 +1,5 @@
-# Files of one etcd member are damaged while it is down. It must reject them or recover the data from the
-# others. The database has no checksums, so a changed digit in it is served, and the last run fails.
+# One etcd member's files are damaged while it is down. It must reject them or recover the data from the
+# others. The database has no checksums, so a changed digit in it is served, and the last test fails.
 suite: etcd-damage
 target: etcd
 defaults: { clients: 9, rate: 100, duration: 8s, timeout: 1500ms }

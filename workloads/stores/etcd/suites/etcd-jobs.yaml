@@ -1,5 +1,5 @@
-# Jobs on etcd: a worker takes the lease of a job, and records its result under an idempotency key. Some
-# workers crash, and others do their jobs again. ../README.md explains the results.
+# Jobs on etcd: a worker takes a job's lease, and records its result under an idempotency key. Some
+# workers crash, and others redo those jobs. ../README.md explains the results.
 suite: etcd-jobs
 target:
   name: etcd-jobs

@@ -1,7 +1,7 @@
-# Members of etcd are added, removed and replaced while clients use it. A new member is a learner until it
+# etcd members are added, removed and replaced under load. A new member is a learner until it
 # has caught up. A removed member exits, and comes back without its data.
 #
-# etcd refuses to add a member until the others have been connected for 5 s, so the changes take long.
+# etcd refuses to add a member until the others have been connected for 5 s, so the changes are slow.
 suite: etcd-membership
 target: { etcd: { spares: 1, options: --pre-vote } }
 defaults: { clients: 9, rate: 100, duration: 22s, timeout: 1500ms }

@@ -1,4 +1,4 @@
-# A known bug, not a gate: before 3.4.42, 3.5.28 and 3.6.9 this run fails with stale reads
+# Reproduces a known etcd bug. Before 3.4.42, 3.5.28 and 3.6.9 this test fails with stale reads
 # (https://github.com/etcd-io/etcd/issues/20418). README.md explains the plan.
 suite: etcd-stale-read
 target: { etcd: { nodes: 3 } }

@@ -1,4 +1,4 @@
-# A search for known bugs of watches, not a gate: old versions of etcd fail it. README.md says which run
+# Reproduces known watch bugs in old versions of etcd. README.md says which test
 # shows which bug, and in which versions.
 suite: etcd-watch
 target: { etcd: { options: --pre-vote } }

@@ -1,4 +1,4 @@
-# A published bug of hashicorp/raft, not a gate: version 1.8.0 fails it. docs/bugs.md explains it.
+# Reproduces a published bug in hashicorp/raft 1.8.0. docs/bugs.md explains it.
 suite: hashicorp-raft-bugs
 target: hashicorp-raft
 defaults: { clients: 12, rate: 80, timeout: 1s }
@@ -14,7 +14,7 @@ runs:
           isolate: follower
           at: 1500ms
           until: { trigger: { event: fault-active, match: partition, node: leader } }
-          at_most: 8s
+          at-most: 8s
       - reset: { node: source, trigger: { event: fault-active, match: partition, delay: 50ms }, for: 50ms }
       - promote: { node: source, trigger: { event: fault-healed, match: reset, delay: 500ms }, for: 1s }
       - promote: { node: source, trigger: { event: fault-healed, match: promote }, for: 100ms }
@@ -22,5 +22,5 @@ runs:
           isolate: leader
           trigger: { event: fault-healed, match: promote, nth: 2 }
           until: { trigger: { event: became-leader, delay: 200ms } }
-          at_most: 8s
+          at-most: 8s
       - promote: { node: source, trigger: { event: fault-healed, match: partition, nth: 2, delay: 600ms }, for: 1s }

@@ -1,4 +1,4 @@
-# Kafka's producers send messages again after a lost answer, with and without idempotence.
+# Kafka producers resend messages after a lost response, with and without idempotence.
 # n1 and n2 are brokers, and n3 is the controller. n2 confirms messages late, so n1 has many that are stored
 # but not acknowledged when its clients' connections are reset, and when it hands its partitions to n2.
 suite: kafka-retries

@@ -1,5 +1,5 @@
-# Kafka with acks=1 against acks=all, and with a power cut of all nodes.
-# n1 to n3 are brokers, and n4 is the controller. At first n1 leads p000 and p003.
+# Kafka with acks=1 versus acks=all, and with a power failure on all nodes.
+# n1 to n3 are brokers, and n4 is the controller. At first n1 is the leader of p000 and p003.
 suite: kafka
 target: kafka
 # A send to a partition without a leader blocks its client, so there are many clients.

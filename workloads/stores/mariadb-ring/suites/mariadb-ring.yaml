@@ -1,4 +1,4 @@
-# Three MariaDB servers in a ring, all of which take writes.
+# Three MariaDB servers in a ring, all of which accept writes.
 # ../README.md explains the results.
 suite: mariadb-ring
 target: mariadb-ring

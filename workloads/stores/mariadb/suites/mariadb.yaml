@@ -10,9 +10,9 @@ runs:
     duration: 30s
     stop: after-faults
     faults:
-      - partition: { isolate: n1, scope: peers, at: 1s, until: { other_leader: true }, at_most: 24s }
+      - partition: { isolate: n1, scope: peers, at: 1s, until: { other-leader: true }, at-most: 24s }
       - promote: { node: follower, at: 2s, for: 2s }
-      - stop: { node: n1, trigger: { event: fault-healed, match: partition, delay: 1s }, at_most: 27s, for: 100ms }
+      - stop: { node: n1, trigger: { event: fault-healed, match: partition, delay: 1s }, at-most: 27s, for: 100ms }
     expect: { fail: lost-write }
     control: { set: { semi-sync: 1 } }
 
@@ -22,9 +22,9 @@ runs:
     workload: { set: { lists: 0 } }
     duration: 10s
     faults:
-      - partition: { isolate: n1, scope: peers, at: 1s, until: { other_leader: true }, at_most: 7s }
+      - partition: { isolate: n1, scope: peers, at: 1s, until: { other-leader: true }, at-most: 7s }
       - promote: { node: follower, at: 2s, for: 2s }
-      - stop: { node: n1, trigger: { event: fault-healed, match: partition, delay: 1s }, at_most: 9500ms, for: 100ms }
+      - stop: { node: n1, trigger: { event: fault-healed, match: partition, delay: 1s }, at-most: 9500ms, for: 100ms }
     expect: { fail: lost-write }
     control: { set: { semi-sync-timeout: 10000 } }
 

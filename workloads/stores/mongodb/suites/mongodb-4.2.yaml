@@ -1,5 +1,5 @@
 # MongoDB 4.2, whose default write concern is `w: 1`, loses acknowledged writes with its default settings.
-# The suite `mongodb` explains the faults.
+# The `mongodb` suite explains the faults.
 suite: mongodb-4.2
 target: mongodb@4.2
 defaults: { clients: 12, rate: 60, duration: 10s, timeout: 2s }

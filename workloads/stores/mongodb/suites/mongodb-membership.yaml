@@ -1,4 +1,4 @@
-# Members of a MongoDB replica set are removed and replaced while clients use it. A new member gets its vote
+# MongoDB replica set members are removed and replaced under load. A new member gets its vote
 # after its initial sync. A primary cannot remove itself, so it steps down first.
 suite: mongodb-membership
 target: { mongodb: { spares: 1, read-concern: linearizable } }

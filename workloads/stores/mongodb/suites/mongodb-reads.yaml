@@ -11,7 +11,7 @@ runs:
     clients: 24
     duration: 29s
     faults:
-      - partition: { isolate: leader, at: 2s, until: { other_leader: true, acknowledged: 3 }, at_most: 25s }
+      - partition: { isolate: leader, at: 2s, until: { other-leader: true, acknowledged: 3 }, at-most: 25s }
     expect: { fail: stale-read }
     control: { set: { read-concern: majority } }
 

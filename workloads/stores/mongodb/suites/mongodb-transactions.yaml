@@ -1,5 +1,5 @@
 # MongoDB transactions keep snapshot isolation through a failover. With `w: 1`, committed transactions are
-# rolled back. The suite `mongodb` explains the faults.
+# rolled back. The `mongodb` suite explains the faults.
 suite: mongodb-transactions
 target: { mongodb: { read-concern: snapshot } }
 defaults: { clients: 6, rate: 25, duration: 12s, timeout: 2s }

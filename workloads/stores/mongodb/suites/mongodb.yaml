@@ -1,4 +1,4 @@
-# A MongoDB replica set with its default settings under kill, pause, partition and power cut, and with two
+# A MongoDB replica set with its default settings under kill, pause, partition and power failure, and with two
 # primaries. A failover takes 10 to 20 s with the default timeouts. ../README.md explains the results.
 suite: mongodb
 target: mongodb
@@ -9,20 +9,20 @@ runs:
     duration: 40s
     stop: after-faults
     faults:
-      - kill: { node: leader, at: 1500ms, until: { other_leader: true, acknowledged: 10 }, at_most: 36s }
+      - kill: { node: leader, at: 1500ms, until: { other-leader: true, acknowledged: 10 }, at-most: 36s }
 
   - name: primary-paused
     workload: { set: { lists: 0 } }
     stop: after-faults
     faults:
-      - pause: { node: leader, at: 1500ms, until: { other_leader: true, acknowledged: 10 }, at_most: 24s }
+      - pause: { node: leader, at: 1500ms, until: { other-leader: true, acknowledged: 10 }, at-most: 24s }
 
   # The primary is cut off from the other members, but not from its clients.
   - name: primary-cut-off
     workload: { set: { lists: 0 } }
     stop: after-faults
     faults:
-      - partition: { isolate: leader, at: 1500ms, until: { other_leader: true, acknowledged: 10 }, at_most: 24s }
+      - partition: { isolate: leader, at: 1500ms, until: { other-leader: true, acknowledged: 10 }, at-most: 24s }
 
   # After the restart, the members wait for the election timeout again. The load continues for longer than
   # that, and has more clients at the primary, so that most operations succeed.

@@ -6,11 +6,11 @@ runs:
   - name: primary-killed
     # Most lists are sent during the failover, and fail.
     workload: { set: { lists: 100 } }
-    faults: [{ kill: { node: leader, at: 1s, until: { other_leader: true, acknowledged: 20 }, at_most: 11500ms } }]
+    faults: [{ kill: { node: leader, at: 1s, until: { other-leader: true, acknowledged: 20 }, at-most: 11500ms } }]
 
   - name: primary-paused
     workload: { set: { lists: 0 } }
-    faults: [{ pause: { node: leader, at: 1s, until: { other_leader: true, acknowledged: 20 }, at_most: 11500ms } }]
+    faults: [{ pause: { node: leader, at: 1s, until: { other-leader: true, acknowledged: 20 }, at-most: 11500ms } }]
 
   # A primary without a majority cannot commit, but it answers reads after another one has been elected.
   - name: primary-cut-off

@@ -1,4 +1,4 @@
-# A MySQL failover by file and offset, against one by GTIDs. ../README.md explains the results.
+# MySQL failover by file and offset versus failover by GTIDs. ../README.md explains the results.
 suite: mysql-positions
 target: { mysql: { semi-sync: 1, semi-sync-timeout: 3600000 } }
 runs:
@@ -13,7 +13,7 @@ runs:
     stop: after-faults
     faults:
       - partition: { isolate: n3, scope: peers, at: 1s, for: 2s }
-      - kill: { node: n1, at: 2500ms, until: { other_leader: true, acknowledged: 20 }, at_most: 16s }
+      - kill: { node: n1, at: 2500ms, until: { other-leader: true, acknowledged: 20 }, at-most: 16s }
       - promote: { node: n2, at: 3500ms, for: 1s }
     expect: { fail: divergence }
     control: { set: { position: gtid } }

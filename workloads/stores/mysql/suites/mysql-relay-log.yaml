@@ -12,7 +12,7 @@ runs:
     stop: after-faults
     faults:
       - disk-loss: { node: n2, at: 3s, for: 1s }
-      - kill: { node: n1, at: 3500ms, until: { other_leader: true }, at_most: 36s }
-      - promote: { node: n2, trigger: { event: fault-healed, match: disk-loss, delay: 1s }, at_most: 32s, for: 1s }
+      - kill: { node: n1, at: 3500ms, until: { other-leader: true }, at-most: 36s }
+      - promote: { node: n2, trigger: { event: fault-healed, match: disk-loss, delay: 1s }, at-most: 32s, for: 1s }
     expect: { fail: lost-write }
     control: { set: { options: --sync-relay-log=1 } }

@@ -15,7 +15,7 @@ runs:
     duration: 9s
     faults:
       - partition: { isolate: n2, scope: peers, at: 1s, for: 2500ms }
-      - kill: { node: n1, at: 2500ms, until: { other_leader: true }, at_most: 6s }
+      - kill: { node: n1, at: 2500ms, until: { other-leader: true }, at-most: 6s }
       - promote: { node: n2, at: 3500ms, for: 1s }
     expect: { fail: stale-read }
     control: { set: { wait-point: AFTER_SYNC } }

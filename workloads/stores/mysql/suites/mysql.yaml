@@ -23,7 +23,7 @@ runs:
     workload: { set: { lists: 0 } }
     duration: 8s
     faults: &failover
-      - partition: { isolate: n1, scope: peers, at: 1s, until: { other_leader: true }, at_most: 6500ms }
+      - partition: { isolate: n1, scope: peers, at: 1s, until: { other-leader: true }, at-most: 6500ms }
       - promote: { node: follower, at: 2500ms, for: 1s }
       - kill: { node: n1, at: 4s, for: 100ms }
     expect: { fail: lost-write }

@@ -1,4 +1,4 @@
-# One bit flips on the disk of each NATS server, each time in a different message. Two intact copies of
+# One bit flips on each NATS server's disk, each time in a different message. Two intact copies of
 # every message remain, so nothing may be lost. Version 2.9.10 loses everything, and 2.10.27 passes.
 # Jepsen found such losses in 2.12.1 too: https://github.com/nats-io/nats-server/issues/7549
 suite: nats-damage

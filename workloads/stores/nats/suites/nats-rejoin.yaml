@@ -1,6 +1,6 @@
 # An isolated NATS server rejoins a cluster that has a leader. Version 2.9.10 fails: after its unsuccessful
 # elections the server has the highest term, so the leader steps down, and no write succeeds until the next
-# election, 4 to 9 s later. Version 2.10.27 can also stop writes for more than 3 s in this run.
+# election, 4 to 9 s later. Version 2.10.27 can also stop writes for more than 3 s in this test.
 suite: nats-rejoin
 target: { nats: { reads: leader } }
 runs:

@@ -1,4 +1,4 @@
-# A key-value bucket of NATS JetStream. Writes are replicated by Raft, but the client libraries create
+# A NATS JetStream key-value bucket. Writes are replicated with Raft, but the client libraries create
 # buckets in which any replica serves reads, even an isolated one.
 suite: nats
 target: { nats: { reads: leader } }

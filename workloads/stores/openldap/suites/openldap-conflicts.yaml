@@ -1,4 +1,4 @@
-# Several providers change the same entries, with correct clocks. OpenLDAP 2.5.13 fails these runs often, but
+# Several providers change the same entries, with correct clocks. OpenLDAP 2.5.13 fails these tests often, but
 # not always, so use `--repeat 5`. We found no setting that passes, so there are no controls.
 suite: openldap-conflicts
 target: openldap

@@ -1,4 +1,4 @@
-# OpenLDAP with three providers that all take writes. New entries survive partitions and kills. Values that
+# OpenLDAP with three providers that all accept writes. New entries survive partitions and kills. Values that
 # are added to one entry need delta-syncrepl. Nothing protects against a wrong clock, so those controls have
 # a single server.
 suite: openldap

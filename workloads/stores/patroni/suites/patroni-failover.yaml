@@ -1,4 +1,4 @@
-# More failures of PostgreSQL with Patroni. n4 is etcd, and n5 is the agent of n1, the first primary.
+# More failure scenarios for PostgreSQL with Patroni. n4 is etcd, and n5 is the agent of n1, the first primary.
 suite: patroni-failover
 target: patroni
 defaults: { clients: 9, rate: 200, duration: 13s, timeout: 1s }
@@ -9,7 +9,7 @@ runs:
     target: { set: { synchronous-mode: true } }
     workload: { set: { lists: 0 } }
     faults:
-      - kill: { node: n5, at: 1s, until: { other_leader: true, acknowledged: 200 }, at_most: 10s }
+      - kill: { node: n5, at: 1s, until: { other-leader: true, acknowledged: 200 }, at-most: 10s }
     expect: { fail: lost-write }
     control: { set: { synchronous-mode-strict: true } }
 
@@ -20,7 +20,7 @@ runs:
     duration: 40s
     stop: after-faults
     faults:
-      - kill: { node: leader, at: 1s, until: { other_leader: true, acknowledged: 50 }, at_most: 36s }
+      - kill: { node: leader, at: 1s, until: { other-leader: true, acknowledged: 50 }, at-most: 36s }
     gates: { lost-writes: "= 0" }
 
   # The primary reaches the other nodes, but not etcd. It demotes itself before its key expires.

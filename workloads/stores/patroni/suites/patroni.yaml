@@ -11,6 +11,6 @@ runs:
     target: { set: { synchronous-mode-strict: true } }
     workload: { set: { lists: 0 } }
     faults:
-      - kill: { node: n5, at: 1s, until: { other_leader: true, acknowledged: 200 }, at_most: 10s }
+      - kill: { node: n5, at: 1s, until: { other-leader: true, acknowledged: 200 }, at-most: 10s }
     expect: { fail: lost-write }
     control: { set: { synchronous-mode: true } }

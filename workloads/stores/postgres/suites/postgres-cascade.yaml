@@ -16,7 +16,7 @@ runs:
           scope: clients
           at: 1s
           until: { trigger: { event: fault-healed, match: kill, delay: 2s } }
-          at_most: 18s
+          at-most: 18s
       - kill: { node: n2, at: 1500ms, for: 3s }
     expect: { fail: stale-read }
     control: { set: { topology: star } }
@@ -28,6 +28,6 @@ runs:
     duration: 30s
     stop: after-faults
     faults:
-      - kill: { node: n1, at: 2s, until: { trigger: { event: fault-healed, match: promote } }, at_most: 26s }
+      - kill: { node: n1, at: 2s, until: { trigger: { event: fault-healed, match: promote } }, at-most: 26s }
       - promote: { node: follower, at: 2500ms, for: 2s }
     gates: { lost-writes: "= 0" }

@@ -10,7 +10,7 @@ runs:
     target: { set: { return: as-is } }
     workload: { register: { keys: 8, reads: 80, compare-and-sets: 0 } }
     faults:
-      - kill: { node: n1, at: 1s, until: { other_leader: true, acknowledged: 20 }, at_most: 5s }
+      - kill: { node: n1, at: 1s, until: { other-leader: true, acknowledged: 20 }, at-most: 5s }
       - promote: { node: follower, at: 1500ms, for: 2s }
     expect: { fail: stale-read }
     may-break: [divergence] # The old primary never follows the new one.

@@ -7,6 +7,6 @@ runs:
   - name: canary-power-lost
     target: { set: { commit: "off" } }
     workload: { set: { lists: 0 } }
-    faults: [{ disk-loss: { node: all, at: 2s, until: { acknowledged: 20 }, at_most: 1s } }]
+    faults: [{ disk-loss: { node: all, at: 2s, until: { acknowledged: 20 }, at-most: 1s } }]
     expect: { fail: lost-write }
     control: { set: { commit: "on" } }

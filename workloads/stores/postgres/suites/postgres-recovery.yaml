@@ -1,4 +1,4 @@
-# Recovery of PostgreSQL to a point in time, from a base backup and archived WAL. The base backup is taken
+# PostgreSQL point-in-time recovery from a base backup and archived WAL. The base backup is taken
 # before the load, and the target is a moment during it. ../README.md explains the results.
 suite: postgres-recovery
 target: { postgres: { nodes: 1 } }

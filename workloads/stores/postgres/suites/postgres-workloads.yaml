@@ -26,9 +26,9 @@ runs:
           scope: peers
           at: 2s
           until: { trigger: { event: fault-healed, match: promote } }
-          at_most: 10s
+          at-most: 10s
       - promote: { node: follower, at: 3s, for: 2s }
-      - stop: { node: n1, trigger: { event: fault-healed, match: partition }, at_most: 12s, for: 100ms }
+      - stop: { node: n1, trigger: { event: fault-healed, match: partition }, at-most: 12s, for: 100ms }
     expect: { fail: lost-update }
     control: { set: { synchronous: "ANY 1 (n1, n2, n3)" } }
 

@@ -45,7 +45,7 @@ runs:
     duration: 30s
     stop: after-faults
     faults:
-      - kill: { node: n1, at: 2s, until: { trigger: { event: fault-healed, match: promote } }, at_most: 26s }
+      - kill: { node: n1, at: 2s, until: { trigger: { event: fault-healed, match: promote } }, at-most: 26s }
       - promote: { node: follower, at: 2500ms, for: 2s }
     gates: { lost-writes: "= 0" }
 
@@ -57,7 +57,7 @@ runs:
     duration: 30s
     stop: after-faults
     faults:
-      - kill: { node: n1, at: 2s, until: { trigger: { event: fault-healed, match: promote } }, at_most: 26s }
+      - kill: { node: n1, at: 2s, until: { trigger: { event: fault-healed, match: promote } }, at-most: 26s }
       - promote: { node: follower, at: 2500ms, for: 2s }
 
   # With the default isolation, read committed, a transaction can read a row and then write it without

@@ -1,4 +1,4 @@
-# Published bugs of PySyncObj, not a gate: Debian's version 0.3.11 fails it. docs/bugs.md explains each run.
+# Reproduces published bugs in PySyncObj 0.3.11, Debian's version. docs/bugs.md explains each test.
 suite: pysyncobj
 target: pysyncobj
 defaults: { clients: 9, rate: 60, duration: 12s, timeout: 2s }

@@ -9,7 +9,7 @@ runs:
     duration: 45s
     stop: after-faults
     # Until the others have found a leader and confirmed messages.
-    faults: [{ partition: { isolate: n1, at: 1s, until: { acknowledged: 100 }, at_most: 40s } }]
+    faults: [{ partition: { isolate: n1, at: 1s, until: { acknowledged: 100 }, at-most: 40s } }]
 
   # Many client libraries publish transient messages unless they are told otherwise. A classic queue
   # confirms them from memory. A quorum queue writes every message to disk, at a majority of the nodes.

@@ -1,5 +1,5 @@
 # Redis Cluster with three shards, and clients that follow MOVED and ASK. A master acknowledges writes that
-# its replica does not have. The runs with a failover read only at the end, because a master that is cut off
+# its replica does not have. The failover tests read only at the end, because an isolated master
 # also serves writes that will be lost. ../README.md explains the results.
 suite: redis-cluster
 target: redis-cluster
@@ -9,7 +9,7 @@ runs:
   - name: canary-master-cut-off
     workload: { set: { lists: 0 } }
     faults:
-      - partition: { isolate: leader, at: 1s, until: { other_leader: true }, at_most: 8500ms }
+      - partition: { isolate: leader, at: 1s, until: { other-leader: true }, at-most: 8500ms }
     expect: { fail: lost-write }
     control: { set: { wait: 1 } }
 
@@ -28,7 +28,7 @@ runs:
     target: { set: { wait: 1 } }
     workload: { set: { lists: 0 } }
     faults:
-      - pause: { node: leader, at: 1s, until: { other_leader: true }, at_most: 8500ms }
+      - pause: { node: leader, at: 1s, until: { other-leader: true }, at-most: 8500ms }
 
   - name: resharding
     workload: { register: { keys: 8 } }

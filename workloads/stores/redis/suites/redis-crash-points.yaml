@@ -1,5 +1,5 @@
 # The power fails while a write is appended to the log: the file has grown, but a sector is missing. Redis
-# then refuses to start, so this run fails. `splitbrain explore --crash-points` found it.
+# then refuses to start, so this test fails. `splitbrain explore --crash-points` found it.
 suite: redis-crash-points
 target: { redis: { nodes: 1, appendonly: "yes", sync: always } }
 defaults: { clients: 3, rate: 100, duration: 3s }

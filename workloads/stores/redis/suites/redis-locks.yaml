@@ -1,4 +1,4 @@
-# Locks on Redis by `SET NX PX`, through a failover. A lock is a key like any other, so a master grants it
+# Redis locks with `SET NX PX`, through a failover. A lock is a key like any other, so a master grants it
 # before any replica knows. ../README.md explains the results.
 suite: redis-locks
 target:

@@ -6,6 +6,6 @@ defaults: { clients: 9, rate: 200, duration: 6s, timeout: 1s }
 runs:
   - name: canary-power-lost
     workload: { set: { lists: 0 } }
-    faults: [{ disk-loss: { node: all, at: 2s, until: { acknowledged: 20 }, at_most: 1s } }]
+    faults: [{ disk-loss: { node: all, at: 2s, until: { acknowledged: 20 }, at-most: 1s } }]
     expect: { fail: lost-write }
     control: { set: { sync: always } }

@@ -8,6 +8,6 @@ runs:
   - name: canary-master-returns-early
     target: { set: { wait: 1 } }
     workload: { set: { lists: 0 } }
-    faults: [{ pause: { node: leader, at: 1s, until: { other_leader: true }, at_most: 11s } }]
+    faults: [{ pause: { node: leader, at: 1s, until: { other-leader: true }, at-most: 11s } }]
     expect: { fail: lost-write }
     control: { set: { wait: 2 } }

@@ -1,4 +1,4 @@
-# Redis with Sentinel, and clients of which some stay at one node and some follow the master. A
+# Redis with Sentinel, where some clients stay at one node and others follow the master. A
 # master acknowledges writes that no replica has. In both canaries the old master returns after a failover
 # and accepts writes for about ten seconds. They are lost when the Sentinels make it a replica. The controls
 # wait for a replica (WAIT 1), and lose nothing. There are no reads, because an old master would serve stale
@@ -10,14 +10,14 @@ runs:
   - name: canary-master-killed
     workload: { set: { lists: 0 } }
     faults:
-      - kill: { node: leader, at: 1s, until: { other_leader: true, acknowledged: 100 }, at_most: 10s }
+      - kill: { node: leader, at: 1s, until: { other-leader: true, acknowledged: 100 }, at-most: 10s }
     expect: { fail: lost-write }
     control: { set: { wait: 1 } }
 
   - name: canary-master-paused
     workload: { set: { lists: 0 } }
     faults:
-      - pause: { node: leader, at: 1s, until: { other_leader: true, acknowledged: 100 }, at_most: 10s }
+      - pause: { node: leader, at: 1s, until: { other-leader: true, acknowledged: 100 }, at-most: 10s }
     expect: { fail: lost-write }
     control: { set: { wait: 1 } }
 

@@ -1,4 +1,4 @@
-# A plain Raft in Python under ordinary faults. Its bugs are subjects for `splitbrain explore`.
+# A plain Raft in Python under ordinary faults. Its bugs are there for `splitbrain explore` to find.
 suite: small-raft
 target: small-raft
 defaults: { clients: 9, rate: 60, duration: 8s, timeout: 1s }

@@ -1,4 +1,4 @@
-# Valkey with Sentinel. The suite `redis` explains these two runs.
+# Valkey with Sentinel. The `redis` suite explains these two tests.
 suite: valkey
 target: valkey
 defaults: { clients: 9, rate: 200, duration: 30s, timeout: 1s }
@@ -8,7 +8,7 @@ runs:
     workload: { set: { lists: 0 } }
     stop: after-faults
     faults:
-      - kill: { node: leader, at: 1s, until: { other_leader: true, acknowledged: 100 }, at_most: 26s }
+      - kill: { node: leader, at: 1s, until: { other-leader: true, acknowledged: 100 }, at-most: 26s }
     expect: { fail: lost-write }
     control: { set: { wait: 1 } }
 
@@ -17,6 +17,6 @@ runs:
     workload: { set: { lists: 0 } }
     stop: after-faults
     faults:
-      - pause: { node: leader, at: 1s, until: { other_leader: true, acknowledged: 100 }, at_most: 26s }
+      - pause: { node: leader, at: 1s, until: { other-leader: true, acknowledged: 100 }, at-most: 26s }
     expect: { fail: lost-write }
     control: { set: { wait: 1 } }

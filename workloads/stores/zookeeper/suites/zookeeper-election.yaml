@@ -1,4 +1,4 @@
-# Leader election on ZooKeeper, in which each candidate watches its predecessor. Leading is holding a lock,
+# Leader election on ZooKeeper, in which each candidate watches its predecessor. Leadership is a lock,
 # and a candidate withdraws after waiting for a second. ../README.md explains the results.
 suite: zookeeper-election
 target:
@@ -9,7 +9,7 @@ target:
     on-wake:
       default: recheck
       values: [recheck, assume]
-      about: whether a candidate whose predecessor is gone lists the candidates again, or assumes that it leads
+      about: whether a candidate whose predecessor is gone lists the candidates again, or assumes that it is the leader
   driver: splitbrain-zookeeper --reads {reads} --election {on-wake}
   can: [lock, fencing-token, local-read]
   conformance:

@@ -107,7 +107,9 @@ async fn run(ctx: &FaultContext<'_>, node: NodeId, key: &str, line: &str) -> any
     // can print a password that is just a part of it.
     if template::names(line).iter().any(|name| name.starts_with(template::ENVIRONMENT)) {
         tracing::warn!("`{key}` printed: {}", secret::masked(&text));
-        bail!("{failure}; its output is not saved, because it may contain a secret");
+        bail!(
+            "the {key} command failed with exit code {status}; its output is not saved, because it may contain a secret"
+        );
     }
     bail!("{failure}: {text}")
 }

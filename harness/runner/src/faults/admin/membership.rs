@@ -113,7 +113,7 @@ impl Fault for Membership {
             ),
             (ChangeKind::Remove | ChangeKind::Abandon, Some(_)) if nodes < 3 => (
                 format!("a cluster of {nodes} is too small to lose a member"),
-                "raise `nodes` of the target to 3 or more",
+                "raise the target's `nodes` to 3 or more",
             ),
             (_, Some(_)) => return Vec::new(),
         };
@@ -281,7 +281,7 @@ impl MembershipAction {
     fn last_problem(&self) -> String {
         match (&self.failed, &self.refusal) {
             (Some(error), _) => format!("; {error}"),
-            (None, Some(refusal)) => format!("; the last answer was: {refusal}"),
+            (None, Some(refusal)) => format!("; the last response was: {refusal}"),
             (None, None) => String::new(),
         }
     }
@@ -289,7 +289,7 @@ impl MembershipAction {
     async fn describe_voters(&self, ctx: &FaultContext<'_>) -> String {
         let now = self.last_voters.clone().unwrap_or_default();
         let mut text =
-            format!("the voters are {}, before they were {}", names(&now), names(&self.before));
+            format!("the voters are {}, previously {}", names(&now), names(&self.before));
         if let Some(spare) = self.spare
             && let Some(process) = ctx.process(spare).await
         {
@@ -392,7 +392,7 @@ impl Action for MembershipAction {
             (Some(seen), _) => Ok(seen.clone()),
             (None, Some(last)) => {
                 let last_is_before = *last == self.before;
-                let what = if last_is_before { "did not change" } else { "changed only in part" };
+                let what = if last_is_before { "did not change" } else { "changed only partly" };
                 Err(format!("the voters {what}: {}{}", names(last), self.last_problem()))
             }
             (None, None) => Err(format!("no leader listed the members{}", self.last_problem())),

@@ -44,7 +44,7 @@ impl Fault for Promote {
             problems.push(Problem::at(&["node"], "`leader` is already the leader").with_help(help));
         }
         if self.node.is_many() {
-            let message = self.node.several("only one can lead");
+            let message = self.node.several("only one can be the leader");
             problems.push(Problem::at(&["node"], message).with_help(help));
         }
         problems
@@ -72,9 +72,11 @@ impl PromoteAction {
     fn why_no_new_leader(&self) -> String {
         let mut why = match (self.before.latest_epoch(GroupId::DEFAULT), self.old_leader_node) {
             (None, _) => "no follower became the leader".to_string(),
-            (Some(epoch), None) => format!("no node led in a later epoch than {epoch}"),
+            (Some(epoch), None) => format!("no node became the leader in an epoch after {epoch}"),
             (Some(epoch), Some(old)) => {
-                format!("no node led in a later epoch than {epoch} ({old} led in it already)")
+                format!(
+                    "no node became the leader in an epoch after {epoch} ({old} was already its leader)"
+                )
             }
         };
         if let Some(refusal) = &self.refusal {
@@ -122,12 +124,12 @@ impl Action for PromoteAction {
         let is_other_node = !ctx.victims.contains(&leader);
         if is_other_node && let Some(refusal) = &self.refusal {
             let refusal = refusal.trim();
-            return Err(format!("{leader} took over by itself; `promote` ended with {refusal}"));
+            return Err(format!("{leader} took over on its own; `promote` ended with {refusal}"));
         }
 
-        let mut seen = format!("{leader} leads");
+        let mut seen = format!("{leader} is the leader");
         if let Some(epoch) = epoch {
-            seen.push_str(&format!(" epoch {epoch}"));
+            seen.push_str(&format!(" in epoch {epoch}"));
         }
         if is_other_node {
             let told: Vec<String> = ctx.victims.iter().map(NodeId::to_string).collect();

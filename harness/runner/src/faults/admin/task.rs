@@ -37,7 +37,7 @@ const CHANGES_MAX: usize = 3;
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct RunTask {
-    /// A name in `tasks` of the description.
+    /// The name of one of the target's `tasks`.
     pub name: String,
     /// The node for which the steps run; `n1` by default.
     #[serde(default = "first_node")]
@@ -160,7 +160,7 @@ impl TaskAction {
         for step in &task.steps {
             while let Err(why) = self.attempt(ctx, step).await? {
                 if !period.continues_after(PAUSE).await {
-                    return Ok(Err(format!("the task was not done in time: {why}")));
+                    return Ok(Err(format!("the task did not finish in time: {why}")));
                 }
             }
         }
@@ -190,10 +190,10 @@ impl TaskAction {
 fn evidence_of_change(observe: &Request, before: &str, after: &str) -> Evidence {
     let title = observe.title();
     if after == before || after.is_empty() {
-        return Err(format!("the steps succeeded, but `{title}` still answers {}", excerpt(after)));
+        return Err(format!("the steps succeeded, but `{title}` still returns {}", excerpt(after)));
     }
     Ok(format!(
-        "`{title}` answered {} before the task and {} after it",
+        "`{title}` returned {} before the task and {} after it",
         excerpt(before),
         excerpt(after)
     ))
@@ -201,7 +201,7 @@ fn evidence_of_change(observe: &Request, before: &str, after: &str) -> Evidence 
 
 fn changes_by_itself(first: &str, second: &str) -> String {
     format!(
-        "the answer to `observe` changes without the task, from {} to {}, so it proves nothing",
+        "the response to `observe` changes without the task, from {} to {}, so it proves nothing",
         excerpt(first),
         excerpt(second)
     )

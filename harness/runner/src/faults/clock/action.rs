@@ -58,7 +58,7 @@ impl SkewAction {
 
         let clocks = match self.read.get(&node).map(Vec::as_slice) {
             None | Some([]) => {
-                return Err(format!("the server of {node} never read a wrong clock"));
+                return Err(format!("{node}'s server never read a skewed clock"));
             }
             Some([clock]) => format!("its {clock} clock"),
             Some(_) => "both clocks".to_string(),
@@ -105,7 +105,7 @@ fn describe(skew: Skew) -> String {
         Skew::WallOffset(millis) => format!("{} behind", time(millis.unsigned_abs().into())),
         Skew::SteadyJump(by) => format!("{} ahead", time(by.as_millis())),
         Skew::Rate(percent) | Skew::WallRate(percent) => {
-            format!("at {percent} % of the right speed")
+            format!("at {percent} % of normal speed")
         }
         Skew::Strobe { by, .. } => format!("in a strobe of {}", time(by.as_millis())),
     }

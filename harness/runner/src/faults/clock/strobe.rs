@@ -15,7 +15,7 @@ use crate::faults::{ClusterView, Fault, Needs, Problem, ResolvedFault, Selector,
 pub struct ClockStrobe {
     /// The nodes whose clock strobes.
     pub node: Selector,
-    /// How far the clock is ahead in every second period.
+    /// How far the clock is ahead in every other period.
     pub by: Time,
     /// The time between two steps of the clock.
     pub period: Time,

@@ -48,7 +48,7 @@ impl Fault for DiskSlow {
         let mut problems = Vec::new();
         if self.by.is_zero() || self.by > DELAY_MAX {
             let message = format!("a delay of {} is out of range: 1ms to {DELAY_MAX}", self.by);
-            let help = "for a disk that never answers, use `disk-error`";
+            let help = "for a disk that never responds, use `disk-error`";
             problems.push(Problem::at(&["by"], message).with_help(help));
         }
         problems
@@ -82,6 +82,6 @@ impl Action for DiskSlowAction {
         let late = late.map_err(|node| format!("no sync of {node} was delayed"))?;
         let by = self.counters.total(ctx, |now| now.late_ms).await;
         let syncs: u64 = late.iter().map(|(_, syncs)| syncs).sum();
-        Ok(format!("{syncs} syncs were delayed, by {by} ms together"))
+        Ok(format!("{syncs} syncs were delayed, by {by} ms in total"))
     }
 }

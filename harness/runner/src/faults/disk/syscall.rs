@@ -120,7 +120,7 @@ impl Action for SyscallAction {
         if let Some(exit) = ctx.exit(node).await
             && let Ok(seen) = &mut self.evidence
         {
-            seen.push_str(&format!(", and {node} ended ({exit})"));
+            seen.push_str(&format!(", and {node} exited ({exit})"));
         }
         ctx.change_victims(NodeChange::Revive).await
     }

@@ -26,7 +26,7 @@ pub struct DiskTorn {
     pub down: Time,
     /// The seed that chooses the surviving sectors. Random by default.
     pub seed: Option<u32>,
-    /// Whether all names and lengths of files survive, so that only their contents are torn.
+    /// Whether all file names and lengths survive, so that only their contents are torn.
     #[serde(default, rename = "only-contents", skip_serializing_if = "std::ops::Not::not")]
     pub only_contents: bool,
 }

@@ -41,7 +41,7 @@ impl Fault for Wipe {
         let mut problems = Vec::new();
         if nodes < 3 && self.node.problems(nodes, &["node"]).is_empty() {
             let message = format!("a cluster of {nodes} cannot lose a disk and keep a majority");
-            let help = "raise `nodes` of the target to 3 or more";
+            let help = "raise the target's `nodes` to 3 or more";
             problems.push(Problem::at(&["node"], message).with_help(help));
         }
         if self.node.is_many() {
@@ -106,7 +106,7 @@ impl Action for WipeAction {
             return Err(format!("{node} had no data to delete: it has not created `{{data}}`"));
         };
         if self.survived {
-            return Err(format!("the data of {node} was still there while it was down"));
+            return Err(format!("{node}'s data was still there while it was down"));
         }
 
         let listing = ctx.list_data(node, DataDir::Live).await;

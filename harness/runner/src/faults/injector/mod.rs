@@ -333,7 +333,7 @@ impl FaultTask {
         let name = || format!("fault {} ({})", record.id.0, record.kind);
         let failure: TargetFailure = error.downcast().with_context(name)?;
 
-        self.note(format!("met a failure: {failure}"));
+        self.note(format!("hit an error: {failure}"));
         self.shared.failed.send_replace(true);
         record.failure = Some(failure);
         record.failed = Some(self.shared.injector.clock.now());
@@ -452,7 +452,7 @@ impl FaultTask {
         let fault = match self.resolve().await {
             Ok(fault) => fault,
             Err(SkipReason(reason)) => {
-                self.note(format!("follows no node any more: {reason}"));
+                self.note(format!("no longer follows any node: {reason}"));
                 return None;
             }
         };

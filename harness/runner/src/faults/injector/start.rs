@@ -244,7 +244,7 @@ fn choose_victims(
 
     // With `keep`, the fault waits as long as it would leave no majority of nodes without a fault.
     if planned.keep.is_some_and(|keep| !keep.allows(&avoiding_faulted, &resolved)) {
-        return Err(Skip::wait(format!("with {} under faults no majority is left", faulted.len())));
+        return Err(Skip::wait(format!("faults on {} would leave no majority", faulted.len())));
     }
     Ok(resolved)
 }

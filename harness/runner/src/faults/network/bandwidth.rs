@@ -117,7 +117,7 @@ impl Fault for Bandwidth {
 /// Requires that some chunks waited for the limit, and that none was delivered early.
 fn evidence(_profile: &LinkProfile, seen: DelayStats, lasted: Duration) -> Evidence {
     if seen.early > 0 {
-        return Err(format!("{} chunks of bytes did not wait for the limit", seen.early));
+        return Err(format!("{} chunks did not wait for the limit", seen.early));
     }
     let rate = seen.bytes as f64 / lasted.as_secs_f64().max(f64::MIN_POSITIVE);
     if seen.waited == 0 {
@@ -126,8 +126,7 @@ fn evidence(_profile: &LinkProfile, seen: DelayStats, lasted: Duration) -> Evide
         ));
     }
     Ok(format!(
-        "{} of {} chunks of bytes waited for the limit; all links together carried {rate:.0} \
-         bytes/s",
+        "{} of {} chunks waited for the limit; all links together carried {rate:.0} bytes/s",
         seen.waited, seen.chunks
     ))
 }

@@ -27,7 +27,7 @@ pub struct Delay {
     pub links: Vec<Link>,
     /// The one-way delay, 1ms to 60s.
     pub by: Time,
-    /// The time in which the delay grows evenly from zero to `by`. By default it applies at once.
+    /// The time over which the delay grows evenly from zero to `by`. By default it applies at once.
     #[serde(default, skip_serializing_if = "is_default")]
     pub ramp: Time,
     /// The random variation of the delay, up and down. At most `by`.
@@ -111,10 +111,13 @@ impl Fault for Delay {
 /// Requires that no chunk was delivered early, and that the mean delay reached the minimum.
 fn evidence(profile: &LinkProfile, seen: DelayStats, lasted: std::time::Duration) -> Evidence {
     if seen.early > 0 {
-        return Err(format!("{} chunks of bytes were delayed less than planned", seen.early));
+        return Err(format!("{} chunks were delayed less than planned", seen.early));
     }
     if lasted < profile.ramp {
-        return Err(format!("it was healed after {} ms, while it still grew", lasted.as_millis()));
+        return Err(format!(
+            "it was healed after {} ms, while the delay was still growing",
+            lasted.as_millis()
+        ));
     }
 
     let mean_millis = |total_micros: u64| total_micros as f64 / 1000.0 / seen.chunks.max(1) as f64;
@@ -130,7 +133,7 @@ fn evidence(profile: &LinkProfile, seen: DelayStats, lasted: std::time::Duration
     }
 
     Ok(format!(
-        "{} chunks of bytes ({} bytes) were delayed by {:.1} ms on average, {:.1} ms planned",
+        "{} chunks ({} bytes) were delayed by {:.1} ms on average, {:.1} ms planned",
         seen.chunks, seen.bytes, measured, planned
     ))
 }

@@ -113,7 +113,7 @@ impl Action for HalfOpenAction {
 
         let dropped = seen.values().map(|link| link.dropped).sum();
         Ok(format!(
-            "{} left half open, {} sent into them in vain",
+            "{} left half open, {} sent on them and not delivered",
             units::counted(count, "connection"),
             units::counted(dropped, "packet")
         ))

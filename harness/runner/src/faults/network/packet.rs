@@ -38,11 +38,11 @@ pub struct Packet {
     pub links: Vec<Link>,
     /// The direction to affect, as seen from the victims. Both by default.
     pub direction: Option<Direction>,
-    /// The share of the packets that are dropped.
+    /// The percentage of packets that are dropped.
     pub loss: Option<Percent>,
-    /// The share of the packets that are delivered twice.
+    /// The percentage of packets that are delivered twice.
     pub duplicate: Option<Percent>,
-    /// The share of the packets that are held back, so that later ones overtake them.
+    /// The percentage of packets that are held back, so that later ones overtake them.
     pub reorder: Option<Percent>,
     /// How long those packets are held back, 1ms to 10s. Default: 150ms.
     pub hold: Option<Time>,
@@ -84,8 +84,8 @@ impl Fault for Packet {
     fn validate(&self, nodes: u16) -> Vec<Problem> {
         let mut problems = self.links().problems(nodes);
         if self.shares().next().is_none() {
-            let message = "the fault has none of `loss`, `duplicate` and `reorder`";
-            problems.push(Problem::at(&[], message).with_help("add for example `loss: 10%`"));
+            let message = "the fault needs `loss`, `duplicate` or `reorder`";
+            problems.push(Problem::at(&[], message).with_help("for example, add `loss: 10%`"));
         }
         if !self.links.iter().all(Link::is_between_nodes) {
             let message = "only packets between nodes can be disturbed";

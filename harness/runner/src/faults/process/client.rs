@@ -40,7 +40,7 @@ pub enum ClientAction {
     Kill,
     /// It gets SIGSTOP, with its children, and SIGCONT at the heal.
     Pause,
-    /// It runs on, but its connections carry nothing until the heal.
+    /// It keeps running, but its connections carry nothing until the heal.
     CutOff,
 }
 

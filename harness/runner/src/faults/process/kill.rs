@@ -25,7 +25,7 @@ pub struct Kill {
     /// The victims that are started before the heal, in this order: names, `leader` or `follower`.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub order: Vec<Selector>,
-    /// The wait before each start of `order`.
+    /// The wait before each start in `order`.
     #[serde(default, skip_serializing_if = "is_default")]
     pub apart: Time,
 }
@@ -155,12 +155,12 @@ impl Action for KillAction {
         let seen = self.before.evidence(ctx).await?;
         if let Some((node, pid)) = self.survivors.first() {
             return Err(match pid {
-                0 => format!("the command `process` shows that {node} outlived the kill"),
-                _ => format!("process {pid} of {node} outlived the kill"),
+                0 => format!("the `process` command shows that {node} survived the kill"),
+                _ => format!("process {pid} of {node} survived the kill"),
             });
         }
         if let Some(node) = self.order.get(self.started.len()) {
-            return Err(format!("the fault ended before the turn of {node}; `for` is too short"));
+            return Err(format!("the fault ended before {node}'s turn; `for` is too short"));
         }
 
         if self.started.is_empty() {

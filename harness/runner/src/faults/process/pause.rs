@@ -113,7 +113,7 @@ impl Action for PauseAction {
                 _ => format!("{node} ({count} processes)"),
             });
         }
-        let witness = if self.is_from_command { "the command `paused`" } else { "the kernel" };
+        let witness = if self.is_from_command { "the `paused` command" } else { "the kernel" };
         Ok(format!("{witness} reported {} as stopped", names.join(", ")))
     }
 }

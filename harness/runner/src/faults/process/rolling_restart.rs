@@ -22,7 +22,7 @@ use crate::faults::{
 pub struct RollingRestart {
     /// How long each node stays down.
     pub down: Time,
-    /// The wait between a restarted node's first answer and the stop of the next node.
+    /// The wait between a restarted node's first response and the stop of the next node.
     #[serde(default)]
     pub apart: Time,
     /// The nodes that are restarted first, in this order: names, `leader` or `follower`.

@@ -42,7 +42,8 @@ pub struct Slow {
     pub stopped: Time,
     /// The length of each running phase, 5ms to 10s.
     pub running: Time,
-    /// The chance of each process of a node to be stopped in a phase. Default: all are stopped.
+    /// The probability that each of a node's processes is stopped in a phase. By default all are
+    /// stopped.
     pub processes: Option<Percent>,
 }
 
@@ -64,7 +65,12 @@ impl Fault for Slow {
     fn describe(&self) -> String {
         let which = self.processes.map(|share| format!("{share} of the processes of "));
         let cycle = self.stopped.plus(self.running);
-        format!("{}{}, {} stopped of {cycle}", which.unwrap_or_default(), self.node, self.stopped)
+        format!(
+            "{}{}, stopped for {} of every {cycle}",
+            which.unwrap_or_default(),
+            self.node,
+            self.stopped
+        )
     }
 
     fn min_duration(&self, _nodes: u16) -> Time {

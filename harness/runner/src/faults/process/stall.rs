@@ -111,7 +111,7 @@ impl StallAction {
 
         let tracer::Stall { thread, function, others, stopped } = stall;
         Ok(format!(
-            "thread {thread} of {node} stopped at the entry of {function}, and {stopped} of {others} \
+            "thread {thread} of {node} stopped on entering {function}, and {stopped} of {others} \
              other threads with it"
         ))
     }

@@ -85,7 +85,7 @@ pub(crate) async fn evidence_of_restarts(
     let mut lines = before.replacements(ctx).await?;
     for ((node, end), line) in ends.iter().zip(&mut lines) {
         match end {
-            None => return Err(format!("{node} did not end")),
+            None => return Err(format!("{node} did not exit")),
             Some(ExitStatus::Signal(SIGKILL)) => return Err(format!("{node} was killed")),
             Some(end) => line.push_str(&format!(" ({end})")),
         }

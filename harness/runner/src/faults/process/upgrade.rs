@@ -38,7 +38,7 @@ pub struct Upgrade {
     /// How long each node stays down.
     #[serde(default)]
     pub down: Time,
-    /// The wait between a restarted node's first answer and the stop of the next node.
+    /// The wait between a restarted node's first response and the stop of the next node.
     #[serde(default)]
     pub apart: Time,
 }
@@ -104,10 +104,10 @@ impl Fault for Upgrade {
         if all > u64::from(DOWNGRADE_MAX.as_millis()) {
             let key = if self.down > self.apart { "down" } else { "apart" };
             let message = format!(
-                "to go back would take {each} for each of {nodes} nodes, more than {DOWNGRADE_MAX} \
-                 in all"
+                "the downgrade would take {each} for each of {nodes} nodes, more than \
+                 {DOWNGRADE_MAX} in total"
             );
-            let help = "the time to go back is limited; make `down` or `apart` shorter";
+            let help = "the downgrade has a time limit; shorten `down` or `apart`";
             problems.push(Problem::at(&[key], message).with_help(help));
         }
         problems
@@ -245,7 +245,7 @@ impl NodeUpgrade {
         };
 
         let (Some(old), Some(new)) = (&self.original, &self.upgraded) else {
-            return Err(format!("the program of {node} could not be seen"));
+            return Err(format!("{node}'s program could not be identified"));
         };
         if old.path == new.path {
             return Err(format!("{node} still runs {}", old.path));
@@ -264,7 +264,7 @@ impl NodeUpgrade {
         match &self.downgraded {
             Some(program) if program == old => Ok(evidence + ", and back"),
             Some(program) => Err(format!("{node} still runs {} after the downgrade", program.path)),
-            None => Err(format!("{node} did not start again")),
+            None => Err(format!("{node} did not restart")),
         }
     }
 }

@@ -211,12 +211,12 @@ impl DamageAction {
                 live.files.iter().take(FILES_SHOWN).map(ToString::to_string).collect();
             let others = examples.join(", ");
             let pattern = String::from(pattern.clone());
-            return format!("no file of {node} is called {pattern}, but there are {others}");
+            return format!("no file of {node} matches {pattern}, but there are {others}");
         }
 
         match self.damage {
             Damage::Rollback(age) => {
-                format!("the data of {node} was the same as {} s before", age.as_secs_f64())
+                format!("{node}'s data had not changed in {} s", age.as_secs_f64())
             }
             _ => format!("{node} had too little data to damage in these files"),
         }
@@ -250,7 +250,7 @@ impl Action for DamageAction {
         let is_ready = self.becomes_ready(ctx).await;
         self.reaction = match ctx.exit(node).await {
             Some(status) => {
-                Some(format!("{node} ended with {status} when it was started on the damaged data"))
+                Some(format!("{node} exited ({status}) when restarted on the damaged data"))
             }
             None if is_ready => Some(self.describe_start(ctx).await),
             None => None,
@@ -273,7 +273,7 @@ impl Action for DamageAction {
         }
         let Some(reaction) = &self.reaction else {
             return Err(format!(
-                "{} neither answered nor exited on the damaged data within {:?}; if it is only \
+                "{} neither responded nor exited on the damaged data within {:?}; if it is only \
                  slow, raise `timeouts.start`",
                 self.node,
                 ctx.timeouts().start
@@ -297,7 +297,7 @@ fn difference(name: &str, old: Option<&[u8]>, new: Option<&[u8]>) -> Option<Stri
 
     Some(match (old, new) {
         (Some(_), None) => format!("{name} is gone"),
-        (None, _) => format!("{name} is there again"),
+        (None, _) => format!("{name} has reappeared"),
         (Some(old), Some(new)) if old.starts_with(new) => {
             format!("{name} has only {} of its {} bytes", new.len(), old.len())
         }
@@ -307,7 +307,7 @@ fn difference(name: &str, old: Option<&[u8]>, new: Option<&[u8]>) -> Option<Stri
                 (Some(at), None) if old.len() == new.len() => {
                     format!("byte {at} of {name} was {:02x} and became {:02x}", old[at], new[at])
                 }
-                _ => format!("{name} has other contents"),
+                _ => format!("{name} has different contents"),
             }
         }
     })
@@ -332,9 +332,9 @@ mod tests {
             (Some("same"), Some("same"), None),
             (Some("1234567"), Some("12345"), Some("f has only 5 of its 7 bytes")),
             (Some("abd"), Some("abc"), Some("byte 2 of f was 64 and became 63")),
-            (Some("other"), Some("same"), Some("f has other contents")),
+            (Some("other"), Some("same"), Some("f has different contents")),
             (Some("new"), None, Some("f is gone")),
-            (None, Some(""), Some("f is there again")),
+            (None, Some(""), Some("f has reappeared")),
         ] {
             let found = difference("f", old.map(str::as_bytes), new.map(str::as_bytes));
             assert_eq!(found.as_deref(), expected);

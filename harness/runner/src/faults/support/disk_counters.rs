@@ -109,7 +109,7 @@ impl DiskCounters {
     /// Describes whether `node` exited, and how.
     pub(crate) fn describe_exit(&self, node: NodeId) -> String {
         match self.ended.iter().find(|(ended, _)| *ended == node) {
-            Some((_, how)) => format!("{node} ended with {how}"),
+            Some((_, how)) => format!("{node} exited with {how}"),
             None => format!("{node} kept running"),
         }
     }

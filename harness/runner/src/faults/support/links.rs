@@ -65,7 +65,7 @@ impl Scope {
         match self {
             Scope::Peers => "",
             Scope::PeersAndClients => ", clients too",
-            Scope::PeersAndServices => ", services too",
+            Scope::PeersAndServices => ", also from services such as the coordinator",
             Scope::Clients => ", clients only",
         }
     }
@@ -130,7 +130,7 @@ impl<'a> LinkSelection<'a> {
             problems.push(Problem::at(&["direction"], message).with_help("remove `direction`"));
         }
         if has_list && self.scope != Scope::Peers {
-            let message = "`links` names every link, also those of clients";
+            let message = "`links` names every link, including client links";
             let help = "remove `scope`, and list links such as `client->n1`";
             problems.push(Problem::at(&["scope"], message).with_help(help));
         }

@@ -29,9 +29,8 @@ impl ProcessSnapshot {
     pub(crate) async fn replacements(&self, ctx: &FaultContext<'_>) -> Result<Vec<String>, String> {
         let mut lines = Vec::new();
         for &(node, old) in &self.0 {
-            let old = old.ok_or_else(|| format!("{node} had no process to end"))?;
-            let new =
-                ctx.process(node).await.ok_or_else(|| format!("{node} did not start again"))?;
+            let old = old.ok_or_else(|| format!("{node} had no process to stop"))?;
+            let new = ctx.process(node).await.ok_or_else(|| format!("{node} did not restart"))?;
             lines.push(evidence_of_replacement(node, old, new)?);
         }
         Ok(lines)
@@ -47,13 +46,13 @@ impl ProcessSnapshot {
 fn evidence_of_replacement(node: NodeId, old: ProcessInfo, new: ProcessInfo) -> Evidence {
     if old.is_from_command() {
         if old.started == new.started {
-            return Err(format!("the command `process` reports the same process of {node}"));
+            return Err(format!("the `process` command reports the same process for {node}"));
         }
-        return Ok(format!("the command `process` reports that {node} was replaced"));
+        return Ok(format!("the `process` command reports that {node} was replaced"));
     }
 
     if (old.pid, old.started) == (new.pid, new.started) {
         return Err(format!("{node} is still process {}", old.pid));
     }
-    Ok(format!("process {} of {node} ended, process {} replaced it", old.pid, new.pid))
+    Ok(format!("process {} of {node} exited, process {} replaced it", old.pid, new.pid))
 }

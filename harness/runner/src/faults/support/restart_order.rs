@@ -77,7 +77,9 @@ pub(crate) fn resolve(
         narrowed.followers.retain(|node| candidates.contains(node));
         let node = entry.pick_one(&narrowed, rng)?;
         if !candidates.contains(&node) {
-            return Err(Skip::now(format!("{entry} of its `order` is no victim, or listed twice")));
+            return Err(Skip::now(format!(
+                "{entry} in `order` is not a victim, or is listed twice"
+            )));
         }
         chosen.push(node);
     }

@@ -150,7 +150,7 @@ impl ActiveRun<'_> {
     fn comparison_timeout(&self, stage: Stage, settling: &Settling) -> Duration {
         // Right after a restart, even the leader may not know what is committed.
         let have_caught_up = stage != Stage::Restarted
-            && *settling != Settling::NoPositions
+            && !matches!(settling, Settling::NoPositions | Settling::HasPrimary)
             && self.cluster.status().borrow().has_positions();
 
         // A store may count an entry as applied shortly before a read can see it.

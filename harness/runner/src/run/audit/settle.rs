@@ -58,7 +58,7 @@ impl ActiveRun<'_> {
 
         let deadline = self.sleep_unstarved(self.clock.now(), self.settle_timeout());
         match self.await_stable(deadline, is_ready).await {
-            Some(_) => Settling::NoPositions,
+            Some(_) => Settling::HasPrimary,
             None => self.unsettled(&CommitIndices::default()).await,
         }
     }

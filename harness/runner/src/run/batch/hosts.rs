@@ -122,7 +122,7 @@ fn check_program(
     if let Some(other) = sha256
         && *other != record.binary
     {
-        tracing::warn!("host {host} has another build of {}: sha256 {other}", record.name);
+        tracing::warn!("host {host} has a different build of {}: sha256 {other}", record.name);
     }
     Ok(())
 }
@@ -141,7 +141,7 @@ fn check_faults(
                 run.name,
                 planned.fault.kind()
             );
-            let help = "log in as root there, or leave this run out with --only";
+            let help = "log in as root there, or exclude this test with --only";
             return Err(Diagnostic::new(message, help));
         }
     }

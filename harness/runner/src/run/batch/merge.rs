@@ -83,7 +83,7 @@ impl StoredPart {
         let (directory, summary) = summary::open(path)?;
         if abandoned::writer(path).is_some_and(|writer| writer.alive) {
             let message = format!("{} is still running", path.display());
-            return Err(usage(Diagnostic::new(message, "merge the parts when all have ended")));
+            return Err(usage(Diagnostic::new(message, "merge the parts when all have finished")));
         }
 
         let part = StoredPart::new(path.display().to_string(), summary).map_err(usage)?;
@@ -112,9 +112,8 @@ impl StoredPart {
         // The summary is untrusted input, and these names become paths.
         for name in summary.runs.iter().map(|run| &run.directory).chain([&summary.suite]) {
             if !stays_inside(name) {
-                let message = format!(
-                    "{path}: expected the name of a directory in summary.json, got `{name}`"
-                );
+                let message =
+                    format!("{path}: expected a directory name in summary.json, got `{name}`");
                 return Err(Diagnostic::new(message, COPY_AGAIN));
             }
         }
@@ -128,12 +127,12 @@ impl StoredPart {
         let build = "build splitbrain once, and run all parts with that program";
         let plan = "run all parts with the same files, and the same --set, --only and --repeat";
         [
-            Property::new("suite", &summary.suite, "merge the parts of each suite by themselves"),
+            Property::new("suite", &summary.suite, "merge each suite's parts separately"),
             Property::new("seed", &summary.seed, "run all parts with the same --seed"),
-            Property::new("number of parts", &parts, "run all parts with the same N of --part"),
+            Property::new("number of parts", &parts, "run all parts with the same N in --part"),
             Property::new("version of splitbrain", &summary.version, build),
             Property::new("build of splitbrain", &record.build, build),
-            Property::new("plan of the whole", &record.plans, plan),
+            Property::new("overall plan", &record.plans, plan),
         ]
     }
 }
@@ -201,7 +200,7 @@ fn check_equal(
         format!("is {} in the first, and {} in the second", in_first.value, in_second.value)
     };
     let message = format!(
-        "{} and {} are not of one suite run: the {} {difference}",
+        "{} and {} are not from the same suite run: the {} {difference}",
         first.path, second.path, in_first.name
     );
     Err(Diagnostic::new(message, in_first.help))
@@ -427,7 +426,7 @@ mod tests {
             ("the number of parts is 2", |part| part.record.of = 3),
             ("the version of splitbrain", |part| part.summary.version = "0.2.0".to_string()),
             ("the build of splitbrain", |part| part.record.build = "0".to_string()),
-            ("the plan of the whole differs", |part| part.record.plans = "0".repeat(HASH_LENGTH)),
+            ("the overall plan differs", |part| part.record.plans = "0".repeat(HASH_LENGTH)),
             ("the program of store is 1 abc in the first, and 1 abd", |part| {
                 part.summary.runs[0].target.binary = "abd".to_string();
             }),

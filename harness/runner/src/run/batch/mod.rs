@@ -41,7 +41,7 @@ pub trait Progress: Send + Sync {
     /// Reports an event of the run, or with `None` only the time and the successful operations.
     fn event(&self, _at: Micros, _event: Option<&Event>, _operations_ok: u64) {}
     /// Reports a judged run.
-    fn run_ends(&self, _run: &RunRecord, _took: Micros) {}
+    fn run_ends(&self, _run: &RunRecord) {}
 }
 
 /// Ignores all progress.
@@ -105,7 +105,7 @@ impl Batch<'_> {
             format!("splitbrain {}, seed {seed}, {started}", crate::VERSION),
             format!("{} {}, binary {}", record.name, record.version, record.binary),
             format!("made by: {command}"),
-            "this file is a suite: splitbrain run plan.yaml does the same again".to_string(),
+            "this file is a suite: splitbrain run plan.yaml repeats it".to_string(),
         ];
         let directory = parent.run(&plan.name);
 
@@ -156,7 +156,7 @@ impl Batch<'_> {
         // Jobs end in any order, so the records are keyed by their position in the summary.
         let mut records: BTreeMap<usize, RunRecord> = earlier.into_iter().enumerate().collect();
         let mut queue = self.pool.queue();
-        while let Some(FinishedJob { index, plan, record, took, .. }) = queue.next(&mut next_job)? {
+        while let Some(FinishedJob { index, plan, record, .. }) = queue.next(&mut next_job)? {
             let record = match record {
                 Ok(record) => record,
                 // An error of the environment must not hide a violation in an earlier run.
@@ -167,7 +167,7 @@ impl Batch<'_> {
             };
 
             let ended = record.clone();
-            progress.update(index, move |shown| shown.run_ends(&ended, took));
+            progress.update(index, move |shown| shown.run_ends(&ended));
             progress.finish(index);
             records.insert(first_index + index, record);
             self.save(records.values().cloned().collect(), planned)?;
@@ -259,7 +259,9 @@ impl Batch<'_> {
         let mut exit_reason = judge::exit_reason(code, &runs, planned);
         if let Some(PartRecord { number, of, .. }) = &part {
             exit_reason = if is_empty_part {
-                format!("part {number}/{of} is empty: the other parts have all runs of the suite")
+                format!(
+                    "part {number}/{of} is empty: the other parts have all of the suite's tests"
+                )
             } else {
                 format!("{exit_reason}; this is only part {number}/{of} of the suite")
             };
@@ -283,6 +285,7 @@ impl Batch<'_> {
             has_answer,
             given_settings: self.origin.given_settings.clone(),
             scenarios: self.origin.scenarios.clone(),
+            database: None,
             result,
             exit_code: code as u8,
             exit_reason,

@@ -78,7 +78,7 @@ impl Part {
             of: self.of as u32,
             suite_runs: planned.iter().map(|run| run.name.clone()).collect(),
             plans: hexadecimal(&sha256(plans)),
-            build: build.context("cannot read the program of splitbrain")?,
+            build: build.context("cannot read the splitbrain executable")?,
         })
     }
 }
@@ -101,11 +101,11 @@ pub fn repeat(suite: &Suite, times: u32) -> anyhow::Result<Suite> {
     let most = limits::RUNS_MAX / suite.runs.len().max(1);
     if times as usize > most {
         let message = format!(
-            "{times} times {} runs is more than {}, the maximum of a suite",
+            "{times} times {} runs is more than a suite's maximum of {}",
             suite.runs.len(),
             limits::RUNS_MAX
         );
-        let help = format!("use --repeat with at most {most}, or choose fewer runs with --only");
+        let help = format!("use --repeat with at most {most}, or choose fewer tests with --only");
         return Err(usage(Diagnostic::new(message, help)));
     }
 

@@ -101,7 +101,7 @@ fn check_programs_and_variables(fault: &AnyFault) -> Result<(), Diagnostic> {
 
     for (_, line) in &needs.commands {
         target::template::require_environment(line)
-            .map_err(|what| Diagnostic::new(what, "set it where splitbrain is started"))?;
+            .map_err(|what| Diagnostic::new(what, "set it in splitbrain's environment"))?;
     }
     Ok(())
 }
@@ -131,16 +131,16 @@ fn check_file_limit(run: &PlannedRun, target: &Target, jobs: u32) -> Result<(), 
     let needed = open_files_of(run, target) * u64::from(jobs);
 
     let message = match limits::raise_open_files() {
-        Err(error) => format!("cannot raise the limit of open files: {error}"),
+        Err(error) => format!("cannot raise the open file limit: {error}"),
         Ok(Some(limit)) if limit < needed => format!(
-            "{}: {} clients may need {needed} open files, and this process may have {limit}",
+            "{}: {} clients may need {needed} open files, but this process's limit is {limit}",
             run.name, run.clients
         ),
         Ok(_) => return Ok(()),
     };
     let help = format!(
         "raise the hard limit where splitbrain is started (`ulimit -Hn {needed}` as root, \
-         LimitNOFILE={needed} of a service), or ask for fewer clients"
+         LimitNOFILE={needed} for a service), or ask for fewer clients"
     );
     Err(Diagnostic { message, help })
 }
@@ -226,7 +226,7 @@ fn hash_program(
 
     let hash = hash(program).map_err(|error| Diagnostic {
         message: format!("cannot read {}: {error}", program.display()),
-        help: "splitbrain reads the program of a target once, to identify its version".to_string(),
+        help: "splitbrain reads a target's program once, to identify its version".to_string(),
     })?;
     hashes.insert(program.to_path_buf(), hash.clone());
     Ok(hash)

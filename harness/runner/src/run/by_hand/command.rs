@@ -11,17 +11,17 @@ use crate::suite::fault::FaultSpec;
 
 /// The form and the meaning of each command.
 pub const COMMANDS: [(&str, &str); 15] = [
-    ("status", "show the role and the position of each node"),
+    ("status", "show each node's role and position"),
     ("put NODE KEY VALUE", "write a number or a word"),
     ("get NODE KEY [local]", "read a key; with `local`, from that node's own copy"),
     ("partition NODE...", "cut these nodes off from the others; clients still reach them"),
     ("delay NODE TIME", "delay the traffic between a node and the others"),
     ("kill NODE", "send SIGKILL"),
-    ("stop NODE", "shut down in order"),
+    ("stop NODE", "shut down gracefully"),
     ("pause NODE", "send SIGSTOP"),
     ("wipe NODE", "kill it, and erase its data"),
     ("promote NODE", "ask the store to make it the leader"),
-    ("heal", "end all faults, and start the nodes that are down"),
+    ("heal", "heal all faults, and restart the nodes that are down"),
     ("wait TIME", "let time pass, such as 2s"),
     ("check", "heal, read everything again, print the verdict, and stop the cluster"),
     ("help", "show this list"),

@@ -120,7 +120,7 @@ impl<'a> Operations<'a> {
                 let word = index.and_then(|index| self.words.get(index));
                 word.cloned().unwrap_or_else(|| number.to_string())
             }
-            Outcome::Ok(other) => format!("an answer that is no number: {other:?}"),
+            Outcome::Ok(other) => format!("a non-numeric response: {other:?}"),
             Outcome::Fail(reason) => format!("failed, and had no effect: {reason}"),
             Outcome::Info(reason) => format!("unknown whether it took effect: {reason}"),
         }

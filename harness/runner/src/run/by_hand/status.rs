@@ -17,7 +17,7 @@ pub(super) async fn describe(run: &ActiveRun<'_>) -> String {
         let replicas: Vec<String> = replicas.map(describe_replica).collect();
 
         if !status.answers(node) {
-            lines.push(format!("{node}  no answer"));
+            lines.push(format!("{node}  no response"));
         } else if replicas.is_empty() {
             lines.push(format!("{node}  up, without a replica"));
         } else {

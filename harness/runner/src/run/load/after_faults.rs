@@ -1,8 +1,12 @@
-//! `stop: after-faults`: ends the load as soon as more of it would not change the result.
+//! `stop: after-faults` and `after-failover`: end the load as soon as more of it would not change the result.
+
+use std::time::Duration;
 
 use futures_util::future::join_all;
+use splitbrain_judge::measure::failover;
 use splitbrain_record::{Event, ExitCause, ProcessChange};
 
+use super::extension::ended_now;
 use crate::run::ActiveRun;
 
 /// The acknowledged writes after the last heal: more than the evidence of a run requires.
@@ -38,6 +42,20 @@ impl ActiveRun<'_> {
             }
         };
         tokio::time::timeout(self.settle_timeout(), served).await.ok();
+    }
+
+    /// Waits until clients have seen a failover, and the store has been stable since.
+    pub(crate) async fn await_failover(&self) -> anyhow::Result<()> {
+        loop {
+            tokio::time::sleep(Duration::from_secs(1)).await;
+            let events = self.events.records();
+            if self
+                .with_history(move |history| failover::is_over(&ended_now(history), &events))
+                .await?
+            {
+                return Ok(());
+            }
+        }
     }
 
     async fn await_crash(&self) {

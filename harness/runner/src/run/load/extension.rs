@@ -33,7 +33,7 @@ impl Evidence {
 }
 
 /// Ends the open operations of a running load, which would otherwise look like an outage without end.
-fn ended_now(history: History) -> History {
+pub(super) fn ended_now(history: History) -> History {
     let mut operations = history.operations.into_vec();
     let at = operations.last().map(|last| last.invoked.at).unwrap_or_default();
     let used = operations.iter().map(|operation| operation.completed.unwrap_or(operation.invoked));

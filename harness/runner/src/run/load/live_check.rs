@@ -81,7 +81,8 @@ impl LiveCheck {
         let builder = thread::Builder::new().name("live-check".to_string());
         let thread = builder.spawn(move || checker.run_and_report_failure());
         if let Err(error) = thread {
-            events.emit(Event::LiveCheckFailed(format!("it got no thread: {error}")));
+            events
+                .emit(Event::LiveCheckFailed(format!("its thread could not be started: {error}")));
         }
         LiveCheck { events, proven }
     }
@@ -150,7 +151,7 @@ impl Checker {
         }
         ensure!(
             length <= FILE_MAX,
-            "the history grew beyond {} MB, and to check more of it would take memory from the nodes",
+            "the history grew beyond {} MB, and checking more of it would take memory from the nodes",
             FILE_MAX >> 20
         );
 
@@ -294,7 +295,7 @@ mod tests {
         let Event::LiveCheckFailed(why) = run.only_event() else { panic!("wrong event") };
         insta::assert_snapshot!(
             why,
-            @"the history grew beyond 128 MB, and to check more of it would take memory from the nodes"
+            @"the history grew beyond 128 MB, and checking more of it would take memory from the nodes"
         );
     }
 

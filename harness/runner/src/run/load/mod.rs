@@ -128,7 +128,7 @@ impl Load {
         // Closing the channels makes the clients exit after their open operations.
         drop(turns);
         while let Some(ended) = tasks.join_next().await {
-            ended.context("a client of the load crashed")?;
+            ended.context("a load client crashed")?;
         }
         Ok(shed)
     }

@@ -66,7 +66,7 @@ impl Job {
         let judged = directory.clone();
         let mut record = tokio::task::spawn_blocking(move || evaluate(&setup, &judged, executed))
             .await
-            .with_context(|| format!("the judgement of {path} crashed"))?;
+            .with_context(|| format!("the analysis of {path} crashed"))?;
 
         clean_up_data(&directory, &mut record, keep_data)?;
         if !keep_data {

@@ -36,10 +36,7 @@ impl ActiveRun<'_> {
         // The start has not timed out, so there is a diagnosis only if the status cannot be read.
         let is_late = false;
         if let Some(diagnosis) = self.target.diagnose_status(&topology, is_late, limit).await {
-            bail!(Diagnostic::new(
-                diagnosis,
-                "docs/reference/targets.md explains the keys of a description"
-            ));
+            bail!(Diagnostic::new(diagnosis, "docs/reference/targets.md explains a target's keys"));
         }
 
         // For an external cluster, the user's command `process` must find the process of each node.
@@ -126,20 +123,20 @@ impl ActiveRun<'_> {
         let node = rejection.node;
         let (subject, help) = match self.target.description().client.driver {
             Some(_) => {
-                (format!("for {node}, the driver"), "docs/guides/drivers.md explains the answers")
+                (format!("for {node}, the driver"), "docs/guides/drivers.md explains the responses")
             }
             None if rejection.is_unmet_condition() => (
                 node.to_string(),
-                "an answer counts as a mismatch unless it has what `done` says; see docs/reference/targets.md",
+                "a response counts as a mismatch unless it matches `done`; see docs/reference/targets.md",
             ),
             None => (
                 node.to_string(),
-                "docs/reference/targets.md explains the pointers and checks of `http`",
+                "docs/reference/targets.md explains the pointers and matchers of `http`",
             ),
         };
 
         let message = format!(
-            "the store or its description is wrong, before any fault: {}\n  \
+            "the store or its target is wrong, before any fault: {}\n  \
              = note: the run needs {}, which never worked",
             rejection.describe(&subject),
             trial.name

@@ -136,7 +136,7 @@ fn write(key: &str, value: i64) -> Op {
 async fn call(driver: &Driver, node: SocketAddr, op: &Op) -> Result<Outcome, String> {
     match driver.ask(node, op, false, TIMEOUT).await {
         Outcome::Info(reason) if &*reason.0 == "driver-silent" => {
-            Err(format!("it did not answer `{op}` within {} s", TIMEOUT.as_secs()))
+            Err(format!("it did not respond to `{op}` within {} s", TIMEOUT.as_secs()))
         }
         outcome => Ok(outcome),
     }
@@ -156,7 +156,7 @@ async fn without_node(driver: &Driver) -> Result<Vec<String>, String> {
 
     Ok(vec![
         format!(
-            "ok: it answered {CONCURRENT} requests at once, and claimed no success without a node"
+            "ok: it handled {CONCURRENT} requests at once, and claimed no success without a node"
         ),
         "next: give the address of a running node with --node".to_string(),
     ])
@@ -172,10 +172,10 @@ async fn call_closed_port(
     let outcome = call(driver, closed, &op).await?;
 
     if matches!(outcome, Outcome::Ok(_)) {
-        return Err(format!("it answered ok to `{op}`, although no node can be reached"));
+        return Err(format!("it returned ok for `{op}`, although no node can be reached"));
     }
     match outcome.as_invalid() {
-        Some((_, text)) => Err(format!("it answered {text} to `{op}`")),
+        Some((_, text)) => Err(format!("it returned {text} for `{op}`")),
         None => Ok(()),
     }
 }

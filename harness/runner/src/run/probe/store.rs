@@ -79,7 +79,8 @@ async fn inspect(pool: &Pool, target: &mut Json, nodes: &[Endpoint]) -> anyhow::
 
     match target["driver"].as_str() {
         Some(line) => {
-            let command = shlex::split(line).context("the driver's command has an open quote")?;
+            let command =
+                shlex::split(line).context("the driver's command has an unclosed quote")?;
             let addresses: Vec<_> = nodes.iter().map(|node| node.address).collect();
             let tried = driver::write_and_read(pool, &command, &addresses, READY_WITHIN).await?;
             findings.driver_error = tried.err();
@@ -137,7 +138,7 @@ async fn find_value_pointer(
 
         anyhow::ensure!(
             Instant::now() < deadline,
-            "{MARKER} was written, and this was read: {:.300}\nThe answer to the write was {}: {:.300}",
+            "{MARKER} was written, and this was read: {:.300}\nThe response to the write was {}: {:.300}",
             read.text,
             write.status,
             write.text
@@ -209,7 +210,7 @@ async fn call(
     let built = request.build(client, (&base, &Default::default()), &values, TIMEOUT);
 
     let response = send(built.context("there is no request")?).await;
-    response.map_err(|outcome| anyhow::anyhow!("{} got no answer: {outcome:?}", node.name))
+    response.map_err(|outcome| anyhow::anyhow!("{} got no response: {outcome:?}", node.name))
 }
 
 /// Returns the JSON pointer of the first entry whose key and value match. Direct children win over
@@ -246,7 +247,7 @@ pub fn first_suite(target: &Json) -> String {
             "  - name: node-cut-off\n    \
              workload: {{ register: {{ compare-and-sets: 0 }} }}\n    \
              faults: [{{ partition: {{ isolate: {victim}, at: 3s, for: 4s }} }}]\n  \
-             # Clients wait longer here, to see what a node answers after its own timeouts.\n  \
+             # Clients wait longer here, to see how a node responds after its own timeouts.\n  \
              - name: late-answers\n    \
              duration: 16s\n    \
              timeout: 8s\n    \
@@ -258,7 +259,7 @@ pub fn first_suite(target: &Json) -> String {
         "  # List here what the driver can do besides reads and writes, such as\n  \
          # can: [compare-and-set]\n"
     } else {
-        "  # List here what the store answers when it has certainly done nothing, such as\n  \
+        "  # List here the responses that mean the store definitely did nothing, such as\n  \
          # fails: [{ status: 503, text: not leader }]\n"
     };
     let consistency = if target["leaders"] == "many" { "consistency: eventual\n" } else { "" };

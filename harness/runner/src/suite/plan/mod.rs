@@ -264,7 +264,7 @@ fn no_match(suite: &Suite, pattern: &str) -> NoMatchingRun {
     };
 
     let message = format!(
-        "no run of the suite `{}` matches `{pattern}`\n  = note: its runs are {}",
+        "no test in the suite `{}` matches `{pattern}`\n  = note: its tests are {}",
         suite.suite,
         names.join(", ")
     );

@@ -41,7 +41,7 @@ impl PlannedRun {
         let mut rows =
             vec![("target", self.target.to_string()), ("workload", self.describe_workloads())];
         if let Some(level) = self.consistency {
-            rows.push(("promises", level.to_string()));
+            rows.push(("level", level.to_string()));
         }
         rows.push(("load", self.describe_load()));
         rows.push(("expect", describe_expectation(&self.expect)));
@@ -88,6 +88,7 @@ impl PlannedRun {
     fn describe_stop(&self) -> Option<String> {
         match self.stop.trigger(&self.expect) {
             None if self.stop == Stop::AfterFaults => Some("after the faults".to_string()),
+            None if self.stop == Stop::AfterFailover => Some("after the failover".to_string()),
             None => None,
             Some(StopTrigger { kind: None, .. }) => Some("on a violation".to_string()),
             Some(StopTrigger { kind: Some(kind), .. }) => Some(format!("once {kind} is proven")),

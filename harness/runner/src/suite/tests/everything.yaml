@@ -18,7 +18,7 @@ runs:
     faults:
       - kill: { node: leader, at: 2s, every: 5s, jitter: 500ms, for: 1s }
       - kill: { node: random, every: 7s, jitter: 1s, for: 2s }
-      - pause: { node: n2, when: { leader_is: n2, acknowledged: 100 }, for: 3s, at_most: 5s }
+      - pause: { node: n2, when: { leader-is: n2, acknowledged: 100 }, for: 3s, at-most: 5s }
       - pause: { node: follower, at: 3s, for: 1s }
       - partition: { isolate: leader, scope: peers+clients, at: 2s, for: 3s }
       - partition: { isolate: random, every: 6s, for: 500ms }
@@ -57,11 +57,11 @@ runs:
       - partition:
           isolate: leader
           at: 12s
-          until: { acknowledged: 10, acknowledged_by_victim: 5, other_leader: true }
-          at_most: 4s
+          until: { acknowledged: 10, acknowledged-by-victim: 5, other-leader: true }
+          at-most: 4s
     mix:
       pause: 2s
-      at_most: 4
+      at-most: 4
       faults:
         - kill: { node: random, for: 1s, weight: 3 }
         - pause: { node: follower, for: 500ms }
@@ -74,7 +74,7 @@ runs:
       lost-writes: "= 0"
     liveness: 10s
     require:
-      - { fault: kill, hits: leader, at_least: 2 }
+      - { fault: kill, hits: leader, at-least: 2 }
       - { fault: partition, form: isolate, while: other-fault }
     stop: on-violation
     expect: pass

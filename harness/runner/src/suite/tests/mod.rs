@@ -26,6 +26,24 @@ fn a_bare_word_takes_every_default() {
 }
 
 #[test]
+fn underscore_spellings_are_aliases() {
+    let everything = include_str!("everything.yaml");
+    let text = format!("{everything}    in-order: true\n    sync-before-load: false\n");
+    for key in [
+        "acknowledged-by-victim",
+        "at-least",
+        "at-most",
+        "in-order",
+        "leader-is",
+        "other-leader",
+        "sync-before-load",
+    ] {
+        assert!(text.contains(key), "{key}");
+        assert_eq!(parsed(&text.replace(key, &key.replace('-', "_"))), parsed(&text), "{key}");
+    }
+}
+
+#[test]
 fn absent_settings_equal_their_defaults() {
     let mut full = TargetSpec::named("store");
     full.settings = BTreeMap::from([("profile".to_string(), "raft".to_string())]);
@@ -62,7 +80,7 @@ fn the_reference_names_every_key_default_and_limit() {
         ("duration", limits::DURATION.to_string()),
         ("timeout", limits::TIMEOUT.to_string()),
     ] {
-        words.push(format!("default of `{what}`: {value}"));
+        words.push(format!("`{what}: {value}`"));
     }
     for (what, value) in [
         ("lead-in", limits::LEAD_IN.to_string()),
@@ -73,8 +91,8 @@ fn the_reference_names_every_key_default_and_limit() {
         ("`rate`", format!("1 to {}", limits::RATE_MAX)),
         ("`duration`", format!("{} to {}", limits::DURATION_MIN, limits::DURATION_MAX)),
         ("`timeout`", format!("{} to {}", limits::TIMEOUT_MIN, limits::TIMEOUT_MAX)),
-        ("faults of a run", format!("at most {}", limits::FAULTS_MAX)),
-        ("runs", format!("at most {}", limits::RUNS_MAX)),
+        ("faults per run", format!("at most {}", limits::FAULTS_MAX)),
+        ("tests", format!("at most {}", limits::RUNS_MAX)),
         ("names", format!("1 to {} characters", limits::NAME_MAX)),
         ("a file", format!("at most {} bytes", splitbrain_testbed::config::FILE_MAX)),
         ("`acknowledged`", format!("1 to {}", limits::ACKNOWLEDGED_MAX)),

@@ -215,7 +215,7 @@ fn random_suites_survive_writing_reading_and_planning() {
             let when = match rng.random_range(0..3) {
                 0 => format!("at: {}ms, for: {millis}ms", rng.random_range(0..5000)),
                 1 => format!("every: 2s, jitter: {}ms, for: {millis}ms", rng.random_range(0..500)),
-                _ => format!("at: 1s, until: {{ other_leader: true }}, at_most: {millis}ms"),
+                _ => format!("at: 1s, until: {{ other-leader: true }}, at-most: {millis}ms"),
             };
             text.push_str(&format!("  - {what}, {when} }}\n"));
         }
@@ -247,7 +247,7 @@ fn the_version_of_the_format_is_written_and_another_is_refused() {
 fn a_mix_keeps_its_quiet_windows_its_number_and_its_weights() {
     let suite = parsed(
         "suite: s\ntarget: store\nruns:\n- name: a\n  workload: register\n  duration: 60s\n  mix:\n    \
-         pause: 500ms\n    at_most: 20\n    quiet: { every: 10s, for: 3s }\n    faults:\n    \
+         pause: 500ms\n    at-most: 20\n    quiet: { every: 10s, for: 3s }\n    faults:\n    \
          - kill: { node: leader, for: 1s, weight: 9 }\n    - pause: { node: n2, for: 2s }\n",
     );
     let (mut kills, mut all) = (0, 0);

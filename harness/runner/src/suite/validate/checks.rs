@@ -29,8 +29,8 @@ pub(super) fn check(
         && !checks.contains_key(name)
     {
         problems
-            .add(path.key("expect"), format!("the run has no check `{name}`"))
-            .help("name one of `checks` in the run or in `defaults`, or write `assert:MESSAGE` or `command:NAME`");
+            .add(path.key("expect"), format!("the test has no check script `{name}`"))
+            .help("name one of `checks` in the test or in `defaults`, or write `assert:MESSAGE` or `command:NAME`");
     }
 }
 
@@ -46,9 +46,9 @@ fn check_definition(
 
     if shlex::split(&check.command).is_none_or(|words| words.is_empty()) {
         problems
-            .add(path.clone(), format!("the check `{name}` has no valid command line"))
+            .add(path.clone(), format!("the check script `{name}` has no valid command line"))
             .label("expected a program and its arguments, with every quote closed")
-            .help("write for example `python3 check.py {run} {all.client}`");
+            .help("for example, write `python3 check.py {run} {all.client}`");
     }
     problems.add_under(path, Vec::from_iter(operators::problem(&check.command)));
     for problem in known.unknown_in(&check.command, keys::CHECK) {

@@ -18,7 +18,7 @@ pub(super) const ADD_ALONGSIDE: &str = "add a built-in workload, as in `alongsid
 pub(super) fn check(problems: &mut Problems, path: &Path, run: &Run, names: &NameChecker<'_>) {
     if let Some(index) = run.alongside.iter().position(WorkloadSpec::is_commands) {
         problems
-            .add(path.key("alongside").index(index), "`commands` must be the run's `workload`")
+            .add(path.key("alongside").index(index), "`commands` must be the test's `workload`")
             .help("swap it with the built-in workload");
     }
     let WorkloadSpec::Commands(spec) = &run.workload else {
@@ -67,7 +67,7 @@ fn check_parameters(
                 limits::TIMEOUT_MIN..=limits::DURATION_MAX,
             );
         }
-        Err(error) => _ = problems.add(path.key("timeout"), error).help("write for example `2m`"),
+        Err(error) => _ = problems.add(path.key("timeout"), error).help("for example, write `2m`"),
     }
 }
 

@@ -19,13 +19,13 @@ pub(super) fn check(
     let Some(mix) = &run.mix else { return };
     let path = run_path.key("mix");
 
-    let message = format!("`at_most` of {} faults is out of range", mix.at_most);
-    problems.range(path.key("at_most"), message, usize::from(mix.at_most), 1..=limits::FAULTS_MAX);
+    let message = format!("`at-most` of {} faults is out of range", mix.at_most);
+    problems.range(path.key("at-most"), message, usize::from(mix.at_most), 1..=limits::FAULTS_MAX);
     if mix.pause > duration {
         problems
-            .add(path.key("pause"), format!("a `pause` of {} is longer than the run", mix.pause))
+            .add(path.key("pause"), format!("a `pause` of {} is longer than the test", mix.pause))
             .label(format!("expected at most the duration of the load, {duration}"))
-            .help("make the pause shorter, or the `duration` of the run longer");
+            .help("shorten the pause, or increase the test's `duration`");
     }
     if mix.faults.is_empty() {
         problems
@@ -73,11 +73,11 @@ fn check_fit(problems: &mut Problems, path: &Path, mix: &Mix, span: Time, durati
     let room = duration.minus(limits::LEAD_IN).minus(limits::TAIL);
     if span > room {
         problems
-            .add(path.clone(), format!("a fault of {span} does not fit into the run"))
+            .add(path.clone(), format!("a fault of {span} does not fit into the test"))
             .label(format!(
                 "expected at most {room}: the duration without the first and last seconds"
             ))
-            .help("make the fault shorter, or the `duration` of the run longer");
+            .help("shorten the fault, or increase the test's `duration`");
         return;
     }
 
@@ -87,7 +87,7 @@ fn check_fit(problems: &mut Problems, path: &Path, mix: &Mix, span: Time, durati
         problems
             .add(path.clone(), format!("a fault of {span} does not fit between quiet windows"))
             .label(format!("expected at most {room}, so that it is healed before the next window"))
-            .help("make the fault shorter, or `every` of `quiet` longer");
+            .help("shorten the fault, or increase `quiet.every`");
     }
 }
 
@@ -100,13 +100,16 @@ fn check_quiet(problems: &mut Problems, path: &Path, mix: &Mix, run: &Run) {
                 "the `quiet` windows leave no time for faults, or have no length",
             )
             .label("expected `for` above 0s and below `every`")
-            .help("write for example `quiet: { every: 10s, for: 3s }`");
+            .help("for example, write `quiet: { every: 10s, for: 3s }`");
     }
 
     if !run.faults.is_empty() {
         problems
-            .add(path.name("quiet"), "`quiet` works only if all faults of the run are in the `mix`")
-            .label("the run has faults of its own under `faults`, with their own times")
+            .add(
+                path.name("quiet"),
+                "`quiet` works only if all of the test's faults are in the `mix`",
+            )
+            .label("the test has faults of its own under `faults`, with their own times")
             .help("move them into the `mix`, or remove `quiet`");
     }
 }

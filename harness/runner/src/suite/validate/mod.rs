@@ -77,10 +77,10 @@ fn check_run_count(problems: &mut Problems, count: usize) {
     let path = Path::root().key("runs");
     if count == 0 {
         problems
-            .add(path, "a suite needs at least one run")
-            .help("a run is `- name: first`, `workload: register`, and its `faults`");
+            .add(path, "a suite needs at least one test")
+            .help("a test is `- name: first`, `workload: register`, and its `faults`");
     } else if count > limits::RUNS_MAX {
-        let message = format!("a suite has at most {} runs, got {count}", limits::RUNS_MAX);
+        let message = format!("a suite can have at most {} tests, got {count}", limits::RUNS_MAX);
         problems.add(path, message).help("split it into several suites");
     }
 }
@@ -111,23 +111,23 @@ fn check_unique_name(
         }
 
         let message = if name == run.name {
-            format!("two runs would have the name `{name}`")
+            format!("two tests would have the name `{name}`")
         } else {
             format!(
-                "the name `{name}` is needed for a run that belongs to this canary, but another run \
-                 has it"
+                "the name `{name}` is needed for a run that belongs to this canary, but another \
+                 test has it"
             )
         };
         problems
             .add(path.key("name"), message)
-            .help("each run gets a directory with its name, so give every run another name");
+            .help("each run directory is named after its test, so test names must be unique");
     }
 }
 
 /// Checks the run at `path`: first its name, load, workload and target, then everything that depends on the
 /// target.
 fn check_run(problems: &mut Problems, path: &Path, suite: &Suite, run: &Run, kinds: &KnownTargets) {
-    check_name(problems, path.key("name"), "run", &run.name);
+    check_name(problems, path.key("name"), "test", &run.name);
     check_load(problems, path, run.clients, run.rate, run.duration, run.timeout);
     check_timeout(problems, path, suite, run);
     workload::check_parameters(problems, &path.key("workload"), &run.workload);
@@ -150,9 +150,9 @@ fn check_run(problems: &mut Problems, path: &Path, suite: &Suite, run: &Run, kin
     }
     let Some(spec) = spec else {
         problems
-            .add(path.clone(), format!("run `{}` has no target", run.name))
+            .add(path.clone(), format!("test `{}` has no target", run.name))
             .label("expected `target` here, or at the top of the suite")
-            .help("add for example `target: store`; `splitbrain list targets` prints all");
+            .help("for example, add `target: store`; `splitbrain list targets` lists them");
         return;
     };
     check_run_on_target(problems, path, suite, run, spec, kinds);
@@ -219,7 +219,7 @@ fn check_timeout(problems: &mut Problems, path: &Path, suite: &Suite, run: &Run)
     };
     problems
         .add(place, format!("the timeout of {timeout} is longer than the load of {duration}"))
-        .help("make the timeout shorter than the run, or no operation can ever time out");
+        .help("make the timeout shorter than the test, or no operation can ever time out");
 }
 
 fn check_liveness(problems: &mut Problems, path: &Path, run: &Run, duration: Time) {
@@ -228,7 +228,7 @@ fn check_liveness(problems: &mut Problems, path: &Path, run: &Run, duration: Tim
         problems
             .add(path.key("liveness"), format!("a `liveness` of {bound} can never be checked"))
             .label(format!("expected more than 0s and less than the load of {duration}"))
-            .help("make it shorter, or make the `duration` of the run longer");
+            .help("shorten it, or increase the test's `duration`");
     }
 }
 
@@ -239,7 +239,7 @@ fn check_stop(problems: &mut Problems, path: &Path, stop: Stop) {
         problems
             .add(path.key("stop"), message)
             .label("expected an anomaly that can be proven while the run is active")
-            .help("remove `stop`, so that the run goes to its end");
+            .help("remove `stop`, so that the run continues to the end");
     }
 }
 
@@ -258,16 +258,16 @@ fn check_backup(
     let (label, help) = if at >= duration {
         (format!("it would begin at {at}, when the load has ended"), "make it earlier")
     } else if !backup::can_answer(&workload.first_reads(Default::default())) {
-        let label = format!("a copy cannot answer the final reads of `{}`", workload.name());
+        let label = format!("a copy cannot serve the final reads of `{}`", workload.name());
         (label, "choose the workload `set` or `register`")
     } else if description.is_some_and(|known| known.admin.backup.is_none()) {
-        let label = format!("the description of {} has no `backup` command", target.kind);
-        (label, "add `backup` to the description; docs/reference/targets.md explains it")
+        let label = format!("the target {} has no `backup` command", target.kind);
+        (label, "add `backup` to the target; docs/reference/targets.md explains it")
     } else {
         return;
     };
 
-    let message = "the store cannot be backed up in this run";
+    let message = "the store cannot be backed up in this test";
     problems.add(path.key("backup"), message).label(label).help(help);
 }
 
@@ -289,7 +289,7 @@ fn check_gates(
         }
 
         if let Some(GateObstacle { label, help }) = obstacle {
-            let message = format!("the gate `{metric}` has nothing to measure");
+            let message = format!("the `{metric}` gate has nothing to measure");
             problems.add(path.key("gates").name(metric.name()), message).label(label).help(help);
         }
     }
@@ -308,7 +308,7 @@ struct GateObstacle {
 fn obstacle_in_run(metric: Metric, run: &Run, level: Option<Level>) -> Option<GateObstacle> {
     if metric.needs_faults() && run.is_fault_free() {
         return Some(GateObstacle {
-            label: "it measures faults, but this run has none".to_string(),
+            label: "it measures faults, but this test has none".to_string(),
             help: "add a fault, or remove the gate",
         });
     }
@@ -326,7 +326,7 @@ fn obstacle_in_run(metric: Metric, run: &Run, level: Option<Level>) -> Option<Ga
             .any(|checker| checker.name == "lost-write");
         if !finds_lost_writes {
             return Some(GateObstacle {
-                label: format!("the workload `{}` has no checker lost-write", workload.name()),
+                label: format!("the workload `{}` has no lost-write checker", workload.name()),
                 help: "choose another workload, or remove the gate",
             });
         }
@@ -346,7 +346,7 @@ fn obstacle_in_run(metric: Metric, run: &Run, level: Option<Level>) -> Option<Ga
     let allows_conflicts = level.is_some_and(|level| level.conflicts().is_some());
     if metric == Metric::DiscardedWrites && !allows_conflicts {
         return Some(GateObstacle {
-            label: "the level of this run allows no conflicts".to_string(),
+            label: "this test's consistency level allows no conflicts".to_string(),
             help: "write `consistency: eventual` or `regular`, or remove the gate",
         });
     }
@@ -369,18 +369,18 @@ fn obstacle_in_description(
         }
         Metric::Convergence if !description.capabilities().contains(&Capability::LocalRead) => {
             GateObstacle {
-                label: format!("the description of {name} has no local reads"),
+                label: format!("the target {name} has no local reads"),
                 help: "add `consistency: { local: ... }` or `can: [local-read]` to it, or remove \
                        the gate",
             }
         }
         Metric::LeaderChanges if !description.reports_leader() => GateObstacle {
-            label: format!("the description of {name} does not identify the leader"),
-            help: "add `leader` or `role` to the description, or remove the gate",
+            label: format!("the target {name} does not identify the leader"),
+            help: "add `leader` or `role` to the target, or remove the gate",
         },
         Metric::Lag if description.status.committed.is_none() => GateObstacle {
-            label: format!("the description of {name} has no log positions"),
-            help: "add `applied` and `committed` to the description, or remove the gate",
+            label: format!("the target {name} has no log positions"),
+            help: "add `applied` and `committed` to the target, or remove the gate",
         },
         _ => return None,
     };
@@ -406,18 +406,18 @@ fn check_canary(
         (Expect::Pass, None) => {}
         (Expect::Pass, Some(_)) => {
             problems
-                .add(path.name("control"), "a run that must pass cannot have a control")
-                .label("expected only beside `expect: { fail: ... }`")
+                .add(path.name("control"), "a test that must pass cannot have a control")
+                .label("expected only with `expect: { fail: ... }`")
                 .help("add `expect` with the anomaly that must be found, or remove `control`");
         }
         (expect, None) => {
             let kind = expect.anomaly().map_or("the failure", AnomalyKind::name);
             problems
                 .add(path.key("expect"), format!("the canary `{}` has no control", run.name))
-                .label("a run that is expected to fail needs `control: <target>`")
+                .label("a test that is expected to fail needs `control: <target>`")
                 .help(format!(
-                    "add the same target with the protection on; if it passes, the missing \
-                     protection causes {kind}"
+                    "add the same target with the safeguard on; if it passes, the missing \
+                     safeguard causes {kind}"
                 ));
         }
         (_, Some(control)) => {
@@ -452,7 +452,7 @@ fn check_expected_anomaly(problems: &mut Problems, path: &Path, run: &Run, level
         |gate: &Gate| gate.metric == Metric::LostWrites && gate.bound == Bound::Count(0);
     if kind == AnomalyKind::LostWrite && run.gates.iter().any(forbids_loss) {
         problems
-            .add(path.key("gates"), "the gate `lost-writes` forbids what the canary must show")
+            .add(path.key("gates"), "the `lost-writes` gate forbids what the canary must show")
             .help("allow some, for example `lost-writes: \"<= 100\"`, or remove the gate");
     }
 }
@@ -473,7 +473,7 @@ fn check_name(problems: &mut Problems, path: Path, what: &str, name: &str) {
              digit",
             limits::NAME_MAX
         ))
-        .help(format!("write for example `{}`; a directory gets this name", suggest_name(name)));
+        .help(format!("for example, write `{}`; a directory gets this name", suggest_name(name)));
 }
 
 fn is_allowed_in_name(c: char) -> bool {
@@ -523,7 +523,7 @@ fn check_may_break(problems: &mut Problems, path: &Path, run: &Run) {
     if run.expect == Expect::Pass && !run.may_break.is_empty() {
         problems
             .add(path.name("may-break"), "only a canary can have `may-break`")
-            .help("to tolerate an anomaly in a run that must pass, list it in `known`");
+            .help("to tolerate an anomaly in a test that must pass, list it in `known`");
     }
 
     for (index, symptom) in run.may_break.iter().enumerate() {

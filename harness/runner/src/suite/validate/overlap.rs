@@ -30,7 +30,7 @@ pub(super) fn check(problems: &mut Problems, run_path: &Path, run: &Run, sidecar
                 format!("this {kind} cannot hit a node while an earlier {other} is active on it"),
             )
             .label(format!("it would wait {} s for the heal, and be skipped", MAX_WAIT.as_secs()))
-            .help("begin it later, or on another node; docs/reference/faults.md says which faults combine");
+            .help("start it later, or on another node; docs/reference/faults.md says which faults combine");
     }
 }
 

@@ -33,7 +33,7 @@ pub(super) fn check(
             let message = "the nodes of this target cannot be put into regions";
             problems
                 .add(path, message)
-                .label("splitbrain does not start them, so their traffic passes no proxy")
+                .label("splitbrain does not start them, so their traffic does not pass through a proxy")
                 .help("let splitbrain start them, with `run`");
         }
     }
@@ -57,13 +57,13 @@ fn check_selected_regions(
         let names = regions.iter().flat_map(|regions| regions.nodes.keys());
         let selectors: Vec<String> = names.map(|name| format!("`region {name}`")).collect();
         let label = if selectors.is_empty() {
-            "the run has no `regions`".to_string()
+            "the test has no `regions`".to_string()
         } else {
             format!("expected one of {}", selectors.join(", "))
         };
         problems
             .add(path, format!("there is no region `{region}`"))
             .label(label)
-            .help("`regions` of a run or a suite names its regions and their nodes");
+            .help("define regions and their nodes in the test's or the suite's `regions`");
     }
 }

@@ -22,16 +22,16 @@ pub(super) fn check(
     if !run.require.is_empty() && run.expect != Expect::Pass {
         problems
             .add(run_path.name("require"), "a canary cannot have `require`")
-            .label("expected only in a run that must pass")
+            .label("expected only in a test that must pass")
             .help("remove it: the expected anomaly already proves that the faults took effect");
     }
 
     for (index, required) in run.require.iter().enumerate() {
         let path = run_path.key("require").index(index);
-        let message = "`at_least` is out of range";
+        let message = "`at-least` is out of range";
         let range = 1..=limits::FAULTS_MAX as u64;
         let is_out_of_range =
-            problems.range(path.key("at_least"), message, required.at_least, range).is_some();
+            problems.range(path.key("at-least"), message, required.at_least, range).is_some();
         if is_out_of_range {
             continue;
         }
@@ -55,7 +55,7 @@ fn check_kind(problems: &mut Problems, path: &Path, run: &Run, required: &Requir
 
     let kinds = Vec::from_iter(kinds);
     let label = if kinds.is_empty() { "it has no faults".to_string() } else { one_of(&kinds) };
-    let message = format!("this run has no fault `{}`", required.fault);
+    let message = format!("this test has no fault `{}`", required.fault);
     let problem = problems.add(path.key("fault"), message).label(label);
     problem.help = similar(&required.fault, kinds, "plan such a fault, or remove the requirement");
     false
@@ -76,7 +76,7 @@ fn check_form(problems: &mut Problems, path: &Path, run: &Run, required: &Requir
     } else {
         one_of(&forms)
     };
-    let message = format!("no {} of this run has the form `{form}`", required.fault);
+    let message = format!("no {} in this test has the form `{form}`", required.fault);
     let problem = problems.add(path.key("form"), message).label(label);
     problem.help = similar(form, forms, "plan a fault of this form, or remove `form`");
     false
@@ -116,14 +116,14 @@ fn check_counts(
     // An upper bound: all repetitions and draws of the faults that could hit such a node.
     let fitting = count_fitting_faults(run, required, duration);
     if fitting < required.at_least {
-        let problem = problems.add(path.key("at_least"), message.as_str());
+        let problem = problems.add(path.key("at-least"), message.as_str());
         if fitting == 0 {
             problem
-                .label("no fault of this run can hit such a node")
+                .label("no fault in this test can hit such a node")
                 .help("plan a fault that hits such a node, or remove the requirement");
         } else {
             problem
-                .label(format!("only {} of this run can count", units::counted(fitting, "fault")))
+                .label(format!("only {} in this test can count", units::counted(fitting, "fault")))
                 .help("plan more faults of this kind, or require fewer");
         }
     }
@@ -134,7 +134,7 @@ fn check_counts(
     if needs_another && schedule::count_faults(run, duration) < 2 {
         problems
             .add(path.key("while"), message)
-            .label("the run has only one fault, but this needs a second one")
+            .label("the test has only one fault, but this needs a second one")
             .help("plan a second fault, or remove `while`");
     }
 }

@@ -77,7 +77,7 @@ fn check_count(problems: &mut Problems, run_path: &Path, run: &Run, duration: Ti
     if planned > limits::FAULTS_MAX {
         problems
             .add(run_path.key("faults"), format!("{planned} faults are planned"))
-            .label(format!("expected at most {} faults in one run", limits::FAULTS_MAX))
+            .label(format!("expected at most {} faults in one test", limits::FAULTS_MAX))
             .help("make `every` longer");
     }
 }
@@ -100,14 +100,14 @@ fn check_needed_trigger(problems: &mut Problems, path: &Path, spec: &FaultSpec) 
         schedule.trigger.as_ref().is_some_and(|trigger| trigger.event.call().is_some());
     if spec.fault.needs().held_call && !is_on_call {
         problems
-            .add(path.clone(), format!("this {kind} does not say which system call it hits"))
-            .label("expected `trigger` with an event that begins with `file-`")
+            .add(path.clone(), format!("this {kind} does not specify which system call it hits"))
+            .label("expected `trigger` with an event that starts with `file-`")
             .help("for example `trigger: { event: file-sync, nth: 10 }`");
     } else if spec.fault.role() == Some(Selector::Source) && schedule.trigger.is_none() {
         problems
             .add(path.clone(), format!("this {kind} selects `source`, but has no trigger"))
             .label("`source` is the node at which the event of its `trigger` happened")
-            .help("add for example `trigger: { event: became-leader }`, or select another node");
+            .help("for example, add `trigger: { event: became-leader }`, or select another node");
     }
 }
 
@@ -188,7 +188,7 @@ fn check_node(problems: &mut Problems, path: Path, node: NodeId, nodes: u16) {
         problems
             .add(path, format!("the cluster has no node `{node}`"))
             .label(format!("expected a node from `n1` to `n{nodes}`"))
-            .help("name one of them, or raise `nodes` of the target");
+            .help("name one of them, or raise the target's `nodes`");
     }
 }
 
@@ -224,12 +224,12 @@ fn check_before(problems: &mut Problems, path: &Path, spec: &FaultSpec) {
     if spec.schedule.every.is_some() {
         problems
             .add(path.name("before"), "`before` and `every` cannot be combined")
-            .label("expected only beside `at` or `when`")
+            .label("expected only with `at` or `when`")
             .help("remove one of them");
     } else if spec.schedule.at.unwrap_or(limits::LEAD_IN) >= before {
         let kind = spec.fault.kind();
         let label =
-            "expected a `before` later than `at`, or later than the first seconds of the run";
+            "expected a `before` later than `at`, or later than the first seconds of the test";
         problems
             .add(path.key("before"), format!("this {kind} must begin before it is allowed to"))
             .label(label)
@@ -248,7 +248,7 @@ fn check_start(problems: &mut Problems, path: &Path, spec: &FaultSpec, duration:
         && schedule.trigger.is_none()
     {
         problems
-            .add(path.clone(), format!("this {kind} has no beginning"))
+            .add(path.clone(), format!("this {kind} has no start time"))
             .label("expected one of `at`, `every`, `when`, `trigger`")
             .help("for example `at: 2s`");
     }
@@ -260,16 +260,16 @@ fn check_start(problems: &mut Problems, path: &Path, spec: &FaultSpec, duration:
         && at.plus(delay) >= duration
     {
         let message = match delay {
-            Time::ZERO => format!("this {kind} would begin at {at}, after the end of the run"),
+            Time::ZERO => format!("this {kind} would begin at {at}, after the end of the test"),
             _ => format!(
-                "this {kind} copies the data at {at} and would put it back {delay} later, after \
-                 the end of the run"
+                "this {kind} copies the data at {at} and would restore it {delay} later, after the \
+                 end of the test"
             ),
         };
         problems
             .add(path.key("at"), message)
-            .label(format!("expected less than the duration of the run, {duration}"))
-            .help("begin it earlier, or make the `duration` of the run longer");
+            .label(format!("expected less than the test's duration, {duration}"))
+            .help("start it earlier, or increase the test's `duration`");
     }
 }
 
@@ -285,7 +285,7 @@ fn check_repetition(problems: &mut Problems, path: &Path, spec: &FaultSpec, dura
     if schedule.jitter.is_some() && schedule.every.is_none() {
         problems
             .add(path.name("jitter"), "`jitter` has no effect without `every`")
-            .label("expected only beside `every`")
+            .label("expected only with `every`")
             .help("remove it, or write `every` in place of `at`");
     }
 
@@ -320,14 +320,14 @@ fn check_interval(
     } else if plan::repetitions(schedule, duration) == 0 && schedule.when.is_none() {
         let first = schedule.at.unwrap_or(limits::LEAD_IN);
         problems
-            .add(path.key("every"), format!("this {kind} does not fit into the run even once"))
+            .add(path.key("every"), format!("this {kind} does not fit into the test even once"))
             .label(format!(
                 "the first one begins at {first} and takes {length}; it must end {} before the end \
                  at {duration}",
                 limits::TAIL
             ))
             .help(
-                "make the run longer or the fault shorter, or replace `every` with a single `at`",
+                "make the test longer or the fault shorter, or replace `every` with a single `at`",
             );
     }
 }
@@ -337,7 +337,7 @@ pub(super) fn check_length(problems: &mut Problems, path: &Path, spec: &FaultSpe
     let longest = plan::longest(&spec.schedule);
     let shortest = spec.fault.min_duration(nodes);
     if !longest.is_zero() && longest < shortest {
-        let key = if spec.schedule.lasts.is_some() { "for" } else { "at_most" };
+        let key = if spec.schedule.lasts.is_some() { "for" } else { "at-most" };
         let kind = spec.fault.kind();
         problems
             .add(path.key(key), format!("{longest} is too short for this {kind} to take effect"))
@@ -346,7 +346,7 @@ pub(super) fn check_length(problems: &mut Problems, path: &Path, spec: &FaultSpe
     }
 }
 
-/// Checks `for`, `until` and `at_most`.
+/// Checks `for`, `until` and `at-most`.
 pub(super) fn check_end(problems: &mut Problems, path: &Path, spec: &FaultSpec, duration: Time) {
     let kind = spec.fault.kind();
     let schedule = &spec.schedule;
@@ -354,35 +354,35 @@ pub(super) fn check_end(problems: &mut Problems, path: &Path, spec: &FaultSpec, 
         (None, None) => {
             problems
                 .add(path.clone(), format!("this {kind} has no end"))
-                .label("expected `for`, or `until` with `at_most`")
-                .help("add for example `for: 1s`");
+                .label("expected `for`, or `until` with `at-most`")
+                .help("for example, add `for: 1s`");
         }
         (Some(_), Some(_)) => {
             problems
                 .add(path.name("until"), "`for` and `until` cannot be combined")
                 .label("expected only one of them")
-                .help("to limit the time of `until`, use `at_most`");
+                .help("to limit the time of `until`, use `at-most`");
         }
         _ => {}
     }
 
     check_time_limit(problems, path, schedule);
 
-    for (key, time) in [("for", schedule.lasts), ("at_most", schedule.at_most)] {
+    for (key, time) in [("for", schedule.lasts), ("at-most", schedule.at_most)] {
         match time {
             Some(Time::ZERO) => report_zero(problems, path, key),
             Some(time) if time > duration => {
                 problems
-                    .add(path.key(key), format!("`{key}` of {time} is longer than the run"))
-                    .label(format!("expected at most the duration of the run, {duration}"))
-                    .help("make it shorter, or make the `duration` of the run longer");
+                    .add(path.key(key), format!("`{key}` of {time} is longer than the test"))
+                    .label(format!("expected at most the test's duration, {duration}"))
+                    .help("shorten it, or increase the test's `duration`");
             }
             _ => {}
         }
     }
 }
 
-/// Checks that a condition has `at_most`, and that `at_most` has something to limit.
+/// Checks that a condition has `at-most`, and that `at-most` has something to limit.
 fn check_time_limit(problems: &mut Problems, path: &Path, schedule: &Schedule) {
     let has_condition = schedule.when.is_some() || schedule.until.is_some();
 
@@ -390,14 +390,14 @@ fn check_time_limit(problems: &mut Problems, path: &Path, schedule: &Schedule) {
         let key = if schedule.until.is_some() { "until" } else { "when" };
         problems
             .add(path.name(key), format!("`{key}` needs a time limit"))
-            .label("expected `at_most` beside it")
-            .help("the condition may never become true; add for example `at_most: 10s`");
+            .label("expected `at-most` beside it")
+            .help("the condition may never become true; for example, add `at-most: 10s`");
     }
 
     if schedule.at_most.is_some() && !has_condition && schedule.trigger.is_none() {
         problems
-            .add(path.name("at_most"), "`at_most` has no effect here")
-            .label("expected only beside `when` or `until`")
+            .add(path.name("at-most"), "`at-most` has no effect here")
+            .label("expected only with `when` or `until`")
             .help("remove it; `for` says how long the fault lasts");
     }
 }
@@ -411,8 +411,8 @@ pub(super) fn check_conditions(problems: &mut Problems, path: &Path, spec: &Faul
         // These refer to the fault's victims, or to the time since it began. A `trigger` that begins a
         // fault is written beside `when`, as a key of the fault itself.
         let only_for_until = [
-            ("acknowledged_by_victim", when.acknowledged_by_victim.is_some()),
-            ("other_leader", when.other_leader),
+            ("acknowledged-by-victim", when.acknowledged_by_victim.is_some()),
+            ("other-leader", when.other_leader),
             ("trigger", when.trigger.is_some()),
         ];
         for (name, _) in only_for_until.iter().filter(|(_, given)| *given) {
@@ -429,9 +429,9 @@ pub(super) fn check_conditions(problems: &mut Problems, path: &Path, spec: &Faul
 
         if until.acknowledged_by_victim.is_some() && spec.fault.needs().blocks_clients {
             let kind = spec.fault.kind();
-            let message = format!("no client gets answers from the victim of this {kind}");
+            let message = format!("no client gets responses from the victim of this {kind}");
             problems
-                .add(path.name("acknowledged_by_victim"), message)
+                .add(path.name("acknowledged-by-victim"), message)
                 .label("this condition can never become true")
                 .help("use a partition with `scope: peers`, where clients still reach the victim");
         }
@@ -443,7 +443,7 @@ fn check_condition(problems: &mut Problems, path: &Path, condition: &Condition, 
     if condition.is_empty() {
         problems
             .add(path.clone(), "the condition is empty")
-            .label("expected for example `{ other_leader: true }`")
+            .label("expected a condition such as `{ other-leader: true }`")
             .help("say what must become true, or remove the condition");
     }
 
@@ -454,22 +454,22 @@ fn check_condition(problems: &mut Problems, path: &Path, condition: &Condition, 
         if trigger.event.call().is_some() {
             problems
                 .add(path.key("trigger"), "a system call cannot end a fault")
-                .help("choose an event that does not begin with `file-`");
+                .help("choose an event that does not start with `file-`");
         }
     }
 
     if let Some(node) = condition.leader_is {
-        check_node(problems, path.key("leader_is"), node, nodes);
+        check_node(problems, path.key("leader-is"), node, nodes);
     }
     if condition.other_leader && nodes == 1 {
         problems
-            .add(path.name("other_leader"), "a cluster of one node has no other leader")
-            .help("raise `nodes` of the target");
+            .add(path.name("other-leader"), "a cluster of one node has no other leader")
+            .help("raise the target's `nodes`");
     }
 
     let counts = [
         ("acknowledged", condition.acknowledged),
-        ("acknowledged_by_victim", condition.acknowledged_by_victim),
+        ("acknowledged-by-victim", condition.acknowledged_by_victim),
     ];
     for (key, count) in counts {
         let Some(count) = count else { continue };
@@ -482,5 +482,5 @@ fn report_zero(problems: &mut Problems, path: &Path, key: &str) {
     problems
         .add(path.key(key), format!("`{key}` is zero"))
         .label("expected more than 0s")
-        .help(format!("write for example `{key}: 1s`"));
+        .help(format!("for example, write `{key}: 1s`"));
 }

@@ -68,13 +68,13 @@ fn report_unknown_target(problems: &mut Problems, path: Path, name: &str, kinds:
     if name.is_empty() {
         problems
             .add(path, "the target has no name")
-            .help("write for example `target: { store: { nodes: 3 } }`");
+            .help("for example, write `target: { store: { nodes: 3 } }`");
         return;
     }
     if like::is_yaml(name.as_ref()) {
-        problems.add(path, format!("there is no file `{name}`")).help(
-            "its path is relative to the directory of the suite; `splitbrain init` writes one",
-        );
+        problems
+            .add(path, format!("there is no file `{name}`"))
+            .help("its path is relative to the suite's directory; `splitbrain init` writes one");
         return;
     }
 
@@ -82,7 +82,7 @@ fn report_unknown_target(problems: &mut Problems, path: Path, name: &str, kinds:
     let fallback = if is_address {
         "docs/reference/targets.md says how to test a cluster that you start yourself"
     } else {
-        "describe your own store in a file and name that: `splitbrain init` writes one"
+        "describe your own store in a file and give its path: `splitbrain init` writes one"
     };
 
     let names: Vec<String> = kinds.iter().map(Description::name).collect();
@@ -280,13 +280,13 @@ pub(super) fn check_files(
         let name = role.name();
         let known: Vec<&str> = description.launch.on_disk.keys().map(|role| role.name()).collect();
         let message = format!(
-            "the target `{}` does not say which files its {name} is in",
+            "the target `{}` does not specify which files hold its {name}",
             description.name()
         );
         problems
             .add(path.key("files"), message)
             .label(one_of(&known))
-            .help("give a pattern of their names, such as `\"wal/*\"`, or add `on-disk` to the description");
+            .help("give a file name pattern, such as `\"wal/*\"`, or add `on-disk` to the target");
     }
 }
 
@@ -340,14 +340,14 @@ pub(super) fn check_control(
         problems
             .add(path.clone(), "the control has the same settings as its canary")
             .label(label)
-            .help("turn on the protection that the canary lacks");
+            .help("turn on the safeguard that the canary lacks");
     } else if different.len() > 1 {
         let count = different.len();
         let names = different.join(", ");
         problems
             .add(path.clone(), format!("the control differs in {count} settings: {names}"))
             .label(label)
-            .help("with several differences, the run cannot show which protection was missing");
+            .help("with several differences, the test cannot show which safeguard was missing");
     }
 }
 

@@ -117,7 +117,7 @@ pub(super) fn check_alongside(
                 problems
                     .add(path.clone(), format!("{names} would see each other's data"))
                     .label(why)
-                    .help("choose another workload, or give this one a run of its own");
+                    .help("choose another workload, or give this one a test of its own");
             }
         }
     }
@@ -135,12 +135,12 @@ fn interference(
 
     if let Some(op) = operations.iter().flatten().find(|op| omissions::ignores_key(description, op))
     {
-        return Some(format!("the request for `{}` does not have the key", op.kind()));
+        return Some(format!("the request for `{}` does not contain the key", op.kind()));
     }
 
     let [of_first, of_second] = operations.map(|operations| first_letters(&operations));
     let letter = of_first.intersection(&of_second).next()?;
-    Some(format!("the keys of both begin with `{letter}`"))
+    Some(format!("the keys of both start with `{letter}`"))
 }
 
 /// A workload names each kind of its keys with one letter, and a number or a prefix after it.

@@ -95,7 +95,7 @@ impl Links for Proxies {
 
     async fn bypasses(&self) -> anyhow::Result<Vec<Bypass>> {
         let Some(monitor) = self.shared.routes().monitor.take() else { return Ok(Vec::new()) };
-        monitor.finish().await.context("cannot watch the connections of nodes")
+        monitor.finish().await.context("cannot watch the nodes' connections")
     }
 }
 

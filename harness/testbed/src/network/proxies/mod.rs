@@ -79,7 +79,7 @@ pub enum NetworkError {
     #[error("{0}: unknown node")]
     NoNode(NodeId),
     /// The connections of the link did not end in time.
-    #[error("reset {link}: its connections did not end within {} s", CHANGE_TIMEOUT.as_secs())]
+    #[error("reset {link}: its connections did not close within {} s", CHANGE_TIMEOUT.as_secs())]
     ResetTimeout {
         /// The link.
         link: Link,

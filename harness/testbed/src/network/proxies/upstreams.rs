@@ -89,7 +89,7 @@ pub(super) async fn poll(shared: Weak<SharedState>) {
 
         let includes_open = round.is_multiple_of(OPEN_PORT_ROUNDS);
         if let Err(error) = shared.upstreams.look_up(includes_open) {
-            let why = format!("cannot see whether the nodes listen: {error}");
+            let why = format!("cannot tell whether the nodes are listening: {error}");
             shared.exhausted.get_or_init(|| why);
             return;
         }

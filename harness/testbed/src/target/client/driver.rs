@@ -140,7 +140,7 @@ impl Driver {
         let Some(answer) = self.exchange(address, json!({ what: {} }), limit).await else {
             return Err(match self.fault() {
                 Some(why) => format!("the driver is broken: {why}"),
-                None => "no answer".to_string(),
+                None => "no response".to_string(),
             });
         };
         if answer["ok"] == true {
@@ -160,7 +160,7 @@ impl Driver {
     fn dispatch(&self, line: &str) {
         let answer: Json = serde_json::from_str(line).unwrap_or_default();
         let Some(id) = answer["id"].as_u64() else {
-            self.blame(format!("it wrote a line that is no answer: {}", excerpt(line)));
+            self.blame(format!("it wrote a line that is not a response: {}", excerpt(line)));
             return;
         };
 
@@ -169,7 +169,10 @@ impl Driver {
             // The caller may have timed out and dropped its receiver.
             caller.send(answer).ok();
         } else if id >= self.next_id.load(Ordering::Relaxed) {
-            self.blame(format!("it answered a request that it was never given: {}", excerpt(line)));
+            self.blame(format!(
+                "it responded to a request that it was never given: {}",
+                excerpt(line)
+            ));
         }
     }
 
@@ -181,7 +184,7 @@ impl Driver {
     /// Returns how the driver exited or violated the protocol, if it did.
     pub fn fault(&self) -> Option<String> {
         let fault = self.fault.lock().clone();
-        let ended = || Some(format!("it ended by itself ({})", self.process.exit_status()?));
+        let ended = || Some(format!("it exited unexpectedly ({})", self.process.exit_status()?));
         ended().or(fault)
     }
 
@@ -205,14 +208,16 @@ impl Driver {
     ) -> Result<Response, RequestError> {
         let Some(answer) = self.exchange(address, json!({ what: parameters }), limit).await else {
             return Err(match self.process.exit_status() {
-                Some(status) => RequestError::Permanent(format!("the driver has ended ({status})")),
-                None => RequestError::Transient("the driver did not answer".to_string()),
+                Some(status) => {
+                    RequestError::Permanent(format!("the driver has exited ({status})"))
+                }
+                None => RequestError::Transient("the driver did not respond".to_string()),
             });
         };
         let text = answer.to_string();
         match answer["ok"].as_bool() {
             Some(true) => Ok(Response::new(200, text)),
-            _ => Err(RequestError::Transient(format!("the driver answered {}", excerpt(&text)))),
+            _ => Err(RequestError::Transient(format!("the driver returned {}", excerpt(&text)))),
         }
     }
 
@@ -245,7 +250,7 @@ impl Driver {
             self.waiting.lock().remove(&id);
             let silences = self.silences.fetch_add(1, Ordering::Relaxed) + 1;
             if silences == SILENCES_MAX {
-                self.blame(format!("it answered none of {SILENCES_MAX} requests in a row"));
+                self.blame(format!("it did not respond to {SILENCES_MAX} requests in a row"));
             }
             return None;
         };
@@ -275,7 +280,7 @@ impl Driver {
 
         let text = answer.to_string();
         decode_answer(op, answer, &text).unwrap_or_else(|| {
-            self.blame(format!("it answered {} to `{op}`", excerpt(&text)));
+            self.blame(format!("it returned {} for `{op}`", excerpt(&text)));
             Outcome::Info(Reason::new("driver-broken"))
         })
     }
@@ -284,7 +289,7 @@ impl Driver {
 /// Creates a FIFO, in place of any file at its path.
 fn create_fifo(path: &Path) -> anyhow::Result<()> {
     std::fs::remove_file(path).ok();
-    mkfifo(path, Mode::S_IRWXU).with_context(|| format!("cannot make {}", path.display()))
+    mkfifo(path, Mode::S_IRWXU).with_context(|| format!("cannot create {}", path.display()))
 }
 
 /// Wraps a driver's command line in a shell that connects its input and output to the FIFOs.
@@ -474,7 +479,8 @@ impl DriverClient {
         let by = self.last.as_ref().and_then(|answer| answer.get("by")).filter(|by| !by.is_null());
         self.redirected_to = by.and_then(|by| self.node_named(by));
         if let (Some(by), None) = (by, self.redirected_to) {
-            let what = format!("it answered `{op}` with \"by\":{by}, which is no name in `nodes`");
+            let what =
+                format!("it responded to `{op}` with \"by\":{by}, which is not a name in `nodes`");
             self.driver.blame(what);
             return Outcome::Info(Reason::new("driver-broken"));
         }

@@ -51,7 +51,7 @@ pub fn client(limit: Duration, description: &Description) -> anyhow::Result<reqw
     if let Some(file) = &description.client.certificate {
         builder = builder.identity(identity(file)?);
     }
-    builder.build().context("no HTTP client can be made")
+    builder.build().context("cannot create an HTTP client")
 }
 
 /// Reads a client certificate and its key from a PEM file.

@@ -17,7 +17,7 @@ pub struct ClientSpec {
     /// The HTTP request for each operation. `read` and `write` are required, unless there is a
     /// `driver`.
     pub http: BTreeMap<OpKind, Request>,
-    /// Headers of every request.
+    /// Headers sent with every request.
     pub headers: BTreeMap<String, String>,
     /// The first request of each client. Its `value` becomes `{login}`.
     pub login: Option<Request>,
@@ -30,21 +30,21 @@ pub struct ClientSpec {
     /// The value of `{consistency}` for each read level: `linearizable`, `local`, `session` and
     /// `bounded`.
     pub consistency: BTreeMap<String, Json>,
-    /// A check that every successful answer must pass, unless its request has its own `ok`.
+    /// A matcher that every successful response must satisfy, unless its request has its own `ok`.
     pub ok: ResponseCheck,
-    /// Answers that mean that the operation did not and will not take effect.
+    /// Responses that mean that the operation did not and will not take effect.
     pub fails: Vec<ResponseCheck>,
-    /// The answer to a local read at a node that is not a replica of the key. That node is not compared
-    /// for that key. It must differ from the answer for an absent key.
+    /// The response to a local read at a node that is not a replica of the key. That node is not
+    /// compared for that key. It must differ from the response for an absent key.
     pub no_replica: ResponseCheck,
-    /// A pointer to the reason in an error answer; by default `/error` or `/message`.
+    /// A pointer to the reason in an error response; by default `/error` or `/message`.
     pub reason: Option<String>,
-    /// How clients follow redirects: a pointer to the node that a failed answer names, `location` for
-    /// the header of a status 307 or 308, or `driver`.
+    /// How clients follow redirects: a pointer to the node that a failed response names, `location`
+    /// for the header of a status 307 or 308, or `driver`.
     pub redirect: Option<String>,
     /// Which clients move to the leader.
     pub routing: Routing,
-    /// A pointer to the node's position in an answer. Session reads send it back as `{seen}`.
+    /// A pointer to the node's position in a response. Session reads send it back as `{seen}`.
     pub seen: Option<String>,
     /// Whether the keys of each run get a prefix; by default with `compose`, `addresses` and `urls`.
     pub key_prefix: Option<bool>,

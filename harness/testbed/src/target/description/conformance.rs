@@ -18,7 +18,7 @@ pub struct Configuration {
     pub nodes: Option<u16>,
     /// The settings that differ from their defaults.
     pub set: BTreeMap<String, String>,
-    /// The level that the store promises with these settings; by default the strongest.
+    /// The level that the store guarantees with these settings; by default the strongest.
     pub consistency: Option<Level>,
     /// The names of the loads to run; by default all that the driver supports.
     pub loads: Vec<String>,

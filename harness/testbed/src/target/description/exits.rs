@@ -9,7 +9,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::config::as_text;
 
-/// The exits that are a store's intended reaction to a fault, and therefore no crash.
+/// The exits that are a store's intended reaction to a fault, and therefore not crashes.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields, default, rename_all = "kebab-case")]
 pub struct ExitsByDesign {

@@ -14,29 +14,30 @@ use crate::config::units::Percent;
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields, default)]
 pub struct Exploration {
-    /// The settings of all plans: the safest ones, and short timeouts.
+    /// The settings for all plans: the safest ones, and short timeouts.
     pub set: BTreeMap<String, String>,
-    /// The promises that the plans test in turn. By default there is one: the strongest, under all faults.
+    /// The guarantees that the plans test in turn. By default there is one: the strongest, under all
+    /// faults.
     pub promises: Vec<Promise>,
-    /// How much slower or faster than real time the steady clock of a node may run without breaking a promise.
-    /// Without it, only wall clocks are made wrong.
+    /// How much slower or faster than real time the steady clock of a node may run without breaking a
+    /// guarantee. Without it, only wall clocks are skewed.
     #[serde(rename = "max-drift")]
     pub max_drift: Option<Percent>,
     /// The bugs that are reported, but do not fail a search.
     pub known: Vec<KnownFinding>,
 }
 
-/// What a store promises in one configuration.
+/// What a store guarantees in one configuration.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields, default, rename_all = "kebab-case")]
 pub struct Promise {
     /// The name in reports.
     pub name: Option<String>,
-    /// The further settings that it needs.
+    /// The additional settings that it needs.
     pub set: BTreeMap<String, String>,
-    /// The sizes of the cluster for which it holds, the usual one first; by default 3, 1 and 5.
+    /// The cluster sizes for which it holds, the usual one first; by default 3, 1 and 5.
     pub nodes: Vec<u16>,
-    /// The level of consistency; by default the strongest, or `eventual` without a single leader.
+    /// The consistency level; by default the strongest, or `eventual` without a single leader.
     pub consistency: Option<Level>,
     /// The workloads for which it holds; by default all that the store supports.
     pub workloads: Vec<String>,
@@ -54,10 +55,10 @@ pub struct KnownFinding {
     /// The names of the anomalies and broken gates that it causes.
     #[serde(default)]
     pub symptoms: Vec<String>,
-    /// The harms that a run needs to show it.
+    /// The fault classes that are needed to reproduce it.
     #[serde(default)]
     pub under: Vec<Harm>,
-    /// A part of the line with which the node crashes.
+    /// Text from the log line that the node prints when it crashes.
     pub log: Option<String>,
     /// A reference to the bug report.
     pub issue: String,
@@ -71,13 +72,13 @@ pub struct KnownFinding {
 )]
 #[serde(rename_all = "kebab-case")]
 pub enum Harm {
-    /// Messages are lost or late, because of the network or because a node stands still.
+    /// Messages are lost or late, because of the network or because a node is paused.
     Network,
-    /// A node ends and starts again.
+    /// A node exits and restarts.
     Restart,
     /// A node loses what it has not synced.
     PowerCut,
-    /// Calls on files fail or are slow.
+    /// File operations fail or are slow.
     DiskError,
     /// Synced data is changed or lost.
     Damage,

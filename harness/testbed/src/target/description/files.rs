@@ -40,7 +40,7 @@ impl FileRole {
     }
 }
 
-/// What it takes to see a store's snapshots within seconds.
+/// How to make a store take snapshots within seconds.
 #[skip_serializing_none]
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields, default, rename_all = "kebab-case")]
@@ -82,7 +82,7 @@ impl TryFrom<String> for FilePattern {
     fn try_from(text: String) -> Result<FilePattern, String> {
         Pattern::new(&text)
             .map(FilePattern)
-            .map_err(|error| format!("`{text}` is no pattern of file names: {}", error.msg))
+            .map_err(|error| format!("`{text}` is not a valid file name pattern: {}", error.msg))
     }
 }
 

@@ -19,9 +19,9 @@ use crate::target::template;
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields, default, rename_all = "kebab-case")]
 pub struct General {
-    /// The name in reports; by default that of the file or the program.
+    /// The name in reports; by default the file name or the program name.
     pub name: Option<String>,
-    /// Another description, by name or file, from which all other keys are inherited.
+    /// Another target, by name or file, from which all other keys are inherited.
     pub like: Option<String>,
     /// One line for `splitbrain list targets`.
     pub about: Option<String>,
@@ -33,9 +33,9 @@ pub struct General {
     /// The settings that suites can change, with their defaults.
     #[schemars(with = "BTreeMap<String, Either<Option<String>, Setting>>")]
     pub set: BTreeMap<String, Setting>,
-    /// JSON merge patches (RFC 7396) to this description, by setting and value.
+    /// JSON merge patches (RFC 7396) to this target, by setting and value.
     pub when: BTreeMap<String, BTreeMap<String, Json>>,
-    /// The limits of all waits on the store.
+    /// Timeouts for all waits on the store.
     pub timeouts: TimeoutsSpec,
     /// Deprecated: write `start` in `timeouts`. Still read, so that saved plans replay.
     pub start_timeout: Option<Time>,
@@ -52,7 +52,8 @@ pub struct General {
     /// `validate`. It may print `{"progress": true}`, and `{"invariants": false}` if they do not hold
     /// with these settings.
     pub check: Option<String>,
-    /// The settings, promises and known bugs for `splitbrain explore`; see docs/reference/search.md.
+    /// The settings, guarantees and known bugs for `splitbrain explore`; see
+    /// docs/reference/search.md.
     pub explore: Exploration,
     /// Faults that the store does not support, with the reason.
     pub refuses: BTreeMap<String, String>,
@@ -61,7 +62,7 @@ pub struct General {
     pub switches: Option<Vec<String>>,
 }
 
-/// A parameter of a description. In YAML it is a map, or only the default value.
+/// A target's setting. In YAML it is a map, or only the default value.
 #[skip_serializing_none]
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, JsonSchema)]
 #[schemars(default, deny_unknown_fields)]

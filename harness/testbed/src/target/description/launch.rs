@@ -21,7 +21,7 @@ pub struct Launch {
     pub run: Option<String>,
     /// Extra arguments for the very first start of `n1`, such as `--bootstrap`.
     pub first: Option<String>,
-    /// The command line of a spare node, which joins later. The description also needs the setting
+    /// The command line of a spare node, which joins later. The target also needs the setting
     /// `spares`, which is their number.
     pub spare: Option<String>,
     /// The kinds of nodes, such as routers and data nodes, in the order in which they are numbered.
@@ -39,14 +39,13 @@ pub struct Launch {
     /// Environment variables of the nodes, sidecars and services, or of the Compose file.
     pub env: BTreeMap<String, String>,
     /// Files to write into each node's directory before its first start, from name to contents. The
-    /// contents can have names in braces.
+    /// contents can contain placeholders.
     pub files: BTreeMap<String, String>,
-    /// More files for `files`, read from the directory of the description, such as
-    /// `[start.sh, kv.conf]`. Paths and symbolic links are not allowed. `plan.yaml` contains them as
-    /// `files`.
+    /// More files for `files`, read from the target's directory, such as `[start.sh, kv.conf]`. Paths
+    /// and symbolic links are not allowed. `plan.yaml` contains them as `files`.
     pub include: Vec<String>,
-    /// Files to copy unchanged into each node's directory, from name to absolute path. The input files
-    /// in a node's command line are added when the description is loaded.
+    /// Files to copy unchanged into each node's directory, from name to absolute path. The input
+    /// files in a node's command line are added when the target is loaded.
     pub copies: BTreeMap<String, String>,
     /// Shell variables for scripts. They are written to `vars.sh` in each node's directory.
     pub vars: BTreeMap<String, String>,
@@ -71,13 +70,13 @@ pub struct Launch {
     /// The signal for a graceful shutdown by the faults `stop`, `rolling-restart` and `upgrade`;
     /// `SIGTERM` by default.
     pub stop: Option<String>,
-    /// The allowed exit codes after the signal `stop`, such as `[0, 143]`. Any other fails the gate
-    /// `no-crash`. By default every code is allowed that does not indicate a crash.
+    /// The allowed exit codes after the signal `stop`, such as `[0, 143]`. Any other fails the
+    /// `no-crash` gate. By default every code is allowed that does not indicate a crash.
     pub exits: Vec<i32>,
     /// The exits that are the store's intended reaction to a fault.
     pub exits_by_design: ExitsByDesign,
-    /// Strings in a node's log that indicate a crash or a failed assertion. They fail the gate
-    /// `no-crash`.
+    /// Strings in a node's log that indicate a crash or a failed assertion. They fail the `no-crash`
+    /// gate.
     pub crash: Vec<String>,
     /// Arguments that enable the store's own disk fault layer, controlled through `{folder}`.
     pub disk: Option<String>,
@@ -91,7 +90,7 @@ pub struct Launch {
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "kebab-case")]
 pub enum Links {
-    /// `namespaces` if the kernel allows them, unless the description has `host` or names a port at
+    /// `namespaces` if the kernel allows them, unless the target has `host` or names a port at
     /// localhost. Otherwise `proxies`.
     #[default]
     Auto,

@@ -69,8 +69,8 @@ pub(super) const REDIRECT_BY_DRIVER: &str = "driver";
 pub(super) const LOCAL_KEYS: [&str; 8] =
     ["run", "first", "spare", "ports", "sidecars", "one-by-one", "links", "disk"];
 
-/// The description of a store under test. Its strings are templates; docs/reference/targets.md lists the
-/// names in braces.
+/// How to run and talk to a store. Its strings are templates; docs/reference/targets.md lists the
+/// placeholders.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, JsonSchema)]
 #[schemars(deny_unknown_fields, extend("x-docs" = "docs/reference/targets.md"))]
 pub struct Description {

@@ -32,15 +32,15 @@ impl Description {
     /// Returns why the nodes must share the network of the machine, if they must.
     pub fn needs_shared_network(&self) -> Option<String> {
         if self.launch.links == Links::Proxies {
-            return Some("the description has `links: proxies`".to_string());
+            return Some("the target has `links: proxies`".to_string());
         }
         if let Some(host) = self.launch.host {
-            return Some(format!("the description has `host: {host}`"));
+            return Some(format!("the target has `host: {host}`"));
         }
         if self.needs_own_networks().is_some() {
             return None;
         }
-        self.localhost_with_port().map(|host| format!("the description names a port at {host}"))
+        self.localhost_with_port().map(|host| format!("the target names a port at {host}"))
     }
 
     /// In its own namespace, a node would find neither another node nor a service of the machine there.

@@ -8,7 +8,7 @@ use splitbrain_history::operation::NodeId;
 
 use super::request::Request;
 
-/// A kind of node. Its commands and requests default to those of the description.
+/// A kind of node. Its commands and requests default to the target's.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct NodeKind {
@@ -28,8 +28,8 @@ pub struct NodeKind {
     /// data is not compared.
     #[serde(default = "yes")]
     pub clients: bool,
-    /// `false` if these nodes hold no replica. They must answer, but have no role or position. They get
-    /// the description's `status` only to test readiness, if there is no other request for that.
+    /// `false` if these nodes hold no replica. They must respond, but have no role or position. They
+    /// get the target's `status` only to test readiness, if there is no other request for that.
     #[serde(default = "yes")]
     pub data: bool,
 }

@@ -49,33 +49,33 @@ pub struct Request {
     /// The path of a DELETE request.
     #[serde(rename = "DELETE")]
     pub delete: Option<String>,
-    /// A command to run instead. Its output is the answer, and its exit code the status.
+    /// A command to run instead. Its output is the response, and its exit code the status.
     pub command: Option<String>,
     /// A driver operation to send instead, such as `status`.
     pub driver: Option<String>,
     /// A string that must appear in the node's log since its last start.
     pub log: Option<String>,
-    /// Headers of this request, in addition to those of the description.
+    /// Headers for this request, in addition to the target's headers.
     pub headers: BTreeMap<String, String>,
     /// The body. A string is sent unchanged, and any other value as JSON.
     pub body: Option<Json>,
     /// The fields of a form, which is sent instead of a body.
     pub form: BTreeMap<String, String>,
-    /// A check that a successful answer must pass. The status must also be 2xx, unless the check has
-    /// `status`. It replaces the `ok` of the description.
+    /// A matcher that a successful response must satisfy. The status must also be 2xx, unless the
+    /// matcher has `status`. It replaces the target's `ok`.
     pub ok: ResponseCheck,
-    /// Answers that mean that the operation did not and will not take effect.
+    /// Responses that mean that the operation did not and will not take effect.
     pub fails: Vec<ResponseCheck>,
-    /// The answer for an absent key. By default status 404, or a `value` that is `null`, empty or
+    /// The response for an absent key. By default status 404, or a `value` that is `null`, empty or
     /// missing.
     pub absent: ResponseCheck,
-    /// The answer to a compare-and-set, lock or transaction that took effect. It tells an applied
+    /// The response to a compare-and-set, lock or transaction that took effect. It tells an applied
     /// operation from a refused one, if both have a successful status.
     pub done: ResponseCheck,
-    /// The answer to a refused operation, such as a compare-and-set that did not match, if that is not
-    /// a success. For a compare-and-set the default is status 409 or 412.
+    /// The response to a refused operation, such as a compare-and-set that did not match, if that is
+    /// not a success. For a compare-and-set the default is status 409 or 412.
     pub refused: ResponseCheck,
-    /// A pointer to the value; by default the whole answer. `:base64` at its end decodes the value.
+    /// A pointer to the value; by default the whole response. `:base64` at its end decodes the value.
     pub value: Option<String>,
     /// A pointer to the values of a list, such as `/kvs/*/value`; `*` matches every item. `:base64` at
     /// its end decodes them.
@@ -86,7 +86,7 @@ pub struct Request {
     pub context: Option<String>,
     /// A pointer to the fencing token of a lock.
     pub token: Option<String>,
-    /// A pointer to the group in the answer to `owner`; `/group` by default.
+    /// A pointer to the group in the response to `owner`; `/group` by default.
     pub group: Option<String>,
     /// A pointer to the holder of a lock.
     pub holder: Option<String>,
@@ -97,9 +97,10 @@ pub struct Request {
     pub key: Option<String>,
     /// A pointer to the revision within each event of a watch.
     pub revision: Option<String>,
-    /// A pointer to the oldest revision that can be watched, in the answer to a watch from an older one.
+    /// A pointer to the oldest revision that can be watched, in the response to a watch from an older
+    /// one.
     pub compacted: Option<String>,
-    /// A pointer to the offset in the answer to `send`, or within each message of a poll.
+    /// A pointer to the offset in the response to `send`, or within each message of a poll.
     pub offset: Option<String>,
     /// The keys that differ in a compare-and-set that expects an absent key; `{}` if none does. Without
     /// `create`, no such compare-and-set is sent.
@@ -143,9 +144,9 @@ pub(crate) fn step<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Request
     deserializer.deserialize_any(StepVisitor)
 }
 
-/// Conditions on an answer, which must all hold. `status` is a status or a list of them, `text`
-/// must appear in the body, and a JSON pointer (RFC 6901) must lead to the given value, to any
-/// non-empty value (`*`), or to none (an empty string).
+/// Conditions on a response, which must all hold. `status` is a status or a list of them, `text` must
+/// appear in the body, and a JSON pointer (RFC 6901) must lead to the given value, to any non-empty
+/// value (`*`), or to none (an empty string).
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(transparent)]
 pub struct ResponseCheck(pub BTreeMap<String, Json>);

@@ -10,8 +10,8 @@ use super::request::Request;
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields, default, rename_all = "kebab-case")]
 pub struct Status {
-    /// The request that succeeds when a node is ready; by default `status`, or else a TCP
-    /// connection.
+    /// The request that succeeds when a node is ready; by default `status` if there is one, otherwise
+    /// a TCP connection.
     pub ready: Option<Request>,
     /// The request that returns a node's status.
     #[serde(rename = "status")]
@@ -49,9 +49,9 @@ pub struct Status {
     pub invariants: Option<Vec<Invariant>>,
     /// The request that lists the members; by default `status`.
     pub members: Option<Request>,
-    /// A pointer into the answer to `members`: the list of voting members. A member is a name, a number
-    /// or an address.
+    /// A pointer into the response to `members`: the list of voting members. A member is a name, a
+    /// number or an address.
     pub voters: Option<String>,
-    /// A pointer into the answer to `members`: the list of non-voting members.
+    /// A pointer into the response to `members`: the list of non-voting members.
     pub learners: Option<String>,
 }

@@ -6,7 +6,7 @@ use serde::{Deserialize, Serialize};
 use super::request::{self, Request};
 use crate::config::Either;
 
-/// An operator's task, which the fault `task` runs.
+/// An operator task, which the fault `task` runs.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields, rename_all = "kebab-case")]
 pub struct Task {
@@ -14,7 +14,7 @@ pub struct Task {
     #[serde(deserialize_with = "request::steps")]
     #[schemars(with = "Vec<Either<String, Request>>")]
     pub steps: Vec<Request>,
-    /// A request that changes nothing. The task must change its answer, or the part that `value`
+    /// A request that changes nothing. The task must change its response, or the part that `value`
     /// points to.
     #[serde(deserialize_with = "request::step")]
     #[schemars(with = "Either<String, Request>")]

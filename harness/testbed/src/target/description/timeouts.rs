@@ -10,18 +10,19 @@ use serde::{Deserialize, Serialize};
 use super::Description;
 use crate::config::units::Time;
 
-/// The time limits of a store, as its description writes them.
+/// A target's timeouts.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields, default)]
 pub struct TimeoutsSpec {
-    /// The time that a started node may take to become ready, also after a kill and on damaged data;
-    /// 30s by default.
+    /// The time that a started node may take to become ready, including after a kill and on damaged
+    /// data; 30s by default.
     pub start: Option<Time>,
     /// The time that a node may take to exit after its stop signal; 30s by default.
     pub stop: Option<Time>,
-    /// The time that a node may take to answer `status`, `ready`, `owner` or `members`; 2s by default.
+    /// The time that a node may take to respond to `status`, `ready`, `owner` or `members`; 2s by
+    /// default.
     pub status: Option<Time>,
-    /// The time that one command or operator's request may take; 60s by default. It applies to
+    /// The time that one command or operator request may take; 60s by default. It applies to
     /// `before`, `after`, `promote`, each step of a task, and the commands of faults.
     pub command: Option<Time>,
     /// The time that the healed cluster may take to catch up and to serve again; 20s by default.

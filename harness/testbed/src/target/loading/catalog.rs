@@ -189,10 +189,7 @@ fn described_by(program: &Path) -> Result<StoreMetadata, Diagnostic> {
         _ => None,
     };
     described.ok_or_else(|| Diagnostic {
-        message: format!(
-            "{} node --describe printed no valid description of the store",
-            program.display()
-        ),
+        message: format!("{} node --describe printed no valid target", program.display()),
         help: "the program may be incomplete: build splitbrain again".to_string(),
     })
 }

@@ -64,7 +64,7 @@ impl Source<'_> {
         let directory = self.directory();
         anchor_files(&mut description, directory);
 
-        let help = "name a file in the directory of the description";
+        let help = "name a file in the target's directory";
         inline_files(&mut description, &|name| read(&directory.join(name)))
             .map_err(|why| self.error("include", why, help.into()))?;
         Ok(description)
@@ -88,15 +88,15 @@ impl Source<'_> {
             chain.push(own_file);
         }
         if file.canonicalize().is_ok_and(|file| chain.contains(&file)) {
-            let message = format!("`like: {like}` leads back to this description");
+            let message = format!("`like: {like}` leads back to this target");
             return Err(self.error("like", message, "remove one `like` of the cycle".into()));
         }
 
         in_file(&file, kinds, &chain)?.ok_or_else(|| {
             let fallback =
-                "name a target of `splitbrain list targets`, or a .yaml file beside this one";
+                "name a target from `splitbrain list targets`, or a .yaml file beside this one";
             let help = similar(like, kinds.names(), fallback).unwrap_or_default();
-            self.error("like", format!("there is no description `{like}`"), help)
+            self.error("like", format!("there is no target `{like}`"), help)
         })
     }
 

@@ -52,7 +52,7 @@ impl NameChecker<'_> {
         for name in template::names(text).into_iter().filter(|name| !self.has(name, scope)) {
             let place = describe_scope(scope);
             let advice = self.advice_on(name, scope);
-            messages.push(format!("`{{{name}}}` means nothing {place}; {advice}"));
+            messages.push(format!("`{{{name}}}` is not defined {place}; {advice}"));
         }
 
         for word in text.split_whitespace().filter(|word| self.mixes_lists(word)) {
@@ -65,11 +65,13 @@ impl NameChecker<'_> {
         // Report words in braces that were probably meant as placeholders, such as `{Key}`.
         for (written, name) in template::near_misses(text) {
             if name == "env" {
-                messages.push(format!("`{{{written}}}` means nothing; write `{{env.NAME}}`"));
+                messages.push(format!(
+                    "`{{{written}}}` is not a valid placeholder; write `{{env.NAME}}`"
+                ));
             } else if self.has(&name, scope) {
                 let filters = "`:base64`, `:number` or `:literal`";
                 let advice = format!("write `{{{name}}}`, alone or with {filters}");
-                messages.push(format!("`{{{written}}}` means nothing; {advice}"));
+                messages.push(format!("`{{{written}}}` is not a valid placeholder; {advice}"));
             }
         }
         messages
@@ -78,9 +80,9 @@ impl NameChecker<'_> {
     /// Returns the advice for a name that has no value in a scope.
     fn advice_on(&self, name: &str, scope: Scope) -> String {
         if name == "pid" && matches!(scope, Scope::Node(["pid"])) {
-            "the nodes of this target are no processes of this machine".to_string()
+            "this target's nodes are not local processes".to_string()
         } else if name.starts_with("env.") {
-            "a variable has letters, digits and `_`".to_string()
+            "a variable name consists of letters, digits and `_`".to_string()
         } else if let Some(meant) = nearest(name, self.names(scope)) {
             format!("did you mean `{{{meant}}}`?")
         } else if scope == Scope::Setting {
@@ -224,7 +226,7 @@ fn describe_scope(scope: Scope) -> &'static str {
     match scope {
         Scope::Prose | Scope::Setting => "in the value of a setting",
         Scope::Constant(_) => "here, where only settings are filled in",
-        Scope::BeforeCluster => "before there is a cluster",
+        Scope::BeforeCluster => "before the cluster exists",
         Scope::Node(_) => "in a command, a file or a request to a node",
         Scope::Client(_) => "in this request",
         Scope::Step => "in a transaction",

@@ -86,7 +86,7 @@ fn why_never_applied(
 ) -> Option<String> {
     let Some(setting) = description.general.set.get(name) else {
         let is_switch = switches.iter().any(|switch| switch == name);
-        return if is_switch { None } else { Some(format!("`{name}` is no setting")) };
+        return if is_switch { None } else { Some(format!("`{name}` is not a setting")) };
     };
 
     let is_possible = value == "*"
@@ -201,7 +201,7 @@ impl Validator<'_> {
         let by_default = BTreeMap::from([("status".to_string(), Json::from(404))]);
         let absent = if read.absent.is_given() { &read.absent.0 } else { &by_default };
         if no_replica.0.iter().all(|(key, wanted)| absent.get(key) == Some(wanted)) {
-            let message = "`no-replica` also matches the answer for an absent key, so a node \
+            let message = "`no-replica` also matches the response for an absent key, so a node \
                            that has lost a key would not be compared; add a condition";
             self.add(&["no-replica"], message);
         }
@@ -248,7 +248,7 @@ impl Validator<'_> {
         let description = self.description;
         for (name, task) in &description.admin.tasks {
             if task.steps.is_empty() {
-                self.add(&["tasks", name], format!("the task `{name}` has no step"));
+                self.add(&["tasks", name], format!("the task `{name}` has no steps"));
             }
         }
     }
@@ -291,7 +291,7 @@ impl Validator<'_> {
         }
 
         for name in vars.keys().filter(|name| !shell::is_variable_name(name)) {
-            self.add(&["vars", name], format!("`{name}` is not the name of a shell variable"));
+            self.add(&["vars", name], format!("`{name}` is not a valid shell variable name"));
         }
         if files.contains_key(VARS_FILE) && !vars.is_empty() {
             self.add(&["vars"], format!("`vars` would replace the file `{VARS_FILE}`"));
@@ -314,10 +314,10 @@ impl Validator<'_> {
 
     fn check_file_name(&mut self, key: &str, name: &str) {
         if !nofollow::stays_below(Path::new(name)) {
-            let message = format!("`{name}` leads out of the node's directory; use a plain name");
+            let message = format!("`{name}` points outside the node's directory; use a plain name");
             self.add(&[key, name], message);
         } else if !template::names(name).is_empty() {
-            self.add(&[key, name], format!("the name `{name}` cannot have a name in braces"));
+            self.add(&[key, name], format!("the name `{name}` cannot contain a placeholder"));
         }
     }
 
@@ -328,7 +328,7 @@ impl Validator<'_> {
 
         for RealAddress { key, name, advice } in description.real_addresses() {
             let message = format!(
-                "`{{{name}}}` leads past the proxies, so links could not be cut; write {advice}"
+                "`{{{name}}}` bypasses the proxies, so links could not be cut; write {advice}"
             );
             self.add(&[key], message);
         }
@@ -469,10 +469,7 @@ impl Validator<'_> {
                     format!("expected a name of letters, digits and `-`, got `{name}`"),
                 );
             } else if taken.contains(&name) || name.parse::<NodeId>().is_ok() {
-                self.add(
-                    &[key],
-                    format!("`{name}` already has a meaning in braces; use another name"),
-                );
+                self.add(&[key], format!("`{name}` is already a placeholder; use another name"));
             }
             taken.push(name);
         }
@@ -537,7 +534,7 @@ impl Validator<'_> {
     fn check_pointer(&mut self, path: &[&str], pointer: Option<&str>) {
         let Some(text) = pointer else { return };
         if !text.is_empty() && !text.starts_with(['/', ':', '{']) {
-            self.add(path, format!("`{text}` is no JSON pointer; write `/{text}`"));
+            self.add(path, format!("`{text}` is not a JSON pointer; write `/{text}`"));
         }
     }
 

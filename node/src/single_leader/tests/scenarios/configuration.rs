@@ -286,7 +286,7 @@ fn a_change_is_refused_under_settings_that_it_would_make_unsafe() {
     let settings = Settings::resolve("async", &[]).expect("a profile");
     let refusal = settings.check_change(3, &[1, 2, 3, 4]).expect_err("no majority is asked");
     let begin =
-        "majority=off: members are changed by a majority, but with majority=off there is none";
+        "majority=off: membership changes need a majority, but with majority=off there is none";
     assert!(refusal.to_string().starts_with(begin), "{refusal}");
 }
 

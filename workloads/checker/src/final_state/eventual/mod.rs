@@ -79,9 +79,9 @@ fn check_reads(name: &str, history: &History, regular: Option<Conflicts>) -> Jud
 
     let (verdict, summary) = match (doubt, counted(reads, "read")) {
         (Some(why), _) => (Verdict::Unknown, why),
-        _ if reads == 0 => (Verdict::Unknown, "no read was answered".to_string()),
+        _ if reads == 0 => (Verdict::Unknown, "no read got a response".to_string()),
         (_, reads) if regular.is_some() => {
-            (Verdict::Pass, format!("{reads} missed no write that was acknowledged before"))
+            (Verdict::Pass, format!("{reads} missed no previously acknowledged write"))
         }
         (_, reads) => (Verdict::Pass, format!("{reads} returned only values that were written")),
     };
@@ -231,7 +231,7 @@ fn explain_read(history: &History, found: &Candidate<WrongRead<'_>>) -> Anomaly 
             (overwrite.operations().collect(), format!("{overwrite}. Afterwards {saw}."))
         }
         // A compare-and-set succeeded although it saw an unexpected value, or the other way round.
-        WrongRead::Comparison => (Vec::new(), format!("{saw}: the answer contradicts itself.")),
+        WrongRead::Comparison => (Vec::new(), format!("{saw}: the response contradicts itself.")),
     };
 
     let operations = others.iter().map(|other| other.id);

@@ -21,7 +21,7 @@ pub(crate) fn judge(
     if let Some(other) =
         all.iter().find(|operation| wrote(operation).is_none() && !is_read(operation))
     {
-        return Err(format!("the second checker does not know \"{}\" under {level}", other.op));
+        return Err(format!("the second checker does not support \"{}\" under {level}", other.op));
     }
 
     let is_regular = level == "regular";

@@ -110,7 +110,7 @@ fn definition(level: &str) -> Result<Definition, String> {
         "strong-session-read-committed" => (Visibility::None, RequiredOrder::Sessions),
         "read-committed" => (Visibility::None, RequiredOrder::Free),
         "read-uncommitted" => (Visibility::Uncommitted, RequiredOrder::Free),
-        _ => return Err(format!("{level} is not a question of an order of the operations")),
+        _ => return Err(format!("{level} is not defined by an order of operations")),
     };
     Ok(Definition { visible, required })
 }
@@ -182,14 +182,14 @@ impl Transaction<'_> {
 }
 
 fn unsupported(op: &Op) -> String {
-    format!("\"{op}\" is no read or write of a register or a list")
+    format!("\"{op}\" is not a read or write of a register or a list")
 }
 
 /// Breaks an operation into steps. Fails if it is not one on registers and lists.
 fn to_transaction(recorded: &ParsedOperation) -> Result<Transaction<'_>, String> {
     let steps = match (&recorded.op, recorded.reply()) {
         (Op::Read { consistency: Consistency::Bounded(_), .. }, _) => {
-            return Err("reads that may be old are not judged by other levels".to_string());
+            return Err("reads that may be stale are not checked at other levels".to_string());
         }
         (Op::Write { key, value }, _) => vec![(key, Access::Write(Some(*value)))],
         (Op::Delete { key }, _) => vec![(key, Access::Write(None))],

@@ -654,7 +654,7 @@ struct Trailer {
 fn parse(contents: &str) -> Result<Vec<ParsedOperation>, String> {
     let mut lines = contents.lines();
     if !lines.next().unwrap_or_default().starts_with("{\"history\":1,") {
-        return Err("undecided: the file does not begin with a header of version 1".to_string());
+        return Err("undecided: the file does not start with a version 1 header".to_string());
     }
 
     let mut parser = Parser::default();

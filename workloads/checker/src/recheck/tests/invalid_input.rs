@@ -50,7 +50,7 @@ fn no_checker_passes_a_truncated_history() {
         whole.complete = false;
         let cut = check(&whole);
         assert_eq!(cut.verdict, Verdict::Unknown, "{workload}: {cut:?}");
-        assert!(cut.summary.contains("cut off"), "{}", cut.summary);
+        assert!(cut.summary.contains("truncated"), "{}", cut.summary);
     }
 }
 
@@ -69,7 +69,7 @@ fn registers_with_other_operations_are_undecided() {
     }
     let mut cut = history("set", "c1 n1 10-20 write s/1=1\nc1 n1 30-40 list s/ 1");
     cut.complete = false;
-    assert!(witness_set(&cut).unwrap_err().contains("cut off"));
+    assert!(witness_set(&cut).unwrap_err().contains("truncated"));
 }
 
 #[test]
@@ -122,7 +122,7 @@ fn a_session_with_concurrent_operations_is_undecided() {
         ";
     let judgement = sessions::check(&history("sessions", lines), Budget::default());
     assert_eq!(judgement.verdict, Verdict::Unknown);
-    insta::assert_snapshot!(judgement.summary, @"c1 has two operations open at the same time, so their order is not known");
+    insta::assert_snapshot!(judgement.summary, @"c1 has two operations open at the same time, so their order is unknown");
 }
 
 #[test]

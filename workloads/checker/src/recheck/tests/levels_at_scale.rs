@@ -87,6 +87,6 @@ fn no_level_passes_after_the_time_limit() {
     for level in ["serializable", "snapshot-isolation", "read-atomic", "causal"] {
         let judgement = judge(&history, level.parse().unwrap(), Budget::observed(&|_| false));
         assert_eq!(judgement.verdict, Verdict::Unknown, "{level}");
-        assert!(judgement.summary.contains("the time was over"), "{level}: {}", judgement.summary);
+        assert!(judgement.summary.contains("time ran out"), "{level}: {}", judgement.summary);
     }
 }

@@ -65,9 +65,9 @@ impl<M: Model + ?Sized> Search<'_, M> {
         };
 
         let why = if is_time_over {
-            "its time was over".to_string()
+            "it ran out of time".to_string()
         } else if self.visited - self.window_start >= self.budget.in_all {
-            format!("more than {} configurations in all", self.budget.in_all)
+            format!("more than {} configurations in total", self.budget.in_all)
         } else {
             return Ok(());
         };
@@ -92,7 +92,7 @@ impl<M: Model + ?Sized> Search<'_, M> {
         let ExplainedPrefix { time: from, ended } = self.explained;
         let to = self.ends.get(ended).map_or(from, |completion| completion.time);
         let why =
-            format!("{why}; an order explains the first {ended} of {} answers", self.ends.len());
+            format!("{why}; an order explains the first {ended} of {} responses", self.ends.len());
         UndecidedReason { from, to, why }
     }
 }

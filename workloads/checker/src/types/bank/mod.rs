@@ -44,7 +44,7 @@ fn judge(history: &History, is_solvent: bool) -> Judgement {
         return unknown;
     }
     let Some(opening) = history.operations.iter().find_map(as_opening) else {
-        let why = "the accounts were never opened, so their total is not known";
+        let why = "the accounts were never opened, so their total is unknown";
         return Judgement::unknown(NAME, why);
     };
 
@@ -466,7 +466,7 @@ fn explain_balance(read: &Operation, balance: ImpossibleBalance) -> String {
     let account = step.map_or(read.op.key(), Step::key);
 
     format!(
-        "Account {account} holds {held}, but whichever transfers were done until then, it can \
+        "Account {account} holds {held}, but whichever transfers had been applied by then, it can \
          only hold {min} to {max}."
     )
 }

@@ -129,7 +129,7 @@ impl CounterCalls {
         }
 
         if finals.iter().any(|(_, added)| *added != finals[0].1) {
-            let why = "an unanswered addition may have taken effect between the final reads";
+            let why = "an addition with no response may have taken effect between the final reads";
             return Err(Objection::Undecided(why.to_string()));
         }
         Ok(())
@@ -201,8 +201,8 @@ impl CounterCalls {
             format!("the additions give {certain}")
         } else {
             format!(
-                "the acknowledged additions give {certain}, and no subset of the unanswered ones makes up \
-                 the difference; with them it is {} to {}",
+                "the acknowledged additions give {certain}, and no subset of the unacknowledged \
+                 ones makes up the difference; with them it is {} to {}",
                 certain + least,
                 certain + greatest
             )

@@ -70,7 +70,7 @@ pub fn check(history: &History) -> Judgement {
     } else {
         let increments = counted(increments, "increment");
         let reads = counted(reads, "read");
-        (Verdict::Pass, format!("one order of {increments} and {reads} exists"))
+        (Verdict::Pass, format!("found a valid order of {increments} and {reads}"))
     };
     findings
         .judge(NAME, verdict, summary, |candidate| explain(history, candidate))
@@ -127,7 +127,9 @@ impl CounterHistory {
         let (value, is_read) = match (&operation.op, &operation.outcome) {
             (_, Outcome::Fail(_)) => return Ok(()),
             (Op::Increment { by, .. }, _) if *by != 1 => {
-                return Err(format!("an increment by {by}: only those by one can be told apart"));
+                return Err(format!(
+                    "an increment by {by}: only increments by one can be told apart"
+                ));
             }
             (Op::Increment { .. }, Outcome::Info(_)) => {
                 self.unnumbered.push(time);

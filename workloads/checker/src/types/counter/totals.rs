@@ -126,7 +126,7 @@ fn summarize(level: CounterLevel, adds: u64, reads: u64) -> (Verdict, String) {
     }
 
     let summary = match level {
-        CounterLevel::Linearizable => format!("one order of {all} exists"),
+        CounterLevel::Linearizable => format!("found a valid order of {all}"),
         CounterLevel::Eventual => format!("{all}; no total exceeds the adds that were sent"),
         CounterLevel::Regular => format!("{all}; each total lies between acknowledged and sent"),
     };

@@ -95,7 +95,7 @@ pub fn check(operations: &[Operation]) -> Judgement {
 /// Returns the verdict and the summary for the case that there is no anomaly.
 fn summarize(jobs: &FxHashMap<Value, Job>, undecided: u64) -> (Verdict, String) {
     if jobs.values().all(|job| job.done.is_none()) {
-        let why = "no job was said to be done, so nothing can be checked";
+        let why = "no job was reported as done, so nothing can be checked";
         return (Verdict::Unknown, why.to_string());
     }
 

@@ -184,7 +184,7 @@ fn check_each_list(
 
         // Without a read, the checker would report a job that ran again as done twice.
         if !of_list.iter().any(|operation| matches!(operation.what, Action::Read(_))) {
-            judgement = Judgement::unknown(NAME, format!("no final read of {list} was answered"));
+            judgement = Judgement::unknown(NAME, format!("no final read of {list} got a response"));
             continue;
         }
 

@@ -58,7 +58,7 @@ pub fn check(history: &History, budget: Budget<'_>) -> Judgement {
     for (key, lock) in &locks {
         let is_decided = lock.check(&clock, &mut findings, budget);
         if !is_decided {
-            undecided.push(format!("{key}: too many ways to explain requests without an answer"));
+            undecided.push(format!("{key}: too many ways to explain requests without a response"));
         }
         for (name, count) in lock.counts() {
             *counts.entry(name.to_string()).or_insert(0) += count;
@@ -283,13 +283,13 @@ fn proof_sentences(history: &History, found: &Candidate<LockViolation>) -> Vec<S
             explain_succession(history, found, blocker, holder, token)
         }
         LockViolation::NoOrder => vec![format!(
-            "{culprit}: no order of the requests allows this answer, whatever happened to the \
-             requests without an answer."
+            "{culprit}: no order of the requests allows this response, whatever happened to the \
+             requests without a response."
         )],
 
         // Tokens.
         LockViolation::SameToken(earlier, later) => vec![format!(
-            "{}; {}: {} was given out twice.",
+            "{}; {}: {} was issued twice.",
             describe(earlier.first),
             describe(later.first),
             earlier.token
@@ -314,8 +314,8 @@ fn proof_sentences(history: &History, found: &Candidate<LockViolation>) -> Vec<S
              have led to {token} is needed for a smaller token."
         )],
         LockViolation::Released { holder, token, released, .. } => vec![format!(
-            "{}; only then {}: {holder} had released the lock, and token {token} is never \
-             given out again.",
+            "{}; only then {}: {holder} had released the lock, and token {token} is never issued \
+             again.",
             describe(released),
             describe_later(found.culprit)
         )],

@@ -158,20 +158,21 @@ fn sentence(
             client(failed)
         ),
         LogViolation::FutureRead { sender, since, .. } if sender == since => {
-            format!("{actor} got {value} of {log} before {} began to send it.", client(sender))
+            format!("{actor} got {value} from {log} before {} began to send it.", client(sender))
         }
         LogViolation::FutureRead { sender, since, .. } => format!(
-            "{actor} got {value} of {log} before {} can have committed it: that transaction depends on a \
-             message of {}, who had not begun yet.",
+            "{actor} got {value} from {log} before {} can have committed it: that transaction \
+             depends on a message from {}, who had not begun yet.",
             client(sender),
             client(since)
         ),
         LogViolation::OwnMessage { .. } => format!(
-            "{actor} got {value} of {log} in the same transaction that sent it, so before it was committed."
+            "{actor} got {value} from {log} in the same transaction that sent it, so before it \
+             was committed."
         ),
         LogViolation::Cycle { cycle, .. } => format!(
-            "Each of these {} transactions got a message of another one, in a cycle. So each was \
-             committed before itself.",
+            "Each of these {} transactions got a message from another one, in a cycle. So each \
+             was committed before itself.",
             cycles[cycle].len()
         ),
 
@@ -180,12 +181,12 @@ fn sentence(
             format!("{actor} got {value} at offset {offset} of {log} twice in a row.")
         }
         LogViolation::WentBack { offset: before, .. } => format!(
-            "{actor} got {value} at offset {offset} of {log} after offset {before}, although its consumer \
-             was not assigned anew."
+            "{actor} got {value} at offset {offset} of {log} after offset {before}, although its \
+             consumer was not reassigned."
         ),
         LogViolation::Skipped { gap, reader, .. } if client(reader) == actor => {
             let gap = gap.describe(history, log);
-            format!("{gap}. {value} at offset {offset} it got only at another time.")
+            format!("{gap}. It got {value} at offset {offset} only at another time.")
         }
         LogViolation::Skipped { gap, reader, .. } => format!(
             "{}, but not {value} at offset {offset}, which {} got.",

@@ -207,7 +207,7 @@ fn summarize(
         0 => "none twice".to_string(),
         number => format!("{number} stored more than once as allowed"),
     };
-    (Verdict::Pass, format!("{messages} in {logs}: none lost, {twice}, all in their order"))
+    (Verdict::Pass, format!("{messages} in {logs}: none lost, {twice}, all in order"))
 }
 
 /// Returns the reason for `unknown`, unless all counts are zero.
@@ -219,7 +219,8 @@ fn why_undecided(counts: &UndecidedCounts) -> Option<String> {
         ))
     } else if counts.torn > 0 {
         Some(format!(
-            "a transaction without an answer was delivered in part: no client got {} of it, which may be lost",
+            "a transaction without a response was delivered in part: no client got {} of it, \
+             which may be lost",
             counted(counts.torn, "message")
         ))
     } else if counts.repeated > 0 {

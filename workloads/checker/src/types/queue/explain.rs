@@ -34,7 +34,7 @@ pub(super) fn explain(
             (vec![by], format!("{culprit}; only then {}.", describe_later(by)))
         }
         QueueViolation::Duplicate { value, first } => {
-            let sentence = format!("{}; {culprit}: {value} was taken out twice.", describe(first));
+            let sentence = format!("{}; {culprit}: {value} was dequeued twice.", describe(first));
             ([first].into_iter().chain(enqueue_of(value)).collect(), sentence)
         }
         // The enqueue `first` preceded `second`, but the culprit returned the element of `second` before
@@ -66,16 +66,17 @@ pub(super) fn explain(
         }
         QueueViolation::TooManyLost { missing, unknown, seen } => {
             let sentence = format!(
-                "{culprit}; it is one of {missing} elements that no client got and that are not there at \
-                 the end ({}), but dequeues without an answer can have taken only {unknown}.",
+                "{culprit}; it is one of {missing} elements that no client got and that are not \
+                 there at the end ({}), but dequeues without a response can have taken only \
+                 {unknown}.",
                 describe(seen)
             );
             (vec![seen], sentence)
         }
         QueueViolation::TooManySkipped { missing, unknown, by } => {
             let sentence = format!(
-                "{}; {culprit}, which was added only after it. No client got {missing} such earlier \
-                 elements, and dequeues without an answer can have taken only {unknown}.",
+                "{}; {culprit}, which was added only after it. No client got {missing} such \
+                 earlier elements, and dequeues without a response can have taken only {unknown}.",
                 describe(by)
             );
             (vec![by, queue.unknown_dequeues[0].by], sentence)
@@ -146,13 +147,14 @@ fn describe_presence(
     let until = match (element.dequeue, queue.unknown_dequeues.first()) {
         (Some(dequeue), _) => {
             let taker = history.operation(dequeue.by);
-            let what = if taker.op.is_read() { "read of what is left" } else { "dequeue of it" };
+            let what =
+                if taker.op.is_read() { "read of the remaining elements" } else { "dequeue of it" };
             let begun = explanation::at(taker.invoked.at);
             format!("to {begun}, when {}'s {what} began", taker.client)
         }
         (None, Some(unknown)) if unknown.begin == earliest => {
             let begun = explanation::at(history.operation(unknown.by).invoked.at);
-            format!("to {begun}, when the first dequeue began whose answer is not known")
+            format!("to {begun}, when the first dequeue with an unknown outcome began")
         }
         (None, _) => "until the end, because no client took it".to_string(),
     };

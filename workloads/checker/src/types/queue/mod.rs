@@ -116,8 +116,7 @@ fn search_queue(
     match adapter::search_key(&fifo, history, budget, key, translate) {
         SearchResult::Linearizable if queue.drains.is_empty() => Ok(None),
         SearchResult::Linearizable => Err(format!(
-            "{key} is undecided: the search does not know the order of what one client took in one \
-             go"
+            "{key} is undecided: the order within one client's batch of dequeues is unknown"
         )),
         SearchResult::Violation(anomaly) => Ok(Some(anomaly)),
         SearchResult::Undecided(overrun) => {
@@ -133,7 +132,7 @@ fn summarize(counts: &BTreeMap<String, u64>, undecided: Option<String>) -> (Verd
     let enqueued = counts.get("acknowledged").copied().unwrap_or(0);
     let dequeued = counts.get("dequeued").copied().unwrap_or(0);
     if enqueued + dequeued == 0 {
-        let why = "no element was added or taken, so nothing can be checked";
+        let why = "no element was enqueued or dequeued, so nothing can be checked";
         return (Verdict::Unknown, why.to_string());
     }
     if let Some(why) = undecided {
@@ -142,7 +141,7 @@ fn summarize(counts: &BTreeMap<String, u64>, undecided: Option<String>) -> (Verd
 
     let enqueues = counted(enqueued, "enqueue");
     let dequeues = counted(dequeued, "dequeue");
-    (Verdict::Pass, format!("one order of {enqueues} and {dequeues} exists"))
+    (Verdict::Pass, format!("found a valid order of {enqueues} and {dequeues}"))
 }
 
 /// An element, with the intervals of its enqueue and dequeue.

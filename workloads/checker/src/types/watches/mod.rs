@@ -118,7 +118,7 @@ pub fn check_run(history: &History) -> Judgement {
     if judgement.verdict == Verdict::Pass
         && let Some(node) = find_silent_node(history)
     {
-        return Judgement::unknown(NAME, format!("{node} did not answer its final watch"));
+        return Judgement::unknown(NAME, format!("{node} did not respond to its final watch"));
     }
     judgement
 }
@@ -188,7 +188,9 @@ fn index_writes(operations: &[Operation]) -> Result<Writes<'_>, String> {
         if earlier.is_none_or(|earlier| operations[earlier.0 as usize].is_failed) {
             writes.insert(change, id);
         } else if !operation.is_failed {
-            return Err(format!("{change} was made more than once, so its events look alike"));
+            return Err(format!(
+                "{change} was made more than once, so its events are indistinguishable"
+            ));
         }
     }
     Ok(writes)

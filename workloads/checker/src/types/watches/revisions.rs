@@ -122,11 +122,11 @@ fn summarize(watches: &[Watch<'_>], changes: u64, last: u64, unseen: &Unseen) ->
     let undecided = |why: String| (Verdict::Unknown, why);
 
     if has_finished.is_empty() {
-        return undecided("no final watch was answered".to_string());
+        return undecided("no final watch got a response".to_string());
     }
     if unseen.late > 0 {
         let late = writes(unseen.late);
-        return undecided(format!("no watcher saw {late}: the watches may have ended before"));
+        return undecided(format!("no watcher saw {late}: the watches may have ended too early"));
     }
     if let Some((node, _)) = has_finished.iter().find(|(_, has_finished)| !**has_finished) {
         let node = node.map_or(String::new(), |node| format!(" at {node}"));

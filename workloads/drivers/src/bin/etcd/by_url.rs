@@ -222,7 +222,7 @@ impl Session {
         let Some(error) = answer["message"].as_str() else {
             let start: String = String::from_utf8_lossy(&body).chars().take(200).collect();
             let why =
-                format!("this is no answer of etcd's JSON gateway: {} {start:?}", head.status);
+                format!("this is not a response from etcd's JSON gateway: {} {start:?}", head.status);
             return Err(OpError::Unknown(why));
         };
         Err(self.classify(error.trim_start_matches("etcdserver: ")))
@@ -284,7 +284,7 @@ async fn open(url: &Url) -> Result<SendRequest<Full<Bytes>>, OpError> {
     let is_supported = matches!(url.scheme(), "http" | "https") && url.query().is_none();
     let (host, port) = match url.host_str().zip(url.port_or_known_default()) {
         Some(address) if is_supported => address,
-        _ => return Err(invalid("it must be like https://user@host:2379, without options")),
+        _ => return Err(invalid("it must look like https://user@host:2379, without options")),
     };
     // An IPv6 address is in brackets.
     let host = host.trim_matches(['[', ']']);

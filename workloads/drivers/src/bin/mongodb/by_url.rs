@@ -262,14 +262,14 @@ async fn options(url: &str) -> Result<ClientOptions, OpError> {
 /// Returns why a URL is invalid. The library's errors quote parts of it, so it gets no login to quote.
 async fn explain_invalid(url: &str) -> OpError {
     let Some((scheme, rest)) = url.split_once("://") else {
-        return invalid("it must begin with mongodb:// or mongodb+srv://");
+        return invalid("it must start with mongodb:// or mongodb+srv://");
     };
     let without_login = match rest.rsplit_once('@') {
         Some((_, address)) => format!("{scheme}://user:password@{address}"),
         None => url.to_string(),
     };
     match ClientOptions::parse(without_login).await {
-        Ok(_) => invalid("special characters of the user and the password must be percent-encoded"),
+        Ok(_) => invalid("special characters in the user name and password must be percent-encoded"),
         Err(error) => invalid(error.kind),
     }
 }
@@ -287,7 +287,7 @@ fn record_outages(outage: Arc<Mutex<Option<String>>>) -> EventHandler<SdamEvent>
 
         *outage.lock().expect("no holder of this lock panics") = errors.map(|errors| {
             if errors.is_empty() {
-                "no server belongs to the replica set of the URL".to_string()
+                "no server belongs to the URL's replica set".to_string()
             } else {
                 errors.join("; ")
             }

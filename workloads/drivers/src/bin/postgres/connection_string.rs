@@ -93,7 +93,7 @@ fn split(text: &str) -> Result<(String, Options), OpError> {
     match text.split_once("://") {
         Some(("postgres" | "postgresql", _)) => Ok(split_url(text)),
         Some((scheme, _)) if !scheme.contains('=') => {
-            Err(invalid("a URL must begin with postgres:// or postgresql://"))
+            Err(invalid("a URL must start with postgres:// or postgresql://"))
         }
         _ => split_pairs(text).ok_or_else(|| invalid("it is neither a URL nor key=value pairs")),
     }

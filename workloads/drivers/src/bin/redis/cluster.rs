@@ -71,7 +71,7 @@ impl Shards {
         let mut names = HashMap::new();
         for node in &nodes {
             let Some(index) = masters.iter().position(|master| master.id == node.master) else {
-                return Err(OpError::Failed("a node is in no shard yet".to_string()));
+                return Err(OpError::Failed("a node is not in a shard yet".to_string()));
             };
             names.insert(node.id.clone(), format!("shard-{}", index + 1));
         }
@@ -111,7 +111,7 @@ impl Shards {
     fn shard_name(&self, node: &Node) -> Result<&str, OpError> {
         let name = self.0.get().and_then(|names| names.get(&node.master)).map(String::as_str);
         name.ok_or_else(|| {
-            OpError::Failed(format!("the master {} is in no known shard", node.master))
+            OpError::Failed(format!("the master {} is not in any known shard", node.master))
         })
     }
 }

@@ -17,7 +17,7 @@ pub(super) struct PartitionKeys {
     isolate: Option<Selector>,
     /// Cuts the smaller half of the nodes, or the listed nodes, off from the rest.
     halves: Option<ListOrRandom>,
-    /// Groups of nodes that do not reach each other. A list must name every node.
+    /// Groups of nodes that cannot reach each other. A list must name every node.
     groups: Option<ListOrRandom<Vec<NodeId>>>,
     /// Cuts exactly these links, each in one direction.
     links: Option<ListOrRandom<Link>>,
@@ -36,7 +36,7 @@ pub(super) struct PartitionKeys {
     /// What the cut does to the traffic.
     #[serde(alias = "dials")]
     action: CutAction,
-    /// Cuts and heals the links in turns.
+    /// Alternately cuts and heals the links.
     flap: Option<Flap>,
 }
 

@@ -47,7 +47,7 @@ pub(super) fn group_problems(groups: &[Vec<NodeId>], nodes: u16) -> Vec<Problem>
     let help = "name every node once, such as `[[n1, n2], [n3]]`, or write `random`";
     let mut problems = Vec::new();
     if groups.len() < 2 || groups.iter().any(Vec::is_empty) {
-        let message = "expected two groups or more, and none of them empty";
+        let message = "expected at least two non-empty groups";
         problems.push(Problem::at(&["groups"], message).with_help(help));
     } else if listed.len() < usize::from(nodes) {
         let message = format!("the groups name only {} of {nodes} nodes", listed.len());

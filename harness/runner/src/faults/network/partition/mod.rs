@@ -86,7 +86,7 @@ pub enum Side {
     Majority,
 }
 
-/// A cut of one direction.
+/// A one-way cut.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct OneWay {
@@ -211,7 +211,7 @@ impl Fault for Partition {
             let message = format!(
                 "a partition of this form needs at least {needed} nodes, the cluster has {nodes}"
             );
-            let help = "raise `nodes` of the target, or use `kill` or `pause`";
+            let help = "raise the target's `nodes`, or use `kill` or `pause`";
             problems.push(Problem::at(&[], message).with_help(help));
         }
 
@@ -308,7 +308,7 @@ impl Partition {
         }
 
         if is_list && self.scope != Scope::Peers {
-            let message = "`links` names every link, also those of clients";
+            let message = "`links` names every link, including client links";
             let help = "remove `scope`, and list links such as `client->n1`";
             problems.push(Problem::at(&["scope"], message).with_help(help));
         }
@@ -318,7 +318,7 @@ impl Partition {
         }
 
         if self.form.redrawn() && self.flap.is_none() {
-            let message = "`redrawn` is random anew for each cut, but there is only one cut";
+            let message = "`redrawn` picks a new layout for each cut, but there is only one cut";
             let help = "add `flap: { cut: 300ms, healed: 200ms }`, or write `random`";
             problems.push(Problem::at(&[self.form.key()], message).with_help(help));
         }
@@ -334,7 +334,7 @@ impl Partition {
             if phase < PHASE_MIN {
                 let message =
                     format!("a phase of {phase} is too short: expected {PHASE_MIN} or more");
-                let help = "in a shorter cut, often no byte is sent";
+                let help = "a shorter cut often sees no traffic";
                 problems.push(Problem::at(&["flap", key], message).with_help(help));
             }
         }
@@ -442,7 +442,9 @@ impl PartitionForm {
             PartitionForm::Isolate(group @ Selector::GroupOf(_)) => {
                 let members = group.pick(view, rng)?;
                 if members.len() == nodes {
-                    return Err(Skip::now(format!("the {group} has all nodes, so nothing is cut")));
+                    return Err(Skip::now(format!(
+                        "the {group} contains all nodes, so nothing is cut"
+                    )));
                 }
                 (members, Layout::Split)
             }

@@ -97,7 +97,7 @@ fn values_in_step(result: &StepReply) -> Vec<Value> {
 impl fmt::Display for Expect {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Expect::Valid => f.write_str("a valid answer"),
+            Expect::Valid => f.write_str("a valid response"),
             Expect::Error => f.write_str("an error"),
             Expect::Success => f.write_str("a success"),
             Expect::Unmet => f.write_str("that its condition does not hold"),
@@ -105,7 +105,7 @@ impl fmt::Display for Expect {
             Expect::Value(value) => write!(f, "the value {value}"),
             Expect::AnyValue => f.write_str("a value"),
             Expect::NoValue => f.write_str("no value"),
-            Expect::Without(value) => write!(f, "a valid answer without another key's {value}"),
+            Expect::Without(value) => write!(f, "a valid response without another key's {value}"),
             Expect::Context => f.write_str("a context"),
             Expect::Event(key, value) => write!(f, "an event for {key}={value}"),
         }

@@ -42,7 +42,7 @@ impl Rejection {
     pub(in crate::run) fn describe(&self, subject: &str) -> String {
         let Rejection { op, expected, outcome, answer, .. } = self;
         let got = serde_json::to_string(outcome).expect("plain data");
-        format!("{subject} answered `{op}` with {answer}; expected {expected}, got {got}")
+        format!("{subject} responded to `{op}` with {answer}; expected {expected}, got {got}")
     }
 }
 

@@ -124,6 +124,6 @@ async fn bugs_and_unusual_stores_are_left_to_the_checkers() {
 async fn a_store_that_never_works_is_rejected_with_the_answer_of_its_leader() {
     for (quirk, expected) in [(Quirk::ReadOnly, "read-only"), (Quirk::ShowsNothing, "the value")] {
         let error = try_logs(quirk, Duration::ZERO).await.unwrap_err();
-        assert!(error.starts_with("n2 answered") && error.contains(expected), "{error}");
+        assert!(error.starts_with("n2 responded") && error.contains(expected), "{error}");
     }
 }

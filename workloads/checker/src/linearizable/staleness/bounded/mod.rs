@@ -70,7 +70,7 @@ pub(crate) fn check(
     let mut judgement = judge_backdated(name, backdate_reads(history, all_reads(bound)), budget);
     let Some(bound) = bound else {
         if judgement.verdict == Verdict::Pass {
-            judgement.summary = "each read saw a beginning of one order of all writes".to_string();
+            judgement.summary = "each read saw a prefix of one order of all writes".to_string();
         }
         return judgement;
     };

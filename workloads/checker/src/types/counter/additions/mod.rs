@@ -183,11 +183,13 @@ impl UnreachableSum {
         let client = calls[read].client;
         let sentence = if i128::from(sum) > most {
             format!(
-                "All additions that {client}'s read can have seen make at most {most}. It read {sum}."
+                "All additions that {client}'s read can have seen sum to at most {most}. It read \
+                 {sum}."
             )
         } else {
             format!(
-                "The additions that {client}'s read must have seen make at least {least}. It read {sum}."
+                "The additions that {client}'s read must have seen sum to at least {least}. It \
+                 read {sum}."
             )
         };
 
@@ -312,7 +314,7 @@ impl<'c> UniformCounter<'c> {
     fn find_contradiction(&self) -> Option<Contradiction> {
         if let Some(&impossible) = self.find_impossible_sum() {
             let sentence = format!(
-                "The counter began with {}, and every addition to it is of {}: they never make {}.",
+                "The counter started at {}, and every addition to it is {}: they never sum to {}.",
                 self.initial,
                 self.amount,
                 self.sum(&impossible)
@@ -437,7 +439,7 @@ impl<'c> UniformCounter<'c> {
             Some(read) => {
                 format!("The counter was {} when {} read it.", self.sum(&read), self.client(read))
             }
-            None => format!("The counter began with {}.", self.initial),
+            None => format!("The counter started at {}.", self.initial),
         }
     }
 

@@ -1,4 +1,4 @@
-//! `splitbrain gate`: fails if a suite failed or got worse than in earlier runs.
+//! `splitbrain compare`: fails if a suite failed or got worse than in earlier runs.
 
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
@@ -14,13 +14,13 @@ use super::{CommandResult, Failure, number, print};
 
 #[derive(clap::Args)]
 pub(super) struct Args {
-    /// Directory of a suite, such as runs/latest
+    /// Suite directory, such as runs/latest
     run: PathBuf,
     /// Directories of earlier runs of the same suite. Give several, or one from `run --repeat 5`, so
-    /// that the random variation between runs is known
+    /// that run-to-run variation can be measured
     #[arg(long, value_name = "RUN", required = true, num_args = 1..=100)]
     baseline: Vec<PathBuf>,
-    /// Smallest increase of a time, or of the share of unserved operations, that counts as a regression
+    /// Smallest increase in a time, or in the share of unserved operations, that counts as a regression
     #[arg(long, value_name = "PERCENT", default_value_t = 20, value_parser = number(0..=10_000))]
     least: u32,
     #[command(flatten)]
@@ -36,7 +36,7 @@ pub(super) fn main(args: &Args) -> CommandResult {
     let baseline_paths = distinct_baseline(&args.run, &args.baseline);
     if baseline_paths.is_empty() {
         return Err(Failure::usage(Diagnostic::new(
-            format!("the baseline has only the run itself, {}", args.run.display()),
+            format!("the baseline contains only the run itself, {}", args.run.display()),
             "add earlier runs of the same suite",
         )));
     }

@@ -1,0 +1,170 @@
+//! `splitbrain logs`: merges the logs of a run's nodes and services, with its faults and anomalies in between.
+
+use std::collections::BTreeMap;
+use std::io::{self, BufWriter, Write};
+use std::path::PathBuf;
+
+use anyhow::Context as _;
+use clap::builder::styling::{AnsiColor, Style};
+use splitbrain_history::Micros;
+use splitbrain_history::operation::NodeId;
+use splitbrain_judge::ExitCode;
+use splitbrain_judge::measure::{END, Window};
+use splitbrain_record::{Diagnostic, RunRecord};
+use splitbrain_reports::text::{self, Milestone, Subject};
+use splitbrain_testbed::clock::micros;
+use splitbrain_testbed::config::units::Time;
+use splitbrain_testbed::results::directory::RunDirectory;
+use splitbrain_testbed::results::log_index;
+
+use super::style::{self, StyleArgs};
+use super::{CommandResult, Failure, report};
+
+#[derive(clap::Args)]
+#[command(after_help = "\
+Times are seconds since the start of the run. Each line is timed when Splitbrain receives it, so a \
+node that buffers its output appears late. Lines marked >>> are Splitbrain's own.")]
+pub(super) struct Args {
+    /// Directory of a run, or of a suite to take its first failed run
+    #[arg(default_value = report::LATEST)]
+    run: PathBuf,
+    /// Show only these nodes or services, such as n1, sentinel-2, or sentinel for all of them
+    #[arg(long, value_name = "NAME", value_delimiter = ',')]
+    node: Vec<String>,
+    /// Show only the 2s before and after the first anomaly or crash; --anomaly=10s shows more
+    #[arg(long, value_name = "TIME", num_args = 0..=1, require_equals = true, default_missing_value = "2s")]
+    anomaly: Option<Time>,
+    #[command(flatten)]
+    style: StyleArgs,
+}
+
+pub(super) fn main(args: &Args) -> CommandResult {
+    let (suite, summary) = report::open(&args.run)?;
+    let run = report::one_run(&summary)?;
+    let directory = suite.run(&run.directory);
+    if !directory.log_index().exists() {
+        return Err(Failure::usage(Diagnostic::new(
+            format!("{} has no log index", directory.path().display()),
+            "the run did not start, or is from an earlier release; any logs are in its directory `nodes`",
+        )));
+    }
+
+    let milestones = report::detail(&suite, run)
+        .map(|detail| text::milestones(run, &detail))
+        .unwrap_or_default();
+    let listing = Listing {
+        title: format!("logs of {}, which started at {}", run.name, run.began),
+        names: selected(names(run, &directory), &args.node)?,
+        window: window(args.anomaly, &milestones)?,
+        milestones,
+        color: style::stdout(args.style).color,
+    };
+    match listing.write(&directory, &mut BufWriter::new(io::stdout().lock())) {
+        Err(error) if error.kind() == io::ErrorKind::BrokenPipe => {}
+        written => written.with_context(|| format!("cannot print the logs of {}", run.name))?,
+    }
+    Ok(ExitCode::Pass)
+}
+
+/// Names each node, spare, sidecar and service.
+fn names(run: &RunRecord, directory: &RunDirectory) -> BTreeMap<NodeId, String> {
+    let all = NodeId::first(u16::MAX).take_while(|node| directory.node(*node).is_dir());
+    all.map(|node| (node, run.target.sidecars.get(&node).cloned().unwrap_or(node.to_string())))
+        .collect()
+}
+
+fn selected(
+    mut names: BTreeMap<NodeId, String>,
+    filters: &[String],
+) -> Result<BTreeMap<NodeId, String>, Failure> {
+    let matches = |filter: &str, node: &NodeId, name: &str| {
+        filter == name
+            || filter == node.to_string()
+            || name.rsplit_once('-').is_some_and(|(kind, _)| filter == kind)
+    };
+
+    if let Some(unknown) =
+        filters.iter().find(|filter| !names.iter().any(|(node, name)| matches(filter, node, name)))
+    {
+        let help = format!("expected one of {}", Vec::from_iter(names.into_values()).join(", "));
+        return Err(Failure::usage(Diagnostic::new(
+            format!("this run has no node \"{unknown}\""),
+            help,
+        )));
+    }
+
+    names.retain(|node, name| {
+        filters.is_empty() || filters.iter().any(|filter| matches(filter, node, name))
+    });
+    Ok(names)
+}
+
+fn window(margin: Option<Time>, milestones: &[Milestone]) -> Result<Window, Failure> {
+    let Some(margin) = margin.map(|time| micros(time.duration())) else {
+        return Ok(Window { from: Micros(0), to: END });
+    };
+    match milestones.iter().find(|milestone| milestone.subject == Subject::Symptom) {
+        Some(first) => Ok(Window { from: first.at.saturating_sub(margin), to: first.at + margin }),
+        None => Err(Failure::usage(Diagnostic::new(
+            "this run has no anomaly or crash at a known time",
+            "leave out --anomaly",
+        ))),
+    }
+}
+
+/// What to print.
+struct Listing {
+    title: String,
+    names: BTreeMap<NodeId, String>,
+    /// Limits the log lines. The milestones are few, so they are all shown for context.
+    window: Window,
+    milestones: Vec<Milestone>,
+    color: bool,
+}
+
+impl Listing {
+    fn write(&self, run: &RunDirectory, out: &mut impl Write) -> io::Result<()> {
+        writeln!(out, ">>> {}", self.title)?;
+
+        let width = self.names.values().map(String::len).max().unwrap_or(0);
+        let nodes = Vec::from_iter(self.names.keys().copied());
+        let mut milestones = self.milestones.iter().peekable();
+        log_index::merge(run, &nodes, |at, node, line| {
+            while let Some(milestone) = milestones.next_if(|milestone| milestone.at <= at) {
+                self.write_milestone(milestone, out)?;
+            }
+            if line.is_empty() || !self.window.contains(at) {
+                return Ok(());
+            }
+            writeln!(
+                out,
+                "{:7.2} {:width$} | {}",
+                at.as_secs_f64(),
+                self.names[&node],
+                printable(line)
+            )
+        })?;
+
+        milestones.try_for_each(|milestone| self.write_milestone(milestone, out))?;
+        out.flush()
+    }
+
+    fn write_milestone(
+        &self,
+        Milestone { at, subject, text }: &Milestone,
+        out: &mut impl Write,
+    ) -> io::Result<()> {
+        let color = match subject {
+            Subject::Fault(_) => AnsiColor::Yellow,
+            Subject::Cluster => AnsiColor::Cyan,
+            Subject::Symptom => AnsiColor::Red,
+        };
+        let style = if self.color { color.on_default().bold() } else { Style::new() };
+        writeln!(out, "{style}{:7.2} >>> {text}{style:#}", at.as_secs_f64())
+    }
+}
+
+/// Removes escape sequences, with which a log could control the terminal.
+fn printable(line: &[u8]) -> String {
+    anstream::adapter::strip_str(&String::from_utf8_lossy(line)).to_string().replace('\r', " ")
+}

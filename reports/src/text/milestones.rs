@@ -1,0 +1,293 @@
+//! What happened in a run, one sentence per event. A failure's story and `splitbrain logs` both show these.
+
+use std::collections::BTreeSet;
+
+use splitbrain_history::operation::NodeId;
+use splitbrain_history::{Micros, Operation};
+use splitbrain_judge::measure::cluster::{ClusterHistory, NodeState};
+use splitbrain_judge::measure::{END, Window};
+use splitbrain_judge::violation::Violation;
+use splitbrain_judge::wording;
+use splitbrain_record::{
+    Event, ExitCause, FaultId, FaultRecord, GroupId, OnData, Phase, ProcessChange, Restart,
+    RunRecord, process_name, units,
+};
+
+use super::{RunDetail, words};
+
+/// Roles are polled, so shorter outages, overlaps and gaps are not worth telling.
+const NOTICEABLE: Micros = Micros(300_000);
+
+/// One notable event of a run.
+#[derive(Clone, Debug)]
+pub struct Milestone {
+    /// The time since the start of the run.
+    pub at: Micros,
+    /// What it is about.
+    pub subject: Subject,
+    /// What happened: `n3 became leader`.
+    pub text: String,
+}
+
+/// What a [`Milestone`] is about.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Subject {
+    /// The start or the end of this fault.
+    Fault(FaultId),
+    /// A restart or a leader change.
+    Cluster,
+    /// An anomaly, a crash or a failed assertion.
+    Symptom,
+}
+
+impl Subject {
+    fn at(self, at: Micros, text: impl Into<String>) -> Milestone {
+        Milestone { at, subject: self, text: text.into() }
+    }
+}
+
+/// Returns the faults, restarts, leader changes and symptoms of a run, in time order.
+pub fn milestones(run: &RunRecord, detail: &RunDetail) -> Vec<Milestone> {
+    let cluster = ClusterHistory::reconstruct(run.target.nodes, &detail.events, &run.faults);
+    let violation = Violation::of(run, &detail.history, &detail.events);
+
+    let mut all = Vec::from_iter(run.faults.iter().flat_map(of_fault));
+    all.extend(of_processes(run, detail, &cluster));
+    all.extend(final_restart(detail));
+
+    // In a sharded store, the other groups' elections would bury the one that matters.
+    let affected =
+        violation.as_ref().and_then(|violation| cluster.group_of(violation.operations.first()?));
+    let groups = match affected {
+        None if cluster.groups.is_sharded() => cluster.groups.all().into_keys().collect(),
+        group => vec![group.unwrap_or_default()],
+    };
+    if run.leaders.is_one() {
+        all.extend(
+            groups.into_iter().flat_map(|group| leader_changes(&cluster, group, run.load_began)),
+        );
+    }
+
+    all.extend(violation.iter().flat_map(of_violation));
+    if let Some(incident) = run.workloads().find_map(RunRecord::main_incident) {
+        all.push(
+            Subject::Symptom.at(incident.at, format!("a check failed in {}", incident.process)),
+        );
+    }
+
+    all.sort_by_key(|milestone| milestone.at);
+    all
+}
+
+/// Says what a fault did, without its parameters: `killed the leader n1`.
+pub(crate) fn action(fault: &FaultRecord) -> String {
+    let victims = wording::victims(fault);
+    match fault.kind.as_str() {
+        "kill" => format!("killed {victims}"),
+        "stop" => format!("shut down {victims}"),
+        "pause" => format!("paused {victims}"),
+        "promote" => format!("promoted {victims}"),
+        "wipe" => format!("wiped the disk of {victims}"),
+        "reset" => format!("reset the connections of {victims}"),
+        "command" => "ran your command".to_string(),
+        "client" => format!("{} of a client", fault.form),
+        "partition" if fault.form == "isolate" => format!("partition cut off {victims}"),
+        "partition" => "network partition".to_string(),
+        kind if victims.is_empty() => wording::fault_name(kind),
+        kind => format!("{} on {victims}", wording::fault_name(kind)),
+    }
+}
+
+/// Returns what a fault's description adds to its [`action`]. A description has the selector, the parameters
+/// and the schedule, separated by commas.
+fn parameters(fault: &FaultRecord) -> Option<String> {
+    let has_plain_selector = match fault.kind.as_str() {
+        "promote" | "command" | "client" | "disk-loss" | "disk-torn" => return None,
+        "task" | "membership" | "clock-drift" => false,
+        "partition" => fault.form == "isolate",
+        _ => true,
+    };
+
+    let is_schedule =
+        |part: &&str| ["for ", "until ", "when ", "on "].iter().any(|word| part.starts_with(word));
+    let parts = fault.description.split(", ").skip(usize::from(has_plain_selector));
+    let text = Vec::from_iter(parts.take_while(|part| !is_schedule(part))).join(", ");
+    (!text.is_empty()).then_some(text)
+}
+
+fn of_fault(fault: &FaultRecord) -> Vec<Milestone> {
+    let Some(began) = fault.began() else { return Vec::new() };
+    let subject = Subject::Fault(fault.id);
+
+    let mut text = action(fault);
+    text.extend(parameters(fault).map(|parameters| format!(" ({parameters})")));
+    if !fault.took_effect() {
+        text.push_str(", without a proven effect");
+    }
+    if let Some(outage) = fault.unavailable.filter(|outage| outage.at_least >= NOTICEABLE) {
+        let bound = if outage.at_most.is_some_and(|most| most - outage.at_least < NOTICEABLE) {
+            ""
+        } else {
+            "at least "
+        };
+        text.push_str(&format!("; writes stopped for {bound}{}", words::seconds(outage.at_least)));
+    }
+
+    // A power failure first holds back syncs, and strikes at its end.
+    if fault.on_data == Some(OnData::UnsyncedLost) {
+        return vec![subject.at(fault.heal_requested.unwrap_or(began), text)];
+    }
+
+    let end = match fault.kind.as_str() {
+        // A restart has its own line.
+        "kill" | "stop" | "wipe" | "promote" | "reset" | "command" => None,
+        "pause" => Some(format!("resumed {}", words::nodes(&fault.victims))),
+        "partition" => Some("partition healed".to_string()),
+        kind => Some(format!("{} ended", wording::fault_name(kind))),
+    };
+    let end = fault.heal_requested.zip(end).map(|(at, text)| subject.at(at, text));
+    [subject.at(began, text)].into_iter().chain(end).collect()
+}
+
+/// Returns the restarts and the crashes. Nodes that do the same at the same time share a line.
+fn of_processes(run: &RunRecord, detail: &RunDetail, cluster: &ClusterHistory) -> Vec<Milestone> {
+    let audit = final_restart(detail).map_or(END, |restart| restart.at);
+    let mut started = BTreeSet::new();
+    let mut restarted = BTreeSet::new();
+    let mut lines: Vec<(Milestone, Vec<String>)> = Vec::new();
+
+    for record in &detail.events {
+        let Event::Process { node, change, .. } = &record.event else { continue };
+        let milestone = match change {
+            ProcessChange::Started if started.insert(*node) => continue,
+            ProcessChange::Started => {
+                restarted.insert(*node);
+                Subject::Cluster.at(record.us, "restarted")
+            }
+            ProcessChange::Exited { status, cause: ExitCause::Crash } => {
+                let was_starting = restarted.contains(node)
+                    && cluster.at(*node, record.us.saturating_sub(Micros(1))) == NodeState::Silent;
+                let when = if was_starting { " on restart" } else { "" };
+                Subject::Symptom.at(record.us, format!("crashed{when} ({status})"))
+            }
+            _ => continue,
+        };
+
+        let name = process_name(&run.target.sidecars, *node);
+        match lines.iter_mut().rfind(|(line, _)| line.text == milestone.text) {
+            _ if record.us > audit && milestone.subject == Subject::Cluster => {}
+            Some((line, names)) if record.us - line.at < NOTICEABLE && !names.contains(&name) => {
+                names.push(name)
+            }
+            _ => lines.push((milestone, vec![name])),
+        }
+    }
+
+    let with_names = |(line, mut names): (Milestone, Vec<String>)| {
+        names.sort();
+        Milestone { text: format!("{} {}", words::row(&names), line.text), ..line }
+    };
+    lines.into_iter().map(with_names).collect()
+}
+
+fn final_restart(detail: &RunDetail) -> Option<Milestone> {
+    let Event::Setup(setup) = &detail.events.first()?.event else { return None };
+    let restart =
+        detail.events.iter().find(|record| record.event == Event::Phase(Phase::Restart))?;
+    let how = if setup.restart == Restart::PowerCut { "a power failure" } else { "a kill" };
+    Some(
+        Subject::Cluster
+            .at(restart.us, format!("durability check: restarted all nodes after {how}")),
+    )
+}
+
+fn leader_changes(cluster: &ClusterHistory, group: GroupId, since: Micros) -> Vec<Milestone> {
+    let roles = cluster.of_group(Some(group));
+    let mut changes = Vec::new();
+    let mut previous: Option<NodeId> = None;
+
+    for (node, term) in roles.terms() {
+        if term.from > since && previous != Some(node) {
+            let mut text = format!("{node} became leader{}", group.suffix());
+            let split = roles.split_brains().iter().find(|split| split.from == term.from);
+            if let Some(split) = split.filter(|split| split.length() >= NOTICEABLE) {
+                let others = Vec::from_iter(
+                    roles.leaders(term.from).into_iter().filter(|other| *other != node),
+                );
+                // The split brain can continue between other nodes.
+                let is_rival = |(other, rival): &(NodeId, Window)| {
+                    others.contains(other) && rival.contains(term.from)
+                };
+                let end = roles
+                    .terms()
+                    .into_iter()
+                    .filter(is_rival)
+                    .map(|(_, rival)| rival.to)
+                    .fold(split.to, Micros::min);
+                let length = if end == END {
+                    "until the end".to_string()
+                } else {
+                    format!("for {}", words::seconds(end - term.from))
+                };
+                text.push_str(&format!(
+                    ", but {} also acted as leader {length}",
+                    words::nodes(&others)
+                ));
+            }
+            changes.push(Subject::Cluster.at(term.from, text));
+        }
+        previous = Some(node);
+
+        // A node may miss a poll or two while it changes its role.
+        let mut polls =
+            (0..10).map(|tenth| roles.at(node, Micros(term.to.0.saturating_add(tenth * 100_000))));
+        let next = polls.find(|state| *state != NodeState::Silent);
+        if term.to > since
+            && matches!(next, Some(NodeState::Follower | NodeState::Candidate | NodeState::CutOff))
+        {
+            changes.push(
+                Subject::Cluster.at(term.to, format!("{node} stepped down{}", group.suffix())),
+            );
+        }
+    }
+    changes
+}
+
+fn of_violation(violation: &Violation<'_>) -> Vec<Milestone> {
+    let line = |which: &str, operation: &Operation| {
+        let node = operation.node.map(|node| format!(" on {node}")).unwrap_or_default();
+        let request = super::table::shortened(&operation.op.to_string(), 32);
+        Subject::Symptom
+            .at(operation.invoked.at, format!("{which}{}: {request}{node}", violation.label))
+    };
+
+    match violation.operations[..] {
+        [] => Vec::new(),
+        [only] => vec![line("", only)],
+        [first, .., last] => vec![line("first ", first), line("last ", last)],
+    }
+}
+
+/// Describes a run's plan in one sentence: `killed the leader n1, then paused n2 (set workload)`.
+pub fn plan_sentence(run: &RunRecord) -> String {
+    const NAMED_MAX: usize = 3;
+
+    let mut faults = Vec::from_iter(run.faults.iter().filter(|fault| fault.began().is_some()));
+    faults.sort_by_key(|fault| fault.began());
+    let mut steps = Vec::new();
+    for fault in faults.iter().take(NAMED_MAX) {
+        let call = fault.trigger.as_ref().and_then(|trigger| trigger.call.as_ref());
+        steps.push(
+            action(fault)
+                + &call.map(|call| format!(" during a file {}", call.name)).unwrap_or_default(),
+        );
+    }
+    match faults.len() {
+        0 => steps.push("no faults".to_string()),
+        1..=NAMED_MAX => {}
+        all => steps.push(units::counted((all - NAMED_MAX) as u64, "more fault")),
+    }
+
+    let workload = run.workload.split([',', ' ', ':']).next().unwrap_or_default();
+    format!("{} ({workload} workload)", steps.join(", then "))
+}

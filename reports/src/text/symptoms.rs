@@ -1,0 +1,154 @@
+//! What went wrong in a failed run, the most telling symptom first: the user's own check, a crash, an anomaly,
+//! a gate.
+
+use splitbrain_history::History;
+use splitbrain_history::verdict::Anomaly;
+use splitbrain_judge::measure::main_anomaly::main_anomaly;
+use splitbrain_judge::violation::{Resurrection, Violation};
+use splitbrain_judge::wording;
+use splitbrain_record::{
+    Check, CheckName, Event, Incident, Metric, RunRecord, process_name, units,
+};
+
+use super::{RunDetail, table, words};
+
+/// The number of symptoms shown. Further ones are usually consequences, and the report lists them.
+const SHOWN_MAX: usize = 3;
+
+/// The lines quoted from the end of a script's output.
+const OUTPUT_LINES: usize = 4;
+
+/// The characters of a sentence that may hold text from the store or the user.
+const SENTENCE_MAX: usize = 300;
+
+/// A headline, followed by supporting sentences.
+type Symptom = Vec<String>;
+
+/// Renders each symptom after a cross.
+pub(super) fn lines(run: &RunRecord, detail: Option<&RunDetail>) -> Vec<String> {
+    let mut symptoms = Vec::from_iter(run.workloads().flat_map(of_user));
+    let crash = detail.and_then(|detail| of_crash(run, detail));
+    let has_crashed = crash.is_some();
+    symptoms.extend(crash);
+    symptoms.extend(detail.and_then(|detail| of_anomalies(run, detail)));
+
+    // A node that is down breaks most gates.
+    if !has_crashed {
+        symptoms.extend(of_gates(run));
+    }
+    // A canary fails by showing something other than its prediction, which only the reason tells.
+    if symptoms.is_empty() || !run.expectation.must_break.is_empty() {
+        symptoms = vec![vec![run.why.clone()]];
+    }
+
+    let mut lines = Vec::new();
+    for symptom in symptoms.iter().take(SHOWN_MAX) {
+        for (index, sentence) in symptom.iter().enumerate() {
+            let margin = if index == 0 { "  ✗ " } else { "    " };
+            lines.extend(table::wrapped(margin, &table::shortened(sentence, SENTENCE_MAX)));
+        }
+    }
+    lines
+}
+
+fn unexpected(run: &RunRecord) -> impl Iterator<Item = &Check> {
+    run.checks.iter().filter(|check| check.outcome.is_broken() && !run.expectation.accepts(check))
+}
+
+fn of_user(run: &RunRecord) -> Vec<Symptom> {
+    let is_unexpected = |name: &CheckName| unexpected(run).any(|check| check.name == *name);
+
+    let incident = run.main_incident().filter(|incident| is_unexpected(&incident.check));
+    let mut symptoms = Vec::from_iter(incident.map(|incident| of_incident(run, incident)));
+    for script in
+        run.user_checks.iter().filter(|script| is_unexpected(&CheckName::User(script.name.clone())))
+    {
+        symptoms.push(
+            [vec![format!("your check script {} failed", script.name)], quote(&script.output)]
+                .concat(),
+        );
+    }
+    symptoms
+}
+
+fn of_incident(run: &RunRecord, incident: &Incident) -> Symptom {
+    let Incident { check, at, process, location, details, output, .. } = incident;
+    let when = wording::faults_at(*at, &run.faults);
+
+    let mut symptom = match check {
+        CheckName::Assertion(message) => {
+            let source =
+                location.as_ref().map(|location| format!(" at {location}")).unwrap_or_default();
+            vec![format!("assertion failed: {message}"), format!("In {process}{source}, {when}.")]
+        }
+        _ => vec![format!("{process} exited with code 1, {when}")],
+    };
+    symptom.extend(details.clone());
+    symptom.extend(quote(output));
+    symptom
+}
+
+fn quote(output: &[String]) -> Vec<String> {
+    output[output.len().saturating_sub(OUTPUT_LINES)..]
+        .iter()
+        .filter(|line| !line.trim().is_empty())
+        .map(|line| format!("| {line}"))
+        .collect()
+}
+
+fn of_crash(run: &RunRecord, detail: &RunDetail) -> Option<Symptom> {
+    let check = unexpected(run).find(|check| check.name == CheckName::NoCrash)?;
+    let causes = detail.events.iter().filter_map(|record| match &record.event {
+        Event::CrashCause { node, line } => Some((process_name(&run.target.sidecars, *node), line)),
+        _ => None,
+    });
+
+    let (nodes, lines): (Vec<String>, Vec<&String>) = causes.unzip();
+    Some(match lines.first() {
+        Some(line) => vec![
+            format!("{} crashed; {} logged:", words::row(&nodes), nodes[0]),
+            format!("| {line}"),
+        ],
+        None => vec![format!("a node crashed: {}", check.outcome.text())],
+    })
+}
+
+fn of_anomalies(run: &RunRecord, detail: &RunDetail) -> Option<Symptom> {
+    let main = main_anomaly(&run.judgements, run.main_kind())?;
+    let Violation { summary, notes, .. } = Violation::of(run, &detail.history, &detail.events)?;
+    Some(
+        [vec![summary, format!("Example: {}", example(main.anomaly, &detail.history))], notes]
+            .concat(),
+    )
+}
+
+fn example(anomaly: &Anomaly, history: &History) -> String {
+    let Some(Resurrection { value, delete, read }) = Resurrection::behind(anomaly, history) else {
+        return anomaly.explanation.join(" ");
+    };
+
+    format!(
+        "{} was deleted at {}, but its old value came back: {} returned {value} at {}.",
+        delete.op.key(),
+        units::moment(delete.invoked.at),
+        words::nodes(read.node.as_slice()),
+        units::moment(read.invoked.at),
+    )
+}
+
+fn of_gates(run: &RunRecord) -> Vec<Symptom> {
+    let has_anomaly = !words::found(&run.judgements).is_empty();
+    let mut symptoms = Vec::new();
+    for Check { name, rule, outcome, .. } in unexpected(run) {
+        // An anomaly comes with its own note on convergence.
+        let is_told = name.is_user_defined()
+            || (has_anomaly && *name == CheckName::Gate(Metric::Convergence));
+        if name.is_gate() && !is_told {
+            symptoms.push(vec![
+                format!("gate {name}: {}", outcome.text()),
+                format!("Required: {rule}."),
+            ]);
+        }
+    }
+    symptoms
+}

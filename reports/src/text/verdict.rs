@@ -1,0 +1,94 @@
+//! The last line of a screen: the verdict.
+
+use splitbrain_judge::ExitCode;
+use splitbrain_record::{Purpose, RunResult, SuiteRecord, page, units};
+
+use super::{table, words};
+
+/// Renders an empty line and the verdict for an exit code. A `reason` that does not fit goes above the verdict,
+/// so that the last line always starts with its word.
+pub(super) fn lines(code: u8, reason: &str) -> Vec<String> {
+    const RESULTS: [RunResult; 5] = [
+        RunResult::Pass,
+        RunResult::Fail,
+        RunResult::Undecided,
+        RunResult::Environment,
+        RunResult::HarnessBug,
+    ];
+    let result = RESULTS.into_iter().find(|result| ExitCode::from_result(*result) as u8 == code);
+    let word = result.map_or("STOPPED", words::result);
+
+    let line = format!("{word}  {reason}");
+    if line.chars().count() <= page::width() && !line.contains('\n') {
+        return vec![String::new(), line];
+    }
+    [table::paragraph("", reason), vec![format!("{word}  exit code {code}")]].concat()
+}
+
+/// Renders a suite's verdict: `FAIL  1 of 6 tests failed in 41.2 s (seed 0x43d0c3ac)`.
+pub(super) fn of_suite(suite: &SuiteRecord) -> Vec<String> {
+    if suite.is_empty_part() {
+        return table::paragraph("DONE  ", &suite.exit_reason);
+    }
+    if is_clean_by_hand(suite) {
+        let operations = units::counted(words::operations(&suite.runs[0]), "operation");
+        return lines(
+            suite.exit_code,
+            &format!("no anomalies in {operations}, but a pass needs `splitbrain run`"),
+        );
+    }
+
+    // Missing runs and interrupts decide a suite without being any run's result.
+    let deciding = suite.runs.iter().filter(|run| run.result == suite.result).count();
+    if words::was_stopped(suite) || deciding == 0 {
+        return lines(suite.exit_code, &suite.exit_reason);
+    }
+
+    let mut text = match suite.result {
+        RunResult::Pass => format!("{} passed", tests(suite)),
+        _ => outcomes(suite),
+    };
+    text.push_str(&format!(" in {}", units::duration(suite.took)));
+    match &suite.part {
+        _ if suite.database.is_some() => {}
+        Some(part) => {
+            text.push_str(&format!(" (only part {}/{} of the suite)", part.number, part.of))
+        }
+        None => text.push_str(&format!(" (seed {})", suite.seed)),
+    }
+    lines(suite.exit_code, &text)
+}
+
+/// Returns whether `check` at the prompt found nothing. A few operations are never enough for a pass.
+pub(super) fn is_clean_by_hand(suite: &SuiteRecord) -> bool {
+    matches!(&suite.runs[..], [run] if run.by_hand && run.result == RunResult::Undecided)
+        && !words::was_stopped(suite)
+}
+
+/// Counts the runs that have a line on the screen.
+fn tests(suite: &SuiteRecord) -> String {
+    let listed = suite.runs.iter().filter(|run| {
+        matches!(run.purpose, Purpose::Test | Purpose::Canary) || run.result != RunResult::Pass
+    });
+    units::counted(listed.count() as u64, "test")
+}
+
+fn outcomes(suite: &SuiteRecord) -> String {
+    let mut parts = Vec::new();
+    for (result, verb) in [
+        (RunResult::Fail, "failed"),
+        (RunResult::HarnessBug, "hit a bug in Splitbrain"),
+        (RunResult::Environment, "could not run"),
+        (RunResult::Undecided, "ended without a verdict"),
+    ] {
+        match suite.runs.iter().filter(|run| run.result == result).count() {
+            0 => {}
+            count if parts.is_empty() => parts.push(format!("{count} of {} {verb}", tests(suite))),
+            count => parts.push(format!("{count} {verb}")),
+        }
+    }
+    parts.extend(suite.planned.map(|planned| {
+        format!("{} did not start", (planned as usize).saturating_sub(suite.runs.len()))
+    }));
+    words::row(&parts)
+}
