@@ -70,6 +70,20 @@ try_ticket_shop() {
   ! "${run[@]}" asynchronous && grep -q 'assertion failed: no ticket is sold twice' "$out/shop/latest/report.txt"
 }
 
+try_kubernetes() {
+  local tests=$PWD/harness/tests/kubernetes
+  mkdir "$out/pods"
+  if [ -n "${SPLITBRAIN_TEST_CONTEXT:-}" ]; then
+    step "Kubernetes" env --chdir="$out/pods" "$tests/run.sh" "$SPLITBRAIN"
+  elif [ "$(id -u)" = 0 ] && [ -d /sys/fs/cgroup/freezer ] && [ -d /usr/lib/postgresql/15 ] &&
+    scripts/dev/kubernetes.sh fetch "$out/kubernetes"; then
+    step "Kubernetes" env LIMIT=2400 scripts/dev/kubernetes.sh run "$out/kubernetes" "$out/pods" sh -ec \
+      "'$tests/images.sh' '$SPLITBRAIN'; mkdir /opt/state/tests; cd /opt/state/tests; '$tests/run.sh' '$SPLITBRAIN'"
+  else
+    skip kubernetes "it needs SPLITBRAIN_TEST_CONTEXT, or root, cgroups of version 1 and Debian's PostgreSQL 15"
+  fi
+}
+
 try_release() {
   step "release archive" env PROFILE=dev scripts/release.sh "$out/packages"
   if [ -z "${SPLITBRAIN_TEST_ENGINE:-}" ] || [ "$(id -u)" != 0 ] || ! provide kubectl kubernetes-client; then
@@ -95,6 +109,7 @@ step "mutation matrix" scripts/dev/matrix.sh --covering --out "$out/matrix"
 
 collect "other lints"
 collect "all random cases"
+try_kubernetes
 
 step "example of the library" cargo test --locked --quiet --target-dir target/turmoil \
   --manifest-path workloads/examples/turmoil/Cargo.toml

@@ -8,9 +8,9 @@ use std::process::ExitCode;
 
 use clap::Parser;
 use splitbrain_node::NodeArgs;
-use splitbrain_testbed::compose;
 use splitbrain_testbed::file_layer::{self, DiskArgs};
 use splitbrain_testbed::ssh::agent;
+use splitbrain_testbed::{compose, kubernetes};
 
 /// Run one node of the built-in store.
 #[derive(Parser)]
@@ -41,6 +41,9 @@ fn main() -> ExitCode {
         Some(agent::COMMAND) => agent::main(std::io::stdout()),
         Some(compose::agent::COMMAND) => {
             compose::agent::main(std::io::stdin(), std::io::stdout(), std::io::stderr())
+        }
+        Some(kubernetes::agent::COMMAND) => {
+            kubernetes::agent::main(std::io::stdin(), std::io::stdout(), std::io::stderr())
         }
         _ => splitbrain::cli::main(),
     }

@@ -214,6 +214,11 @@ fn nothing_is_left_after_the_harness_is_killed() {
 
 #[test]
 fn the_examples_are_valid_and_impossible_faults_are_refused() {
+    const PODS: &str =
+        "kubernetes: { context: staging, namespace: test, pods: app=etcd, port: 2379 }";
+    const REMOTE: &str =
+        "addresses: ['192.0.2.1:1', '192.0.2.1:2', '192.0.2.1:3']\n  kill: echo\n  start: echo";
+
     let validate = |example: &str, from: &str, to: &str| {
         let directory = tempfile::tempdir().unwrap();
         let suite = root().join("workloads/examples").join(example).join("suite.yaml");
@@ -236,9 +241,14 @@ fn the_examples_are_valid_and_impossible_faults_are_refused() {
             "would have no effect",
         ),
         ("compose", "like: etcd", "like: etcd\n  first: --new", "cannot be used with `compose`"),
-        ("kubernetes", "kill: { node", "partition: { isolate", "do not pass through splitbrain"),
-        ("kubernetes", "  process:", "  logs:", "`process`, to prove the effect"),
-        ("kubernetes", "kill {id}", "kill {pid}", "not local processes"),
+        ("kubernetes", "kill:", "disk-loss:", "its nodes are pods"),
+        ("kubernetes", "kill:", "reset:", "can only be partitioned"),
+        ("kubernetes", "context: staging, ", "", "`context`"),
+        ("kubernetes", "app=etcd", "' '", "`pods` cannot be empty"),
+        ("kubernetes", "like: etcd", "like: postgres", "needs a login"),
+        ("kubernetes", PODS, REMOTE, "do not pass through splitbrain"),
+        ("kubernetes", PODS, REMOTE, "`process`, to prove the effect"),
+        ("kubernetes", PODS, &format!("{REMOTE}\n  process: echo\n  logs: echo {{pid}}"), "not local processes"),
     ] {
         let (is_valid, errors) = validate(example, from, to);
         assert!(!is_valid && errors.contains(expected), "{to}: {errors}");

@@ -71,7 +71,7 @@ runs:
         ("run s.yaml --only plain", FAIL, "| found 3"),
         ("check runs/latest/plain", FAIL, "| found 3"),
         ("report runs/latest --format junit", PASS, "one-node: found 3"),
-        ("replay runs/latest/plain", FAIL, "check:one-node"),
+        ("replay runs/latest/plain", FAIL, "check script one-node failed"),
     ] {
         let mut command = Command::new(env!("CARGO_BIN_EXE_splitbrain"));
         let output = command.args(arguments.split(' ')).current_dir(&directory).output().unwrap();

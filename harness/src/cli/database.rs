@@ -13,7 +13,7 @@ use splitbrain_runner::suite::database::{self, Failover, Test};
 use splitbrain_testbed::config::units::Time;
 use splitbrain_testbed::results::directory::SuiteDirectory;
 use splitbrain_testbed::results::secret;
-use splitbrain_testbed::target;
+use splitbrain_testbed::{kubernetes, target};
 
 use super::output::{Output, command_line};
 use super::{CommandResult, Failure, eprint, report, sources, with_pool};
@@ -132,6 +132,15 @@ fn define_test(args: &Args, stores: &[PathBuf]) -> Result<Test, Failure> {
         );
         Failure::usage(Diagnostic::new("cannot tell which kind of database --url names", help))
     })?;
+
+    if args.inject.is_some()
+        && args.urls.iter().any(|url| kubernetes::is_port_forward(&host_in(url)))
+    {
+        return Err(Failure::usage(Diagnostic::new(
+            "--url names a `kubectl port-forward`, which ends with its pod and would look like an outage",
+            "use a target with `kubernetes`; `splitbrain init --example kubernetes` writes one",
+        )));
+    }
 
     mask_passwords(&args.urls);
     let define_url =

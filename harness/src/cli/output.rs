@@ -41,6 +41,10 @@ impl Output {
         seed: Seed,
         resume: Option<&Path>,
     ) -> anyhow::Result<Batch<'a>> {
+        for pods in targets.survey()? {
+            super::eprint(&pods);
+        }
+
         // From here on there are results to save, so a signal no longer ends the process at once.
         pool.signals.make_graceful();
         let started = chrono::Local::now().to_rfc3339_opts(chrono::SecondsFormat::Secs, false);

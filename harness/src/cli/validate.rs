@@ -97,6 +97,14 @@ impl ValidationReport {
             planned.iter().flat_map(|run| not_checked(run, kinds)).collect();
         self.lines.extend(ruled_out);
 
+        let mut targets = planned.iter().filter_map(|run| run.target.kind_in(kinds));
+        if let Some(target) = targets.find(|target| target.has_pods()) {
+            let faults = splitbrain_runner::faults::unsupported_kinds(target).join(", ");
+            let faults = format!("{faults}; between pods, any network fault but partition");
+            let lines = text::wrapped("  not available: ", &faults);
+            self.lines.push_str(&(lines.join("\n") + "\n"));
+        }
+
         let obstacle =
             planned.iter().find_map(|run| machine::obstacle(run, run.target.kind_in(kinds)?));
         if let Some(obstacle) = obstacle {

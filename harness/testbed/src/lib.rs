@@ -3,8 +3,9 @@
 //! [`cluster::Cluster`] owns all of it for one run, and faults see it through the [`Testbed`] trait. It
 //! reaches processes and files through a [`host::Host`], and links through [`network::Links`].
 //!
-//! There are four hosts: [`local`] for processes on this machine, [`ssh`] for processes on other machines,
-//! [`compose`] for containers, and `external` for nodes that another program has started. [`Placement`]
+//! There are five hosts: [`local`] for processes on this machine, [`ssh`] for processes on other machines,
+//! [`compose`] for containers, [`kubernetes`] for pods,
+//! and `external` for nodes that another program has started. [`Placement`]
 //! chooses among them.
 //!
 //! Below these, [`target`] describes and calls the store, [`results`] owns the run directory, and [`config`]
@@ -16,11 +17,13 @@ pub mod cluster;
 pub mod command_client;
 pub mod compose;
 pub mod config;
+mod container;
 pub mod events;
 pub(crate) mod external;
 pub mod file_layer;
 pub mod host;
 mod interface;
+pub mod kubernetes;
 pub mod local;
 pub mod network;
 mod placement;

@@ -20,6 +20,7 @@ pub(super) enum Kind {
     /// Processes on machines that SSH reaches.
     Hosts(Vec<HostName>),
     Containers,
+    Pods,
     /// Another program has started them.
     External,
 }
@@ -31,6 +32,8 @@ impl Placement {
             Kind::Hosts(hosts.to_vec())
         } else if description.containers.compose.is_some() {
             Kind::Containers
+        } else if description.has_pods() {
+            Kind::Pods
         } else if !description.has_own_processes() {
             Kind::External
         } else if let Some(why) = description.needs_shared_network() {
@@ -50,6 +53,7 @@ impl Placement {
             Kind::Hosts(_) => {
                 Some(NetworkPath::Proxies { why: "the nodes are on other hosts".into() })
             }
+            Kind::Pods => Some(NetworkPath::Pods),
             Kind::External => None,
         }
     }
@@ -64,7 +68,7 @@ impl Placement {
         matches!(self.0, Kind::Loopback(_))
     }
 
-    /// Returns whether the harness starts the nodes, and so sees their exits.
+    /// Returns whether the harness sees the nodes start and exit.
     pub fn owns_nodes(&self) -> bool {
         self.0 != Kind::External
     }
@@ -78,7 +82,7 @@ impl Placement {
         let why = match self.path() {
             Some(NetworkPath::Switch) => return Ok(()),
             Some(NetworkPath::Proxies { why }) => why,
-            None => "splitbrain does not start the nodes".to_string(),
+            Some(NetworkPath::Pods) | None => "splitbrain does not start the nodes".to_string(),
         };
         Err(Diagnostic {
             message: format!("{subject} needs a separate network for each node: {why}"),

@@ -1,13 +1,14 @@
 """Probes one kind of network under faults, and compares the results with TABLE.
 
 usage: compare.py bridge                      (as root of a new network namespace)
-       compare.py switch|proxies|hosts|compose SPLITBRAIN
+       compare.py switch|proxies|hosts|compose|kubernetes SPLITBRAIN
 
 `bridge` is the reference: a Linux bridge with nftables rules. The working directory must have `node.py`, and
 be writable for the nodes.
 """
 
 import json
+import os
 import signal
 import subprocess
 import sys
@@ -42,6 +43,9 @@ FAULTS = {
 # The faults that a packet filter cannot make. The other networks must still agree on them.
 NOT_ON_BRIDGE = ["reset", "stall", "half-open"]
 
+# The kubelet restarts a killed container before the probes end.
+NOT_ON_KUBERNETES = [*NOT_ON_BRIDGE, "kill"]
+
 # The rules of each node on the bridge. Like Jepsen's, they filter what arrives.
 RULES = {
     1: "ip saddr 10.0.0.2 drop; ip saddr 10.0.0.3 tcp flags != syn drop; ip saddr 10.0.0.3 reject;",
@@ -52,6 +56,11 @@ RULES = {
 
 NODES = range(1, 10)
 HERE = Path.cwd()
+
+
+def faults_of(network):
+    missing = {"bridge": NOT_ON_BRIDGE, "kubernetes": NOT_ON_KUBERNETES}.get(network, [])
+    return {name: fault for name, fault in FAULTS.items() if name not in missing}
 
 
 def known_difference(network, fault, probe):
@@ -136,6 +145,9 @@ def write_suite(network):
     }
     if network == "compose":
         target |= write_compose_file()
+    elif network == "kubernetes":
+        pods = {"namespace": "default", "pods": "app=probes", "port": 80, "image": "lab/agent:1"}
+        target["kubernetes"] = pods | {"context": os.environ["SPLITBRAIN_TEST_CONTEXT"]}
     else:
         target["run"] = f"python3 {HERE}/node.py {{node}} {HERE} {{client}} {{peer}} {{others.node}}={{others.dial}}"
         target["links"] = "namespaces" if network == "switch" else "proxies"
@@ -151,7 +163,7 @@ def write_suite(network):
         "clients": len(NODES),
         "rate": 2,
         "duration": "5m",
-        "faults": [{kind: keys | schedule} for kind, keys in FAULTS.values()],
+        "faults": [{kind: keys | schedule} for kind, keys in faults_of(network).values()],
     }
     hosts = ["a", "b", "c"] if network == "hosts" else []
     Path("suite.yaml").write_text(json.dumps({"suite": "probes", "hosts": hosts, "target": target, "runs": [run]}))
@@ -167,9 +179,9 @@ def probe_harness(network, splitbrain):
     try:
         await_condition(lambda: '"phase":"load"' in events(), harness)
         Path("loaded").touch()
-        await_condition(lambda: events().count('"step":"in-force"') == len(FAULTS), harness)
+        await_condition(lambda: events().count('"step":"in-force"') == len(faults_of(network)), harness)
         Path("active").touch()
-        await_condition(lambda: events().count('"step":"healed"') == len(FAULTS), harness)
+        await_condition(lambda: events().count('"step":"healed"') == len(faults_of(network)), harness)
         Path("healed").touch()
         await_condition(Path("results").exists, harness)
     finally:
@@ -180,7 +192,7 @@ def probe_harness(network, splitbrain):
 def differences(network):
     (_, *probes), *rows = (line.split() for line in TABLE.strip().splitlines())
     for (fault, *expected), results in zip(rows, json.loads(Path("results").read_text()), strict=True):
-        if network == "bridge" and fault in NOT_ON_BRIDGE:
+        if fault not in faults_of(network):
             continue
         for probe, wanted, result in zip(probes, expected, results, strict=True):
             event = known_difference(network, fault, probe)

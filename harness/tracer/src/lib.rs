@@ -13,6 +13,7 @@
 pub mod channel;
 mod client;
 mod functions;
+pub mod hold;
 mod message;
 mod skew;
 #[cfg(target_arch = "x86_64")]

@@ -14,6 +14,8 @@ use crate::units;
 pub enum NetworkPath {
     /// A switch that forwards each frame.
     Switch,
+    /// The network of a Kubernetes cluster, with a packet filter in each pod.
+    Pods,
     /// TCP proxies.
     Proxies {
         /// The reason why there is no switch.
@@ -25,6 +27,7 @@ impl fmt::Display for NetworkPath {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             NetworkPath::Switch => f.write_str("packet switch"),
+            NetworkPath::Pods => f.write_str("Kubernetes, with a packet filter in each pod"),
             NetworkPath::Proxies { why } => write!(f, "proxies ({why})"),
         }
     }
@@ -93,6 +96,13 @@ pub enum NetworkFinding {
     SlowLink,
     /// A tunnel between hosts acknowledged the bytes of a half-open connection.
     HalfOpenTunnel,
+    /// A connection to a pod lasted through a partition, from an address that the harness cannot attribute.
+    UncutCaller {
+        /// The pod.
+        node: NodeId,
+        /// The caller.
+        ip: IpAddr,
+    },
 }
 
 impl NetworkFinding {
@@ -117,6 +127,7 @@ impl NetworkFinding {
             NetworkFinding::Overflow { .. }
             | NetworkFinding::UnproxiedPort { .. }
             | NetworkFinding::AddedAddress { .. }
+            | NetworkFinding::UncutCaller { .. }
             | NetworkFinding::SharedListener
             | NetworkFinding::LateRefusal
             | NetworkFinding::OneWayCut
@@ -154,6 +165,9 @@ impl fmt::Display for NetworkFinding {
             }
             NetworkFinding::AddedAddress { node, ip } => {
                 write!(f, "{node} gave itself the address {ip}, where no fault applies")
+            }
+            NetworkFinding::UncutCaller { node, ip } => {
+                write!(f, "{ip} stayed connected to {node} during a partition")
             }
             NetworkFinding::SharedListener => f.write_str(
                 "connect timeouts: the proxy at an advertised address accepted across a partition",

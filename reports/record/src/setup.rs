@@ -33,6 +33,9 @@ pub struct RunSetup {
     pub spares: u16,
     /// Whether another program started the nodes, so that the harness cannot see them exit.
     pub is_external: bool,
+    /// Whether a load balancer chooses the clients' nodes, so that some nodes may get no requests.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub has_balancer: bool,
     /// The number of leaders that the target has.
     #[serde(default, skip_serializing_if = "Leaders::is_one")]
     pub leaders: Leaders,

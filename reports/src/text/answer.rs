@@ -134,7 +134,7 @@ fn store_with_settings(target: &TargetRecord, given: &[String]) -> String {
     let store = words::target(target);
     if !settings.is_empty() {
         format!("{store} with {}", words::row(&settings))
-    } else if store == target.name {
+    } else if !target.settings.contains_key("profile") {
         format!("{store} with its default settings")
     } else {
         // The name includes a profile.

@@ -221,7 +221,7 @@ pub fn explore_brief(report: &ExploreReport, style: &Style) -> String {
 fn effort(report: &ExploreReport) -> Vec<String> {
     let plans = units::counted(report.runs as u64, "plan");
     let mut text = format!(
-        "Tried {plans} in {} (seed {}). A plan is a sequence of faults on a new cluster.",
+        "Tried {plans} in {} (seed {}). A plan is one test with a sequence of faults.",
         duration(report.seconds),
         report.seed
     );

@@ -1,7 +1,9 @@
 //! The warnings of a pass. Each says what the user can do about it; other limits are left to the report.
 
 use splitbrain_judge::{assertion_coverage, wording};
-use splitbrain_record::{Check, CheckName, Event, Measurement, Metric, RunRecord, SuiteRecord};
+use splitbrain_record::{
+    Check, CheckName, Event, Measurement, Metric, NetworkFinding, RunRecord, SuiteRecord,
+};
 
 use super::{RunDetail, commands, scenarios, table, words};
 
@@ -70,6 +72,7 @@ fn is_close(gate: &Check) -> bool {
 
 fn lost_traffic(detail: &RunDetail) -> Option<String> {
     detail.events.iter().find_map(|record| match &record.event {
+        Event::Network(finding @ NetworkFinding::UncutCaller { .. }) => Some(format!("{finding}. If that is a peer behind a node port or a gateway, it escaped the cut; make the peers use pod or cluster IPs.")),
         Event::Network(finding) => Some(format!("{finding}; {}.", finding.remedy()?)),
         _ => None,
     })

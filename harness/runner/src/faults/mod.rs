@@ -42,7 +42,9 @@ use std::time::Duration;
 pub use acknowledgements::Acknowledgements;
 pub use action::{Action, ActivePeriod, Evidence, FaultContext, ResolvedFault};
 pub use injector::{Injection, Injector};
-pub use needs::{Feature, InRandomPlans, Needs, Prerequisite, Refusal, VictimKinds};
+pub use needs::{
+    Feature, InRandomPlans, Needs, Prerequisite, Refusal, VictimKinds, unsupported_kinds,
+};
 pub use network::bandwidth::BytesPerSecond;
 pub use registry::{AnyFault, KINDS, Kind};
 pub use reservations::Resource;

@@ -25,6 +25,8 @@ pub struct Needs {
     pub alters_keys: bool,
     /// Whether some of those links are between nodes.
     pub has_peers: bool,
+    /// Whether dropping or rejecting packets is all that the fault does to them.
+    pub only_filters: bool,
     /// The program that the fault starts instead of the target's own.
     pub program: Option<Replacement>,
     /// The role of the files that the fault damages. The target must declare it in `on-disk`.
@@ -211,7 +213,13 @@ impl Needs {
     /// Returns why `target` does not meet the needs. A missing leader is reported separately,
     /// because another selector can avoid it.
     fn unmet_by(&self, target: &Description) -> Option<String> {
-        if self.has_peers && target.is_external() {
+        if self.has_peers && target.has_pods() && !self.only_filters {
+            return Some(
+                "links between pods can only be partitioned, and not with `action: stall`"
+                    .to_string(),
+            );
+        }
+        if self.has_peers && target.is_external() && !target.has_pods() {
             let reason = "the links between its nodes do not pass through splitbrain; use `scope: clients` or `command`";
             return Some(reason.to_string());
         }
@@ -226,6 +234,15 @@ impl Feature {
     /// that splitbrain starts, containers of a Compose file, or external, which means started by others.
     fn missing_from(self, target: &Description) -> Option<String> {
         match self {
+            Feature::Kill | Feature::Pause | Feature::Supervision if target.has_pods() => None,
+            Feature::OwnProcesses
+            | Feature::FileLayer
+            | Feature::FailingWrites
+            | Feature::Packets
+                if target.has_pods() =>
+            {
+                Some("its nodes are pods, and this needs local processes".to_string())
+            }
             Feature::OwnProcesses | Feature::FileLayer if target.containers.compose.is_some() => {
                 Some("its nodes are containers, and this needs local processes".to_string())
             }
@@ -371,6 +388,11 @@ fn refuse_unknown_leader(
 /// Returns the kinds of fault that `target` supports in at least one form.
 fn supported_kinds(target: &Description) -> Vec<&'static str> {
     KINDS.iter().filter(|kind| supports_kind(target, kind)).map(|kind| kind.name).collect()
+}
+
+/// Returns the kinds of fault that `target` supports in no form.
+pub fn unsupported_kinds(target: &Description) -> Vec<&'static str> {
+    KINDS.iter().filter(|kind| !supports_kind(target, kind)).map(|kind| kind.name).collect()
 }
 
 /// Returns whether `target` meets the prerequisite of `kind`, and the needs of one of its examples.

@@ -406,7 +406,11 @@ impl ActiveRun<'_> {
     async fn new_load(&self) -> anyhow::Result<Load> {
         let plan = self.plan;
         let mut workers = Vec::new();
-        let nodes = self.target.client_nodes();
+        let balancer = self.cluster.balancer();
+        let nodes =
+            balancer.as_ref().map_or_else(|| self.target.client_nodes(), |selected| selected());
+        anyhow::ensure!(!nodes.is_empty(), "the Service selects none of the store's pods");
+
         // The user's commands have clients of their own.
         let clients = if self.commands.is_some() { 0 } else { plan.clients };
         for node in nodes.iter().cycle().take(clients.into()) {
@@ -414,7 +418,8 @@ impl ActiveRun<'_> {
         }
 
         let routing = self.target.description().client.routing;
-        let router = Router::new(routing, nodes.len(), self.cluster.status());
+        let mut router = Router::new(routing, nodes.len(), self.cluster.status());
+        router.balancer = balancer;
         Ok(Load {
             workers,
             router: Arc::new(router),

@@ -53,6 +53,11 @@ fn described_setup(plan: &PlannedRun, description: &Description, record: TargetR
         },
         spares: 0,
         is_external: !placement.owns_nodes(),
+        has_balancer: description
+            .external
+            .kubernetes
+            .as_ref()
+            .is_some_and(|pods| pods.service.is_some()),
         leaders: description.general.leaders,
         reads_locally: description.capabilities().contains(&Capability::LocalRead),
         promises_progress: description.admin.progress == Some(true),

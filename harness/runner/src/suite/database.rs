@@ -1,17 +1,13 @@
 //! The suite of `run STORE --url URL`, for a database that the user already runs.
-//!
-//! The file `url.yaml` in the directory of a store has the part of the description that differs between
-//! stores.
 
 use serde_json::{Value as Json, json};
+use splitbrain_testbed::config::embedded;
 use splitbrain_testbed::config::units::Time;
-use splitbrain_testbed::config::{self, embedded};
 use splitbrain_testbed::target::KnownTargets;
-use splitbrain_testbed::target::description::{Description, to_json};
+use splitbrain_testbed::target::description::to_json;
+pub use splitbrain_testbed::target::loading::by_url::description;
 
 use super::Suite;
-
-const FILE: &str = "url.yaml";
 
 /// The time that a run has besides `--observe`: for `--inject`, for `--heal`, and for the recovery.
 const COMMANDS_AND_RECOVERY: Time = Time::from_secs(25 * 60);
@@ -43,7 +39,7 @@ pub struct Failover {
 /// Returns the names of the stores that can be tested by URL.
 pub fn stores() -> Vec<&'static str> {
     let stores = embedded::descriptions().map(|(store, _)| store);
-    stores.filter(|store| embedded::file(store, FILE).is_some()).collect()
+    stores.filter(|store| description(store).is_some()).collect()
 }
 
 /// Returns the store that a URL's scheme names, such as `NAME://`, `NAMEs://` or `NAME+srv://`. The name can also
@@ -91,13 +87,6 @@ pub fn suite(test: &Test, kinds: &KnownTargets) -> Result<Suite, String> {
     super::parse("--url", &super::write(&suite, &[]), kinds).map_err(|error| error.to_string())
 }
 
-/// Returns a store's part of the description; `None` if the store cannot be tested by URL.
-pub fn description(store: &str) -> Option<Description> {
-    let (own, _) =
-        config::parse(FILE, embedded::file(store, FILE)?).expect("an embedded file is well-formed");
-    Some(own)
-}
-
 fn target(test: &Test) -> Result<Json, String> {
     let own = description(&test.store).ok_or_else(|| {
         format!("--url: expected one of {} before it, got \"{}\"", stores().join(", "), test.store)
@@ -107,10 +96,7 @@ fn target(test: &Test) -> Result<Json, String> {
     let mut target = to_json(&own);
     target["driver"] = json!(format!("{driver} --name {}", test.name));
     target["urls"] = json!(test.urls);
-    target["status"] = json!({ "driver": "status" });
-    target["can"] = json!(["compare-and-set", "delete", "list-append", "transaction"]);
-    // The harness knows nothing about the replication, and the database may be far away.
-    target["invariants"] = json!([]);
+    // The database may be far away.
     target["timeouts"] =
         json!({ "status": "5s", "start": "30s", "settle": "60s", "command": "10m" });
     Ok(target)

@@ -17,6 +17,7 @@ use crate::compose::ComposeHost;
 use crate::events::EventLog;
 use crate::external::ExternalHost;
 use crate::host::{Host, Instrument};
+use crate::kubernetes::PodHost;
 use crate::local::command::Commands;
 use crate::local::files::LocalFiles;
 use crate::local::process::Processes;
@@ -88,6 +89,7 @@ impl Cluster {
             Kind::Namespaces | Kind::Loopback(_) => parts.place_locally(topology, reaper).await?,
             Kind::Hosts(hosts) => parts.place_on_hosts(topology, hosts).await?,
             Kind::Containers => parts.place_in_containers(topology).await?,
+            Kind::Pods => parts.attach_to_pods(topology).await?,
             Kind::External => parts.attach_to_external(topology).await?,
         };
 
@@ -148,10 +150,19 @@ impl Parts {
     /// Starts the driver if the description has one, which completes the topology.
     async fn with_driver(&self, mut topology: Topology) -> anyhow::Result<Arc<Topology>> {
         if let Some(line) = &self.target.description().client.driver {
-            let argv = self.target.argv(line, NodeId(1), &topology)?;
+            let mut argv = self.target.argv(line, NodeId(1), &topology)?;
+            let mut urls = self.target.description().external.urls.clone();
+            if let Some(url) = self.target.description().pod_url() {
+                urls = vec![url.clone(); self.target.nodes().into()];
+                argv.extend([
+                    "--name".into(),
+                    format!("splitbrain_{}", &addresses::password()?[..8]),
+                ]);
+            }
+
             let driver = Driver::start(&self.commands, self.directory.path(), &argv).await?;
             self.proxies.set_client(driver.pid());
-            for (node, url) in (1..).map(NodeId).zip(&self.target.description().external.urls) {
+            for (node, url) in (1..).map(NodeId).zip(&urls) {
                 let url = self.target.argv(url, node, &topology)?.join(" ");
                 driver.route(topology.nodes[&node].client, url);
             }
@@ -252,6 +263,24 @@ impl Parts {
             self.commands.clone(),
             self.events.clone(),
             move |node, pid| starts.expected().started(node, pid),
+            move |exit| exits.record(exit),
+        )
+        .await?;
+
+        self.links.0.push(host.links());
+        Ok((Box::new(host), topology))
+    }
+
+    async fn attach_to_pods(&mut self, topology: Topology) -> anyhow::Result<Placed> {
+        let topology = self.with_driver(topology).await?;
+
+        let exits = self.exits.clone();
+        let host = PodHost::attach(
+            self.target.clone(),
+            topology.clone(),
+            self.files(),
+            self.commands.clone(),
+            self.events.clone(),
             move |exit| exits.record(exit),
         )
         .await?;

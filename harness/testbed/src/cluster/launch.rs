@@ -43,6 +43,9 @@ impl Cluster {
         if !self.target.description().external.urls.is_empty() {
             return self.prepare_database().await;
         }
+        if self.target.description().has_pods() {
+            return self.await_pods().await;
+        }
 
         for service in self.services() {
             self.launch_service(service).await?;
@@ -63,6 +66,17 @@ impl Cluster {
             // Nothing would restart that node, so the steps could only time out.
             exit = self.exit_before_ready() => bail!(exit),
         }
+    }
+
+    /// Waits until each pod has its agent and its port-forward.
+    async fn await_pods(&self) -> anyhow::Result<()> {
+        for node in NodeId::first(self.target.nodes()) {
+            self.start_node(node).await?;
+        }
+        if self.target.description().pod_url().is_some() {
+            self.prepare_database().await?;
+        }
+        Ok(())
     }
 
     /// Starts a service, and waits until it is ready.

@@ -158,7 +158,9 @@ impl Cluster {
         if let Some(driver) = &self.topology.driver
             && let Some(url) = driver.url_of(self.topology.nodes[&node].client)
         {
-            driver.route(proxy.addr(), url);
+            // A pod's URL names its port-forward, so its clients can pass the proxy.
+            let forwarded = self.topology.nodes[&node].client.to_string();
+            driver.route(proxy.addr(), url.replace(&forwarded, &proxy.addr().to_string()));
         }
         Ok(proxy)
     }
@@ -220,6 +222,11 @@ impl Cluster {
             }
             self.links.check()
         })
+    }
+
+    /// Returns the load balancer that clients follow, if there is one.
+    pub fn balancer(&self) -> Option<crate::host::Balancer> {
+        self.host.balancer()
     }
 
     /// Stops polling, kills all processes and closes the proxies. All exits are events when it returns.

@@ -3,7 +3,7 @@
 //! It signals and lists the node's processes, or else runs the switch. It exits when its input
 //! closes, and the kernel then kills every other process of its PID namespace (pid_namespaces(7)).
 
-use std::io::{ErrorKind, Read, Write};
+use std::io::{Read, Write};
 use std::process::ExitCode;
 use std::time::Duration;
 
@@ -14,13 +14,12 @@ use nix::sys::signal::{Signal, kill};
 use nix::sys::wait::wait;
 use nix::unistd::{Gid, Pid, Uid, setresgid, setresuid};
 use serde_json::{Value as Json, json};
-use splitbrain_tracer::channel::frame::{self, Heartbeat, MARKER, Sender};
-use splitbrain_tracer::channel::{self, Message};
 
 use super::addresses::AddedAddresses;
 use super::assertions::Volume;
 use super::message::{ComposeCall, NodeProcesses, ProcessCall};
 use super::wiring;
+use crate::container;
 use crate::host::ProcessInfo;
 use crate::local::limits;
 use crate::local::process_table::{ProcessStat, ProcessTable};
@@ -34,37 +33,22 @@ pub const COMMAND: &str = "__container";
 const REAP_INTERVAL: Duration = Duration::from_millis(20);
 
 /// Answers requests until `input` closes.
-pub fn main(
-    input: impl Read,
-    output: impl Write + Send + 'static,
-    mut errors: impl Write,
-) -> ExitCode {
-    let Err(error) = serve(input, output) else { return ExitCode::SUCCESS };
-    writeln!(errors, "{error:#}").ok();
-    ExitCode::FAILURE
+pub fn main(input: impl Read, output: impl Write + Send + 'static, errors: impl Write) -> ExitCode {
+    container::exit_code(serve(input, output), errors)
 }
 
-fn serve(mut input: impl Read, mut output: impl Write + Send + 'static) -> anyhow::Result<()> {
+fn serve(input: impl Read, output: impl Write + Send + 'static) -> anyhow::Result<()> {
     // Anywhere else it would signal processes and change routes that are not ours.
     ensure!(std::process::id() == 1, "the agent must be the first process of a container");
     std::thread::spawn(reap_orphans);
 
-    writeln!(output, "{MARKER}started")?;
-    let sender = Sender::start(output, Heartbeat::On)?;
     let mut agent = Agent {
         switch: None,
         main: None,
         added: AddedAddresses::subscribe()?,
         assertions: Volume::new(),
     };
-    loop {
-        let (channel::NumberedCall { number, call }, _) = match frame::receive(&mut input) {
-            Err(error) if error.kind() == ErrorKind::UnexpectedEof => return Ok(()),
-            received => received?,
-        };
-        let result = agent.execute(call).map_err(Into::into);
-        sender.send(&Message::<()>::Answer(number, result), &[])?;
-    }
+    container::serve(input, output, |call| agent.execute(call))
 }
 
 fn reap_orphans() {

@@ -8,7 +8,7 @@ use async_trait::async_trait;
 use splitbrain_history::operation::NodeId;
 use splitbrain_record::{Link, NetworkFinding};
 
-use super::connection::Connection;
+use super::Connection;
 use super::message::ComposeCall;
 use super::wiring::Interface;
 use crate::network::{LinkChange, LinkEvidence, Links};

@@ -9,7 +9,6 @@
 mod addresses;
 pub mod agent;
 mod assertions;
-mod connection;
 mod engine;
 mod host;
 mod links;
@@ -19,3 +18,5 @@ mod startup;
 mod wiring;
 
 pub(super) use host::ComposeHost;
+
+type Connection = crate::container::Connection<message::ComposeCall>;

@@ -9,11 +9,12 @@ use futures_util::future::try_join_all;
 use splitbrain_history::operation::NodeId;
 use tokio::task::spawn_blocking;
 
-use super::connection::{self, Connection};
+use super::Connection;
 use super::engine;
 use super::links::Agents;
 use super::message::ComposeCall;
 use super::project::{AgentService, Derived, Member, Project, RunProject};
+use crate::container;
 use crate::target::{Target, Topology};
 
 /// The name of the derived Compose file.
@@ -124,7 +125,7 @@ async fn start_agents(
         let (batch, later) = rest.split_at(batch_size(rest, &created_networks));
         let mut starts = Vec::new();
         for agent in batch {
-            starts.push(connection::open(&agent.container, run_command(compose, agent)));
+            starts.push(container::connect(&agent.container, run_command(compose, agent)));
         }
         started.extend(try_join_all(starts).await?);
 

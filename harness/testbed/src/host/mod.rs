@@ -30,6 +30,9 @@ pub use sample::ProcessSample;
 /// The time between two checks while waiting for a node to change its state.
 pub(super) const POLL_INTERVAL: Duration = Duration::from_millis(20);
 
+/// Returns the nodes to which a load balancer now sends new connections.
+pub type Balancer = Box<dyn Fn() -> Vec<NodeId> + Send + Sync>;
+
 /// The machines that run a cluster. Here a "node" is anything that the description starts: a member, a
 /// spare, a sidecar or a service.
 #[async_trait]
@@ -90,6 +93,11 @@ pub trait Host: Send + Sync {
 
     /// Returns the files of the nodes.
     fn files(&self) -> &dyn NodeFiles;
+
+    /// Returns the load balancer that clients follow, if there is one.
+    fn balancer(&self) -> Option<Balancer> {
+        None
+    }
 
     /// Kills the nodes that the host owns, and reports their exits.
     ///

@@ -54,7 +54,9 @@ pub(crate) fn of_load(run: &Facts<'_>) -> Vec<Check> {
     if kinds.contains(&OpKind::CompareAndSet) {
         checks.push(branches(&coverage, history));
     }
-    checks.push(nodes(&coverage, run.events, history, setup.clients));
+    if !setup.has_balancer {
+        checks.push(nodes(&coverage, run.events, history, setup.clients));
+    }
     checks
 }
 

@@ -65,7 +65,7 @@ impl Scope {
         match self {
             Scope::Peers => "",
             Scope::PeersAndClients => ", clients too",
-            Scope::PeersAndServices => ", also from services such as the coordinator",
+            Scope::PeersAndServices => ", also from shared services",
             Scope::Clients => ", clients only",
         }
     }

@@ -54,5 +54,8 @@ fn evidence_of_replacement(node: NodeId, old: ProcessInfo, new: ProcessInfo) -> 
     if (old.pid, old.started) == (new.pid, new.started) {
         return Err(format!("{node} is still process {}", old.pid));
     }
+    if old.pid == new.pid {
+        return Ok(format!("{node}'s container exited, and a new one replaced it"));
+    }
     Ok(format!("process {} of {node} exited, process {} replaced it", old.pid, new.pid))
 }

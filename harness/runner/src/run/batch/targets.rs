@@ -61,6 +61,16 @@ impl Targets {
         Ok(targets)
     }
 
+    /// Checks the targets on Kubernetes, and lists their pods. Fails if a permission or a pod is missing.
+    pub fn survey(&self) -> anyhow::Result<Vec<String>> {
+        let mut targets = Vec::from_iter(self.opened.iter().map(|(_, open)| &open.target));
+        targets.dedup_by_key(|target| target.description().external.kubernetes.clone());
+        targets
+            .into_iter()
+            .filter_map(|target| splitbrain_testbed::kubernetes::survey(target).transpose())
+            .collect()
+    }
+
     fn open_each_once(runs: &[PlannedRun]) -> Result<Targets, Diagnostic> {
         let mut opened = Vec::new();
         let mut hashes = BTreeMap::new();

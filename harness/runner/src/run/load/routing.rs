@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use parking_lot::Mutex;
 use splitbrain_history::operation::{NodeId, Op, Outcome};
+use splitbrain_testbed::host::Balancer;
 use splitbrain_testbed::status::ClusterStatus;
 use splitbrain_testbed::target::description::Routing;
 use tokio::sync::{Notify, watch};
@@ -51,6 +52,8 @@ pub(crate) struct Router {
     status: watch::Receiver<ClusterStatus>,
     followers: Mutex<Followers>,
     wake_up: Notify,
+    /// Overrides `routing`: like a connection, a client stays at its node until a request fails.
+    pub(crate) balancer: Option<Balancer>,
 }
 
 impl Router {
@@ -62,12 +65,23 @@ impl Router {
     ) -> Router {
         let successes = watch::Sender::new(0);
         let followers = Mutex::new(Followers::Unknown(0));
-        Router { routing, nodes, successes, status, followers, wake_up: Notify::new() }
+        Router {
+            routing,
+            nodes,
+            successes,
+            status,
+            followers,
+            wake_up: Notify::new(),
+            balancer: None,
+        }
     }
 
     /// Returns the node at which the client in `slot` must continue, if it follows the leader now.
     /// `has_failed` is whether its last operation failed.
     pub(super) fn destination(&self, slot: usize, has_failed: bool) -> Option<NodeId> {
+        if let Some(balancer) = &self.balancer {
+            return has_failed.then(balancer)?.into_iter().cycle().nth(slot);
+        }
         match self.policy(slot) {
             Policy::Always => self.leader(),
             Policy::AfterFailure if has_failed => self.leader(),
@@ -128,7 +142,9 @@ impl Router {
 
     /// Returns whether some clients move to the leader.
     fn is_mixed(&self) -> bool {
-        self.routing == Routing::Mixed && *self.followers.lock() == Followers::Refuse
+        self.balancer.is_none()
+            && self.routing == Routing::Mixed
+            && *self.followers.lock() == Followers::Refuse
     }
 
     /// The first client of each node stays. The others alternate between the two ways to move.

@@ -5,6 +5,8 @@ use std::net::SocketAddr;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
+use super::Kubernetes;
+
 /// The keys for nodes that another program has started.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields, default, rename_all = "kebab-case")]
@@ -13,6 +15,8 @@ pub struct External {
     pub addresses: Vec<SocketAddr>,
     /// Instead of `addresses`: a connection string for each node, to which the driver connects directly.
     pub urls: Vec<String>,
+    /// Instead of `addresses`: pods that run on Kubernetes.
+    pub kubernetes: Option<Kubernetes>,
     /// The command that starts an external node.
     pub start: Option<String>,
     /// The command that kills an external node.

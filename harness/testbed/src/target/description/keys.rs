@@ -64,7 +64,7 @@ pub(crate) fn scope(path: &[&str]) -> Scope {
         | ["tasks", _, "steps", _]
         | ["tasks", _, "observe"]
         | ["services" | "kinds", _, "run"] => Scope::Node(&[]),
-        ["process" | "paused"] => Scope::Node(&[]),
+        ["process" | "paused"] | ["kubernetes", "url"] => Scope::Node(&[]),
         // The commands of faults: like `Node`, with `{pid}` in addition.
         ["start" | "kill" | "pause" | "resume" | "logs"] => FAULT,
         ["add" | "promote-learner" | "remove", key, ..] => {
@@ -119,7 +119,7 @@ fn scope_of_keys(path: &[&str]) -> Scope {
 
 /// Returns whether the string at a path, which has this scope, is a command line.
 pub(crate) fn is_command_line(path: &[&str], scope: Scope) -> bool {
-    let is_data = matches!(path, ["env" | "vars" | "files", ..] | [.., "log"])
+    let is_data = matches!(path, ["env" | "vars" | "files" | "kubernetes", ..] | [.., "log"])
         || path.iter().any(|key| is_sent(key));
     matches!(scope, Scope::Node(_) | Scope::BeforeCluster) && !is_data
 }

@@ -47,7 +47,7 @@ fn merge_map(path: &[&str], value: &mut Json, patch: &Map<String, Json>) {
 /// Returns the mutually exclusive keys of the map at a path.
 fn alternatives(path: &[&str]) -> &'static [&'static str] {
     match path {
-        [] => &["run", "addresses", "urls", "compose"],
+        [] => &["run", "addresses", "urls", "compose", "kubernetes"],
         ["ready" | "status" | "promote" | "add" | "remove" | "login"]
         | ["services", _, "ready"]
         | ["tasks", _, "observe"]

@@ -19,6 +19,7 @@ mod external;
 pub mod files;
 mod general;
 pub mod keys;
+mod kubernetes;
 mod launch;
 pub(crate) mod merge;
 pub(crate) mod network_needs;
@@ -46,6 +47,7 @@ pub use self::client::{ClientSpec, Routing};
 pub use self::containers::Containers;
 pub use self::external::External;
 pub use self::general::{General, Quantity, Setting};
+pub use self::kubernetes::Kubernetes;
 pub use self::launch::{Launch, Links, Service};
 pub use self::status::Status;
 
@@ -239,7 +241,8 @@ impl Description {
 
     /// Returns the names of the processes or containers that all nodes share.
     pub fn service_names(&self) -> impl Iterator<Item = &String> {
-        self.launch.services.keys().chain(&self.containers.dependencies)
+        let of_pods = self.external.kubernetes.iter().flat_map(Kubernetes::service_names);
+        self.launch.services.keys().chain(&self.containers.dependencies).chain(of_pods)
     }
 
     /// Returns whether the nodes are processes that splitbrain itself starts.
@@ -255,7 +258,17 @@ impl Description {
 
     /// Returns whether another program has started the nodes.
     pub fn is_external(&self) -> bool {
-        !self.external.addresses.is_empty() || !self.external.urls.is_empty()
+        !self.external.addresses.is_empty() || !self.external.urls.is_empty() || self.has_pods()
+    }
+
+    /// Returns whether the nodes are pods on Kubernetes.
+    pub fn has_pods(&self) -> bool {
+        self.external.kubernetes.is_some()
+    }
+
+    /// Returns the template of every pod's connection string, if there is one.
+    pub(crate) fn pod_url(&self) -> Option<&String> {
+        self.external.kubernetes.as_ref()?.url.as_ref()
     }
 
     /// Returns whether the status identifies the leader.

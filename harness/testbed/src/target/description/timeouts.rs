@@ -68,7 +68,12 @@ impl Description {
     /// Returns the time limits. A deprecated key overrides the `timeouts` that a description inherits.
     pub fn timeouts(&self) -> Timeouts {
         let TimeoutsSpec { start, stop, status, command, settle } = self.general.timeouts;
-        let default = Timeouts::default();
+        let mut default = Timeouts::default();
+        if self.has_pods() {
+            // The kubelet pulls images, and delays a restart by up to five minutes.
+            default.start = Duration::from_secs(180);
+            default.settle = Duration::from_secs(60);
+        }
 
         Timeouts {
             start: self.general.start_timeout.or(start).map_or(default.start, Time::duration),

@@ -5,6 +5,7 @@ use std::path::{Path, PathBuf};
 use serde_json::Value as Json;
 
 use super::anchor::anchor_files;
+use super::by_url;
 use crate::config::{self, Document, DocumentError, Problem, from_json, similar};
 use crate::results::nofollow::{Access, Dir};
 use crate::target::description::merge::merge;
@@ -15,6 +16,9 @@ use crate::target::{KnownTargets, template};
 /// requests that run them, expect the programs and the data on this machine.
 const MORE_LOCAL_KEYS: &str = "nodes kinds services env files vars before host version check package install console \
     backup on-disk snapshots members voters learners add promote-learner remove exits-when-removed rejoin-empty";
+
+/// The keys that would reconfigure a cluster that is not ours.
+const OPERATOR_KEYS: [&str; 4] = ["after", "after-each", "tasks", "promote"];
 
 /// An unresolved description and its position in a file.
 pub struct Source<'a> {
@@ -79,6 +83,24 @@ impl Source<'_> {
         including: &[PathBuf],
     ) -> Result<Description, DocumentError> {
         if let Some(kind) = kinds.get(like) {
+            // A local target's driver expects its own users and tables.
+            if self.own.has_pods()
+                && let Some(by_url) = by_url::description(like)
+            {
+                if self.own.pod_url().is_some() {
+                    return Ok(by_url);
+                }
+                if kind.client.driver.is_some() {
+                    let help = format!(
+                        "add `url: \"{like}://USER:{{env.PASSWORD}}@{{client}}/DATABASE\"`"
+                    );
+                    return Err(self.error(
+                        "kubernetes",
+                        format!("{like} on Kubernetes needs a login"),
+                        help,
+                    ));
+                }
+            }
             return Ok(kind.clone());
         }
 
@@ -114,7 +136,7 @@ impl Source<'_> {
 /// Removes from a description how it starts local processes, and the settings that only this used.
 /// `heir` starts the nodes in another way.
 fn keep_clients_only(base: &mut Json, heir: &Description) {
-    remove_local_keys(base);
+    remove_local_keys(base, heir);
 
     // Switches of the built-in store are passed on its command line, so they are gone too.
     let settings = base["set"].clone();
@@ -135,14 +157,17 @@ fn keep_clients_only(base: &mut Json, heir: &Description) {
 
 /// Removes the keys that need local processes, from a description and from its patches. A setting whose
 /// patches all become empty is removed from `when`.
-fn remove_local_keys(description: &mut Json) {
+fn remove_local_keys(description: &mut Json, heir: &Description) {
     let Json::Object(keys) = description else { return };
     keys.retain(|key, _| !is_local_key(key));
+    if heir.has_pods() {
+        keys.retain(|key, _| !OPERATOR_KEYS.contains(&key.as_str()));
+    }
 
     let Some(Json::Object(when)) = keys.get_mut("when") else { return };
     when.retain(|_, patches| {
         let Json::Object(patches) = patches else { return false };
-        patches.values_mut().for_each(remove_local_keys);
+        patches.values_mut().for_each(|patch| remove_local_keys(patch, heir));
         patches.values().filter_map(Json::as_object).any(|patch| !patch.is_empty())
     });
 }

@@ -6,6 +6,7 @@
 //! - `problems` validates the keys of the result, and `placeholders` the names in its templates.
 
 pub mod anchor;
+pub mod by_url;
 pub mod catalog;
 pub(crate) mod known_targets;
 pub mod like;

@@ -109,7 +109,8 @@ impl NameChecker<'_> {
         // A command could signal an unrelated process that has this ID here.
         let compose = &self.description.containers.compose;
         let process = &self.description.external.process;
-        if name == "pid" && (compose.is_some() || process.is_some()) {
+        if name == "pid" && (compose.is_some() || process.is_some() || self.description.has_pods())
+        {
             return false;
         }
 

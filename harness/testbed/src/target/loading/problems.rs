@@ -113,6 +113,7 @@ fn validate(description: &Description, spec: &TargetSpec, switches: &[String]) -
     validator.check_read_levels();
 
     validator.check_external_commands();
+    validator.check_pods();
     if description.containers.compose.is_some() {
         validator.check_compose_conflicts();
         validator.check_compose_services();
@@ -358,6 +359,45 @@ impl Validator<'_> {
         }
         if paused.is_some() && process.is_none() {
             self.add(&["paused"], "`paused` needs `process`");
+        }
+    }
+
+    fn check_pods(&mut self) {
+        let Some(spec) = &self.description.external.kubernetes else { return };
+
+        let others = [
+            "addresses",
+            "urls",
+            "compose",
+            "services",
+            "start",
+            "kill",
+            "pause",
+            "resume",
+            "logs",
+            "before",
+            "after",
+            "after-each",
+        ];
+        for key in given_keys(self.description, &[&LOCAL_KEYS[..], &others].concat()) {
+            self.add(&[key], format!("`{key}` cannot be used with `kubernetes`"));
+        }
+
+        // To kubectl, an empty value means the current context or namespace, or all pods.
+        for (key, value) in
+            [("context", &spec.context), ("namespace", &spec.namespace), ("pods", &spec.pods)]
+        {
+            if value.trim().is_empty() {
+                self.add(&["kubernetes", key], format!("`{key}` cannot be empty"));
+            }
+        }
+
+        let has_driver = self.description.client.driver.is_some();
+        if spec.url.as_ref().is_some_and(|url| !has_driver || !url.contains("{client")) {
+            self.add(
+                &["kubernetes", "url"],
+                "`url` needs a `driver`, and `{client}` as its host and port",
+            );
         }
     }
 

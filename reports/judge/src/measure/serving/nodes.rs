@@ -64,6 +64,10 @@ impl<'h> HealedLoad<'h> {
         let mut roles: BTreeMap<_, _> =
             attempts.iter().map(|attempt| (attempt.node, attempt.role)).collect();
         roles.retain(|_, role| !setup.is_external || *role != Role::Silent);
+        // Behind a load balancer, only the service as a whole can be judged.
+        if setup.has_balancer {
+            roles.clear();
+        }
         let nodes = history.header.client_nodes().filter(|node| roles.contains_key(node)).collect();
 
         attempts.retain(|attempt| attempt.operation.invoked.at >= deadline.healed);

@@ -171,6 +171,7 @@ impl Fault for Partition {
 
         Needs {
             features,
+            only_filters: self.action != CutAction::Stall,
             blocks_clients: self.scope.has_clients(),
             victims: if is_list { VictimKinds::LinkEnds } else { VictimKinds::Nodes },
             ..Needs::for_links(effect, has_peers)
