@@ -248,7 +248,12 @@ fn the_examples_are_valid_and_impossible_faults_are_refused() {
         ("kubernetes", "like: etcd", "like: postgres", "needs a login"),
         ("kubernetes", PODS, REMOTE, "do not pass through splitbrain"),
         ("kubernetes", PODS, REMOTE, "`process`, to prove the effect"),
-        ("kubernetes", PODS, &format!("{REMOTE}\n  process: echo\n  logs: echo {{pid}}"), "not local processes"),
+        (
+            "kubernetes",
+            PODS,
+            &format!("{REMOTE}\n  process: echo\n  logs: echo {{pid}}"),
+            "not local processes",
+        ),
     ] {
         let (is_valid, errors) = validate(example, from, to);
         assert!(!is_valid && errors.contains(expected), "{to}: {errors}");
