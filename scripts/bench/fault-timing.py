@@ -1,7 +1,9 @@
 #!/usr/bin/env python3
 """Prints how long after its planned time each fault was in force. Exits with 1 if one took over 200 ms.
 
-Usage: scripts/bench/fault-timing.py RESULTS...    such as runs/latest after the example `kubernetes`
+Usage: scripts/bench/fault-timing.py RESULTS...
+
+`harness/tests/kubernetes/run.sh SPLITBRAIN timing` runs five faults on a cluster, and then this script.
 
 A `stop` is left out, because it lasts as long as the store's shutdown.
 """

@@ -40,6 +40,26 @@ test_etcd() {
   expect 0 "stale reads" run suite.yaml
 }
 
+# A benchmark, so it runs only if it is named.
+test_timing() {
+  deploy etcd.yaml etcd suite.yaml
+  sed -i '/^runs:/,$d' suite.yaml
+  cat >>suite.yaml <<YAML
+runs:
+  - name: timing
+    workload: register
+    duration: 19s
+    faults:
+      - partition: { isolate: n1, at: 1s, for: 1s }
+      - pause: { node: n2, at: 4s, for: 1s }
+      - partition: { isolate: n3, scope: peers+services, at: 7s, for: 1s }
+      - partition: { isolate: n1, action: reject, at: 10s, for: 1s }
+      - kill: { node: n3, at: 14s, for: 1s }
+YAML
+  expect 0 PASS run suite.yaml
+  "$here/../../../scripts/bench/fault-timing.py" runs/latest
+}
+
 # A health check commits an entry, so a member that is paused or cut off fails it.
 etcd_is_healthy() {
   for pod in etcd-0 etcd-1 etcd-2; do

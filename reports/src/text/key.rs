@@ -24,7 +24,8 @@ pub fn key_report(run: &RunRecord, history: &History, key: &str, style: &Style) 
 
     // A set's element is written once, and each listing then shows whether it is there.
     let first = history.operations.iter().find(|operation| names_key(operation))?;
-    let element = first.op.written_value().flatten().filter(|_| first.op.key().as_str() == key);
+    let element =
+        if first.op.key().as_str() == key { first.op.written_value().flatten() } else { None };
     let operations = history.operations.iter().filter(|operation| {
         names_key(operation) || (operation.id > first.id && lists_key(operation))
     });

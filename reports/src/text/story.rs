@@ -116,7 +116,9 @@ fn next_steps(suite: &SuiteRecord, run: &RunRecord) -> Vec<String> {
     };
 
     let cause = run.checks.iter().filter_map(|check| check.outcome.cause()).min();
-    if let Some(cause) = cause.filter(|_| run.result == RunResult::Undecided) {
+    if run.result == RunResult::Undecided
+        && let Some(cause) = cause
+    {
         add("Advice:", format!("splitbrain explain {cause}"));
     }
     add("Details:", format!("splitbrain report {directory}"));

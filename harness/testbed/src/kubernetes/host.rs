@@ -17,7 +17,6 @@ use super::kubectl::Kubectl;
 use super::members::{Member, Members, Stopped};
 use super::session::{PID, Session};
 use super::survey;
-use crate::container::Connection;
 use crate::events::EventLog;
 use crate::host::files::NodeFiles;
 use crate::host::{Balancer, ExitStatus, Host, ProcessInfo, Program, Replacement, Signal};
@@ -88,29 +87,6 @@ impl PodHost {
             .send_modify(|members| change(members.nodes.get_mut(&node).expect("it is a member")));
     }
 
-    fn agent(&self, node: NodeId) -> Option<Connection<PodCall>> {
-        let connection = self.session.agents.borrow().get(&node)?.connection.clone();
-        (!connection.is_gone()).then_some(connection)
-    }
-
-    /// Waits for a node's agent. Returns `None` if its container has exited.
-    async fn await_agent(&self, node: NodeId) -> anyhow::Result<Option<Connection<PodCall>>> {
-        let mut agents = self.session.agents.subscribe();
-        let attached = async {
-            agents
-                .wait_for(|agents| {
-                    agents.get(&node).is_some_and(|agent| !agent.connection.is_gone())
-                })
-                .await
-                .is_ok()
-        };
-        tokio::select! {
-            _ = attached => Ok(self.agent(node)),
-            _ = self.session.await_member(node, Duration::MAX, |member| member.exit.is_some()) => Ok(None),
-            error = self.fails() => Err(error),
-        }
-    }
-
     fn expect_exit(&self, node: NodeId) {
         self.change_member(node, |member| {
             member.stopped = Some(Stopped { start: member.starts, exit: member.exit })
@@ -118,7 +94,7 @@ impl PodHost {
     }
 
     async fn kill(&self, node: NodeId) -> anyhow::Result<()> {
-        let agent = self.await_agent(node).await?;
+        let agent = self.session.await_agent(node).await?;
         self.expect_exit(node);
         let Some(agent) = agent else { return Ok(()) };
 
@@ -170,13 +146,17 @@ impl Host for PodHost {
         false
     }
 
-    /// Waits until the kubelet has started the node, and its agent is ready for the next fault.
+    /// Waits until the kubelet has started the node. Only the first start also waits for the agent: after a
+    /// fault, that wait would delay the heal, and so shorten the measured recovery.
     async fn start(&self, node: NodeId, program: Option<&Replacement>) -> anyhow::Result<()> {
         ensure!(program.is_none(), "a pod's program cannot be replaced");
         let Some(member) = self.session.member(node) else { return Ok(()) };
 
-        let has_returned =
-            |member: &Member| member.stopped.is_none_or(|stopped| member.starts > stopped.start);
+        let Some(stopped) = member.stopped else {
+            return self.session.await_agent(node).await.map(drop);
+        };
+
+        let has_returned = |member: &Member| member.starts > stopped.start;
         tokio::select! {
             is_back = self.session.await_member(node, RETURN_TIMEOUT, has_returned) => {
                 ensure!(is_back, "Kubernetes did not restart {node}; see `kubectl describe pod {}`", member.pod.name());
@@ -185,7 +165,7 @@ impl Host for PodHost {
         }
 
         self.change_member(node, |member| member.stopped = None);
-        self.await_agent(node).await.map(drop)
+        Ok(())
     }
 
     async fn signal(&self, node: NodeId, signal: Signal) -> anyhow::Result<()> {
@@ -203,7 +183,7 @@ impl Host for PodHost {
         };
 
         // A liveness probe may have ended the container. The fault then finds no evidence.
-        let Some(agent) = self.await_agent(node).await? else { return Ok(()) };
+        let Some(agent) = self.session.await_agent(node).await? else { return Ok(()) };
         match (agent.call::<()>(call).await, change) {
             (Ok(()), Some(change)) => {
                 self.session.events.emit(Event::Process { node, pid: PID, change })
@@ -229,7 +209,7 @@ impl Host for PodHost {
     }
 
     async fn processes(&self, node: NodeId) -> Vec<ProcessInfo> {
-        let Some(agent) = self.agent(node) else { return Vec::new() };
+        let Some(agent) = self.session.agent(node) else { return Vec::new() };
         agent.call(PodCall::Processes).await.unwrap_or_default()
     }
 
@@ -285,8 +265,7 @@ impl Host for PodHost {
     }
 
     async fn fails(&self) -> anyhow::Error {
-        self.session.lost.subscribe().wait_for(Option::is_some).await.ok();
-        anyhow!(self.session.lost.borrow().clone().unwrap_or_default())
+        self.session.fails().await
     }
 }
 

@@ -157,6 +157,13 @@ impl Session {
     }
 
     async fn cut(&self, links: Vec<[NodeId; 2]>, action: CutAction) -> anyhow::Result<()> {
+        // A pod that has just restarted may not have its agent yet.
+        for &end in links.as_flattened() {
+            if self.member(end).is_some_and(|member| member.stopped.is_none()) {
+                self.await_agent(end).await?;
+            }
+        }
+
         self.members.send_modify(|members| members.had_fault = true);
         let cuts = Vec::from_iter(links.into_iter().map(|ends| Cut {
             ends,
@@ -225,8 +232,8 @@ impl Links for Session {
         }
 
         // An open link drops nothing, which saves round trips before a fault.
-        let agents = self.agents.borrow().clone();
-        let filtering = ends.iter().filter(|_| !leaks.is_empty()).filter_map(|end| agents.get(end));
+        let agents = if leaks.is_empty() { BTreeMap::new() } else { self.agents.borrow().clone() };
+        let filtering = ends.iter().filter_map(|end| agents.get(end));
         let new: u64 = filtering
             .filter_map(|agent| agent.connection.call_blocking::<u64>(PodCall::Dropped(link)).ok())
             .sum();

@@ -5,13 +5,14 @@ use std::io::{self, BufRead as _, BufReader};
 use std::sync::Arc;
 use std::time::Duration;
 
-use anyhow::{Context as _, ensure};
+use anyhow::{Context as _, anyhow, ensure};
 use splitbrain_history::operation::NodeId;
 use splitbrain_record::{Event, ProcessChange};
 use tokio::sync::{Notify, watch};
 use tokio::task::spawn_blocking;
 use tokio::time::{Instant, sleep, timeout};
 
+use super::agent::PodCall;
 use super::attach::{Agent, attach};
 use super::kubectl::{Kubectl, Stream};
 use super::links::Filters;
@@ -19,7 +20,7 @@ use super::members::{Change, Member, Members, by_uid};
 use super::pod::WatchEvent;
 use super::survey::Found;
 use crate::clock::micros;
-use crate::container::text_of;
+use crate::container::{Connection, text_of};
 use crate::events::EventLog;
 use crate::local::process::{Exit, Purpose};
 use crate::results::nofollow::{self, Access};
@@ -84,6 +85,34 @@ impl Session {
     ) -> bool {
         let mut members = self.members.subscribe();
         timeout(limit, members.wait_for(|members| is_met(&members.nodes[&node]))).await.is_ok()
+    }
+
+    /// Waits until the run has lost its control over the pods.
+    pub(super) async fn fails(&self) -> anyhow::Error {
+        self.lost.subscribe().wait_for(Option::is_some).await.ok();
+        anyhow!(self.lost.borrow().clone().unwrap_or_default())
+    }
+
+    pub(super) fn agent(&self, node: NodeId) -> Option<Connection<PodCall>> {
+        let connection = self.agents.borrow().get(&node)?.connection.clone();
+        (!connection.is_gone()).then_some(connection)
+    }
+
+    /// Waits for a node's agent. Returns `None` if its container has exited.
+    pub(super) async fn await_agent(
+        &self,
+        node: NodeId,
+    ) -> anyhow::Result<Option<Connection<PodCall>>> {
+        let mut agents = self.agents.subscribe();
+        let is_attached = |agents: &BTreeMap<NodeId, Agent>| {
+            agents.get(&node).is_some_and(|agent| !agent.connection.is_gone())
+        };
+        let attached = async { agents.wait_for(is_attached).await.is_ok() };
+        tokio::select! {
+            _ = attached => Ok(self.agent(node)),
+            _ = self.await_member(node, Duration::MAX, |member| member.exit.is_some()) => Ok(None),
+            error = self.fails() => Err(error),
+        }
     }
 
     /// Changes the known pods, and reports the starts and exits that follow.
@@ -253,7 +282,7 @@ impl Container {
         // The pod may have a new address, which the other pods must filter.
         self.session.apply_cuts().await?;
 
-        // A node counts as started once it has its agent.
+        // The first start waits for the agent, and clients need the port by then.
         forwarding.notified().await;
         loop {
             let agent = attach(self)
