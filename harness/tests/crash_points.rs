@@ -19,15 +19,18 @@ pub(crate) fn ends(directory: &Path, arguments: &str, code: i32, expected: &[&st
     }
 }
 
-/// Sweeps one phase without loss of power, because the toy store never syncs.
+/// Runs `plans` plans that aim `harm` at the points of one state. Returns the normalized `report.txt`.
 #[track_caller]
-fn sweep(toy: Toy, phase: &str, code: i32, expected: &[&str]) -> tempfile::TempDir {
+fn search(toy: Toy, state: &str, harm: &str, plans: u32, code: i32) -> (tempfile::TempDir, String) {
     let directory = tempfile::tempdir().unwrap();
-    let suite = toy.target("refuses: { disk-loss: it never syncs }").write_to(&directory);
-    fs::write(directory.path().join("suite.yaml"), suite).unwrap();
-    let arguments = format!("explore suite.yaml --crash-points --phase {phase}");
-    ends(directory.path(), &arguments, code, expected);
-    directory
+    fs::write(directory.path().join("suite.yaml"), toy.write_to(&directory)).unwrap();
+    let arguments = format!(
+        "explore suite.yaml --crash-points --shape {state} --shape {harm} -n {plans} --no-shrink"
+    );
+    ends(directory.path(), &arguments, code, &[]);
+
+    let report = fs::read_to_string(directory.path().join("runs/latest/report.txt")).unwrap();
+    (directory, Vec::from_iter(report.split_whitespace()).join(" "))
 }
 
 fn toy() -> Toy {
@@ -36,36 +39,45 @@ fn toy() -> Toy {
 
 #[test]
 #[cfg_attr(not(has_seccomp), ignore = "needs seccomp: Linux 5.19")]
-fn a_sweep_finds_the_one_point_after_which_a_node_does_not_start() {
-    let rows = ["1 first-start write of identity FAIL", "2 first-start write of log.jsonl pass"];
-    let directory = sweep(toy().flaw("empty-identity"), "first-start", FAIL, &rows);
-    let replay = "replay runs/latest/1-first-start-kill";
-    ends(directory.path(), replay, FAIL, &["crashed on restart"]);
+fn a_search_finds_the_one_point_after_which_a_node_does_not_start() {
+    let (directory, report) =
+        search(toy().flaw("empty-identity"), "first-start", "restart", 2, FAIL);
+    assert!(
+        report.contains("write of identity FAIL - first-start write of log.jsonl pass -"),
+        "{report}"
+    );
+
+    let page =
+        fs::read_to_string(directory.path().join("runs/latest/explored-0002/finding.md")).unwrap();
+    for part in ["toy_store.py", "when n1 is about to write `identity`, kill n1", "in 3 of 3 runs"]
+    {
+        assert!(page.contains(part), "{page}");
+    }
+    assert!(!page.contains(directory.path().to_str().unwrap()), "{page}");
+
+    ends(directory.path(), "replay runs/latest/explored-0002", FAIL, &["crashed on restart"]);
 }
 
 #[test]
 #[cfg_attr(not(has_seccomp), ignore = "needs seccomp: Linux 5.19")]
 #[cfg_attr(not(long_tests), ignore = "long")]
-fn a_correct_store_passes_and_the_report_says_what_was_not_tried() {
-    let expected = ["1 load write of log.jsonl pass pass", "Power failures were not tried"];
-    sweep(toy(), "load", PASS, &expected);
+fn a_correct_store_passes_and_the_report_counts_its_points() {
+    let (_, report) = search(toy(), "serving", "restart", 1, PASS);
+    assert!(report.contains("a crash at 1 of 1 recorded file operation"), "{report}");
 }
 
 #[test]
 #[cfg_attr(not(has_seccomp), ignore = "needs seccomp: Linux 5.19")]
 #[cfg_attr(not(long_tests), ignore = "long")]
-fn a_sweep_without_a_point_does_not_pass() {
-    sweep(Toy::new(), "load", UNDECIDED, &["load has no file operation of its own"]);
+fn a_crash_can_interrupt_a_shutdown() {
+    let (_, report) = search(toy().flaw("rewrites-on-stop"), "stopping", "restart", 2, FAIL);
+    assert!(report.contains("stopping write of state FAIL"), "{report}");
 }
 
 #[test]
 #[cfg_attr(not(has_seccomp), ignore = "needs seccomp: Linux 5.19")]
 #[cfg_attr(not(long_tests), ignore = "long")]
-fn a_known_crash_point_passes_only_beside_one_that_was_verified() {
-    let known =
-        "explore: { known: [{ symptoms: [came-back, no-crash, settled], issue: number-7 }] }";
-    let toy = || toy().flaw("empty-identity").target(known);
-
-    sweep(toy(), "first-start", PASS, &["Known bugs appeared in 1 of 2 crashes"]);
-    sweep(toy(), "first-start --part 1/2", UNDECIDED, &["Known bugs appeared in 1 of 1 crashes"]);
+fn a_search_without_a_point_does_not_pass() {
+    let (_, report) = search(Toy::new(), "serving", "restart", 1, UNDECIDED);
+    assert!(report.contains("the nodes changed no file"), "{report}");
 }

@@ -47,7 +47,7 @@ async fn a_failed_start_of_one_node_leaves_no_process() {
     )
     .await;
     let error = cluster.err().expect("a node without a directory does not start");
-    assert!(format!("{error:#}").contains("cannot create n3's assertion file"), "{error:#}");
+    assert!(format!("{error:#}").contains("n3/command.txt"), "{error:#}");
     let started = std::iter::from_fn(|| subscription.try_recv().ok()).filter_map(|record| {
         match record.event {
             Event::Process { pid, change: ProcessChange::Started, .. } => Some(pid),

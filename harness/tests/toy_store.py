@@ -355,6 +355,16 @@ if WAS_RESTARTED:
 log_file = open("log.jsonl", "a")
 # on-stop=END: answers SIGTERM by ending with that exit code, or of that signal.
 signal.signal(signal.SIGTERM, lambda *_: end(FLAWS.get("on-stop", "0")))
+# rewrites-on-stop: replaces a file in place when it shuts down, so a crash then leaves it unreadable.
+if "rewrites-on-stop" in FLAWS:
+    def save_and_exit(*_):
+        with open("state", "w") as state:
+            json.dump(len(log), state)
+        end("0")
+    signal.signal(signal.SIGTERM, save_and_exit)
+    if os.path.exists("state"):
+        with open("state") as saved:
+            json.load(saved)
 # exit-after-pause=END: ends with that exit code half a second after it is resumed.
 if "exit-after-pause" in FLAWS:
     signal.signal(signal.SIGCONT, lambda *_: threading.Timer(0.5, end, [FLAWS["exit-after-pause"]]).start())

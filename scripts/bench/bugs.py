@@ -11,6 +11,7 @@ import functools
 import json
 import math
 import os
+import random
 import re
 import shutil
 import signal
@@ -46,8 +47,8 @@ class Published:
     why: str = ""
     # A pattern that its plan must contain.
     plan: str = ""
-    # Whether the search is the sweep over crash points.
-    is_swept: bool = False
+    # Whether the search is limited to crash points.
+    only_crash_points: bool = False
 
     def shows_in(self, run, _directory):
         found = symptoms(run)
@@ -63,7 +64,7 @@ class Seeded:
     # The settings under which the code of the bug runs, and what the store then promises.
     settings: str = ""
     level: str = ""
-    is_swept = False
+    only_crash_points = False
 
     @property
     def name(self):
@@ -88,7 +89,7 @@ BUGS = [
     Published("etcd/15271", "etcd", ("duplicate",), unless=("divergence",)),
     Published("etcd/20221", "etcd", ("nonmonotonic-poll",)),
     Published("etcd/18089", "etcd", ("poll-skip",), unless=("divergence",), plan="name: compact"),
-    Published("etcd/12578", "etcd --set nodes=1", ("came-back",), why="failed to publish", is_swept=True),
+    Published("etcd/12578", "etcd --set nodes=1", ("came-back",), why="failed to publish", only_crash_points=True),
     Published("etcd/14685", "etcd@3.5.1", ("inconsistent-offsets", "duplicate"), plan="name: defragment"),
     Published("nats/7567", "nats@2.12.1", ("lost-write",), plan="disk-(loss|torn):"),
     Published("postgres-12.3/write-skew", "postgres@12.3", ("g2",)),
@@ -132,15 +133,15 @@ def findings(record):
 
 
 def logged_runs(directory):
-    """Returns the runs of the search or the sweep in a directory, with what is needed to recognize a bug."""
+    """Returns the runs of the search in a directory, with what is needed to recognize a bug."""
     runs = read_lines(directory / "latest/campaign.jsonl")[1:]
     for run in runs:
         failure = run["failure"] if run["result"] == "fail" else {"symptoms": [], "suite": ""}
         run["symptoms"] = [observation["symptom"] for observation in failure["symptoms"]]
-        run["gates"] = " ".join(observation["what"] for observation in failure["symptoms"])
+        run["gates"] = " ".join(f"{observation['what']} {observation['fatal_line']}" for observation in failure["symptoms"])
         run["is_rerun"] = run["name"] != run["plan"]
         run["plan"] = failure["suite"]
-        run["shape"] = " ".join(run["parts"][1:6]) if run["parts"][0] == "composed" else run["parts"][0]
+        run["shape"] = {"composed": " ".join(run["parts"][1:5]), "crash-point": run["parts"][-1]}.get(run["parts"][0], run["parts"][0])
     return runs
 
 
@@ -165,7 +166,7 @@ def search(bugs, strategy, seed, options):
     if directory.exists() and not options.resume:
         shutil.rmtree(directory)
     directory.mkdir(exist_ok=True)
-    method = ["--crash-points"] if bugs[0].is_swept and strategy == "search" else STRATEGIES[strategy]
+    method = ["--crash-points"] if bugs[0].only_crash_points and strategy == "search" else STRATEGIES[strategy]
 
     def runs():
         return [run for run in logged_runs(directory) if run["seconds"] <= options.budget]
@@ -216,19 +217,20 @@ def print_table(bugs, results):
     print("| bug | search: found | median | by the plan | random: found | median |\n|---|---|---|---|---|---|")
     compared = {strategy: [] for strategy in STRATEGIES}
     for bug in bugs:
-        aimed, random = ([one for one in results if (one["bug"], one["strategy"]) == (bug.name, strategy)]
+        aimed, baseline = ([one for one in results if (one["bug"], one["strategy"]) == (bug.name, strategy)]
                          for strategy in STRATEGIES)
         shapes = ", ".join(sorted({result["shape"] for result in aimed if result["shape"]}))
-        print("| " + " | ".join([f"`{bug.name}`", *summarize(aimed), shapes, *summarize(random)]) + " |")
-        if aimed and random:
+        print("| " + " | ".join([f"`{bug.name}`", *summarize(aimed), shapes, *summarize(baseline)]) + " |")
+        if aimed and baseline:
             compared["search"] += aimed
-            compared["random"] += random
+            compared["random"] += baseline
     print("| " + " | ".join(["all that both tried", *summarize(compared["search"]), "", *summarize(compared["random"])]) + " |")
 
 
 def main():
     parser = argparse.ArgumentParser(prog="bugs.sh", description=__doc__)
     parser.add_argument("patterns", nargs="*", default=["*"], help="the bugs, such as 'etcd/*'; all by default")
+    parser.add_argument("--sample", type=int, metavar="N", help="only N of these bugs, drawn by the seeds")
     parser.add_argument("--budget", type=int, default=600, help="seconds for each search; 600 by default")
     parser.add_argument("--seeds", default="1,2,3", help="one search for each; 1,2,3 by default")
     parser.add_argument("--jobs", help="clusters at a time; by default as many as the machine allows")
@@ -241,6 +243,8 @@ def main():
     bugs = [bug for bug in BUGS if any(fnmatch.fnmatch(bug.name, pattern) for pattern in options.patterns)]
     if not bugs:
         parser.error("no bug matches; they are " + ", ".join(bug.name for bug in BUGS))
+    if options.sample:
+        bugs = random.Random(options.seeds).sample(bugs, min(options.sample, len(bugs)))
     options.out.mkdir(parents=True, exist_ok=True)
     log, code = options.out / "results.jsonl", 0
     searches = [(subject, strategy, seed) for subject in dict.fromkeys(bug.subject for bug in bugs)

@@ -37,12 +37,19 @@ def main(program, target, seconds):
 
         took = time.monotonic() - began
         report = json.loads(Path(out, "latest/findings.json").read_text())
+        runs = [json.loads(line) for line in Path(out, "latest/campaign.jsonl").read_text().splitlines()[1:]]
 
     usage = resource.getrusage(resource.RUSAGE_CHILDREN)
     harness = sum(ticks.values()) / os.sysconf("SC_CLK_TCK")
     store = usage.ru_utime + usage.ru_stime - harness
     print(f"{report['runs']} plans in {took:.0f} s ({report['undecided']} undecided): {60 * report['runs'] / took:.1f} a minute")
-    print(f"CPU seconds: harness {harness:.0f}, store and its driver {store:.0f}, ratio {harness / store:.2f}")
+    print(f"CPU seconds: harness {harness:.0f}, store and its driver {store:.0f}; the harness has {harness / (harness + store):.0%}")
+
+    with_faults = sum(run["name"] == run["plan"] and bool(run["faults"]) for run in runs)
+    print(f"{60 * with_faults / took:.1f} plans with faults a minute")
+    # Earlier versions of the log lack this time.
+    if "audit" in runs[0]:
+        print(f"audits take {sum(run['audit'] for run in runs) / sum(run['took'] for run in runs):.0%} of the runs' time")
 
 
 main(*sys.argv[1:])

@@ -18,8 +18,7 @@ use super::subject::SubjectArgs;
 use super::{CommandResult, Failure, eprint, number, print, shrink, style, with_pool};
 use crate::search::campaign::log::Log;
 use crate::search::campaign::{Campaign, Parallelism};
-use crate::search::crash_points::{Phase, Scope, Sweep};
-use crate::search::explore::{Explorer, Options, RANDOM};
+use crate::search::explore::{CRASH_POINT, Explorer, Options, RANDOM};
 use crate::search::replay::RecordedRun;
 use crate::search::stall_points::{self, StallSweep};
 use crate::search::subject::Subject;
@@ -32,7 +31,7 @@ const SHRINK_MAX: Time = Time::from_secs(600);
 #[command(after_help = "\
 Examples:
   splitbrain explore my-store.yaml --budget 8h
-  splitbrain explore store --shape power-cut --shape 'victim-leads*' --workload watch
+  splitbrain explore store --shape power-cut --shape follow-up --workload watch
   splitbrain explore store --set bug=vote-twice --first
   splitbrain explore store --stall-points --functions single_leader")]
 pub(super) struct Args {
@@ -41,7 +40,7 @@ pub(super) struct Args {
     /// Time limit for the search
     #[arg(long, value_name = "TIME", default_value = "20m")]
     budget: Time,
-    /// Maximum number of plans to try, not counting failover measurements
+    /// Maximum number of plans to try, not counting measurements, recordings and repetitions
     #[arg(short = 'n', long, value_name = "N", value_parser = number(1..=999_999))]
     runs: Option<u32>,
     /// Stop at the first finding
@@ -59,6 +58,9 @@ pub(super) struct Args {
     /// Use only random faults at random times, as a baseline
     #[arg(long, conflicts_with = "shape")]
     random: bool,
+    /// Use only crashes and I/O errors at the store's file operations; short for --shape crash-point
+    #[arg(long, conflicts_with = "random")]
+    crash_points: bool,
     /// Failover time to assume, instead of measuring it
     #[arg(long, value_name = "TIME")]
     election: Option<Time>,
@@ -82,17 +84,6 @@ pub(super) struct Args {
     resume: Option<PathBuf>,
     #[command(flatten)]
     output: Output,
-
-    /// Instead of searching, crash a node before and after each distinct file operation
-    #[arg(long, help_heading = "Crash points")]
-    #[arg(conflicts_with_all = ["runs", "shape", "workload", "shapes_from", "random", "election"])]
-    crash_points: bool,
-    /// Sweep only these phases
-    #[arg(long, value_delimiter = ',', requires = "crash_points", help_heading = "Crash points")]
-    phase: Vec<Phase>,
-    /// Crash at the first N calls of each operation; by default at the first
-    #[arg(long, value_name = "N", value_parser = number(1..=100), requires = "crash_points", help_heading = "Crash points")]
-    depth: Option<u32>,
 
     /// Instead of searching, stall a thread at each function that runs under load
     #[arg(long, help_heading = "Stall points")]
@@ -123,9 +114,7 @@ pub(super) fn main(args: &Args) -> CommandResult {
             resume: args.resume.as_ref().map(|path| path.canonicalize().unwrap_or(path.clone())),
         };
 
-        if args.crash_points {
-            search.sweep_crash_points(&subject)
-        } else if args.stall_points {
+        if args.stall_points {
             search.sweep_stall_points(&subject)
         } else {
             search.explore(subject)
@@ -147,8 +136,16 @@ impl Search<'_> {
     /// Searches for plans under which the store fails, shrinks the worst finding, and prints the report.
     fn explore(&self, subject: Subject) -> CommandResult {
         let args = self.args;
+        let mut shapes = args.shape.clone();
+        if args.random {
+            shapes.push(RANDOM.to_string());
+        }
+        if args.crash_points {
+            shapes.push(CRASH_POINT.to_string());
+        }
+
         let options = Options {
-            shapes: if args.random { vec![RANDOM.to_string()] } else { args.shape.clone() },
+            shapes,
             parts_file: args.shapes_from.clone(),
             workloads: args.workload.clone(),
             election: args.election,
@@ -196,29 +193,6 @@ impl Search<'_> {
         let recorded = RecordedRun::open(Path::new(&finding.directory), None, &target::kinds()?)?;
         shrink::shrink(self.pool, self.parallelism(), recorded, budget, None, &output, Some(code))
             .map(drop)
-    }
-
-    fn sweep_crash_points(&self, subject: &Subject) -> CommandResult {
-        let args = self.args;
-        let scope = Scope {
-            phases: args.phase.clone(),
-            depth: args.depth.unwrap_or(1),
-            part: args.part,
-            budget: args.budget.duration(),
-            until_failure: args.first,
-            waived: args.waive.clone(),
-        };
-        let sweep = Sweep::new(subject, scope)?;
-        let log = Log::open(sweep.header(self.seed), self.resume.as_deref())?;
-
-        let output = &args.output;
-        let batch = self.start_batch("crash-points", std::slice::from_ref(sweep.base()), &log)?;
-        let campaign = Campaign::new(&batch, log, self.parallelism())?;
-        let report = sweep.run(campaign, &|trial, left| {
-            output.note(&text::sweep_step(trial, left, &style::file(output.style)));
-        })?;
-        output.publish(&batch.directory, &|style| text::sweep(&report, style))?;
-        Ok(report.exit)
     }
 
     fn sweep_stall_points(&self, subject: &Subject) -> CommandResult {

@@ -55,6 +55,11 @@ impl Exception {
     }
 }
 
+/// Returns the kinds of fault under which a target can rule this one out. A failed system call is a disk error.
+pub(super) fn kinds_of(fault: &AnyFault) -> Vec<&'static str> {
+    if fault.needs().fails_call { vec![fault.kind(), "disk-error"] } else { vec![fault.kind()] }
+}
+
 /// Checks that no exception applies to a plan with these faults in a cluster of this size.
 pub(super) fn check(
     exceptions: &[Exception],
@@ -66,7 +71,9 @@ pub(super) fn check(
 
     for fault in faults {
         let mut hits_minority = false;
-        for exception in exceptions.iter().filter(|exception| exception.kinds.matches(fault.kind()))
+        for exception in exceptions
+            .iter()
+            .filter(|exception| kinds_of(fault).iter().any(|kind| exception.kinds.matches(kind)))
         {
             if exception.applies_to(fault, has_hit_minority) {
                 return Err(format!("not guaranteed: {}", exception.why));

@@ -4,7 +4,6 @@
 //! recorded run. Each is a strategy of one [`campaign`] loop.
 
 pub mod campaign;
-pub mod crash_points;
 mod exception;
 pub mod explore;
 mod findings;

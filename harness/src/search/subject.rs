@@ -238,18 +238,6 @@ impl Variant {
         if self.base.workload.is_commands() { self.base.clients } else { wanted }
     }
 
-    /// Makes the user's commands, if there are any, the workload of a sweep's plan. The sweep's own workload
-    /// runs alongside, because its faults wait for acknowledged writes.
-    pub(super) fn with_commands(&self, mut plan: PlannedRun) -> PlannedRun {
-        if self.base.workload.is_commands() {
-            let own = std::mem::replace(&mut plan.workload, self.base.workload.clone());
-            plan.alongside = if own.is_commands() { Vec::new() } else { vec![own] };
-            plan.clients =
-                self.base.clients.max(self.base.target.nodes) * (1 + plan.alongside.len() as u16);
-        }
-        plan
-    }
-
     /// Describes the target with its settings, and its level.
     pub(super) fn describe(&self) -> String {
         match self.base.consistency {

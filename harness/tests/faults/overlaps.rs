@@ -30,7 +30,7 @@ fn evidence(record: &FaultRecord) -> &str {
 async fn a_kill_ends_a_pause_only_for_its_victim() {
     let faults = "pause: { node: all, at: 10ms, for: 2s }, kill: { node: n2, at: 20ms, for: 10ms }";
     let records = inject_in_order(faults).await;
-    let paused = "the kernel reported n1, n2, n3 as stopped; then fault 2 killed n2";
+    let paused = "the kernel reported n1, n2, n3 as stopped; then fault 2 hit n2";
     assert_eq!(evidence(&records[0]), paused);
     assert_eq!(records[0].killed_by, [(NodeId(2), records[1].id)].into());
     assert!(evidence(&records[1]).contains(" of n2 exited"), "{records:?}");
@@ -87,5 +87,5 @@ fn a_kill_hits_a_node_that_is_starting() {
             "faults: [{ kill: { node: n1, at: 1s, for: 100ms } }, \
              { kill: { node: n1, trigger: { event: log-line, match: stuck }, for: 100ms } }]",
         )
-        .ends(PASS, &["then fault 2 killed n1"]);
+        .ends(PASS, &["then fault 2 hit n1"]);
 }

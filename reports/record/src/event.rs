@@ -97,7 +97,7 @@ pub enum Event {
         #[serde(default, skip_serializing_if = "Option::is_none")]
         moved_after: Option<Micros>,
     },
-    /// A node is about to change its files. Only the recordings of a sweep over crash points have these.
+    /// A node is about to change its files. Only a search's recordings have these.
     FileCall {
         /// The node.
         node: NodeId,

@@ -51,6 +51,7 @@ fn a_database_summary() {
 #[test]
 fn a_search() {
     let report = ExploreReport {
+        crash_points: Vec::new(),
         version: 2,
         seed: "0x7".into(),
         part: None,

@@ -68,6 +68,8 @@ pub struct ExploreReport {
     pub offer: Offer,
     /// What it did try, by the names of the parts.
     pub coverage: BTreeMap<String, PartCoverage>,
+    /// The crash points that it has found.
+    pub crash_points: Vec<PointCoverage>,
     /// The number of plans in which each kind of fault took effect.
     pub faults: BTreeMap<String, usize>,
     /// One finding for each cause, the most severe first.
@@ -172,7 +174,7 @@ impl FromStr for Waiver {
 }
 
 /// The plans that had one part.
-#[derive(Clone, Copy, Debug, Serialize)]
+#[derive(Clone, Copy, Debug, Default, Serialize)]
 pub struct PartCoverage {
     /// Their number.
     pub plans: usize,
@@ -180,6 +182,26 @@ pub struct PartCoverage {
     pub passed: usize,
     /// The number of those that failed.
     pub failed: usize,
+}
+
+impl PartCoverage {
+    /// Returns whether any of these plans came to a result.
+    pub fn is_covered(self) -> bool {
+        self.passed + self.failed > 0
+    }
+}
+
+/// The plans that aimed at one crash point. A known bug counts as a failure.
+#[derive(Clone, Debug, Serialize)]
+pub struct PointCoverage {
+    /// What the node was doing, such as `restarting`.
+    pub state: String,
+    /// The file operation, such as `sync of wal/*`.
+    pub operation: String,
+    /// The plans that crash the node there.
+    pub crashes: PartCoverage,
+    /// The plans that make the operation fail.
+    pub errors: PartCoverage,
 }
 
 /// A run whose files are kept.
@@ -193,7 +215,14 @@ pub struct KeptRun {
 
 /// Renders the full report, with the coverage.
 pub fn explore(report: &ExploreReport, style: &Style) -> String {
-    let lines = [head(report), coverage(report), not_tried(report), undecided(report)].concat();
+    let lines = [
+        head(report),
+        coverage(report),
+        crash_points(report),
+        not_tried(report),
+        undecided(report),
+    ]
+    .concat();
     theme::finish(&lines, style) + &explore_brief(report, style)
 }
 
@@ -237,7 +266,58 @@ fn effort(report: &ExploreReport) -> Vec<String> {
     if !faults.is_empty() {
         lines.extend(table::wrapped("Faults: ", &faults.join(", ")));
     }
+
+    let covered = covered(report);
+    if !covered.is_empty() {
+        lines.extend(table::wrapped("Covered: ", &covered.join("; ")));
+    }
     lines
+}
+
+/// Compares what the search has covered with what it could.
+fn covered(report: &ExploreReport) -> Vec<String> {
+    let mut phrases = Vec::new();
+
+    let harms = report
+        .offer
+        .parts
+        .iter()
+        .filter(|part| part.dimension == "harm" && part.obstacle.is_none());
+    let harms = Vec::from_iter(harms.map(|harm| report.coverage[&harm.name]));
+    if !harms.is_empty() {
+        let tested = harms.iter().filter(|harm| harm.is_covered()).count();
+        phrases.push(format!("{tested} of {}", units::counted(harms.len() as u64, "fault kind")));
+    }
+
+    let points = &report.crash_points;
+    if !points.is_empty() {
+        let crashes = points.iter().filter(|point| point.crashes.is_covered()).count();
+        let errors = points.iter().filter(|point| point.errors.is_covered()).count();
+        let all = units::counted(points.len() as u64, "recorded file operation");
+        phrases.push(format!("a crash at {crashes} of {all}, and an I/O error at {errors}"));
+    }
+    phrases
+}
+
+fn crash_points(report: &ExploreReport) -> Vec<String> {
+    let result = |plans: PartCoverage| match plans {
+        PartCoverage { failed: 1.., .. } => "FAIL",
+        PartCoverage { passed: 1.., .. } => "pass",
+        PartCoverage { plans: 1.., .. } => "missed",
+        _ => "-",
+    };
+    let row = |point: &PointCoverage| {
+        [&point.state, &point.operation, result(point.crashes), result(point.errors)]
+            .map(String::from)
+            .to_vec()
+    };
+
+    let rows = Vec::from_iter(report.crash_points.iter().map(row));
+    if rows.is_empty() {
+        return Vec::new();
+    }
+    let table = table::folded(&["state", "file operation", "crash", "I/O error"], &rows);
+    table::titled("CRASH POINTS  a dash means not tried yet", table)
 }
 
 fn warnings(report: &ExploreReport) -> Vec<String> {
@@ -246,7 +326,9 @@ fn warnings(report: &ExploreReport) -> Vec<String> {
 
     let has_untried =
         parts().any(|part| part.obstacle.is_none() && report.coverage[&part.name].plans == 0);
-    if has_untried && report.findings.is_empty() {
+    let has_open_points =
+        report.crash_points.iter().any(|point| point.crashes.plans + point.errors.plans == 0);
+    if (has_untried || has_open_points) && report.findings.is_empty() {
         all.push(
             "some faults or workloads were not tried yet. Continue the search, or raise --budget."
                 .to_string(),

@@ -1,14 +1,11 @@
-//! A finding of a search: on the screen, and as a page for the issue tracker of the store.
+//! A finding of a search, and its lines on the screen.
 
 use serde::Serialize;
 use splitbrain_history::Micros;
 use splitbrain_history::verdict::AnomalyKind;
-use splitbrain_record::{Effect, FaultRecord, RunRecord, page, units};
+use splitbrain_record::{page, units};
 
-use super::{KeptRun, table, words};
-
-/// The name of the page in the directory of a run.
-pub const FINDING_FILE: &str = "finding.md";
+use super::{FINDING_FILE, KeptRun, StoreSetup, table, words};
 
 /// The number of further runs of a finding that the screen names.
 const OTHER_RUNS_SHOWN: usize = 4;
@@ -40,6 +37,8 @@ pub struct Finding {
     pub why: String,
     /// The line with which a node crashed.
     pub fatal_line: Option<String>,
+    /// When it logged that line.
+    pub crashed_at: Option<Micros>,
     /// Lines of its logs that no passing run has.
     pub log_lines: Vec<String>,
     /// The number of runs of its plan.
@@ -50,9 +49,11 @@ pub struct Finding {
     pub other_runs: Vec<KeptRun>,
     /// Its directory.
     pub directory: String,
-    /// Its plan, as a suite.
+    /// The log lines around the symptom.
+    pub log_excerpt: Vec<String>,
+    /// How its store was started.
     #[serde(skip)]
-    pub suite: String,
+    pub setup: StoreSetup,
 }
 
 /// The certainty of a finding.
@@ -63,8 +64,7 @@ pub enum FindingStatus {
     Proven,
     /// A time limit was missed, and again when the plan was repeated.
     Confirmed,
-    /// A time limit was missed in a sweep, which repeats no failure.
-    Observed,
+
     /// A time limit was missed, and no repetition confirmed that.
     Unconfirmed,
 }
@@ -80,7 +80,14 @@ impl Finding {
         let symptom = match self.fatal_line {
             _ if self.is_unreadable => "unreadable data",
             Some(_) => "a crash",
-            None => &self.kind,
+            None => match self.kind.as_str() {
+                "duplicate" => "a write applied or delivered twice",
+                "lost-write" => "lost writes",
+                "resurrected" => "deleted data that comes back",
+                "came-back" => "a node that does not recover",
+                "settled" => "a node that does not catch up",
+                kind => kind,
+            },
         };
         finding_title(symptom, &self.harms)
     }
@@ -157,112 +164,4 @@ fn details(finding: &Finding) -> Vec<String> {
         add("note", note);
     }
     lines
-}
-
-/// Renders a finding as Markdown. `run` is the record of the run that it shows.
-pub fn finding_page(finding: &Finding, run: &RunRecord) -> String {
-    let target = &run.target;
-    let version = if target.version.is_empty() { "unknown" } else { &target.version };
-    let settings: Vec<String> =
-        target.settings.iter().map(|(name, value)| format!("`{name}={value}`")).collect();
-    let settings =
-        if settings.is_empty() { "the defaults".to_string() } else { settings.join(", ") };
-    let plans = units::counted(finding.plans as u64, "plan");
-
-    let mut sections = vec![
-        format!("# {}: {}", target.name, finding.title()),
-        format!(
-            "- Version: {version}\n- Settings: {settings}\n- How often: in {plans} of a search; {}",
-            finding.frequency()
-        ),
-        format!("## Steps\n\n{}", steps(run).join("\n")),
-        format!("## Expected\n\n{}", expected(finding, run)),
-        format!("## Observed\n\n{}", finding.why),
-    ];
-    sections.extend(excerpts(finding, run));
-
-    sections.push("## To reproduce".to_string());
-    let instruction = "Save this as `suite.yaml`, adapt any file paths to your machine, and run \
-                       `splitbrain run suite.yaml --repeat 5`";
-    sections.push(block(instruction, "yaml", finding.suite.trim_end()));
-    sections.join("\n\n") + "\n"
-}
-
-/// Quotes an example of the anomaly, the fatal line, and the unusual log lines, where they exist.
-fn excerpts(finding: &Finding, run: &RunRecord) -> Vec<String> {
-    let mut blocks = Vec::new();
-
-    let mut anomalies = run.judgements.iter().flat_map(|judgement| &judgement.anomalies);
-    if let Some(example) = anomalies.find(|anomaly| anomaly.kind.name() == finding.kind) {
-        blocks.push(block("For example", "text", &example.explanation.join("\n")));
-    }
-
-    if let Some(line) = &finding.fatal_line {
-        blocks.push(block("The node exited with", "text", line));
-    }
-    if !finding.log_lines.is_empty() {
-        let lines = finding.log_lines.join("\n");
-        blocks.push(block("No passing run logged lines like these", "text", &lines));
-    }
-    blocks
-}
-
-fn block(introduction: &str, language: &str, text: &str) -> String {
-    format!("{introduction}:\n\n```{language}\n{text}\n```")
-}
-
-fn expected(finding: &Finding, run: &RunRecord) -> String {
-    if let Some(gate) = run.gates().find(|gate| gate.name.to_string() == finding.kind) {
-        return format!("The store satisfies the rule \"{}\".", gate.rule);
-    }
-
-    let mut kinds = run.judgements.iter().flat_map(|judgement| judgement.found.keys());
-    match kinds.find(|kind| kind.name() == finding.kind) {
-        Some(kind) => {
-            format!(
-                "No client sees the anomaly `{kind}`. {}",
-                kind.explain().split("\n\n").next().unwrap_or_default()
-            )
-        }
-        None => "The run passes.".to_string(),
-    }
-}
-
-fn load_step(run: &RunRecord) -> String {
-    let rate = run
-        .rate
-        .map_or("as fast as they can".to_string(), |rate| format!("{rate} operations a second"));
-    let began = units::moment(run.load_began);
-    format!("From {began} on, {} clients send {rate} ({}).", run.clients, run.workload)
-}
-
-fn steps(run: &RunRecord) -> Vec<String> {
-    let nodes = units::counted(run.target.nodes.into(), "node");
-    let mut steps = vec![format!("Start a new cluster of {nodes}.")];
-    steps.extend(run.workloads().map(load_step));
-
-    let mut faults: Vec<&FaultRecord> = run.faults.iter().collect();
-    faults.sort_by_key(|fault| fault.requested);
-    steps.extend(faults.into_iter().filter_map(step));
-    steps.push("Stop the clients, let the cluster recover, and read all data.".to_string());
-
-    (1..).zip(steps).map(|(number, step)| format!("{number}. {step}")).collect()
-}
-
-fn step(fault: &FaultRecord) -> Option<String> {
-    let mut text = format!("At {}", units::moment(fault.requested?));
-    if let Some(trigger) = &fault.trigger {
-        text += &format!(", after {} {}", trigger.node, trigger.what);
-    }
-
-    text += &format!(": `{}` of {}", fault.kind, words::victims(fault));
-    if let Some(end) = fault.heal_requested {
-        text += &format!(", until {}", units::moment(end));
-    }
-
-    text += &format!(" (fault {}: {}).", fault.id.0, fault.description);
-    if let Effect::Seen(evidence) = &fault.effect {
-        text += &format!(" Effect: {evidence}.");
-    }
-    Some(text)
 }

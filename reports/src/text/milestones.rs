@@ -89,6 +89,7 @@ pub(crate) fn action(fault: &FaultRecord) -> String {
         "promote" => format!("promoted {victims}"),
         "wipe" => format!("wiped the disk of {victims}"),
         "reset" => format!("reset the connections of {victims}"),
+        "syscall" if fault.description.starts_with("failing") => format!("I/O error on {victims}"),
         "command" => "ran your command".to_string(),
         "client" => format!("{} of a client", fault.form),
         "partition" if fault.form == "isolate" => format!("partition cut off {victims}"),
@@ -100,7 +101,7 @@ pub(crate) fn action(fault: &FaultRecord) -> String {
 
 /// Returns what a fault's description adds to its [`action`]. A description has the selector, the parameters
 /// and the schedule, separated by commas.
-fn parameters(fault: &FaultRecord) -> Option<String> {
+pub(super) fn parameters(fault: &FaultRecord) -> Option<String> {
     let has_plain_selector = match fault.kind.as_str() {
         "promote" | "command" | "client" | "disk-loss" | "disk-torn" => return None,
         "task" | "membership" | "clock-drift" => false,
@@ -279,7 +280,15 @@ pub fn plan_sentence(run: &RunRecord) -> String {
         let call = fault.trigger.as_ref().and_then(|trigger| trigger.call.as_ref());
         steps.push(
             action(fault)
-                + &call.map(|call| format!(" during a file {}", call.name)).unwrap_or_default(),
+                + &call
+                    .map(|call| {
+                        format!(
+                            " at the {} of {}",
+                            call.name,
+                            call.files[0].rsplit('/').next().unwrap_or_default()
+                        )
+                    })
+                    .unwrap_or_default(),
         );
     }
     match faults.len() {

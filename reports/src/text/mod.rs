@@ -10,11 +10,11 @@ pub(crate) mod answer;
 mod assertions;
 mod axis;
 mod brief;
+mod bug_report;
 mod checked;
 pub(crate) mod commands;
 mod counterexample;
 mod coverage;
-mod crash_points;
 pub(crate) mod database;
 mod explore;
 mod failure_rate;
@@ -53,13 +53,13 @@ use splitbrain_judge::measure::fault_coverage;
 use splitbrain_record::{EventRecord, Purpose, RunRecord, RunResult, SuiteRecord};
 
 pub use brief::{name_width, test_line};
-pub use crash_points::{PointRow, SweepReport, Trial, TrialOutcome, sweep, sweep_step};
+pub use bug_report::{FINDING_FILE, StoreSetup, finding_page};
 pub use explore::{
-    ExploreReport, ExploreStep, KeptRun, Obstacle, Offer, OfferedPart, PartCoverage, Waiver,
-    explore, explore_brief, explore_step,
+    ExploreReport, ExploreStep, KeptRun, Obstacle, Offer, OfferedPart, PartCoverage, PointCoverage,
+    Waiver, explore, explore_brief, explore_step,
 };
 pub use failure_rate::{FailureRate, Repetition, failure_rate, repetition};
-pub use finding::{FINDING_FILE, Finding, FindingStatus, finding_page, finding_title};
+pub use finding::{Finding, FindingStatus, finding_title};
 pub use history_report::{HistoryReport, history_report};
 pub use key::key_report;
 pub use milestones::{Milestone, Subject, milestones, plan_sentence};

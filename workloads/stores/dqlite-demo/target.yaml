@@ -14,9 +14,3 @@ http:
   read: { GET: "/{key}", absent: { text: no rows in result set } }
   write: { PUT: "/{key}", body: "{value}", ok: { text: done } }
 # There is no `fails`: the demo repeats a statement when its connection breaks, so no error rules out an effect.
-
-explore:
-  promises:
-    - except-parts:
-        file-write: &asynchronous it writes its log with io_submit, which is not intercepted
-        file-sync: *asynchronous

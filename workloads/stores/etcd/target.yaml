@@ -30,7 +30,7 @@ package: etcd
 progress: true
 on-disk: { log: "member/wal/*.wal", data: member/snap/db, snapshot: "member/snap/*.snap" }
 # A leader keeps the 5000 entries before its snapshot in memory, but not across a restart.
-snapshots: { set: { snapshot-count: "50" }, behind: 120, restart-others: true }
+snapshots: { set: { snapshot-count: "50" }, behind: 120, restart-others: true, log: applying snapshot }
 refuses:
   wipe: a member that has lost its data does not start again; it must be replaced by a new one
   promote: in etcd only the leader can hand over its leadership; no other member can be told to lead

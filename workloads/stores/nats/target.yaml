@@ -42,5 +42,8 @@ explore:
       except:
         disk-loss of majority: &unsynced files are synced only every two minutes
         disk-torn of majority: *unsynced
-      except-parts: { file-sync: *unsynced }
     - { name: sync-always, nodes: [3], consistency: serializable, set: { sync: always } }
+  known:
+    - symptoms: [settled, serving, came-back]
+      under: [disk-error]
+      issue: by design, a server stops replicating after a "Critical write error", until it is restarted

@@ -27,7 +27,6 @@ explore:
   promises:
     - except: { "disk-*": &stateless the nodes have no files, wipe: *stateless }
       except-parts:
-        file-write: *stateless
-        file-sync: *stateless
+        crash-point: *stateless
         partial-cut: &alone the nodes do not talk to each other
         one-way-cut: *alone

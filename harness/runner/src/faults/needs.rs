@@ -43,6 +43,8 @@ pub struct Needs {
     pub blocks_clients: bool,
     /// Whether the fault acts on the system call that triggered it.
     pub held_call: bool,
+    /// Whether it makes that call fail, and restarts the node if it exits.
+    pub fails_call: bool,
     /// The part of its victims that the fault holds, unless it is a task.
     pub holds: Resource,
     /// Whether the fault kills its victims, and may do so while they are paused or starting.

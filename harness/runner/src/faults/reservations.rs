@@ -5,6 +5,8 @@
 //! fault then stops acting on that node, and takes its evidence from the node's state just before
 //! the kill. A fault on a node also acts on its sidecars, so faults on a node and on its sidecar
 //! wait for each other, even if one of them is a kill.
+//!
+//! A crash or an error at a system call takes over in the same way, even from a shutdown.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -75,6 +77,8 @@ pub(super) struct Claim {
     id: FaultId,
     resource: Resource,
     kills: bool,
+    /// Whether it ends or fails a held system call, which proves that the node is running.
+    interrupts_call: bool,
     destroys_data: bool,
     is_drawn: bool,
     /// `None` unless the fault begins at a fixed time.
@@ -91,6 +95,8 @@ struct PlannedPeriod {
 impl Claim {
     pub(super) fn for_fault(fault: &PlannedFault) -> Claim {
         let needs = fault.fault.needs();
+        let is_at_call =
+            fault.start.trigger().is_some_and(|trigger| trigger.event.call().is_some());
         let planned = match fault.start {
             Start::At(start) => Some(PlannedPeriod { start, end: start.plus(fault.end.longest()) }),
             Start::When { .. } => None,
@@ -99,6 +105,7 @@ impl Claim {
             id: fault.id,
             resource: needs.resource(),
             kills: needs.kills,
+            interrupts_call: is_at_call && (needs.kills || needs.fails_call),
             destroys_data: needs.data.is_some_and(OnData::is_destructive),
             is_drawn: fault.drawn,
             planned,
@@ -123,8 +130,9 @@ impl Claim {
             return true;
         }
 
-        let may_kill = self.kills && holder.killable.contains(&node);
-        self.resource.is_excluded_by(holder.claim.resource) && !may_kill
+        let may_take_over = (self.kills && holder.killable.contains(&node))
+            || (self.interrupts_call && holder.gives_up(node));
+        self.resource.is_excluded_by(holder.claim.resource) && !may_take_over
     }
 }
 
@@ -137,11 +145,18 @@ struct Holder {
     has_overlapped: bool,
     /// The nodes that this fault has paused or started.
     killable: BTreeSet<NodeId>,
+    /// The nodes that this fault has asked to shut down.
+    stopping: BTreeSet<NodeId>,
     /// The nodes that another fault has killed. They are no longer among `nodes`.
     killed: BTreeMap<NodeId, Killed>,
 }
 
 impl Holder {
+    /// Returns whether another fault can take `node` from this one.
+    fn gives_up(&self, node: NodeId) -> bool {
+        self.killable.contains(&node) || self.stopping.contains(&node)
+    }
+
     /// Returns whether `other` is another fault that affects one of the same nodes.
     fn overlaps(&self, other: &Holder) -> bool {
         self.claim.id != other.claim.id
@@ -240,6 +255,7 @@ impl Reservations {
             }
             holder.is_healing = true;
             holder.killable.clear();
+            holder.stopping.clear();
         });
     }
 
@@ -282,6 +298,7 @@ fn add_holder(
         is_healing: false,
         has_overlapped: false,
         killable: BTreeSet::new(),
+        stopping: BTreeSet::new(),
         killed: BTreeMap::new(),
     };
     // Some faults can share a node, such as a partition and a pause. Both then note that they were not
@@ -338,6 +355,15 @@ impl Reservation {
             NodeChange::AwaitReady | NodeChange::Revive => {
                 self.await_ready(testbed, node, change).await
             }
+            // The node's lock stays free, so that a crash can interrupt the shutdown.
+            NodeChange::Terminate if self.claim.resource == Resource::Processes => {
+                self.all.update(self.claim.id, |own| _ = own.stopping.insert(node));
+                tokio::select! {
+                    biased;
+                    () = self.await_kills(std::slice::from_ref(&node)) => Ok(()),
+                    result = testbed.change(node, change) => result,
+                }
+            }
             _ => self.apply(testbed, node, change).await,
         }
     }
@@ -357,6 +383,9 @@ impl Reservation {
         let Claim { resource, kills, .. } = self.claim;
         match change {
             NodeChange::Kill => self.take_over(testbed, node).await,
+            NodeChange::ExpectExit if self.claim.interrupts_call => {
+                self.take_over(testbed, node).await
+            }
             // Before the start, because the first system call of the node may trigger a kill.
             NodeChange::Start if kills || resource == Resource::Processes => {
                 self.allow_kill(&[node]);
@@ -366,10 +395,10 @@ impl Reservation {
         testbed.change(node, change).await
     }
 
-    /// Ends the faults that have paused or started `node`, which this fault is about to kill.
+    /// Ends the faults that have paused, stopped or started `node`, whose process this fault may end.
     async fn take_over(&self, testbed: &dyn Testbed, node: NodeId) {
         let by = self.claim.id;
-        let gives_way = |holder: &Holder| holder.claim.id != by && holder.killable.contains(&node);
+        let gives_way = |holder: &Holder| holder.claim.id != by && holder.gives_up(node);
         if !self.all.holders.borrow().values().any(gives_way) {
             return;
         }
@@ -381,6 +410,7 @@ impl Reservation {
             for holder in holders.values_mut().filter(|holder| gives_way(holder)) {
                 holder.nodes.remove(&node);
                 holder.killable.remove(&node);
+                holder.stopping.remove(&node);
                 holder.killed.insert(node, killed.clone());
             }
         });

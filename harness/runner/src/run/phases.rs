@@ -516,7 +516,7 @@ impl ActiveRun<'_> {
             _ => None,
         });
         for node in BTreeSet::from_iter(crashed) {
-            if let Some(line) = log_tail::crash_line(&self.directory.node(node)) {
+            if let Some(line) = log_tail::crash_line(&self.directory.node(node), |_| false) {
                 self.events
                     .emit(Event::CrashCause { node, line: logs::printable(&line, LOG_LINE_MAX) });
             }

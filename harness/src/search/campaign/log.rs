@@ -20,7 +20,7 @@ use super::trial::Trial;
 pub(super) const FILE: &str = "campaign.jsonl";
 
 /// The version of its format.
-const VERSION: u32 = 2;
+const VERSION: u32 = 3;
 
 /// The command that a campaign serves.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -28,8 +28,7 @@ const VERSION: u32 = 2;
 pub enum Kind {
     /// `explore`
     Explore,
-    /// `explore --crash-points`
-    Sweep,
+
     /// `explore --stall-points`
     StallSweep,
     /// `shrink`

@@ -113,7 +113,7 @@ impl Results {
     fn add(&mut self, part: &Results) -> anyhow::Result<()> {
         // Each part of a sweep makes its own recordings, and numbers the points by them.
         let rename = |name: &str| match part.log.header.kind {
-            Kind::Sweep | Kind::StallSweep => format!("part-{}-{name}", part.log.header.part.0),
+            Kind::StallSweep => format!("part-{}-{name}", part.log.header.part.0),
             Kind::Explore | Kind::Shrink | Kind::Replay => name.to_string(),
         };
 

@@ -12,7 +12,8 @@ pub mod trial;
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use splitbrain_record::{EventRecord, RunRecord, RunResult};
+use splitbrain_history::Micros;
+use splitbrain_record::{Event, EventRecord, FaultRecord, Phase, RunRecord, RunResult};
 
 use self::log::Log;
 pub use self::parallelism::Parallelism;
@@ -80,6 +81,15 @@ pub(super) struct FinishedRun {
     pub record: RunRecord,
     pub events: Vec<EventRecord>,
     pub directory: RunDirectory,
+}
+
+impl FinishedRun {
+    /// Returns the record of the fault with this label.
+    pub(super) fn fault(&self, label: &str) -> Option<&FaultRecord> {
+        let planned =
+            self.plan.faults.iter().find(|fault| fault.label.as_deref() == Some(label))?;
+        self.record.faults.iter().find(|fault| fault.id == planned.id)
+    }
 }
 
 /// A campaign in progress.
@@ -264,6 +274,7 @@ impl<'a> Campaign<'a> {
             parts: proposal.parts,
             seconds: self.seconds(),
             took: job.took,
+            audit: audit_length(&events).unwrap_or_default(),
             ..Trial::from_record(&record, proposal.plan.name)
         };
         let mut run =
@@ -277,4 +288,9 @@ impl<'a> Campaign<'a> {
         self.log.append(self.batch.directory.path(), run.trial.clone())?;
         strategy.observe(self, &run.trial)
     }
+}
+
+fn audit_length(events: &[EventRecord]) -> Option<Micros> {
+    let began = events.iter().find(|record| record.event == Event::Phase(Phase::Quiesce))?;
+    Some(events.last()?.us.saturating_sub(began.us))
 }

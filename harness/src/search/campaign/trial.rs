@@ -1,11 +1,12 @@
 //! What a campaign remembers of a run, also after its files are removed.
 
 use std::collections::BTreeSet;
+use std::fmt;
 
 use serde::{Deserialize, Serialize};
 use splitbrain_history::Micros;
 use splitbrain_record::{AssertionCoverage, Effect, FaultRecord, RunRecord, RunResult, Symptom};
-use splitbrain_reports::text::{ExploreStep, plan_sentence};
+use splitbrain_reports::text::{ExploreStep, StoreSetup, plan_sentence};
 use splitbrain_testbed::FileCall;
 use splitbrain_testbed::config::units::Time;
 use splitbrain_testbed::target::description::exploration::Harm;
@@ -32,19 +33,25 @@ pub struct Trial {
     pub seconds: f64,
     /// The duration of the run, with its start and its judgement.
     pub took: Micros,
+    /// The time from the start of its audit until its nodes had stopped.
+    pub audit: Micros,
     /// Its result, as the strategy interprets it.
     pub result: RunResult,
     /// The reason for the result.
     pub why: String,
     /// Whether it did what its plan says: the load and all faults began, and at least one took effect.
-    /// In `explore`, each failover that it waits for must also have happened.
+    /// In `explore`, it must also have reached its state.
     pub is_complete: bool,
+    /// Whether it missed the crash point, snapshot, stale-read window or failover that its plan aims at.
+    pub missed_state: bool,
+    /// Whether it showed only bugs that were known or had already been found.
+    pub is_familiar: bool,
     /// The median latency of its operations.
     pub latency: Option<Micros>,
     /// The time until another node took over, if the plan measures that.
     pub failover: Option<Time>,
-    /// The kinds of file operation that its state caused, if the plan records them.
-    pub file_calls: Option<BTreeSet<FileCall>>,
+    /// Its file operations, if the plan records them.
+    pub recording: Option<Recording>,
     /// What went wrong, apart from known bugs.
     pub failure: Option<Failure>,
     /// The assertions that held, and those that should.
@@ -54,6 +61,38 @@ pub struct Trial {
     pub known: Vec<String>,
     /// If it passed: the patterns of the log lines that no passing run had before.
     pub new_patterns: Vec<LinePattern>,
+}
+
+/// The file operations of one state.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub struct Recording {
+    /// The name of the state.
+    pub state: String,
+    /// The name of the guarantee whose settings the store had.
+    pub promise: String,
+    /// The distinct operations, in the order of their first calls.
+    pub operations: Vec<FileOperation>,
+}
+
+/// The system calls of one family on files with the same pattern.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub struct FileOperation {
+    /// The family.
+    pub call: FileCall,
+    /// The glob pattern of the file, or of its old and its new name.
+    pub files: Vec<String>,
+    /// The `nth` with which a trigger finds the first call.
+    pub nth: u32,
+    /// The time of that call since the start of the load.
+    pub at: Micros,
+    /// The number of calls.
+    pub count: u32,
+}
+
+impl fmt::Display for FileOperation {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{} of {}", self.call.name(), self.files.join(" to "))
+    }
 }
 
 /// A hash of a log line without its numbers and paths.
@@ -73,6 +112,8 @@ pub struct Failure {
     pub lines: Vec<LogLine>,
     /// The plan, as a suite.
     pub suite: String,
+    /// How the store was started.
+    pub setup: StoreSetup,
 }
 
 /// A symptom of a run.
@@ -84,6 +125,16 @@ pub struct Observation {
     pub what: String,
     /// For a crash: the line with which the node ended. A run has one observation for each such line.
     pub fatal_line: Option<String>,
+    /// When it logged that line.
+    pub crashed_at: Option<Micros>,
+    /// The log lines around it, if a finding can show it.
+    pub log_excerpt: Vec<String>,
+}
+
+impl Observation {
+    pub(in crate::search) fn new(symptom: Symptom, what: String) -> Observation {
+        Observation { symptom, what, fatal_line: None, crashed_at: None, log_excerpt: Vec::new() }
+    }
 }
 
 /// The lines of a run's logs that have one pattern.
@@ -109,12 +160,15 @@ impl Trial {
             missed: Vec::new(),
             seconds: 0.0,
             took: Micros(0),
+            audit: Micros(0),
             result,
             why,
             is_complete: true,
+            missed_state: false,
+            is_familiar: false,
             latency: None,
             failover: None,
-            file_calls: None,
+            recording: None,
             failure: None,
             assertions: AssertionCoverage::default(),
             known: Vec::new(),
@@ -153,6 +207,11 @@ impl Trial {
             why: &self.why,
             seconds: self.seconds,
         }
+    }
+
+    /// Returns whether it failed, or showed a known bug.
+    pub fn shows_bug(&self) -> bool {
+        self.result == RunResult::Fail || !self.known.is_empty()
     }
 
     /// Returns whether it repeats an earlier run of its plan.

@@ -145,12 +145,14 @@ pub(super) struct Calibration {
     /// `None` until it is known. Every kind of failover then counts as possible.
     pub failover: Option<Failover>,
     pub latency: Micros,
+    /// The factor for the times of one plan.
+    pub stretch: f64,
 }
 
 impl Calibration {
     /// Before any run.
     pub(super) const ASSUMED: Calibration =
-        Calibration { failover: None, latency: LATENCY_ASSUMED };
+        Calibration { failover: None, latency: LATENCY_ASSUMED, stretch: 1.0 };
 
     /// Takes the lowest decile of the latencies so far, because faults and other clusters raise them.
     pub(super) fn new(failover: Option<Failover>, log: &Log) -> Calibration {
@@ -160,7 +162,12 @@ impl Calibration {
         Calibration {
             failover,
             latency: latencies.get(latencies.len() / 10).copied().unwrap_or(LATENCY_ASSUMED),
+            stretch: 1.0,
         }
+    }
+
+    pub(super) fn stretched(self, time: Time) -> Time {
+        Time::from_millis((f64::from(time.as_millis()) * self.stretch) as u32)
     }
 
     pub(super) fn units(self) -> Units {
@@ -169,7 +176,7 @@ impl Calibration {
             Some(Failover::Missing | Failover::NotMeasurable) | None => ELECTION_ASSUMED,
         };
         let rate = (2_000_000 / self.latency.0.max(1)) as u32;
-        Units { election, rate: rate.clamp(RATE_MIN, RATE_MAX) }
+        Units { election: self.stretched(election), rate: rate.clamp(RATE_MIN, RATE_MAX) }
     }
 
     /// Returns whether another node takes over after this cause. A kill does whatever a cut does.

@@ -8,12 +8,24 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use serde_json::Value as Json;
 use splitbrain_record::Diagnostic;
-use splitbrain_runner::faults::trigger::EventKind;
-use splitbrain_testbed::FileCall;
 use splitbrain_testbed::config::usage::usage;
 
+use super::recording::Phase;
 use super::template::Choices;
 use crate::search::subject::Subject;
+
+/// The shapes and parts that the code refers to.
+pub(super) const NO_FAULTS: &str = "no-faults";
+pub(super) const SINGLE_FAULT: &str = "single-fault";
+pub(super) const RECORDING: &str = "recording";
+pub(super) const IO_ERROR: &str = "io-error";
+
+/// The shape whose plans aim at a crash point.
+pub const CRASH_POINT: &str = "crash-point";
+
+/// The labels of the fault that brings a plan's state about, and of its harm.
+pub(super) const CAUSE: &str = "cause";
+pub(super) const HARM: &str = "harm";
 
 /// An independent choice of a plan. Choices are made in this order.
 #[derive(
@@ -24,7 +36,6 @@ pub(super) enum Dimension {
     #[default]
     Shape,
     State,
-    Moment,
     Harm,
     Victim,
     Aftermath,
@@ -63,6 +74,16 @@ pub(super) enum Need {
     ManualFailover,
 }
 
+/// Something that must happen in a run, or the run does not count as coverage.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize, JsonSchema)]
+#[serde(rename_all = "kebab-case")]
+pub(super) enum Goal {
+    /// The lagging node installs a snapshot. This is checked if the target has `snapshots.log`.
+    SnapshotInstallation,
+    /// A cut-off node gets a request after the others have acknowledged a newer write.
+    StaleWindow,
+}
+
 /// One option of a dimension.
 #[derive(Clone, Debug, Default, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields, default)]
@@ -70,10 +91,10 @@ pub(super) struct Part {
     pub name: String,
     #[serde(skip)]
     pub dimension: Dimension,
-    /// Its relative frequency; 1 by default. With 0 it is used only if something asks for it by name.
+    /// Its relative frequency, or for a shape its relative share of the time; 1 by default.
+    /// With 0 it is used only if something asks for it by name.
     weight: Option<u32>,
-    /// For a shape with long plans: its share of the time of all runs, from 0 to 1.
-    pub share: Option<f64>,
+
     /// Further names under which `only` can refer to it.
     is: Vec<String>,
     /// The parts of other dimensions with which it combines; by default all.
@@ -82,8 +103,9 @@ pub(super) struct Part {
     #[serde(skip)]
     pub is_promised: bool,
     pub needs: Vec<Need>,
-    /// For a moment: a file operation that stores make only in some states.
-    awaits: Option<EventKind>,
+    pub reaches: Option<Goal>,
+    /// For a state with crash points: the period whose file operations are recorded.
+    pub phase: Option<Phase>,
     /// For a shape: the dimensions that it draws, besides the guarantee, the load and the size.
     parts: Vec<Dimension>,
     pub choose: Choices,
@@ -102,10 +124,6 @@ impl Part {
     /// Returns whether its faults are drawn from a mix, and so do not depend on each other.
     pub(super) fn has_mix(&self) -> bool {
         self.choose.contains_key("mix")
-    }
-
-    pub(super) fn awaited_call(&self) -> Option<FileCall> {
-        self.awaits?.call()
     }
 
     /// Returns the other dimensions of a plan with this shape.
@@ -166,9 +184,7 @@ impl Catalog {
         if subject.given.is_suite {
             catalog.use_own_load(subject)?;
         }
-        if subject.variants[0].description.launch.snapshots.is_none() {
-            catalog.expect_no_snapshots();
-        }
+
         catalog.split_maintenance(subject);
         catalog.check_excepted_parts(subject)?;
 
@@ -178,13 +194,9 @@ impl Catalog {
         Ok(catalog)
     }
 
-    /// Adapts the parts to a store whose description cannot make snapshots frequent, so that no plan lasts
-    /// until one is written. The moments that wait for a snapshot's files ask for a state that `is`
-    /// `snapshots`, so that name is taken from all parts.
-    fn expect_no_snapshots(&mut self) {
-        for part in &mut self.parts {
-            part.is.retain(|name| name != "snapshots");
-        }
+    /// Returns the parts of a plan, without its crash point.
+    pub(super) fn named(&self, names: &[String]) -> Vec<&Part> {
+        names.iter().filter_map(|name| self.find(name)).collect()
     }
 
     pub(super) fn find(&self, name: &str) -> Option<&Part> {

@@ -5,14 +5,22 @@
 //! shapes.yaml                  ^          ^                   |
 //!                              +- planner +--- calibration ---+
 //! ```
+//!
+//! A `recording` finds the `crash_points` of one state, and later plans aim at each of them. `completeness` checks
+//! that a run has reached its state, and `coverage` steers the planner away from what is covered or costly.
 
 mod calibration;
 mod catalog;
+mod completeness;
 mod composer;
-mod file_calls;
+mod coverage;
+mod crash_points;
+mod file_names;
+mod follow_up;
 pub mod outcome;
 mod planner;
 mod random;
+mod recording;
 mod space;
 mod survey;
 mod template;
@@ -25,15 +33,15 @@ use std::time::Duration;
 
 use splitbrain_history::seed::Seed;
 use splitbrain_judge::ExitCode;
-use splitbrain_record::{Effect, RunResult};
+use splitbrain_record::RunResult;
 use splitbrain_reports::text::{ExploreReport, ExploreStep, Finding, Offer, Waiver};
 
 pub(super) use self::calibration::time_until_met;
 use self::calibration::{Cause, Failover};
-use self::catalog::Catalog;
+pub use self::catalog::CRASH_POINT;
+use self::catalog::{Catalog, Dimension, RECORDING};
 use self::planner::{Planner, Situation};
 pub use self::random::NAME as RANDOM;
-use splitbrain_runner::faults::schedule::End;
 use splitbrain_runner::run::batch::selection::Part;
 use splitbrain_runner::suite::plan::PlannedRun;
 use splitbrain_testbed::config::units::Time;
@@ -41,7 +49,7 @@ use splitbrain_testbed::config::usage::usage;
 
 use self::space::Space;
 use super::campaign::log::{Header, Kind, Log};
-use super::campaign::trial::Trial;
+use super::campaign::trial::{Recording, Trial};
 use super::campaign::{Campaign, Files, FinishedRun, Next, Proposal, Strategy};
 use super::subject::Subject;
 use super::{findings, from_yaml};
@@ -61,7 +69,7 @@ pub struct Options {
     pub waived: Vec<Waiver>,
     /// The share of the plans that this machine runs.
     pub part: Option<Part>,
-    /// The most plans, not counting those that measure the failover.
+    /// The most plans, not counting those that measure the failover or record file operations.
     pub plans: Option<u32>,
     /// The time after which the search ends.
     pub budget: Duration,
@@ -129,9 +137,17 @@ impl<'a> Explorer<'a> {
         campaign.log.write(campaign.batch.directory.path())
     }
 
+    /// Returns a failed plan to run again. A missed time limit needs its confirmation at once. A proven finding
+    /// needs only a reproduction rate, which can wait until the search ends.
     fn repetition(&self, campaign: &Campaign<'_>) -> Option<Proposal> {
-        let plans = findings::to_repeat(&campaign.log, &campaign.running_plans());
-        self.failed.iter().find(|failed| plans.contains(&failed.plan.name.as_str())).cloned()
+        let Options { plans, budget, .. } = self.options;
+        let time_left = budget.saturating_sub(campaign.elapsed());
+        let is_ending = time_left < (3 * usual_duration(&campaign.log)).min(budget / 4)
+            || plans.is_some_and(|plans| self.started >= plans);
+
+        let mut names = findings::to_repeat(&campaign.log, &campaign.running_plans());
+        names.retain(|name| is_ending || !campaign.log.runs_of(name).any(findings::is_proven));
+        self.failed.iter().find(|failed| names.contains(&failed.plan.name.as_str())).cloned()
     }
 
     fn new_plan(&mut self, campaign: &Campaign<'_>) -> Option<Proposal> {
@@ -142,47 +158,34 @@ impl<'a> Explorer<'a> {
             return None;
         }
 
-        let by_time = campaign.elapsed().div_duration_f64(budget);
-        let by_plans = plans.map_or(0.0, |plans| f64::from(self.started + 1) / f64::from(plans));
         let proposal = self.planner.next(&Situation {
             log: &campaign.log,
             running: campaign.running_parts(),
-            progress: by_time.max(by_plans),
+
             // With a limit on their number, the user expects short plans.
             time_left: if plans.is_some() { Duration::ZERO } else { time_left },
         })?;
 
-        if Cause::measured_by(&proposal.parts).is_none() {
+        if !is_preparation(&proposal.parts) {
             self.started += 1;
         }
         Some(proposal)
     }
 
-    /// Decides whether a run did what its plan says. If it has passed without that, its reason says why.
-    fn assess_completeness(&self, run: &mut FinishedRun) {
-        let gap = why_incomplete(run);
-        run.trial.is_complete &= gap.is_none();
-
-        // Two kinds of plan are complete even if some faults never began. A measurement of the failover
-        // may find that no node takes over, and a mix can draw more faults than fit into the load.
-        let is_measurement = Cause::measured_by(&run.trial.parts).is_some();
-        let catalog = &self.planner.space.catalog;
-        let mut parts = run.trial.parts.iter().filter_map(|name| catalog.find(name));
-        let with_mix = parts.find(|part| part.has_mix());
-        if is_measurement || with_mix.is_some() {
-            // The fixed faults beside a mix only prepare it, so one of its own must take effect too.
-            let fixed = with_mix.map_or(0, |part| part.faults.len());
-            let effective = run.record.faults.iter().filter(|fault| fault.took_effect()).count();
-            run.trial.is_complete = effective > fixed;
+    /// Returns the file operations that a recording has found.
+    fn recording(&self, run: &FinishedRun) -> Option<Recording> {
+        if run.plan.traced_calls.is_empty() || !(run.trial.is_complete || run.trial.shows_bug()) {
+            return None;
         }
 
-        if run.trial.result == RunResult::Pass
-            && run.trial.known.is_empty()
-            && !run.trial.is_complete
-            && let Some(why) = gap
-        {
-            run.trial.why = why;
-        }
+        let parts = self.planner.space.catalog.named(&run.trial.parts);
+        let part = |dimension| parts.iter().find(|part| part.dimension == dimension);
+        let state = part(Dimension::State)?;
+        Some(Recording {
+            state: state.name.clone(),
+            promise: part(Dimension::Promise)?.name.clone(),
+            operations: recording::operations(run, state.phase?),
+        })
     }
 }
 
@@ -192,17 +195,14 @@ impl Strategy for Explorer<'_> {
     }
 
     fn assess(&mut self, log: &Log, run: &mut FinishedRun) -> Files {
-        findings::diagnose(
-            run,
-            &findings::Requirement::AnyFault,
-            log,
-            &self.planner.space.subject.known,
-        );
-        self.assess_completeness(run);
+        findings::diagnose(run, log, &self.planner.space.subject);
+        run.trial.is_familiar = findings::is_familiar(log, &run.trial);
+        let point = self.planner.coverage.points.of_plan(&run.trial.parts);
+        completeness::assess(run, &self.planner.space, point);
 
         let cause = Cause::measured_by(&run.trial.parts);
         run.trial.failover = cause.and_then(|cause| cause.measure(&run.record));
-        run.trial.file_calls = file_calls::of_run(run);
+        run.trial.recording = self.recording(run);
 
         if run.trial.failure.is_some() && !run.trial.is_repetition() {
             self.failed.push(Proposal { plan: run.plan.clone(), parts: run.trial.parts.clone() });
@@ -229,6 +229,11 @@ impl Strategy for Explorer<'_> {
     }
 }
 
+/// Returns whether a plan with these parts only prepares others, by measuring the failover or recording files.
+fn is_preparation(parts: &[String]) -> bool {
+    Cause::measured_by(parts).is_some() || parts.iter().any(|part| part == RECORDING)
+}
+
 /// Checks that the settings of each promise give a valid plan.
 fn check_variants(space: &Space) -> anyhow::Result<()> {
     for variant in &space.subject.variants {
@@ -253,22 +258,6 @@ fn unrepeated_plans(log: &Log, space: &Space) -> anyhow::Result<Vec<Proposal>> {
         }
     }
     Ok(proposals)
-}
-
-/// Describes the first fault that did not begin, or whose wait for a new leader timed out.
-fn why_incomplete(run: &FinishedRun) -> Option<String> {
-    run.record.faults.iter().find_map(|fault| {
-        let name = format!("fault {} ({})", fault.id.0, fault.kind);
-        if let Effect::Skipped(why) = &fault.effect {
-            return Some(format!("{name} did not start: {why}"));
-        }
-
-        let planned = run.plan.faults.iter().find(|planned| planned.id == fault.id)?;
-        let why = fault.end_wait.as_ref()?.why_unmet()?;
-        let awaits_leader =
-            matches!(&planned.end, End::Until { condition, .. } if condition.other_leader);
-        awaits_leader.then(|| format!("{name} ended too early: {why}"))
-    })
 }
 
 /// Returns the median duration of the runs so far.

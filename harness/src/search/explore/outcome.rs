@@ -11,9 +11,9 @@ use splitbrain_reports::text::{
 };
 use splitbrain_testbed::results::directory::{self, SuiteDirectory};
 
-use super::calibration::Cause;
-use super::catalog::Dimension;
-use super::planner::NO_FAULTS;
+use super::catalog::{CRASH_POINT, Dimension, NO_FAULTS, RECORDING};
+use super::coverage::Coverage;
+use super::is_preparation;
 use crate::search::campaign::Campaign;
 use crate::search::campaign::log::Log;
 use crate::search::campaign::merge::Results;
@@ -123,6 +123,7 @@ pub(super) fn report(
         coverage: names.map(|name| (name.clone(), coverage(log, name))).collect(),
         offer,
         findings,
+        crash_points: Coverage::from_log(log).points.coverage(),
         faults: count_each(log.plans().flat_map(|trial| &trial.faults)),
         known: count_each(log.plans().flat_map(|trial| &trial.known)),
         never_held: assertions(log).never_held(),
@@ -153,7 +154,7 @@ fn kept_runs(trials: &[&Trial], directory: &SuiteDirectory) -> Vec<KeptRun> {
 }
 
 fn coverage(log: &Log, part: &str) -> PartCoverage {
-    let plans = log.plans().filter(|trial| trial.has_part(part));
+    let plans = log.plans().filter(|trial| trial.has_part(part) && !trial.has_part(RECORDING));
     PartCoverage {
         plans: plans.clone().count(),
         passed: plans
@@ -238,8 +239,10 @@ fn lack_of_evidence(log: &Log, offer: &Offer, findings: &[Finding]) -> Option<&'
     }
 
     // A plan is evidence only if it passed and is complete: its load and its faults happened as planned.
-    let (passed, inconclusive): (Vec<&Trial>, Vec<&Trial>) =
-        log.plans().partition(|trial| trial.result == RunResult::Pass && trial.is_complete);
+    let (passed, inconclusive): (Vec<&Trial>, Vec<&Trial>) = log
+        .plans()
+        .filter(|trial| !trial.has_part(RECORDING))
+        .partition(|trial| trial.result == RunResult::Pass && trial.is_complete);
     let due_to_known_bugs = inconclusive.iter().filter(|trial| !trial.known.is_empty()).count();
     if due_to_known_bugs > passed.len() {
         return Some("known bugs left most plans undecided; `except` leaves out their faults");
@@ -250,7 +253,22 @@ fn lack_of_evidence(log: &Log, offer: &Offer, findings: &[Finding]) -> Option<&'
     }
 
     if !passed.iter().any(|trial| tests_selected_faults(trial, offer)) {
-        return Some("no plan with the selected faults completed");
+        let mut recordings = log.plans().filter_map(|trial| trial.recording.as_ref()).peekable();
+        if recordings.peek().is_some()
+            && recordings.all(|recording| recording.operations.is_empty())
+        {
+            return Some(
+                "no crash point was tested, because the nodes changed no file in `{data}` in the recorded states",
+            );
+        }
+        return Some(
+            "no fault was tested yet, apart from the initial measurements; raise --budget",
+        );
+    }
+    if has_missed_state(log, offer) {
+        return Some(
+            "in one state, every plan missed its crash point; see CRASH POINTS in report.txt",
+        );
     }
     if offer.parts.iter().any(|part| is_promised_but_untested(part, log)) {
         return Some(
@@ -265,13 +283,29 @@ fn lack_of_evidence(log: &Log, offer: &Offer, findings: &[Finding]) -> Option<&'
     missing_waiver.map(|waiver| waiver.request())
 }
 
-/// A plan that measures the failover is no test. One without faults is a test only if no other shape is
+/// Returns whether a search that has only crash points tried some of a state's points, and covered none.
+fn has_missed_state(log: &Log, offer: &Offer) -> bool {
+    let mut shapes =
+        offer.parts.iter().filter(|part| part.dimension == Dimension::Shape.to_string());
+    if shapes.any(|shape| shape.name != CRASH_POINT) {
+        return false;
+    }
+
+    let points = Coverage::from_log(log).points.coverage();
+    points.chunk_by(|point, next| point.state == next.state).any(|of_state| {
+        let mut attempts = of_state.iter().flat_map(|point| [point.crashes, point.errors]);
+        attempts.clone().any(|attempts| attempts.plans > 0)
+            && !attempts.any(PartCoverage::is_covered)
+    })
+}
+
+/// A plan that prepares others is not a test. One without faults is a test only if no other shape is
 /// selected.
 fn tests_selected_faults(trial: &Trial, offer: &Offer) -> bool {
     let mut shapes =
         offer.parts.iter().filter(|part| part.dimension == Dimension::Shape.to_string());
     let lacks_faults = trial.has_part(NO_FAULTS) && shapes.any(|shape| shape.name != NO_FAULTS);
-    Cause::measured_by(&trial.parts).is_none() && !lacks_faults
+    !is_preparation(&trial.parts) && !lacks_faults
 }
 
 /// Returns whether no complete plan has passed with a promise, or with a promised size that was tried.

@@ -1,11 +1,11 @@
 # The parts from which `splitbrain explore` composes plans. A plan takes one part of each dimension that its
 # shape names (shapes.yaml), and has the faults of all of them.
 #
-#   weight      the relative frequency of a part; 1 by default
-#   share       instead, for a shape with long plans: its share of the time of all runs. One runs at a time.
+#   weight      the relative frequency of a part, or a shape's relative share of the time; 1 by default
 #   only        the parts of other dimensions with which it combines, by their names or by what they `is`
 #   needs       properties of the store; see `Need` in catalog.rs
-#   awaits      for a moment: the file operation that it waits for; states without it are skipped
+#   reaches     what must happen for a plan to count; see `Goal` in catalog.rs
+#   phase       for a state with crash points: the period that is recorded; see `Phase` in recording.rs
 #   choose      variables, of whose options a plan takes one. The part of the earlier dimension has priority.
 #
 # Faults are written as in a suite, with these additions:
@@ -17,8 +17,9 @@
 #   1E..3E      a random time, or with 1..9 a random number
 #   $a + 50ms   a sum of times
 #
-# `at` is 600ms by default, or 200ms with a trigger, and `at-most` is the duration. These variables come from
-# the description: $task, $service, $scope (with or without the links to services), $widest-scope (with them),
+# `at` is 600ms by default, or 200ms with a trigger. A trigger without a label waits 4E per event, plus 4s.
+# These variables come from the
+# description: $task, $service, $scope (with or without the links to services), $widest-scope (with them),
 # $replica (a follower, or any node if no leader is known), $lag (the time after which a follower needs a
 # snapshot), $drop-old-entries ($restart-others if only that makes a leader send one) and $slow-clock (the keys
 # of a `clock-drift` that `max-drift` allows).
@@ -34,6 +35,9 @@ choose:
   stop: [after-faults]
   mix: [null]
   alongside: [[]]
+  alongside-if-possible: [null]
+  # Whether the victim is put to work after the harm; see follow_up.rs.
+  follow-up: [false]
   # Whether the settings of `snapshots` in the description apply.
   snapshots: [true, true, true, false]
   spare: [false]
@@ -42,8 +46,13 @@ choose:
   at: [200ms]
   ready: [null]
   wait: [3s]
-  # The node at which the event of a moment must happen.
-  where: [null]
+  start: [{ label: harm, at: $at, trigger: $ready }]
+  caused: [{ event: fault-active, label: cause }]
+  # A state's file operations count from the time $from, with the trigger keys $calls. The call waits for $hold.
+  from: [0s]
+  calls: [{ after: [$caused], node: source }]
+  hold: [null]
+  task-end: [{ for: 6E + 8s }]
   # Too short for a failover, about as long, and longer.
   length: [100ms..0.6E, 0.8E..1.5E, 2.5E..3.5E]
   # The time before a power cut in which syncs do not return.
@@ -62,17 +71,24 @@ parts:
       is: [healthy]
       choose: { at: [500ms..1s] }
 
-    - name: after-snapshots
-      weight: 3
-      is: [healthy, snapshots]
-      choose: { at: [$lag + 0s..500ms], rate: [2R], snapshots: [true] }
+    # The nodes take writes, and save snapshots.
+    - name: serving
+      weight: 2
+      is: [healthy, recorded]
+      phase: load
+      choose: { at: [$lag + 0s..2s], rate: [2R], snapshots: [true], calls: [null] }
+
+    # The client of a write waits until the harm is active.
+    - name: just-acknowledged
+      only: { harm: [crash, cut, pause], victim: [source, leader, all-nodes] }
+      choose: { at: [500ms..2s], ready: [{ event: acknowledged-write }] }
 
     # A follower is down, and returns when another node has been harmed.
     - name: lagging-follower
       weight: 2
       needs: [known-leader]
       only: { size: [cluster], victim: [leader, follower, source] }
-      choose: { at: [1500ms..2s] }
+      choose: { at: [1500ms..2s], ready: [null, null, { event: acknowledged-write }] }
       faults:
         - kill: { node: follower, at: 400ms, until: { trigger: { ...: $harmed, delay: 150ms } } }
 
@@ -80,29 +96,32 @@ parts:
     - name: catching-up-after-cut
       weight: 2
       only: { size: [cluster] }
+      reaches: snapshot-installation
       choose: &catching-up
-        ready: [{ event: fault-healed, label: lag }]
-        wait: [$lag + 2E + 8s]
-        where: [source]
+        # The heal of a kill would be too late, because many stores respond only once they have caught up.
+        ready: [{ ...: $caused, delay: $lag + 500ms + 0s..2E }]
+        wait: [$lag + 2E + 3s]
         rate: [2R]
         snapshots: [true]
         timeout: [300ms]
       faults:
-        - partition: { isolate: $replica, action: reject, label: lag, for: $lag + 500ms }
+        - partition: { isolate: $replica, action: reject, label: cause, for: $lag + 500ms }
         - $drop-old-entries
 
     - name: catching-up-after-restart
-      is: [snapshots]
+      is: [recorded]
+      phase: catch-up
+      reaches: snapshot-installation
       only: { size: [cluster] }
       choose: *catching-up
       faults:
-        - kill: { node: $replica, label: lag, for: $lag + 500ms }
+        - kill: { node: $replica, label: cause, for: $lag + 500ms }
         - $drop-old-entries
 
     # A new leader has been elected, and no client has reached it.
     - name: idle-term
       needs: [failover]
-      only: { size: [cluster], moment: [any-time] }
+      only: { size: [cluster] }
       choose: { ready: [{ event: fault-healed, label: term, delay: 0.5E }] }
       faults:
         - partition: { isolate: all, scope: clients, action: reject, until: { trigger: $healed } }
@@ -121,72 +140,104 @@ parts:
     - name: merging
       weight: 5
       needs: [no-single-leader]
-      only: { size: [cluster], moment: [any-time] }
+      only: { size: [cluster] }
       choose: { at: [2500ms], unsynced: [1s] }
       faults:
         - partition: { isolate: all, action: stall, until: { trigger: { ...: $harmed, delay: 100ms } } }
 
     - name: maintenance
-      weight: 6
-      choose: { ready: [{ event: fault-active, label: task }], wait: [4s], where: [source] }
-      faults:
-        - task: { name: $task, node: random, label: task, at: 800ms..1200ms, for: 6E + 8s }
-
-  moment:
-    - name: any-time
-      weight: 5
-      choose: { start: [{ label: harm, at: $at, trigger: $ready }] }
-
-    # The state takes its course first. These plans also record which file operations it has.
-    - name: afterwards
-      only: { state: [snapshots, maintenance], harm: [crash], size: [usual-size] }
-      choose:
-        start: [{ label: harm, at: $at, trigger: { after: [$ready], event: acknowledged-write, delay: 2s } }]
-
-    - name: acknowledgement
-      only: { harm: [crash, cut, pause], victim: [source, leader, all-nodes] }
-      choose:
-        start: [{ label: harm, at: $at, at-most: $wait, trigger: { after: [$ready], event: acknowledged-write } }]
-
-    - name: file-write
-      only: { harm: [crash], victim: [source] }
-      choose:
-        call: [file-write]
-        nth: [1, 2..6]
-        start: &at-call
-          - { label: harm, at: $at, at-most: $wait, trigger: { after: [$ready], event: $call, node: $where, nth: $nth } }
-
-    - name: file-sync
-      only: { harm: [crash], victim: [source] }
-      choose: { call: [file-sync], nth: [1, 2..6], start: *at-call }
-
-    # These calls complete a change of several files, so a crash there leaves the most to recover.
-    - name: file-rename
-      awaits: file-rename
       weight: 4
-      only: { state: [snapshots, maintenance], harm: [crash], victim: [source] }
-      choose: { call: [file-rename], nth: [1], start: *at-call }
+      is: [recorded]
+      phase: task
+      choose:
+        ready: [$caused]
+        rate: [0.7R]
+        snapshots: [false]
+        # Maintenance discards the records of deletions, so a mistake brings old data back.
+        alongside-if-possible: [{ set: { lists: 0, removes: 90 } }]
+      faults:
+        - task: { name: $task, node: random, label: cause, at: 1500ms..2s, ...: $task-end }
 
-    - name: file-deletion
-      awaits: file-unlink
-      only: { state: [snapshots, maintenance], harm: [crash], victim: [source] }
-      choose: { call: [file-unlink], nth: [1], start: *at-call }
+    # In the next three, the harm comes first, and the state arises while it is active.
+    - name: task-under-fault
+      weight: 4
+      only: { harm: [degrading], victim: [one-node] }
+      choose: { at: [1s], refuses: [growth] }
+      faults: [{ task: { name: $task, node: source, trigger: $harmed, for: 6E + 8s } }]
 
+    - name: catch-up-under-fault
+      weight: 3
+      only: { harm: [degrading], victim: [leader, source], size: [cluster] }
+      reaches: snapshot-installation
+      choose: *catching-up
+      faults:
+        - partition: { isolate: $replica, action: reject, label: cause, until: { trigger: $harmed } }
+        - $drop-old-entries
+
+    - name: election-under-fault
+      weight: 3
+      needs: [failover]
+      only: { harm: [degrading], victim: [follower], size: [cluster] }
+      choose: { at: [1s] }
+      faults: [{ kill: { node: leader, trigger: $harmed, for: 2E } }]
+
+    # The remaining states are so short that only crash points hit them.
+    - name: restarting
+      is: [recorded]
+      phase: restart
+      only: &aimed { shape: [crash-point, recording] }
+      choose: { snapshots: [true] }
+      faults: [{ kill: { node: $replica, label: cause, at: 1500ms, for: 50ms } }]
+
+    # A `stop` is active only once the node has exited, so the calls count from its planned time.
+    - name: stopping
+      is: [recorded]
+      phase: shutdown
+      only: *aimed
+      choose: { from: [1s], calls: [{ node: n1 }], rate: [0.6R], snapshots: [false] }
+      faults: [{ stop: { node: n1, label: cause, at: $from, for: 50ms } }]
+
+    - name: first-start
+      is: [recorded]
+      phase: first-start
+      only: *aimed
+      choose: { calls: [{ during: first-start }], rate: [0.6R], snapshots: [false] }
+
+    # The delay lets the followers store the old leader's last entries.
+    - name: electing
+      is: [recorded]
+      phase: election
+      needs: [failover]
+      only: *aimed
+      choose: { calls: [{ after: [{ ...: $caused, delay: 100ms }] }], wait: [2E + 3s], rate: [0.6R], snapshots: [false] }
+      faults: [{ kill: { node: leader, label: cause, until: { other-leader: true }, at-most: 6E + 8s } }]
+
+  # A `degrading` harm leaves its victim running.
   harm:
     - name: restart
-      weight: 8
+      weight: 4
       is: [crash]
       faults: [{ kill: { node: $victim, ...: $start, for: $length } }]
 
     - name: power-cut
-      weight: 8
+      weight: 3
       is: [crash]
       faults: [{ disk-loss: { node: $victim, ...: $start, for: $unsynced, down: 50ms } }]
 
     - name: torn-write
-      weight: 3
       is: [crash]
       faults: [{ disk-torn: { node: $victim, ...: $start, for: $unsynced, down: 50ms } }]
+
+    # One call blocks while the node's other threads can acknowledge writes, and then all nodes lose power.
+    - name: blackout
+      weight: 3
+      only: { shape: [crash-point], state: [serving] }
+      choose: { hold: [200ms] }
+      faults: [{ disk-loss: { node: all, ...: $start, for: 50ms, down: 50ms } }]
+
+    - name: io-error
+      only: { shape: [crash-point] }
+      faults: [{ syscall: { error: EIO, ...: $start, for: 1s } }]
 
     - name: shutdown
       faults: [{ stop: { node: $victim, ...: $start, for: $length } }]
@@ -202,6 +253,7 @@ parts:
       faults: [{ partition: { isolate: $victim, scope: $scope, action: $action, ...: $start, for: $length + 0.5E } }]
 
     - name: one-way-cut
+      is: [degrading]
       weight: 2
       only: { victim: [one-node] }
       choose: { direction: [inbound, outbound] }
@@ -230,28 +282,35 @@ parts:
 
     # Bytes are in flight on slow links when their connections break, again and again.
     - name: broken-connections
+      is: [degrading]
       weight: 2
       faults:
         - reset: { node: $victim, scope: $widest-scope, again: 0.3E..1E, ...: $start, for: 4E }
         - delay: { node: all, by: $latency, spread: 20ms, trigger: $harmed, for: 4E }
 
     - name: slow-links
+      is: [degrading]
       faults: [{ delay: { node: $victim, by: 0.15E..1E, ...: $start, for: 4E } }]
 
     - name: packet-loss
+      is: [degrading]
       faults: [{ packet: { node: $victim, loss: 20%, duplicate: 20%, ...: $start, for: 3E } }]
 
     - name: slow-disk
+      is: [degrading]
       faults: [{ disk-slow: { node: $victim, by: 100ms..500ms, ...: $start, for: 3E } }]
 
     - name: failed-sync
+      is: [degrading]
       weight: 2
-      only: { state: [healthy, maintenance] }
-      faults: [{ disk-error: { node: $victim, on: syncs, ...: $start, for: 300ms } }]
+      faults: [{ disk-error: { node: $victim, on: syncs, ...: $start, for: 1E + 500ms } }]
 
     - name: full-disk
-      only: { state: [healthy, maintenance] }
-      faults: [{ disk-full: { node: $victim, refuses: writes, ...: $start, for: 500ms } }]
+      is: [degrading]
+      weight: 2
+      # Many stores preallocate their log, so only a task needs new space in so short a time.
+      choose: { refuses: [writes] }
+      faults: [{ disk-full: { node: $victim, refuses: $refuses, ...: $start, for: 1E + 500ms } }]
 
     # The other nodes must have all that the victim loses, so these two need a healthy cluster.
     - name: damaged-file
@@ -260,7 +319,7 @@ parts:
       only: &destructive
         state: [healthy]
         victim: [follower]
-        aftermath: [heal, victim-leads-later]
+        aftermath: [heal, follow-up]
         size: [3-nodes, 5-nodes]
       choose: { of: [digits, digits, any] }
       faults: [{ disk-flip: { node: $victim, of: $of, ...: $start, for: 500ms } }]
@@ -271,11 +330,13 @@ parts:
       faults: [{ wipe: { node: $victim, ...: $start, for: 50ms } }]
 
     - name: clock-jump
+      is: [degrading]
       only: { victim: [one-node] }
       choose: { to: [ahead, back], by: [3E, 1m] }
       faults: [{ clock-jump: { node: $victim, by: $by, to: $to, ...: $start, for: 3E } }]
 
     - name: clock-strobe
+      is: [degrading]
       only: { victim: [one-node] }
       choose: { by: [0.5E, 3E], period: [1ms, 50ms] }
       faults: [{ clock-strobe: { node: $victim, by: $by, period: $period, ...: $start, for: 3E } }]
@@ -284,7 +345,7 @@ parts:
       weight: 2
       only: { state: [healthy, new-leader], victim: [one-node], size: [cluster] }
       choose: { spare: [true], change: [replace, remove, abandon] }
-      faults: [{ membership: { change: $change, node: $victim, ...: $start, for: 4E + 2s } }]
+      faults: [{ membership: { change: $change, node: $victim, ...: $start, for: 4E + 7s } }]
 
     - name: promotion
       needs: [failover]
@@ -315,7 +376,7 @@ parts:
     - { name: leader, weight: 4, is: [one-node], needs: [known-leader], choose: { victim: [leader] } }
     - { name: follower, weight: 3, is: [one-node], needs: [known-leader], choose: { victim: [follower] } }
     - { name: any-node, weight: 7, is: [one-node], needs: [no-known-leader], choose: { victim: [random] } }
-    # The node at which the state or the moment had its event.
+    # The node at which the state had its event.
     - { name: source, weight: 6, is: [one-node], choose: { victim: [source] } }
     - { name: majority, only: { size: [cluster] }, choose: { victim: [majority] } }
     - { name: all-nodes, weight: 3, choose: { victim: [all] } }
@@ -339,32 +400,18 @@ parts:
             until: { other-leader: true, acknowledged: 10, trigger: $healed }
             at-most: 6E + 8s
 
-    # The victim recovers, and takes writes that the other follower misses. So it succeeds the leader, and
-    # the others recover from it.
-    - name: victim-leads-later
+    # The victim runs each task, restarts, and becomes the leader.
+    - name: follow-up
+      weight: 16
+      only: { victim: [one-node, majority] }
+      choose: { follow-up: [true] }
+
+    # Another node crashes during the harm, or while the first victim recovers.
+    - name: second-victim
       weight: 4
-      needs: [failover]
-      only: { victim: [follower, source], size: [3-nodes] }
-      faults:
-        - kill:
-            node: other-follower
-            label: rival
-            trigger: { ...: $healed, delay: 1E }
-            until: { trigger: { event: fault-active, label: succession } }
-        - kill:
-            node: leader
-            label: succession
-            trigger: { after: [{ event: fault-active, label: rival }], event: acknowledged-write, nth: 20 }
-            until: { other-leader: true }
-
-    - name: victim-restarts
-      only: { victim: [one-node] }
-      faults: [{ kill: { node: source, trigger: { ...: $healed, delay: 0s..300ms }, for: 50ms } }]
-
-    - name: leader-dies
-      needs: [failover]
-      only: { size: [cluster] }
-      faults: [{ kill: { node: leader, trigger: { ...: $healed, delay: 0s..2E }, for: 2E } }]
+      only: { victim: [one-node], size: [cluster] }
+      choose: { crash: [kill, kill, disk-loss], second: [leader, other-follower, minority], since: [$harmed, $healed] }
+      faults: [{ $crash: { node: $second, trigger: { ...: $since, delay: 0s..1E }, for: 50ms..2E } }]
 
     - name: all-restart
       weight: 2
@@ -381,8 +428,7 @@ parts:
       faults: [{ disk-loss: { node: all, trigger: { ...: $healed, delay: 1E..2E }, for: 20ms, down: 50ms } }]
 
   # A load is `lasting` if it keeps every write, and `contended` if clients often read what others have just
-  # written. Those in which a repeated write shows have the highest weights. The runs without faults follow
-  # this order.
+  # written. Those in which a repeated write shows have the highest weights.
   load:
     - name: short-transactions
       weight: 4

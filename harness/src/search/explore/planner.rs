@@ -1,36 +1,39 @@
 //! Decides which plan a search runs next.
 //!
-//! It begins with short runs without faults, and measures the failover meanwhile. Then the shapes take turns,
-//! as often as their weights say, and a share of the time goes to long runs.
+//! It measures the failover, and records file operations meanwhile. Then it tries each kind of fault once. After
+//! that, the shapes share the time according to their weights.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use glob::Pattern;
 use rand::RngExt as _;
+use rand::seq::SliceRandom as _;
 use splitbrain_history::seed::{Seed, Stream};
 use splitbrain_record::Diagnostic;
 use splitbrain_reports::text::{Obstacle, Offer, OfferedPart};
+use splitbrain_runner::run::batch::selection::Part as Share;
 use splitbrain_runner::suite::Run;
+use splitbrain_runner::suite::stop::Stop;
+use splitbrain_testbed::FileCall;
+use splitbrain_testbed::config::units::Time;
 use splitbrain_testbed::config::usage::usage;
 
 use super::calibration::{Calibration, Cause, Failover};
-use super::catalog::{Dimension, Part};
-use super::composer::{self, CANDIDATES, Coverage};
-use super::file_calls::TRACED;
+use super::catalog::{CRASH_POINT, Dimension, Part, RECORDING, SINGLE_FAULT};
+use super::composer::{self, CANDIDATES};
+use super::coverage::Coverage;
+use super::crash_points::Injection;
 use super::space::{Refusal, Space};
 use super::survey;
 use crate::search::campaign::Proposal;
 use crate::search::campaign::log::Log;
 
-/// The shape with which a search begins.
-pub(super) const NO_FAULTS: &str = "no-faults";
+/// The most plans that a kind of fault gets in the opening, if it has no effect.
+const OPENING_TRIES: u32 = 2;
 
-/// The shape that has a part of every dimension.
-const COMPOSED: &str = "composed";
-
-/// The share of the budget in which runs without faults come first.
-const OPENING_SHARE: f64 = 0.1;
+/// The length of a recording without faults: enough for a few snapshots.
+const STEADY_LOAD: Time = Time::from_secs(3);
 
 /// The combinations that are drawn before a shape counts as having no plan.
 const ATTEMPTS: usize = 60;
@@ -43,8 +46,7 @@ pub(super) struct Situation<'a> {
     pub log: &'a Log,
     /// The names of the parts of all plans in progress.
     pub running: BTreeSet<&'a str>,
-    /// The share of the budget that is used, from 0 to 1.
-    pub progress: f64,
+
     pub time_left: Duration,
 }
 
@@ -131,7 +133,8 @@ impl Planner {
         let mut rng = self.seed.stream("selection");
         let mut shapes = parts.iter().filter(|part| part.dimension == Dimension::Shape);
         let has_plan = |shape: &&Part| {
-            (0..LAST_ATTEMPTS).any(|_| composer::complete(&[*shape], &parts, &mut rng).is_some())
+            (0..LAST_ATTEMPTS)
+                .any(|_| composer::complete(&[*shape], &parts, &self.coverage, &mut rng).is_some())
         };
         if self.selected.is_empty() || shapes.any(has_plan) {
             return Ok(());
@@ -176,18 +179,11 @@ impl Planner {
     /// Returns the most urgent plan that is possible.
     fn choose(&self, situation: &Situation<'_>, calibration: Calibration) -> Option<Proposal> {
         if self.failover.is_none() {
-            let measurement = self.measuring_plan(situation, calibration);
-            return measurement.or_else(|| self.opening_plan(calibration));
+            return self
+                .measuring_plan(situation, calibration)
+                .or_else(|| self.recording_plan(situation, calibration));
         }
-
-        if situation.progress < OPENING_SHARE
-            && let Some(opening) = self.opening_plan(calibration)
-        {
-            return Some(opening);
-        }
-        self.tracing_plan(calibration)
-            .or_else(|| self.long_plan(situation, calibration))
-            .or_else(|| self.regular_plan(calibration))
+        self.opening_plan(calibration).or_else(|| self.regular_plan(situation, calibration))
     }
 
     /// Returns the causes of a failover that the target supports.
@@ -220,101 +216,145 @@ impl Planner {
         promises.find_map(|promise| self.compose(&[shape, promise], &others, calibration))
     }
 
-    /// Returns a plan without faults for a load and a promise that have not been in a plan together.
+    /// Returns a plan that tries a new kind of fault on a healthy cluster, if possible at the leader.
     fn opening_plan(&self, calibration: Calibration) -> Option<Proposal> {
         let parts = self.selectable();
-        let shape = *parts.iter().find(|part| part.name == NO_FAULTS)?;
+        let shape = self.selected_part(SINGLE_FAULT)?;
 
-        for &load in parts.iter().filter(|part| part.dimension == Dimension::Load) {
-            for &promise in parts.iter().filter(|part| part.dimension == Dimension::Promise) {
-                if self.coverage.count(&promise.name, &load.name) == 0
-                    && let Some(proposal) =
-                        self.compose(&[shape, promise, load], &parts, calibration)
-                {
-                    return Some(proposal);
-                }
+        let mut harms = self.selected_in(Dimension::Harm);
+        harms.retain(|harm| {
+            shape.combines_with(harm)
+                && self.coverage.count(&harm.name, &harm.name) == 0
+                && self.coverage.attempts(&harm.name) < OPENING_TRIES
+        });
+        harms.shuffle(&mut self.stream("opening"));
+        harms.sort_by_key(|harm| self.coverage.attempts(&harm.name));
+
+        let victims = self.selected_in(Dimension::Victim);
+        harms.into_iter().find_map(|harm| {
+            let mut fitting = victims.iter().filter(|victim| victim.combines_with(harm));
+            fitting.find_map(|victim| self.compose(&[shape, harm, victim], &parts, calibration))
+        })
+    }
+
+    /// Returns a plan that records the file operations of a state. Each state is recorded with one guarantee's
+    /// settings at first, and with the others once all known points were tried.
+    fn recording_plan(
+        &self,
+        situation: &Situation<'_>,
+        calibration: Calibration,
+    ) -> Option<Proposal> {
+        let parts = self.selectable();
+        let crash = self.selected_part(CRASH_POINT)?;
+        let shape = self.space.catalog.find(RECORDING)?;
+        let promises = self.selected_in(Dimension::Promise);
+        let is_idle = !situation.running.contains(RECORDING) && !self.coverage.points.has_untried();
+
+        for state in parts.iter().filter(|part| part.phase.is_some()) {
+            let recorded = self.coverage.count(RECORDING, &state.name) as usize;
+            let must_wait =
+                (recorded > 0 && !is_idle) || (self.failover.is_none() && !state.needs.is_empty());
+            if must_wait {
+                continue;
             }
+
+            let mut with_crashes = promises.iter().skip(recorded).filter(|promise| {
+                self.compose(&[crash, state, promise], &parts, calibration).is_some()
+            });
+            let Some(mut proposal) = with_crashes
+                .find_map(|promise| self.compose(&[shape, state, promise], &parts, calibration))
+            else {
+                continue;
+            };
+
+            let plan = &mut proposal.plan;
+            plan.traced_calls = FileCall::ALL.into();
+            if plan.faults.is_empty() {
+                plan.stop = Stop::AtEnd;
+                plan.duration = STEADY_LOAD.max(plan.timeout);
+            }
+            return Some(proposal);
         }
         None
     }
 
-    /// Returns a plan that shows which file operations a state has, if that is needed and was not tried yet.
-    fn tracing_plan(&self, calibration: Calibration) -> Option<Proposal> {
-        let parts = self.selectable();
-        let named = |name| parts.iter().copied().find(|part| part.name == name);
-        let shape = named(COMPOSED)?;
-        let moment = named(TRACED)?;
+    /// Returns a plan for the most urgent crash point.
+    fn crash_point_plan(&self, shape: &Part, calibration: Calibration) -> Option<Proposal> {
+        let share =
+            Share { number: ((self.next - 1) % self.step + 1) as usize, of: self.step as usize };
+        self.coverage.points.next(share).into_iter().find_map(|(point, injection)| {
+            let fixed = [
+                shape,
+                self.selected_part(&point.state)?,
+                self.selected_part(point.promise(injection))?,
+            ];
+            let mut parts = self.selectable();
+            parts.retain(|part| {
+                part.dimension != Dimension::Harm || Injection::of_harm(&part.name) == injection
+            });
 
-        let awaiting = parts.iter().filter(|part| part.awaited_call().is_some());
-        awaiting
-            .flat_map(|awaiting| self.states_of(awaiting))
-            .filter(|state| !self.coverage.file_calls.was_tried(&state.name))
-            .find_map(|state| self.compose(&[shape, state, moment], &parts, calibration))
+            self.compose_within(ATTEMPTS, &fixed, &parts, calibration, &|candidate, rng| {
+                point.aim(&mut candidate.run, injection, rng);
+                // Prefer a kind of crash that this point has not had.
+                candidate.gain -= f64::from(
+                    candidate
+                        .parts
+                        .iter()
+                        .filter(|name| self.is_harm(name))
+                        .map(|harm| self.coverage.count(harm, &point.name))
+                        .sum::<u32>(),
+                );
+                candidate.parts.push(point.name.clone());
+            })
+        })
     }
 
-    fn states_of(&self, moment: &Part) -> Vec<&Part> {
-        let mut parts = self.selectable();
-        parts.retain(|part| part.dimension == Dimension::State && part.combines_with(moment));
-        parts
+    fn is_harm(&self, name: &str) -> bool {
+        self.space.catalog.find(name).is_some_and(|part| part.dimension == Dimension::Harm)
     }
 
-    /// Returns whether the file operation that a plan waits for, if any, may come in its state.
-    fn may_reach_moment(&self, parts: &[&Part]) -> bool {
-        let state = parts.iter().find(|part| part.dimension == Dimension::State);
-        let call = parts.iter().find_map(|part| part.awaited_call());
-        state
-            .zip(call)
-            .is_none_or(|(state, call)| self.coverage.file_calls.may_await(&state.name, call))
-    }
-
-    /// Returns a plan of a shape that has had less than its share of the time, if that fits into the budget.
-    fn long_plan(&self, situation: &Situation<'_>, calibration: Calibration) -> Option<Proposal> {
-        let parts = self.selectable();
-        for &shape in &parts {
-            let is_due = is_behind_its_share(shape, situation.log)
-                && !situation.running.contains(shape.name.as_str());
-            if is_due
-                && let Some(proposal) = self.compose(&[shape], &parts, calibration)
-                && 2 * proposal.plan.duration.duration() < situation.time_left
-            {
-                return Some(proposal);
-            }
-        }
-        None
-    }
-
-    /// Returns a plan of the shape that is furthest behind its weight. The seed decides the order at first.
-    fn regular_plan(&self, calibration: Calibration) -> Option<Proposal> {
+    /// Returns a plan of the shape that is furthest behind its share of the time.
+    fn regular_plan(
+        &self,
+        situation: &Situation<'_>,
+        calibration: Calibration,
+    ) -> Option<Proposal> {
         let parts = self.selectable();
         let is_by_name = self.selected.contains_key(&Dimension::Shape);
+        let mut shapes = self.selected_in(Dimension::Shape);
+        shapes.retain(|shape| is_by_name || shape.weight() > 0);
+        shapes.sort_by(|a, b| self.time_per_weight(a).total_cmp(&self.time_per_weight(b)));
 
-        let mut shapes: Vec<(f64, &Part)> = Vec::new();
-        for &part in &parts {
-            if part.dimension == Dimension::Shape && (is_by_name || part.weight() > 0) {
-                shapes.push((self.plans_per_weight(part), part));
+        let fits_budget = |Proposal { plan, .. }: &Proposal| {
+            is_by_name
+                || plan.stop != Stop::AtEnd
+                || 2 * plan.duration.duration() < situation.time_left
+        };
+        let plan_of = |shape: &Part, attempts| {
+            if shape.name == CRASH_POINT {
+                return self
+                    .recording_plan(situation, calibration)
+                    .or_else(|| self.crash_point_plan(shape, calibration));
             }
-        }
-        shapes.sort_by(|a, b| a.0.total_cmp(&b.0));
-
-        for attempts in [ATTEMPTS, LAST_ATTEMPTS] {
-            for &(_, shape) in &shapes {
-                if let Some(proposal) = self.compose_within(attempts, &[shape], &parts, calibration)
-                {
-                    return Some(proposal);
-                }
-            }
-        }
-        None
+            self.compose_within(attempts, &[shape], &parts, calibration, &|_, _| {})
+                .filter(fits_budget)
+        };
+        [ATTEMPTS, LAST_ATTEMPTS]
+            .into_iter()
+            .find_map(|attempts| shapes.iter().find_map(|shape| plan_of(shape, attempts)))
     }
 
-    /// Returns the number of plans of a shape, relative to its weight. A random offset below one plan, which is
-    /// the same in every call, decides between shapes that are equally far behind.
-    fn plans_per_weight(&self, shape: &Part) -> f64 {
-        let stream_name = format!("part-{}", self.next % self.step);
-        let offset: f64 = self.seed.child(&shape.name).stream(&stream_name).random();
+    /// Returns the time spent on a shape, relative to its weight. A random offset below one plan decides between
+    /// shapes that are equally far behind.
+    fn time_per_weight(&self, shape: &Part) -> f64 {
+        let offset: f64 = self.stream(&shape.name).random();
+        let weight = f64::from(shape.weight().max(1)) * self.coverage.preference(shape);
+        (self.coverage.time_spent(&shape.name) + offset) / weight
+    }
 
-        let plans = self.coverage.count(&shape.name, &shape.name);
-        (f64::from(plans) + offset) / f64::from(shape.weight().max(1))
+    /// Returns random numbers that are the same in every call, but differ between the machines of a split search.
+    fn stream(&self, name: &str) -> Stream {
+        self.seed.child(name).stream(&format!("part-{}", self.next % self.step))
     }
 
     /// Returns the best of a few valid plans that have the `fixed` parts.
@@ -324,24 +364,28 @@ impl Planner {
         others: &[&Part],
         calibration: Calibration,
     ) -> Option<Proposal> {
-        self.compose_within(ATTEMPTS, fixed, others, calibration)
+        self.compose_within(ATTEMPTS, fixed, others, calibration, &|_, _| {})
     }
 
     /// Composes the next plan from the `fixed` parts and some of the `others`. Draws at most `attempts`
     /// combinations, and prefers one with a high gain: one that adds much to what earlier plans have
-    /// covered. Returns `None` if it finds no valid plan.
+    /// covered. `adapt` changes each of them first. Returns `None` if it finds no valid plan.
     fn compose_within(
         &self,
         attempts: usize,
         fixed: &[&Part],
         others: &[&Part],
         calibration: Calibration,
+        adapt: &dyn Fn(&mut Candidate, &mut Stream),
     ) -> Option<Proposal> {
         let name = format!("explored-{:04}", self.next);
         let seed = self.seed.child(&name);
         let mut rng = seed.stream("explore");
-        let mut candidates =
-            (0..attempts).filter_map(|_| self.draw_candidate(fixed, others, calibration, &mut rng));
+        let mut candidates = (0..attempts).filter_map(|_| {
+            let mut candidate = self.draw_candidate(fixed, others, calibration, &mut rng)?;
+            adapt(&mut candidate, &mut rng);
+            Some(candidate)
+        });
 
         // Only the best of a few candidates is fully validated. If it is invalid, the next few compete.
         loop {
@@ -350,15 +394,10 @@ impl Planner {
                 competing.max_by(|a, b| a.gain.total_cmp(&b.gain))?;
             run.name.clone_from(&name);
             run.seed = Some(seed);
-            let Ok(mut plan) = self.space.plan(run) else { continue };
-
-            // Some parts inject their fault at a system call, such as a rename. A plan with the part
-            // `TRACED` records which of those calls the store makes, so that later plans do not wait in
-            // vain.
-            if parts.iter().any(|part| part == TRACED) {
-                plan.traced_calls = self.usable().filter_map(Part::awaited_call).collect();
+            match self.space.plan(run) {
+                Ok(plan) => return Some(Proposal { plan, parts }),
+                Err(why) => tracing::info!("skipped a plan with {}: {why}", parts.join(", ")),
             }
-            return Some(Proposal { plan, parts });
         }
     }
 
@@ -370,13 +409,14 @@ impl Planner {
         calibration: Calibration,
         rng: &mut Stream,
     ) -> Option<Candidate> {
-        let parts = composer::complete(fixed, others, rng)?;
-        if !self.may_reach_moment(&parts) {
-            return None;
-        }
+        let parts = composer::complete(fixed, others, &self.coverage, rng)?;
 
         let names: Vec<String> = parts.iter().map(|part| part.name.clone()).collect();
-        let gain = self.coverage.gain(&names)?;
+        // A part that the search avoids has many new pairs, which must not bring it back.
+        let preference =
+            parts.iter().map(|part| self.coverage.preference(part)).fold(1.0, f64::min);
+        let gain = self.coverage.gain(&names)? + preference / 4.0;
+        let calibration = Calibration { stretch: self.coverage.stretch(&names), ..calibration };
         let run = self.space.draft(&parts, calibration, rng).ok()?;
         Some(Candidate { gain, parts: names, run })
     }
@@ -387,6 +427,14 @@ impl Planner {
 
     fn selectable(&self) -> Vec<&Part> {
         self.usable().filter(|part| self.is_selected(part)).collect()
+    }
+
+    fn selected_in(&self, dimension: Dimension) -> Vec<&Part> {
+        self.usable().filter(|part| part.dimension == dimension && self.is_selected(part)).collect()
+    }
+
+    fn selected_part(&self, name: &str) -> Option<&Part> {
+        self.usable().find(|part| part.name == name && self.is_selected(part))
     }
 
     /// A shape is selected only if its plans have all the dimensions in which the user has selected parts.
@@ -414,17 +462,20 @@ impl Planner {
         }
     }
 
-    /// Returns the selected parts that a selected shape can use, without the shapes that measure the failover.
+    /// Returns the selected parts that a selected shape can use, without the shapes that only measure.
     fn offered_parts(&self) -> Vec<OfferedPart> {
         let selected = || self.space.catalog.parts.iter().filter(|part| self.is_selected(part));
-        let shapes = selected().filter(|part| part.dimension == Dimension::Shape);
-        let dimensions: BTreeSet<Dimension> =
-            shapes.flat_map(Part::dimensions).chain([Dimension::Shape]).collect();
+        let shapes = || selected().filter(|part| part.dimension == Dimension::Shape);
 
         let mut offered = Vec::new();
         for part in selected() {
             let is_measurement = Cause::ALL.iter().any(|cause| cause.shape() == part.name);
-            if !is_measurement && dimensions.contains(&part.dimension) {
+            let fits = |shape: &Part| {
+                shape.combines_with(part)
+                    && shape.dimensions().any(|dimension| dimension == part.dimension)
+            };
+            let is_used = part.dimension == Dimension::Shape || shapes().any(fits);
+            if is_used && !is_measurement && part.name != RECORDING {
                 offered.push(OfferedPart {
                     dimension: part.dimension.to_string(),
                     name: part.name.clone(),
@@ -438,12 +489,6 @@ impl Planner {
 
     /// Returns what keeps the search from using a part, if anything does.
     fn obstacle(&self, part: &Part) -> Option<Obstacle> {
-        if self.awaits_absent_call(part) {
-            return Some(Obstacle::Target(
-                "the runs that recorded its file operations had no such call".to_string(),
-            ));
-        }
-
         let why = match self.unusable_now.get(&part.name)? {
             Refusal::Machine(why) => return Some(Obstacle::Machine(why.clone())),
             Refusal::Unsupported(why) | Refusal::Malformed(why) => why.clone(),
@@ -456,14 +501,6 @@ impl Planner {
         let is_of_other_kind =
             self.failover != Some(Failover::Missing) && !self.is_possible_if_faster(part);
         Some(if is_of_other_kind { Obstacle::Target(why) } else { Obstacle::Failover(why) })
-    }
-
-    fn awaits_absent_call(&self, moment: &Part) -> bool {
-        let Some(call) = moment.awaited_call() else { return false };
-
-        let states = self.states_of(moment);
-        !states.is_empty()
-            && states.iter().all(|state| self.coverage.file_calls.is_absent(&state.name, call))
     }
 
     fn is_possible_if_faster(&self, part: &Part) -> bool {
@@ -479,16 +516,6 @@ impl Planner {
 /// Returns the highest number in the names of the logged plans.
 fn last_plan_number(log: &Log) -> Option<u64> {
     log.plans().filter_map(|trial| trial.plan.strip_prefix("explored-")?.parse::<u64>().ok()).max()
-}
-
-/// Returns whether a shape has a `share` of the time, and its plans have not taken more than that.
-fn is_behind_its_share(shape: &Part, log: &Log) -> bool {
-    let Some(share) = shape.share else { return false };
-
-    let own_plans = log.plans().filter(|trial| trial.has_part(&shape.name));
-    let own: f64 = own_plans.map(|trial| trial.took.as_secs_f64()).sum();
-    let all: f64 = log.plans().map(|trial| trial.took.as_secs_f64()).sum();
-    own <= share * all
 }
 
 /// Returns the parts whose names match one of the patterns. Each pattern must match a supported part.
@@ -512,9 +539,14 @@ fn matching_parts<'a>(
     text: &str,
     never_usable: &BTreeMap<String, Refusal>,
 ) -> anyhow::Result<Vec<&'a Part>> {
+    // Recordings run whenever crash points need them.
+    let parts = Vec::from_iter(parts.iter().filter(|part| part.name != RECORDING));
     let pattern = Pattern::new(text).unwrap_or_default();
-    let matches: Vec<&Part> =
-        parts.iter().filter(|part| part.names().any(|name| pattern.matches(name))).collect();
+    let matches: Vec<&Part> = parts
+        .iter()
+        .copied()
+        .filter(|part| part.names().any(|name| pattern.matches(name)))
+        .collect();
     if matches.iter().any(|part| !never_usable.contains_key(&part.name)) {
         return Ok(matches);
     }

@@ -1,17 +1,25 @@
 # The shapes of plans. parts.yaml explains the notation. A shape draws a promise, a load, a size and its `parts`.
 #
-# Most plans are `composed`. A whole schedule is written out only where the exact order of its faults matters.
+# Most plans are `composed` or aim at a `crash-point`.
+# A whole schedule is written out only where the exact order of its faults matters.
 # Those cut links with `stall`, because after other cuts TCP would still be silent when the next step begins.
 
 parts:
   shape:
     - name: no-faults
-      weight: 0
+      weight: 2
       choose: { rate: [2R], timeout: [2s], duration: [3s], stop: [at-end] }
 
     - name: composed
-      weight: 70
-      parts: &all [state, moment, harm, victim, aftermath]
+      weight: 60
+      parts: &all [state, harm, victim, aftermath]
+
+    # A search opens with one of these for each harm.
+    - name: single-fault
+      weight: 0
+      parts: [state, harm, victim]
+      only: { state: [fresh], size: [usual-size, 1-node] }
+      choose: { clients: [12], rate: [0.6R] }
 
     # The other nodes hide what one node loses, unless that node becomes the leader. This needs a certain state,
     # harm and aftermath together, which independent choices give too seldom.
@@ -20,18 +28,31 @@ parts:
       parts: *all
       only: { state: [lagging-follower], harm: [crash], aftermath: [victim-leads] }
 
-    # A crash in the middle of a change of several files leaves the most to recover, and only some loads
-    # show what the recovery has lost or repeated. Independent choices seldom combine the two.
-    - name: interrupted-file-change
-      weight: 12
-      parts: *all
-      only: { moment: [file-rename, file-deletion], load: [lasting] }
+    # A node crashes or gets an I/O error at one file operation, which the planner fills in.
+    - name: crash-point
+      weight: 120
+      parts: [state, harm]
+      only: { state: [recorded], harm: [crash, blackout, io-error], load: [lasting, registers, queue], size: [usual-size] }
+      choose:
+        start: [{ label: harm, at: $from, at-most: $wait, trigger: { ...: $calls, event: file-write, delay: $hold } }]
+        victim: [source]
+        length: [50ms..300ms]
+        clients: [12]
+        follow-up: [true]
+        # An interrupted task is not retried at once, so that its leftovers become outdated.
+        task-end: [{ until: { trigger: $harmed }, at-most: 6E + 8s }]
+
+    # Finds the file operations of a state.
+    - name: recording
+      weight: 0
+      parts: [state]
+      only: { state: [recorded], load: [set, append, log, siblings, registers, queue], size: [usual-size] }
+      choose: { clients: [12] }
 
     # Many transactions wait for each other and for the replicas, while the leader's processes overtake each
     # other. That changes the order of steps which usually follow each other within microseconds.
     - name: contention
-      weight: 0
-      share: 0.2
+      weight: 25
       only: { load: [transactions] }
       choose:
         clients: [32, 60]
@@ -47,8 +68,7 @@ parts:
 
     # Many faults on one cluster, whose log, files and memory grow meanwhile.
     - name: long
-      weight: 0
-      share: 0.12
+      weight: 10
       only: { size: [usual-size] }
       choose:
         duration: [12E + 40s]
@@ -77,10 +97,10 @@ parts:
       choose:
         clients: [60]
         rate: [2R]
-        duration: [6E + 6s]
+        duration: [9s]
         stop: [at-end]
         mix: [{ pause: 150ms, at-most: 100, faults: [{ disk-torn: { node: random, for: 200ms, down: 50ms } }] }]
-      faults: [{ disk-slow: { node: all, by: 80ms, at: 300ms, for: 6E + 5s } }]
+      faults: [{ disk-slow: { node: all, by: 80ms, at: 300ms, for: 8s } }]
 
     # A node that is cut off may give up on the others only after seconds, and then answer from its own copy.
     # In most plans its clients have left by then, or the cut is over. This cut outlasts two waits of 5 s,
@@ -88,13 +108,24 @@ parts:
     # The rate is so low that the requests which a failover loses do not block all clients of the majority.
     - name: long-cut
       weight: 5
+      reaches: stale-window
       only: { load: [contended], size: [3-nodes] }
       choose: { victim: [leader, $replica], clients: [60], rate: [20/E], timeout: [2E + 8s] }
       faults: [{ partition: { isolate: $victim, action: stall, for: 2E + 12s } }]
 
     # One to five faults of any kind, at random times.
     - name: random
-      weight: 3
+      weight: 25
+
+    # Two leaders are cut off in turn, so the first may lead again while its old messages still arrive.
+    - name: two-failovers
+      weight: 10
+      needs: [failover-by-cut]
+      only: { size: [cluster] }
+      choose: { action: [drop, drop, stall], timeout: [1s] }
+      faults:
+        - partition: { isolate: leader, action: $action, until: { other-leader: true }, at-most: 6E + 4s }
+        - partition: { isolate: source, action: $action, trigger: { event: became-leader, delay: 500ms..2s }, until: { other-leader: true } }
 
     # The next four measure the failover time.
     - name: failover-by-cut
@@ -279,6 +310,7 @@ parts:
     # intervals at which stores repeat requests, which seldom shrink with their election timeout.
     - name: late-answers
       weight: 3
+      reaches: stale-window
       needs: [failover-by-cut]
       only: { load: [append, compare-and-set], size: [3-nodes] }
       choose: { clients: [60], rate: [20/E], timeout: [2.5E], duration: [12E + 14s] }
@@ -317,6 +349,7 @@ parts:
     # lose their connection may campaign as early as they can.
     - name: slow-clock
       weight: 3
+      reaches: stale-window
       needs: [failover-by-cut]
       only: { load: [one-register], size: [3-nodes] }
       choose: { clients: [60], rate: [4R], timeout: [0.4E], duration: [10E + 6s] }

@@ -4,10 +4,13 @@ use serde::de::DeserializeOwned;
 use serde_json::{Value as Json, json};
 use splitbrain_history::seed::{Seed, Stream};
 use splitbrain_record::Leaders;
+use splitbrain_runner::faults::schedule::Schedule;
+use splitbrain_runner::faults::trigger::During;
 use splitbrain_runner::faults::{AnyFault, Feature, Selector};
 use splitbrain_runner::suite::fault::FaultSpec;
 use splitbrain_runner::suite::mix::Mix;
 use splitbrain_runner::suite::plan::{self, PlannedRun};
+use splitbrain_runner::suite::stop::Stop;
 use splitbrain_runner::suite::{Run, limits, validate};
 use splitbrain_testbed::config::from_json;
 use splitbrain_testbed::config::units::Time;
@@ -18,7 +21,8 @@ use splitbrain_tracer::Skew;
 use splitbrain_workloads::WorkloadSpec;
 
 use super::calibration::{Calibration, Cause};
-use super::catalog::{Catalog, Need, Part};
+use super::catalog::{Catalog, HARM, Need, Part};
+use super::follow_up::Step;
 use super::random;
 use super::template::{Choices, Draw};
 use crate::search::exception;
@@ -33,6 +37,13 @@ const TRIGGERS_FROM: Time = Time::from_millis(200);
 /// The range of the time for which a follower misses writes.
 const LAG_MIN: Time = Time::from_millis(1500);
 const LAG_MAX: Time = Time::from_secs(12);
+
+/// A trigger is overdue after this many failover times for each event, plus the time for a restart.
+const ELECTIONS_PER_EVENT: u32 = 4;
+const RESTART: Time = Time::from_secs(4);
+
+/// The longest fixed load on a set whose elements the audit must read one by one.
+const KEY_BY_KEY_MAX: Time = Time::from_secs(5);
 
 /// The most clients of any plan.
 const CLIENTS_MAX: u16 = 60;
@@ -139,17 +150,40 @@ impl Space {
         let draw = &mut Draw::new(scopes.collect(), calibration.units(), rng);
 
         // Each value is drawn at its first use, so the order of the steps below decides the plan of a seed.
-        let workload = self.workload(variant, value(draw, "workload")?)?;
+        let mut workload = self.workload(variant, value(draw, "workload")?)?;
         let mut alongside = Vec::new();
         for other in value::<Vec<WorkloadSpec>>(draw, "alongside")? {
             alongside.push(self.workload(variant, other)?);
+        }
+        if let Some(extra) = value(draw, "alongside-if-possible")?
+            && !self.subject.given.is_suite
+            && let Ok(extra) = self.workload(variant, extra)
+        {
+            // Two workloads of one kind would see each other's keys.
+            if extra.name() == workload.name() {
+                workload = extra;
+            } else {
+                alongside.push(extra);
+            }
         }
         let target =
             self.target(variant, nodes, value(draw, "spare")?, value(draw, "snapshots")?)?;
         let duration = value::<Time>(draw, "duration")?.min(limits::DURATION_MAX);
 
+        let stop = value(draw, "stop")?;
+        if !self.subject.given.is_suite {
+            let is_long = stop == Stop::AtEnd && duration > KEY_BY_KEY_MAX;
+            check_key_count(&workload, &variant.description, is_long, value(draw, "snapshots")?)?;
+        }
+
         let has_leases = relies_on_leases(&workload) || alongside.iter().any(relies_on_leases);
-        let context = FaultContext { variant, nodes, has_leases, duration };
+        let context = FaultContext {
+            variant,
+            nodes,
+            has_leases,
+            duration,
+            election: calibration.units().election,
+        };
         let faults = context.draw_faults(parts, calibration, draw)?;
         let mix = context.draw_mix(draw)?;
 
@@ -160,7 +194,7 @@ impl Space {
             rate: Some(value(draw, "rate")?),
             duration: Some(duration),
             timeout: Some(timeout),
-            stop: value(draw, "stop")?,
+            stop,
             consistency: variant.base.consistency,
             workload,
             alongside,
@@ -216,6 +250,7 @@ struct FaultContext<'a> {
     /// Whether a workload relies on leases.
     has_leases: bool,
     duration: Time,
+    election: Time,
 }
 
 impl FaultContext<'_> {
@@ -239,7 +274,59 @@ impl FaultContext<'_> {
         }
 
         self.complete(&mut faults)?;
+
+        // The load's faults cannot wait for one that hit the first start.
+        let is_first_start = faults
+            .iter()
+            .flat_map(|spec| &spec.schedule.trigger)
+            .any(|trigger| trigger.during == During::FirstStart);
+        if value(draw, "follow-up")? && !is_first_start {
+            self.add_follow_up(&mut faults, calibration, draw)?;
+        }
         Ok(faults)
+    }
+
+    /// Appends each step of the follow-up that the store allows.
+    fn add_follow_up(
+        &self,
+        faults: &mut Vec<FaultSpec>,
+        calibration: Calibration,
+        draw: &mut Draw<'_>,
+    ) -> Result<(), Refusal> {
+        let mut steps = Vec::from_iter(
+            self.variant.description.admin.tasks.keys().map(|name| Step::Task(name)),
+        );
+        steps.push(Step::Restart);
+        if self.nodes == 3 && check_need(Need::FailoverByCut, self.variant, calibration).is_ok() {
+            steps.push(Step::Lead);
+        }
+
+        let mut previous = HARM.to_string();
+        for step in steps {
+            let mut extended = faults.clone();
+            extended.extend(read::<Vec<FaultSpec>>(&draw.fill(&step.faults(&previous))?)?);
+            if self.complete(&mut extended).is_ok() {
+                *faults = extended;
+                previous = step.label();
+            }
+        }
+        Ok(())
+    }
+
+    /// Returns how long a fault may wait for its start or its end.
+    fn patience(&self, schedule: &Schedule) -> Time {
+        // A wait for a label ends when that fault is skipped, so it needs no limit of its own.
+        let events = Vec::from_iter(schedule.triggers().flat_map(|trigger| trigger.sequence()));
+        if events.is_empty() || events.iter().any(|event| event.label.is_some()) {
+            return self.duration;
+        }
+
+        let count = events.iter().filter_map(|event| event.nth).max().unwrap_or(1);
+        let elections = Time::from_millis(
+            self.election.as_millis().saturating_mul(ELECTIONS_PER_EVENT).saturating_mul(count),
+        );
+        let delays = events.iter().filter_map(|event| event.delay);
+        delays.fold(elections.plus(RESTART), Time::plus).min(self.duration)
     }
 
     /// Adds the defaults of the templates to the faults, and checks them.
@@ -247,8 +334,8 @@ impl FaultContext<'_> {
         for FaultSpec { schedule, .. } in faults.iter_mut() {
             let start = if schedule.trigger.is_some() { TRIGGERS_FROM } else { START };
             schedule.at.get_or_insert(start);
-            if schedule.until.is_some() || schedule.when.is_some() {
-                schedule.at_most.get_or_insert(self.duration);
+            if schedule.until.is_some() || schedule.when.is_some() || schedule.trigger.is_some() {
+                schedule.at_most = schedule.at_most.or(Some(self.patience(schedule)));
             }
             // The store may never do what a trigger waits for.
             schedule.drawn = true;
@@ -305,6 +392,13 @@ impl FaultContext<'_> {
         let description = &self.variant.description;
         if let Some(refusal) = fault.refusal(schedule, description) {
             return Err(refusal.reason);
+        }
+
+        if let Some(why) = exception::kinds_of(fault)
+            .into_iter()
+            .find_map(|kind| description.general.refuses.get(kind))
+        {
+            return Err(why.clone());
         }
 
         // Services are numbered after the nodes.
@@ -437,7 +531,28 @@ fn lag(description: &Description, calibration: Calibration) -> Time {
 
     // The parts that use this time send `2R` operations a second, of which about half are writes.
     let millis = behind.saturating_mul(1000) / calibration.units().rate;
-    Time::from_millis(millis).clamp(LAG_MIN, LAG_MAX)
+    calibration.stretched(Time::from_millis(millis).clamp(LAG_MIN, LAG_MAX))
+}
+
+/// Refuses a set where its ever more keys would defeat the plan.
+fn check_key_count(
+    workload: &WorkloadSpec,
+    description: &Description,
+    is_long: bool,
+    wants_snapshots: bool,
+) -> Result<(), String> {
+    let WorkloadSpec::Set(set) = workload.adapted(&description.capabilities()) else {
+        return Ok(());
+    };
+    if is_long && set.by_key {
+        return Err("without `list`, reading the set would take too long".to_string());
+    }
+    if wants_snapshots
+        && description.launch.snapshots.as_ref().is_some_and(|snapshots| snapshots.few_keys)
+    {
+        return Err("the target's snapshots need few keys".to_string());
+    }
+    Ok(())
 }
 
 fn relies_on_leases(workload: &WorkloadSpec) -> bool {

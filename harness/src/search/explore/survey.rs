@@ -7,6 +7,7 @@ use splitbrain_history::seed::Seed;
 use super::calibration::Calibration;
 use super::catalog::{Dimension, Part};
 use super::composer;
+use super::coverage::Coverage;
 use super::space::{Refusal, Space};
 
 /// The number of random plans with a part of which one must be possible.
@@ -14,7 +15,7 @@ const ATTEMPTS: usize = 40;
 
 /// The order in which dimensions are examined. Those that a store restricts most come first, so that their
 /// unusable parts do not spoil the attempts for the others.
-const ORDER: [Dimension; 9] = [
+const ORDER: [Dimension; 8] = [
     Dimension::Load,
     Dimension::Promise,
     Dimension::Size,
@@ -22,7 +23,6 @@ const ORDER: [Dimension; 9] = [
     Dimension::Victim,
     Dimension::Aftermath,
     Dimension::Harm,
-    Dimension::Moment,
     Dimension::Shape,
 ];
 
@@ -59,7 +59,9 @@ pub(super) fn try_part(
     let mut counts: BTreeMap<Refusal, usize> = BTreeMap::new();
     for attempt in 0..ATTEMPTS {
         let others = if attempt % 2 == 0 { &simplest(&fixed, usable)[..] } else { usable };
-        let Some(parts) = composer::complete(&fixed, others, rng) else { continue };
+        let Some(parts) = composer::complete(&fixed, others, &Coverage::default(), rng) else {
+            continue;
+        };
         match space.draft(&parts, calibration, rng) {
             Ok(_) => return Ok(()),
             Err(malformed @ Refusal::Malformed(_)) => return Err(malformed),
@@ -89,13 +91,13 @@ fn likeliest(counts: BTreeMap<Refusal, usize>) -> Refusal {
     }
 }
 
-/// Keeps only the first state, moment, harm and aftermath that fit. Each list begins with the part that needs
+/// Keeps only the first state, harm and aftermath that fit. Each list begins with the part that needs
 /// the least.
 fn simplest<'a>(fixed: &[&'a Part], usable: &[&'a Part]) -> Vec<&'a Part> {
     let mut chosen = fixed.to_vec();
     let mut kept = usable.to_vec();
 
-    for dimension in [Dimension::State, Dimension::Moment, Dimension::Harm, Dimension::Aftermath] {
+    for dimension in [Dimension::State, Dimension::Harm, Dimension::Aftermath] {
         let fits = |part: &&&Part| {
             part.dimension == dimension && chosen.iter().all(|other| other.combines_with(part))
         };

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 
+use splitbrain_history::Micros;
 use splitbrain_reports::text::Obstacle;
 use splitbrain_runner::suite::testing::kinds;
 use splitbrain_testbed::FileCall;
@@ -11,6 +12,7 @@ use splitbrain_testbed::target::description::Description;
 
 use super::calibration::Calibration;
 use super::*;
+use crate::search::campaign::trial::FileOperation;
 use crate::search::subject::Given;
 use crate::search::{from_yaml, to_yaml};
 
@@ -49,19 +51,36 @@ impl Search {
         Search { planner: explorer.planner, log }
     }
 
-    /// Returns the next plan, and logs that it has passed, renamed a file and measured this failover time.
+    /// Returns the next plan, and logs that it has passed, and measured this failover time. A
+    /// recording finds a log that all states write, and a file that only its own state renames.
     fn step(&mut self, failover: Option<Time>) -> Proposal {
-        let situation = Situation {
-            log: &self.log,
-            running: BTreeSet::new(),
-            progress: 0.5,
-            time_left: Duration::ZERO,
-        };
+        let situation =
+            Situation { log: &self.log, running: BTreeSet::new(), time_left: Duration::MAX };
         let proposal = self.planner.next(&situation).unwrap();
 
         let passed = Trial::new(proposal.plan.name.clone(), RunResult::Pass, String::new());
-        let file_calls = Some([FileCall::Rename].into());
-        let trial = Trial { parts: proposal.parts.clone(), failover, file_calls, ..passed };
+        let operation = |call, file: &str| FileOperation {
+            call,
+            files: vec![file.into()],
+            nth: 1,
+            at: Micros(0),
+            count: 1,
+        };
+        let recording = (proposal.parts[0] == RECORDING).then(|| Recording {
+            state: proposal.parts[1].clone(),
+            promise: proposal.parts[2].clone(),
+            operations: vec![
+                operation(FileCall::Write, "log"),
+                operation(FileCall::Rename, &proposal.parts[1]),
+            ],
+        });
+        let trial = Trial {
+            parts: proposal.parts.clone(),
+            failover,
+            recording,
+            took: Micros(5_000_000),
+            ..passed
+        };
         self.planner.coverage.finish(&trial);
         self.log.trials.push(trial);
         self.planner.learn_failover(&self.log);
@@ -87,7 +106,7 @@ fn plans_are_valid_suites_and_use_nearly_every_part_early() {
     let mut search = Search::new(full(), 1, with_election(400));
     let targets = search.planner.space.targets();
 
-    for Proposal { plan, parts } in search.plans(150) {
+    for Proposal { plan, parts } in search.plans(250) {
         let again =
             from_yaml("plan.yaml", &to_yaml(&plan), &KnownTargets::from_iter([full()])).unwrap();
         assert_eq!(again.faults, plan.faults, "{parts:?}");
@@ -102,19 +121,48 @@ fn plans_are_valid_suites_and_use_nearly_every_part_early() {
 }
 
 #[test]
-fn no_plan_waits_for_a_file_operation_that_its_state_does_not_have() {
-    let mut search = Search::new(full(), 1, with_election(400));
+fn a_search_opens_with_each_kind_of_fault() {
+    let plans = Search::new(full(), 1, with_election(400)).plans(15);
+    assert!(plans.iter().all(|plan| plan.parts[0] == "single-fault"));
+    assert_eq!(BTreeSet::from_iter(plans.iter().map(|plan| &plan.parts[2])).len(), 15);
+}
+
+#[test]
+fn each_point_gets_a_crash_and_an_error_before_any_is_repeated() {
     if splitbrain_testbed::local::intercept::unavailable().is_some() {
         return;
     }
 
-    assert_eq!(search.plans(80)[0].plan.traced_calls, [FileCall::Rename, FileCall::Unlink].into());
+    let options = Options { shapes: vec![CRASH_POINT.into()], ..with_election(400) };
+    let mut search = Search::new(full(), 1, options);
+    assert!(search.plans(7).iter().all(|plan| plan.parts[0] == RECORDING));
 
-    let count = |name| search.planner.coverage.count(name, name);
-    assert!(count("file-rename") > 0);
-    assert_eq!(count("file-deletion"), 0);
-    let offered = search.planner.offer().parts;
-    assert!(offered.iter().any(|part| part.name == "file-deletion" && part.obstacle.is_some()));
+    // The operations that are special to a state come first.
+    let plans = search.plans(28);
+    assert!(plans[..9].iter().all(|plan| to_yaml(&plan.plan).contains("file-rename")));
+
+    let points = search.planner.coverage.points.coverage();
+    assert_eq!(points.len(), 14);
+    assert!(
+        points.iter().all(|point| point.crashes.passed == 1 && point.errors.passed == 1),
+        "{points:?}"
+    );
+
+    assert_eq!(search.result(&[Waiver::Machine]), RunResult::Pass);
+    for trial in search.log.trials.iter_mut().filter(|trial| trial.has_part("stopping")) {
+        trial.missed_state = true;
+    }
+    assert_eq!(search.result(&[Waiver::Machine]), RunResult::Undecided);
+}
+
+#[test]
+fn a_victim_runs_each_task_restarts_and_leads() {
+    let shapes = ["fresh", "pause", "follow-up", "3-nodes"].map(String::from).into();
+    let plan = Search::new(full(), 1, Options { shapes, ..with_election(400) }).step(None).plan;
+
+    let mut labels = Vec::from_iter(plan.faults.iter().filter_map(|fault| fault.label.as_deref()));
+    labels.retain(|label| *label != "harm");
+    assert_eq!(labels, ["then-compact-task", "then-restart", "then-lag", "then-failover"]);
 }
 
 #[test]
@@ -125,7 +173,7 @@ fn a_slow_election_removes_no_part() {
     assert_eq!(removed, []);
 
     let shapes: BTreeSet<String> =
-        search.plans(130).into_iter().map(|plan| plan.parts[0].clone()).collect();
+        search.plans(200).into_iter().map(|plan| plan.parts[0].clone()).collect();
     assert!(
         ["figure-8", "diverged-log", "late-answers"].iter().all(|name| shapes.contains(*name)),
         "{shapes:?}"
@@ -286,9 +334,8 @@ fn services_are_harmed_and_cut_off() {
 
 #[test]
 fn a_slow_store_gets_less_load() {
-    let rate = |micros| {
-        Calibration { failover: None, latency: splitbrain_history::Micros(micros) }.units().rate
-    };
+    let rate =
+        |micros| Calibration { latency: Micros(micros), ..Calibration::ASSUMED }.units().rate;
     assert_eq!([500, 40_000, 900_000].map(rate), [100, 50, 25]);
 }
 

@@ -1,65 +1,50 @@
 //! Extracts from a finished run the facts by which findings are grouped.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::{BTreeMap, BTreeSet, HashSet};
 
 use splitbrain_history::operation::NodeId;
 use splitbrain_history::verdict::{AnomalyKind, Verdict};
 use splitbrain_judge as judge;
 use splitbrain_judge::measure::rate;
 use splitbrain_record::{
-    Cause, Check, CheckName, Event, ExitCause, Expectation, OnData, Outcome, ProcessChange,
-    RunRecord, RunResult, Symptom, WorkerExit,
+    Cause, Check, CheckName, Event, ExitCause, OnData, Outcome, ProcessChange, RunRecord,
+    RunResult, Symptom, WorkerExit,
 };
 use splitbrain_runner::faults::{Feature, Needs, Resource};
+use splitbrain_runner::run::evaluate::read_history;
 use splitbrain_testbed::host::log_tail;
 use splitbrain_testbed::target::description::exploration::{Harm, KnownFinding};
 
-use super::log_lines;
+use super::repeated_write::RepeatedWrite;
 use super::symptoms::{self, Severity, TIME_LIMITS};
+use super::{excerpts, log_lines, repeated_write};
 use crate::search::campaign::FinishedRun;
 use crate::search::campaign::log::Log;
-use crate::search::campaign::trial::{Failure, LogLine, Observation};
-use crate::search::known::KnownBugs;
+use crate::search::campaign::trial::{Failure, LinePattern, LogLine, Observation};
+use crate::search::subject::Subject;
 use crate::search::to_yaml;
 
 /// The unusual log lines that are remembered of a failed run. Later runs that pass explain most of them.
 const LINES_MAX: usize = 60;
 
-/// What a search asks of a trial's faults.
-pub(in crate::search) enum Requirement {
-    /// At least one must take effect. They are drawn at random, so others may not.
-    AnyFault,
-    /// A node must crash at the planned file operation. `missed` says what happened instead.
-    CrashPoint { missed: Option<String> },
-}
-
 /// Judges a run as a trial, and returns that record. Also fills in the trial's failure, the `known` bugs that
 /// it shows and the patterns of its log.
 pub(in crate::search) fn diagnose(
     run: &mut FinishedRun,
-    requirement: &Requirement,
+
     log: &Log,
-    known: &KnownBugs,
+    subject: &Subject,
 ) -> RunRecord {
     let usual = log_lines::of_passing_runs(log);
     let lines = log_lines::unusual(&run.directory, run.record.target.nodes, &usual);
     let patterns = lines.iter().map(|line| line.pattern).collect();
 
-    let mut expectation = Expectation::default();
+    let mut expectation = judge::of_random_faults();
     let mut checks = Vec::new();
-    match requirement {
-        Requirement::AnyFault => expectation = judge::of_random_faults(),
-        Requirement::CrashPoint { missed } => {
-            checks.extend(missed.clone().map(|why| untested(Cause::FaultMissed, why)));
-        }
-    }
-
-    if let Some(explanation) = record_failure(run, lines, known) {
+    if let Some(explanation) = record_failure(run, lines, &usual, subject) {
         let all_checks = run.record.workloads().flat_map(|workload| &workload.checks);
         expectation.may_break.extend(all_checks.flat_map(Check::symptoms));
-        if let Requirement::CrashPoint { .. } = requirement {
-            expectation.optional.extend(hidden_by_outage(&run.record));
-        }
+
         checks.push(explanation);
     }
 
@@ -76,17 +61,6 @@ fn untested(cause: Cause, why: String) -> Check {
     Check::new(CheckName::Trial, "it tests what was planned", Outcome::Unknown(cause, why))
 }
 
-/// Returns the checks that need a working store, if a node did not come back from its crash point. When a known
-/// bug causes that, no repetition could decide them.
-fn hidden_by_outage(record: &RunRecord) -> Vec<CheckName> {
-    if record.check(&CheckName::CameBack).is_none_or(|check| !check.outcome.is_broken()) {
-        return Vec::new();
-    }
-    let names =
-        record.workloads().flat_map(|workload| &workload.checks).map(|check| check.name.clone());
-    names.filter(|name| !matches!(name, CheckName::Completed | CheckName::Network)).collect()
-}
-
 /// Stores the symptoms of a run in `run.trial.failure`, together with the
 /// unusual `lines` of its logs.
 ///
@@ -95,7 +69,8 @@ fn hidden_by_outage(record: &RunRecord) -> Vec<CheckName> {
 fn record_failure(
     run: &mut FinishedRun,
     mut lines: Vec<LogLine>,
-    known: &KnownBugs,
+    usual: &HashSet<LinePattern>,
+    subject: &Subject,
 ) -> Option<Check> {
     let symptoms = observations_of_all(&run.record);
     let worst = symptoms.first()?;
@@ -111,23 +86,70 @@ fn record_failure(
 
     lines.truncate(LINES_MAX);
     let mut failure = Failure {
-        symptoms: symptoms.into_iter().flat_map(|symptom| split_crashes(symptom, run)).collect(),
+        symptoms: symptoms
+            .into_iter()
+            .flat_map(|symptom| split_crashes(symptom, run, usual))
+            .collect(),
         harms: harms(run),
         // Unanswered final reads count as unreadable data, unless nodes have crashed and no
         // restart has failed: their data may then be fine.
         is_unreadable: is_unreadable(&run.record) && has_tried_to_recover(run),
         lines,
         suite: to_yaml(&run.plan),
+        setup: excerpts::setup(run, &subject.kinds),
     };
 
-    run.trial.known = remove_known(&mut failure, &known.for_run(&run.record));
+    run.trial.known = remove_known(&mut failure, &subject.known.for_run(&run.record));
     if failure.symptoms.is_empty() {
         let issues = Outcome::Held(run.trial.known.join(", "));
         return Some(Check::new(CheckName::KnownBugs, "none has expired", issues));
     }
 
+    let worst = &mut failure.symptoms[0];
+    if !subject.variants[0].description.is_sharded()
+        && let Some(RepeatedWrite { description, is_evident }) =
+            as_repeated_write(run, &worst.symptom)
+    {
+        if is_evident {
+            *worst = Observation::new(Symptom::Anomaly(AnomalyKind::Duplicate), description);
+        } else {
+            worst.what = format!("{}. {description}", worst.what.trim_end_matches('.'));
+        }
+    }
+    if worst.log_excerpt.is_empty() {
+        worst.log_excerpt = excerpts::around_symptom(run);
+    }
+
     run.trial.failure = Some(failure);
     None
+}
+
+/// Returns the write that was applied twice, if that explains all anomalies with this symptom, and all stale reads.
+fn as_repeated_write(run: &FinishedRun, symptom: &Symptom) -> Option<RepeatedWrite> {
+    let Symptom::Anomaly(kind @ (AnomalyKind::LostWrite | AnomalyKind::LostUpdate)) = symptom
+    else {
+        return None;
+    };
+    if !run.record.leaders.is_one() {
+        return None;
+    }
+
+    let mut repeated = None;
+    for workload in run.record.workloads() {
+        let culprits = workload
+            .judgements
+            .iter()
+            .flat_map(|judgement| {
+                [kind, &AnomalyKind::StaleRead].map(|kind| judgement.culprits.get(kind))
+            })
+            .flatten();
+        let culprits = Vec::from_iter(culprits.flatten().copied());
+        if !culprits.is_empty() {
+            let history = read_history(&run.directory.of_workload(workload).history()).ok()?;
+            repeated = Some(repeated_write::find(&history, &culprits)?);
+        }
+    }
+    repeated
 }
 
 /// Returns the symptoms of the workloads that have the result of the run, the most severe first.
@@ -154,11 +176,7 @@ fn observations_of_all(run: &RunRecord) -> Vec<Observation> {
 fn observations(record: &RunRecord) -> Vec<Observation> {
     let mut all = Vec::new();
     for gate in record.gates().filter(|gate| is_symptom(gate, record.result)) {
-        all.push(Observation {
-            symptom: Symptom::Check(gate.name.clone()),
-            what: describe_gate(gate, record),
-            fatal_line: None,
-        });
+        all.push(Observation::new(Symptom::Check(gate.name.clone()), describe_gate(gate, record)));
     }
     if record.result != RunResult::Fail {
         return all;
@@ -170,7 +188,7 @@ fn observations(record: &RunRecord) -> Vec<Observation> {
 
     if all.is_empty() {
         let what = record.why.clone();
-        all.push(Observation { symptom: Symptom::Anything, what, fatal_line: None });
+        all.push(Observation::new(Symptom::Anything, what));
     }
     all
 }
@@ -207,7 +225,7 @@ fn observe_anomaly(record: &RunRecord, kind: AnomalyKind) -> Observation {
         Some(anomaly) if rate::symptom_of(record) != symptom => anomaly.explanation.join(" "),
         _ => record.why.clone(),
     };
-    Observation { symptom, what, fatal_line: None }
+    Observation::new(symptom, what)
 }
 
 /// Removes the symptoms that known bugs explain, and returns the issues of those bugs.
@@ -271,6 +289,10 @@ fn harms_of(needs: &Needs) -> &'static [Harm] {
         return &[Harm::Operator];
     }
 
+    if needs.held_call {
+        return &[Harm::DiskError];
+    }
+
     // A stall includes a pause, so it joins the findings that a pause has too.
     if needs.has(Feature::Stalls) {
         return &[Harm::Network, Harm::Stall];
@@ -301,30 +323,41 @@ fn crashed_nodes(run: &FinishedRun) -> impl Iterator<Item = NodeId> {
 }
 
 /// Replaces the observation that nodes have crashed by one for each distinct fatal line.
-fn split_crashes(observation: Observation, run: &FinishedRun) -> Vec<Observation> {
+fn split_crashes(
+    observation: Observation,
+    run: &FinishedRun,
+    usual: &HashSet<LinePattern>,
+) -> Vec<Observation> {
     if Severity::for_symptom(&observation.symptom) != Severity::Crash
         || crashed_nodes(run).next().is_none()
     {
         return vec![observation];
     }
 
-    let lines = crashed_nodes(run).map(|node| fatal_line(run, node));
-    let distinct: BTreeMap<_, _> =
-        lines.map(|line| (line.as_deref().map(log_lines::pattern), line)).collect();
-    distinct
-        .into_values()
-        .map(|fatal_line| Observation { fatal_line, ..observation.clone() })
-        .collect()
+    let mut distinct = BTreeMap::new();
+    for node in crashed_nodes(run) {
+        let fatal_line = fatal_line(run, node, usual);
+        distinct.entry(fatal_line.as_deref().map(log_lines::pattern)).or_insert_with(|| {
+            let (crashed_at, log_excerpt) = fatal_line
+                .as_ref()
+                .map(|line| excerpts::around_crash(run, node, line))
+                .unwrap_or_default();
+            Observation { fatal_line, crashed_at, log_excerpt, ..observation.clone() }
+        });
+    }
+    distinct.into_values().collect()
 }
 
-fn fatal_line(run: &FinishedRun, crashed: NodeId) -> Option<String> {
+fn fatal_line(run: &FinishedRun, crashed: NodeId, usual: &HashSet<LinePattern>) -> Option<String> {
     let listed = run.events.iter().find_map(|record| match &record.event {
         Event::CrashLogged { node, line } if *node == crashed => Some(line.clone()),
         _ => None,
     });
 
+    let is_routine = |line: &str| usual.contains(&log_lines::pattern(line));
+
     // The message of a panic can continue after the line that matched a pattern of the description.
-    let line = match (listed, log_tail::crash_line(&run.directory.node(crashed))) {
+    let line = match (listed, log_tail::crash_line(&run.directory.node(crashed), is_routine)) {
         (Some(listed), Some(whole)) if whole.contains(&listed) => Some(whole),
         (listed, guessed) => listed.or(guessed),
     };

@@ -1,11 +1,12 @@
 //! Groups failed runs by their cause, as far as it can be seen.
 //!
-//! Crashes with the same fatal log line have one cause. Any other failure joins a group that shows its
-//! symptom under a subset of its harms, because the additional faults were then not needed.
+//! Crashes with the same fatal log line have one cause. Any other failure joins a group with the same
+//! worst symptom, if some harm is common to all its runs. Their other harms were then not needed.
 
 use std::collections::BTreeSet;
 
 use splitbrain_record::RunResult;
+use splitbrain_testbed::target::description::exploration::Harm;
 
 use super::log_lines;
 use super::symptoms::{Severity, are_alike, name};
@@ -65,10 +66,6 @@ impl<'a> Case<'a> {
         self.failure.harms.iter().map(ToString::to_string).collect()
     }
 
-    fn is_crash(&self) -> bool {
-        Severity::for_symptom(&self.observation.symptom) == Severity::Crash
-    }
-
     /// Returns whether the files of the run prove it, however slow the machine was.
     pub(super) fn is_proven(&self) -> bool {
         Severity::for_symptom(&self.observation.symptom) != Severity::TimeLimit
@@ -83,30 +80,28 @@ impl<'a> Case<'a> {
             && self.failure.harms == other.failure.harms
             && self.trial.result == other.trial.result
     }
-
-    /// Returns whether the run of this case has shown the symptom of `other` too.
-    fn shows(&self, other: &Case<'_>) -> bool {
-        let symptom = &other.observation.symptom;
-        self.failure.symptoms.iter().any(|own| are_alike(&own.symptom, symptom))
-    }
 }
 
 /// The cases of one cause. The first is the most severe, and among those has the fewest harms.
 pub(super) struct Group<'a>(pub Vec<Case<'a>>);
 
 impl<'a> Group<'a> {
-    fn explains(&self, case: &Case<'_>) -> bool {
+    pub(super) fn explains(&self, case: &Case<'_>) -> bool {
         let first = &self.0[0];
         if first.line.is_some() || case.line.is_some() {
             return first.line == case.line;
         }
 
-        // A run with further harms can also have the symptoms of other bugs.
-        let mut simplest = self.0.iter().filter(|own| own.failure.harms == first.failure.harms);
-        first.is_proven() == case.is_proven()
-            && first.is_crash() == case.is_crash()
-            && first.failure.harms.is_subset(&case.failure.harms)
-            && simplest.any(|own| own.shows(case))
+        let harms = self.harms();
+        are_alike(&first.observation.symptom, &case.observation.symptom)
+            && (harms.is_empty() || !harms.is_disjoint(&case.failure.harms))
+    }
+
+    /// Returns the harms that all its runs had.
+    fn harms(&self) -> BTreeSet<Harm> {
+        let mut common = self.0[0].failure.harms.clone();
+        common.retain(|harm| self.0.iter().all(|case| case.failure.harms.contains(harm)));
+        common
     }
 
     /// Returns the names of its plans.

@@ -1,8 +1,10 @@
 //! Turns the failed runs of a campaign into findings: one for each cause, the most severe first.
 
 mod diagnosis;
+mod excerpts;
 mod groups;
 mod log_lines;
+mod repeated_write;
 mod symptoms;
 #[cfg(test)]
 mod tests;
@@ -13,7 +15,7 @@ use std::collections::BTreeSet;
 use splitbrain_record::{RunRecord, RunResult};
 use splitbrain_reports::text::{self, Finding, FindingStatus, KeptRun};
 
-pub(super) use self::diagnosis::{Requirement, diagnose};
+pub(super) use self::diagnosis::diagnose;
 use self::groups::{Case, Group};
 use self::symptoms::Severity;
 pub(super) use self::symptoms::is_name as is_symptom;
@@ -26,6 +28,9 @@ use super::campaign::trial::{LogLine, Trial};
 const REPETITIONS_OF_PLAN: usize = 3;
 const REPETITIONS_OF_FINDING: usize = 9;
 
+/// The repetitions that measure how often a proven finding recurs.
+const REPETITIONS_FOR_RATE: usize = 2;
+
 /// The number of undecided runs with different reasons that are kept, and of those that did not start.
 const UNDECIDED_KEPT: usize = 5;
 
@@ -35,6 +40,16 @@ const LINES_QUOTED: usize = 4;
 /// Returns whether a run that is not logged yet differs from all earlier ones, so that its files are needed.
 pub(super) fn is_new(log: &Log, trial: &Trial) -> bool {
     if trial.failure.is_some() { has_new_case(log, trial) } else { has_new_reason(log, trial) }
+}
+
+/// Returns whether a run that is not logged yet showed only bugs that are known or were already found.
+pub(super) fn is_familiar(log: &Log, trial: &Trial) -> bool {
+    if !trial.shows_bug() {
+        return false;
+    }
+
+    let groups = groups::from_log(log);
+    Case::all_of(trial).iter().all(|case| groups.iter().any(|group| group.explains(case)))
 }
 
 /// Returns whether a failed run has a case that a finding may need to show.
@@ -83,8 +98,13 @@ fn next_repetition<'a>(group: &Group<'a>, log: &Log, running: &BTreeSet<&str>) -
 
     let plans = group.plans();
     let spent: usize = plans.iter().map(|plan| repetitions(plan)).sum();
-    let limit = if group.0[0].is_proven() { REPETITIONS_OF_PLAN } else { REPETITIONS_OF_FINDING };
-    if group.is_reproduced() || spent >= limit || !plans.is_disjoint(running) {
+    // A rate needs a fixed number of runs, while a confirmation needs only one more failure.
+    let is_done = if group.0[0].is_proven() {
+        spent >= REPETITIONS_FOR_RATE
+    } else {
+        group.is_reproduced() || spent >= REPETITIONS_OF_FINDING
+    };
+    if is_done || !plans.is_disjoint(running) {
         return None;
     }
 
@@ -118,7 +138,9 @@ pub(super) fn write_pages(findings: &[Finding], records: &[RunRecord], directory
         if pages.is_empty() {
             // Another run may show its finding by now.
             std::fs::remove_file(&path).ok();
-        } else if let Err(error) = directory::write(&path, pages.join("\n")) {
+        } else if let Err(error) =
+            directory::write(&path, excerpts::without_local_paths(&pages.join("\n")))
+        {
             // A full disk must not hide a finding.
             tracing::error!("{error:#}");
         }
@@ -144,7 +166,7 @@ fn describe(group: &Group<'_>, log: &Log, directory: &SuiteDirectory) -> Finding
         is_unreadable: shown.is_unreadable(),
         symptoms: shown.symptoms(),
         harms: shown.harms(),
-        status: status(group, log),
+        status: status(group),
         seconds: first_seen,
         plans: group.plans().len(),
         run: trial.name.clone(),
@@ -162,7 +184,9 @@ fn describe(group: &Group<'_>, log: &Log, directory: &SuiteDirectory) -> Finding
         failed: group.failures_of(&trial.plan),
         other_runs: other_runs(&kept, shown),
         directory: directory.run(&trial.name).path().display().to_string(),
-        suite: failure.suite.clone(),
+        crashed_at: observation.crashed_at,
+        log_excerpt: observation.log_excerpt.clone(),
+        setup: failure.setup.clone(),
     }
 }
 
@@ -207,14 +231,12 @@ fn other_runs(kept: &[Case<'_>], shown: &Case<'_>) -> Vec<KeptRun> {
     runs
 }
 
-fn status(group: &Group<'_>, log: &Log) -> FindingStatus {
+fn status(group: &Group<'_>) -> FindingStatus {
     let first = &group.0[0];
     if first.is_proven() {
         FindingStatus::Proven
     } else if group.is_reproduced() {
         FindingStatus::Confirmed
-    } else if log.header.kind == Kind::Sweep && first.trial.result == RunResult::Fail {
-        FindingStatus::Observed
     } else {
         FindingStatus::Unconfirmed
     }

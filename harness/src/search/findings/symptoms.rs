@@ -50,7 +50,10 @@ impl Severity {
 
 /// Returns whether two symptoms say the same about a store.
 pub(super) fn are_alike(first: &Symptom, second: &Symptom) -> bool {
+    // A node that does not start is a different problem from one that is slow.
+    let came_back = &Symptom::Check(CheckName::CameBack);
     match Severity::for_symptom(first) {
+        _ if first == came_back || second == came_back => first == second,
         Severity::WrongData | Severity::Invariant => first == second,
         severity => severity == Severity::for_symptom(second),
     }

@@ -18,11 +18,7 @@ fn passed(plan: &str) -> Trial {
 
 /// Returns a failed run with these anomalies and gates, the most severe first.
 fn failed(plan: &str, symptoms: &str, harms: &[Harm]) -> Trial {
-    let observation = |name: &str| Observation {
-        symptom: name.parse().unwrap(),
-        what: String::new(),
-        fatal_line: None,
-    };
+    let observation = |name: &str| Observation::new(name.parse().unwrap(), String::new());
     let failure = Failure {
         symptoms: symptoms.split(' ').map(observation).collect(),
         harms: harms.iter().copied().collect(),
@@ -71,14 +67,25 @@ fn crashes_are_grouped_by_their_fatal_line() {
 }
 
 #[test]
-fn an_anomaly_joins_the_group_that_needs_fewer_harms() {
+fn a_run_joins_only_a_finding_with_the_same_worst_symptom() {
     let trials = [
         failed("a", "lost-write", &[Network, Restart, PowerCut]),
         failed("b", "lost-write stale-read", &[Restart, PowerCut]),
         failed("c", "stale-read", &[Restart, PowerCut]),
         failed("d", "stale-read", &[Network]),
     ];
-    assert_eq!(summary(&trials), ["b 3", "d 1"]);
+    assert_eq!(summary(&trials), ["b 2", "d 1", "c 1"]);
+}
+
+#[test]
+fn harms_that_only_some_runs_have_do_not_split_a_finding() {
+    let trials = [
+        failed("a", "stale-read", &[Network, Restart]),
+        failed("b", "stale-read", &[Network, Harm::Clock]),
+    ];
+    assert_eq!(summary(&trials), ["a 2"]);
+    assert!(is_familiar(&log(&trials[..1]), &trials[1]));
+    assert!(!is_familiar(&log(&trials), &failed("c", "lost-write stale-read", &[Network])));
 }
 
 #[test]

@@ -117,8 +117,7 @@ impl<'a> StallSweep<'a> {
     /// Gives a run of the sweep its result and its failure.
     fn judge(&self, log: &Log, run: &mut FinishedRun) {
         // The summary of a sweep has the results of its trials.
-        run.record =
-            findings::diagnose(run, &findings::Requirement::AnyFault, log, &self.subject.known);
+        run.record = findings::diagnose(run, log, self.subject);
     }
 
     /// Shows a finished run, and saves a summary that does not pass if this process is killed.

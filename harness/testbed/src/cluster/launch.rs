@@ -11,6 +11,7 @@ use splitbrain_record::Diagnostic;
 use tokio::time::Instant;
 
 use super::Cluster;
+use super::preview::shell_line;
 use super::seed::SEED;
 use crate::host::POLL_INTERVAL;
 use crate::host::files::NodeFile;
@@ -255,11 +256,17 @@ impl Cluster {
         Ok(())
     }
 
-    /// Writes a node's `files` and runs its `before` commands.
+    /// Writes a node's `files`, saves its command line, and runs its `before` commands.
     async fn prepare(&self, node: NodeId) -> anyhow::Result<()> {
         let _guard = self.activity.read().await;
         self.copy_inputs(node).await?;
         self.write_files(node).await?;
+        if self.target.description().has_own_processes() {
+            let is_first_start = true;
+            let command = self.target.command(node, &self.topology, is_first_start)?;
+            append(&self.directory.command(node), &shell_line(&command)?)?;
+        }
+
         for line in &self.target.description().launch.before {
             self.run_before(node, line).await?;
         }

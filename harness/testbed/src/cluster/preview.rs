@@ -106,6 +106,19 @@ fn describe_step(
 }
 
 /// Joins the words of a command, quoted for a shell.
-fn shell_line(words: &[String]) -> anyhow::Result<String> {
+pub(super) fn shell_line(words: &[String]) -> anyhow::Result<String> {
+    // Quoting can split a secret, which would then not be recognized.
+    let words = Vec::from_iter(words.iter().map(|word| secret::masked(word)));
     Ok(shlex::try_join(words.iter().map(String::as_str))?)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_secret_that_quoting_would_split_is_masked() {
+        secret::remember("SPLIT", "hunter2^Secret");
+        assert_eq!(shell_line(&["--pw=hunter2^Secret".into()]).unwrap(), "'--pw={env.SPLIT}'");
+    }
 }

@@ -46,10 +46,16 @@ pub fn fatal_line(text: &str) -> Option<String> {
 }
 
 /// Returns the line that most likely explains the crash of the node in `directory`. It searches far back, because
-/// the node may have restarted since.
-pub fn crash_line(directory: &Path) -> Option<String> {
+/// the node may have restarted since. `is_routine` recognizes the errors that a healthy node logs too.
+pub fn crash_line(directory: &Path, is_routine: impl Fn(&str) -> bool) -> Option<String> {
     let fatal = |file: &&str| fatal_line(&tail(&directory.join(file), 16 * BYTES).ok()?);
-    let last_error = || LogTail::read(directory, [0, 0]).error_line.filter(|line| is_error(line));
+    let last_error = || {
+        let text = LOGS.map(|log| output_since(&directory.join(log), 0)).join("\n");
+        let errors =
+            text.lines().filter(|line| is_shown(line) && is_error(line) && !is_routine(line));
+        let errors = Vec::from_iter(errors.map(String::from));
+        most_telling(&errors[errors.len().saturating_sub(LINES)..]).cloned()
+    };
     LOGS.iter().rev().find_map(fatal).or_else(last_error)
 }
 

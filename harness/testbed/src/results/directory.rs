@@ -337,6 +337,11 @@ impl RunDirectory {
         self.node(node).join(DATA)
     }
 
+    /// Returns the file with a node's command line.
+    pub fn command(&self, node: NodeId) -> PathBuf {
+        self.node(node).join("command.txt")
+    }
+
     /// The copy of a node's data that is taken when a run is stopped early.
     pub fn frozen(&self, node: NodeId) -> PathBuf {
         self.node(node).join(FROZEN)

@@ -65,7 +65,7 @@ fn settled(run: &Facts<'_>) -> Check {
                 outcome,
             );
         }
-        Some(Settling::Never { why, .. }) => run.too_slow(&format!("never: {why}")),
+        Some(Settling::Never { why, .. }) => run.too_slow(&format!("not in time: {why}")),
         None => Facts::not_reached(),
     };
 

@@ -100,7 +100,8 @@ async fn compare_and_set(
     match bucket.update(key, value.to_string().into(), revision).await {
         Ok(_) => Ok(json!({ "done": true })),
         Err(error) if error.kind() == UpdateErrorKind::WrongLastRevision => {
-            Ok(json!({ "done": false }))
+            // Only the revision is known to differ, so this is an abort and not a mismatch.
+            Err(OpError::Failed("conflict".to_string()))
         }
         Err(error) => Err(error.into()),
     }

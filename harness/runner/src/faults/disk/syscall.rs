@@ -64,6 +64,7 @@ impl Fault for Syscall {
     fn needs(&self) -> Needs {
         Needs {
             held_call: true,
+            fails_call: self.error.is_some(),
             holds: Resource::ProcessesAndDisk,
             ..Needs::from_features(&[Feature::OwnProcesses])
         }

@@ -717,7 +717,7 @@ fn first_line(error: &anyhow::Error) -> String {
 /// Adds to the evidence of a fault which of its victims other faults have killed.
 fn with_kills(mut seen: String, kills: &[(NodeId, FaultId)]) -> String {
     for (node, by) in kills {
-        seen.push_str(&format!("; then fault {} killed {node}", by.0));
+        seen.push_str(&format!("; then fault {} hit {node}", by.0));
     }
     seen
 }

@@ -69,6 +69,11 @@ impl Action for StopAction {
     }
 
     async fn evidence(&self, ctx: &FaultContext<'_>) -> Evidence {
+        if let [node] = ctx.victims
+            && ctx.reservation.is_some_and(|reservation| reservation.is_killed(*node))
+        {
+            return Ok(format!("{node} was asked to shut down"));
+        }
         Ok(evidence_of_restarts(&self.ends, &self.before, ctx).await?.join(", "))
     }
 }

@@ -14,9 +14,9 @@ use splitbrain_record::{Bound, Event, Metric, ReplicaComparison, Settling};
 use splitbrain_testbed::clock::{Clock, micros};
 use splitbrain_testbed::target::description::Description;
 
-use super::connections::shares;
+use super::Stage;
+use super::connections::{clients_for, shares};
 use super::replicas::{Answers, Replicas};
-use super::{CLIENTS, Stage};
 use crate::run::ActiveRun;
 use crate::run::load::clients::Worker;
 use crate::suite::plan::PlannedRun;
@@ -53,7 +53,7 @@ pub(in crate::run) fn convergence_timeout(
 
 /// A comparison in progress.
 pub(super) struct Comparison {
-    /// [`CLIENTS`] for each node, in their order. Empty if the target or the workload has no local reads.
+    /// The same number for each node, in their order. Empty if the target or the workload has no local reads.
     clients: Vec<Worker>,
     replicas: Replicas,
     rounds: Vec<ReplicaComparison>,
@@ -126,7 +126,9 @@ impl ActiveRun<'_> {
         let reads = self.plan.workload.final_reads(keys, Consistency::Local);
         let mut clients = Vec::new();
         if self.target.reads_locally() && !reads.is_empty() {
-            for node in nodes.iter().flat_map(|node| [node; CLIENTS]) {
+            for node in
+                nodes.iter().flat_map(|node| std::iter::repeat_n(node, clients_for(reads.len())))
+            {
                 clients.push(self.clients.auditor(*node).await?);
             }
         }
@@ -185,13 +187,14 @@ impl ActiveRun<'_> {
         }
 
         let from = self.clock.now();
+        let per_node = clients_for(replicas.reads.len());
         let reading = clients
-            .chunks_mut(CLIENTS)
+            .chunks_mut(per_node)
             .map(|of_node| self.read_node(of_node, &replicas.reads, &asked));
         let answers = join_all(reading).await;
         let round = replicas.update(answers, asked.len(), Window { from, to: self.clock.now() });
 
-        let has_all_nodes = clients.len() == CLIENTS * self.target.client_nodes().len();
+        let has_all_nodes = clients.len() == per_node * self.target.client_nodes().len();
         if comparison.is_converging && has_all_nodes {
             self.events.emit_own(Event::Compared(round.clone()));
         }

@@ -6,7 +6,6 @@ use splitbrain_history::operation::{NodeId, Op};
 use splitbrain_testbed::status::ClusterStatus;
 use tokio::sync::watch;
 
-use super::CLIENTS;
 use crate::run::ActiveRun;
 use crate::run::load::clients::Worker;
 
@@ -28,9 +27,14 @@ impl ActiveRun<'_> {
     }
 }
 
+/// Returns the number of clients that share this many requests. Each costs a connection, so short lists get few.
+pub(super) fn clients_for(requests: usize) -> usize {
+    (requests / 8).clamp(4, 12)
+}
+
 /// Divides requests among the clients of the audit.
 pub(super) fn shares<T>(requests: &[T]) -> impl Iterator<Item = &[T]> {
-    requests.chunks(requests.len().div_ceil(CLIENTS).max(1))
+    requests.chunks(requests.len().div_ceil(clients_for(requests.len())).max(1))
 }
 
 impl Connections {

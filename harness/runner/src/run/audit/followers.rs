@@ -37,7 +37,8 @@ impl ActiveRun<'_> {
         Ok(())
     }
 
-    /// Sends reads to a node, unless it serves none of them.
+    /// Sends reads to a node, unless it serves none of them. One client sends them all, because at weak levels
+    /// only the order within a session exposes a wrong response.
     async fn read_batch(&self, node: NodeId, reads: &[&Op]) -> anyhow::Result<()> {
         let mut client = self.clients.auditor(node).await?;
         let Some(served) = first_served(&mut client, reads).await else { return Ok(()) };

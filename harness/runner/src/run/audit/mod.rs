@@ -44,9 +44,6 @@ use crate::suite::stop::is_provable_early;
 /// The pause before a request is sent again. A store may refuse at once during a whole election.
 const RETRY_PAUSE: Duration = Duration::from_millis(100);
 
-/// The number of clients that share a list of requests.
-const CLIENTS: usize = 4;
-
 /// The occasions on which the audit reads the final state.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Stage {

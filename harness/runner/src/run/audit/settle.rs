@@ -8,8 +8,8 @@ use splitbrain_history::Micros;
 use splitbrain_history::operation::NodeId;
 use splitbrain_record::{Event, Settling};
 use splitbrain_testbed::results::secret;
-use splitbrain_testbed::status::{ClusterStatus, CommitIndices};
-use splitbrain_testbed::target::GroupId;
+use splitbrain_testbed::status::ClusterStatus;
+use splitbrain_testbed::target::{GroupId, Position};
 use tokio::time::timeout;
 
 use super::{Stage, convergence_timeout};
@@ -59,7 +59,7 @@ impl ActiveRun<'_> {
         let deadline = self.sleep_unstarved(self.clock.now(), self.settle_timeout());
         match self.await_stable(deadline, is_ready).await {
             Some(_) => Settling::HasPrimary,
-            None => self.unsettled(&CommitIndices::default()).await,
+            None => self.unsettled(&ClusterStatus::default()).await,
         }
     }
 
@@ -105,7 +105,7 @@ impl ActiveRun<'_> {
         // because stores keep committing entries of their own.
         let when_ready = status.borrow().clone();
         let goals = when_ready.commit_indices();
-        let Some(ready_since) = ready_since else { return self.unsettled(&goals).await };
+        let Some(ready_since) = ready_since else { return self.unsettled(&when_ready).await };
         if !when_ready.has_positions() {
             return Settling::NoPositions;
         }
@@ -116,18 +116,22 @@ impl ActiveRun<'_> {
         let deadline = self.sleep_unstarved(healed, limit);
         match self.await_stable(deadline, |status| status.is_settled(&goals)).await {
             Some(since) => settled_at(since),
-            None => self.unsettled(&goals).await,
+            None => self.unsettled(&when_ready).await,
         }
     }
 
-    /// Describes the nodes that are behind. A node can run and answer its status with an error, as when it
+    /// Describes the nodes that lack entries which were committed `earlier`.
+    /// A node can run and answer its status with an error, as when it
     /// cannot load its data, so that error is quoted.
-    async fn unsettled(&self, goals: &CommitIndices) -> Settling {
+    async fn unsettled(&self, earlier: &ClusterStatus) -> Settling {
         let status = self.cluster.status().borrow().clone();
         let topology = self.cluster.topology();
-        let mut lagging = status.lagging_nodes(goals);
+        let mut lagging = status.lagging_nodes(&earlier.commit_indices());
 
         for (node, why) in &mut lagging {
+            if has_advanced(*node, earlier, &status) {
+                why.push_str(" after some progress");
+            }
             if !status.answers(*node)
                 && let Some(error) = self.target.status_error(&topology, *node).await
             {
@@ -136,6 +140,20 @@ impl ActiveRun<'_> {
         }
         never_settled(lagging)
     }
+}
+
+fn has_advanced(node: NodeId, earlier: &ClusterStatus, now: &ClusterStatus) -> bool {
+    now.groups().into_iter().any(|group| {
+        match [earlier, now]
+            .map(|status| status.replica(node, group).map(|replica| replica.position))
+        {
+            [Some(Position::Log { applied: before, .. }), Some(Position::Log { applied, .. })] => {
+                applied > before
+            }
+            [Some(Position::Lag(before)), Some(Position::Lag(lag))] => lag < before,
+            _ => false,
+        }
+    })
 }
 
 /// Returns whether some nodes have answered since `began`, and follow one leader.

@@ -62,17 +62,19 @@ impl Job {
         };
         let executed = execute(&plan, setup.clone(), context).await;
 
-        // The checkers are CPU-bound and would stall the clients of other runs.
+        // Checking and compressing are CPU-bound, and would stall the clients of other runs.
         let judged = directory.clone();
-        let mut record = tokio::task::spawn_blocking(move || evaluate(&setup, &judged, executed))
+        let conclude = move || {
+            let mut record = evaluate(&setup, &judged, executed);
+            clean_up_data(&judged, &mut record, keep_data)?;
+            if !keep_data {
+                compress_histories(&judged, &record)?;
+            }
+            Ok(record)
+        };
+        tokio::task::spawn_blocking(conclude)
             .await
-            .with_context(|| format!("the analysis of {path} crashed"))?;
-
-        clean_up_data(&directory, &mut record, keep_data)?;
-        if !keep_data {
-            compress_histories(&directory, &record)?;
-        }
-        Ok(record)
+            .with_context(|| format!("the analysis of {path} crashed"))?
     }
 }
 

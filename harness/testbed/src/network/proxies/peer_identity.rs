@@ -228,12 +228,14 @@ const MAX_GAP: RawFd = 128;
 
 /// Returns true if this process holds the socket from `local` to `remote`, which makes it a
 /// client's. This fast path takes tens of microseconds, but may miss a descriptor behind a gap.
-pub(crate) fn is_own_socket(local: SocketAddrV4, remote: SocketAddrV4) -> bool {
+///
+/// `accepted` is the other end. The socket was opened just before it, so the search starts there.
+pub(crate) fn is_own_socket(local: SocketAddrV4, remote: SocketAddrV4, accepted: RawFd) -> bool {
     let mut gap = 0;
-    for descriptor in 0.. {
+    for descriptor in (0..accepted).rev().chain(accepted..) {
         let own_end = getsockname::<SockaddrIn>(descriptor);
         let is_unused = matches!(own_end, Err(Errno::EBADF));
-        gap = if is_unused { gap + 1 } else { 0 };
+        gap = if is_unused && descriptor > accepted { gap + 1 } else { 0 };
         if gap == MAX_GAP {
             break;
         }
@@ -313,10 +315,10 @@ mod tests {
         let peers = PeerIdentifier::default();
         let caller = peers.identify(local, remote, None).unwrap();
         assert_eq!(caller, PeerIdentity::Known(Party::Clients));
-        assert!(is_own_socket(local, remote));
-        assert!(!is_own_socket(remote, remote), "both ends count");
+        assert!(is_own_socket(local, remote, 3));
+        assert!(!is_own_socket(remote, remote, 3), "both ends count");
         drop(ours);
-        assert!(!is_own_socket(local, remote));
+        assert!(!is_own_socket(local, remote, 3));
         // A process forked by another test holds a copy of the socket until it calls exec.
         while peers.identify(local, remote, None).unwrap() != PeerIdentity::Gone {}
     }

@@ -6,6 +6,7 @@
 
 use std::io;
 use std::net::{SocketAddr, SocketAddrV4};
+use std::os::fd::{AsRawFd as _, RawFd};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;
@@ -336,7 +337,7 @@ impl Handler {
         let Ok(SocketAddr::V4(caller)) = stream.peer_addr() else { return None };
         let Ok(SocketAddr::V4(here)) = stream.local_addr() else { return None };
 
-        let identity = match self.identify(caller, here).await {
+        let identity = match self.identify(caller, here, stream.as_raw_fd()).await {
             Ok(identity) => identity?,
             Err(error) => {
                 self.shared.note_failure(&self.config.name(), &error);
@@ -399,6 +400,7 @@ impl Handler {
         &self,
         caller: SocketAddrV4,
         here: SocketAddrV4,
+        accepted: RawFd,
     ) -> io::Result<Option<PeerIdentity>> {
         let ListenerConfig { dialler: likely, kind, .. } = self.config;
         let is_private = kind != ListenerKind::Host;
@@ -408,7 +410,9 @@ impl Handler {
 
         // Where the harness itself may connect, try its own sockets before the slow search of processes.
         let may_be_harness = is_private || likely == Some(Party::Clients);
-        if kind == ListenerKind::Commands || (may_be_harness && is_own_socket(caller, here)) {
+        if kind == ListenerKind::Commands
+            || (may_be_harness && is_own_socket(caller, here, accepted))
+        {
             return Ok(Some(PeerIdentity::Known(Party::Clients)));
         }
 

@@ -52,9 +52,13 @@ pub struct Snapshots {
     /// Whether the other nodes are restarted meanwhile, because that makes them drop old entries.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub restart_others: bool,
-    /// Whether snapshots become rare as the number of keys grows. The workload is then `append`.
+    /// Whether snapshots become rare as the number of keys grows. A search then avoids `set` in such plans.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub few_keys: bool,
+    /// Text from the line that a node logs when it installs a snapshot from another node. With it, a search
+    /// notices when a node caught up without one, and lets the next one fall further behind.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub log: Option<String>,
 }
 
 impl Snapshots {

@@ -1,0 +1,139 @@
+//! Checks that a run did what its plan says. Only then does it count as coverage.
+
+use splitbrain_history::{History, Operation};
+use splitbrain_record::{Effect, FaultRecord, RunResult};
+use splitbrain_runner::faults::schedule::End;
+use splitbrain_runner::run::evaluate::read_history;
+use splitbrain_testbed::host::log_tail;
+use splitbrain_testbed::target::LOGS;
+
+use super::calibration::Cause;
+use super::catalog::{CAUSE, Goal, HARM, Part};
+use super::crash_points::Point;
+use super::file_names;
+use super::space::Space;
+use crate::search::campaign::FinishedRun;
+
+/// How much of a log's end is searched for a snapshot installation.
+const LOG_BYTES: u64 = 16 << 20;
+
+/// Fills in the trial's `is_complete` and `missed_state`. If an incomplete run has passed, its reason says what
+/// was missing. `point` is the crash point that it aimed at.
+pub(super) fn assess(run: &mut FinishedRun, space: &Space, point: Option<&Point>) {
+    let parts = space.catalog.named(&run.trial.parts);
+
+    // A measurement may find that no node takes over, and a mix can draw more faults than fit into the load.
+    // The fixed faults beside a mix only prepare it, so one of its own must take effect too.
+    let with_mix = parts.iter().find(|part| part.has_mix());
+    if with_mix.is_some() || Cause::measured_by(&run.trial.parts).is_some() {
+        let fixed = with_mix.map_or(0, |part| part.faults.len());
+        run.trial.is_complete =
+            run.record.faults.iter().filter(|fault| fault.took_effect()).count() > fixed;
+        return;
+    }
+
+    // A bug can end a run before its state is visible, so then only the crash point is checked.
+    let mut missed = point.and_then(|point| missed_point(run, point, &parts));
+    if !run.trial.shows_bug() {
+        missed =
+            missed.or_else(|| missed_goal(run, &parts, space)).or_else(|| missed_failover(run));
+    }
+    run.trial.missed_state = missed.is_some();
+
+    if let Some(why) = missed.or_else(|| missed_fault(run)) {
+        run.trial.is_complete = false;
+        if run.trial.result == RunResult::Pass && run.trial.known.is_empty() {
+            run.trial.why = why;
+        }
+    }
+}
+
+fn missed_point(run: &FinishedRun, point: &Point, parts: &[&Part]) -> Option<String> {
+    let Some(fired) = run.fault(HARM).and_then(|harm| harm.trigger.as_ref()) else {
+        return Some(format!("no node reached the crash point ({})", point.name));
+    };
+
+    let files = fired.call.iter().flat_map(|call| &call.files);
+    let has_files = files
+        .zip(&point.operation.files)
+        .all(|(file, pattern)| file_names::has_pattern(file, pattern));
+    let is_in_phase = parts
+        .iter()
+        .filter_map(|part| part.phase)
+        .all(|phase| phase.includes(run, fired.node, fired.at));
+    if has_files && is_in_phase {
+        None
+    } else {
+        Some(format!("the fault missed the crash point ({})", point.name))
+    }
+}
+
+fn missed_goal(run: &FinishedRun, parts: &[&Part], space: &Space) -> Option<String> {
+    match parts.iter().find_map(|part| part.reaches)? {
+        Goal::SnapshotInstallation => {
+            let line =
+                space.subject.variants[0].description.launch.snapshots.as_ref()?.log.as_ref()?;
+            let node = run.fault(CAUSE)?.victims.first()?;
+            let logs =
+                LOGS.map(|log| log_tail::tail(&run.directory.node(*node).join(log), LOG_BYTES));
+            let has_installed = logs.iter().flatten().any(|log| log.contains(line));
+            (!has_installed).then(|| format!("{node} did not install a snapshot"))
+        }
+
+        // The user's commands leave no history of their requests.
+        Goal::StaleWindow if run.plan.workload.is_commands() => None,
+        Goal::StaleWindow => {
+            let history = read_history(&run.directory.history()).ok()?;
+            let mut cuts = run.record.faults.iter().filter(|fault| fault.kind == "partition");
+            let was_open = cuts.any(|cut| has_stale_window(&history, cut));
+            (!was_open).then(|| {
+                "no client asked the cut-off node after the others had accepted a newer write"
+                    .to_string()
+            })
+        }
+    }
+}
+
+/// Returns whether a cut-off node got a request after another node had acknowledged a write during the cut.
+fn has_stale_window(history: &History, cut: &FaultRecord) -> bool {
+    let (Some(from), Some(to)) = (cut.in_force, cut.heal_requested) else { return false };
+    let during =
+        history.operations.iter().filter(|operation| (from..to).contains(&operation.invoked.at));
+    let (at_victim, elsewhere): (Vec<&Operation>, Vec<&Operation>) = during
+        .partition(|operation| operation.node.is_some_and(|node| cut.victims.contains(&node)));
+
+    let writes = elsewhere.iter().filter(|write| write.op.is_acknowledged_write(&write.outcome));
+    let outdated_since = writes.filter_map(|write| Some(write.completed?.at)).min();
+    outdated_since.is_some_and(|since| at_victim.iter().any(|request| request.invoked.at > since))
+}
+
+/// Describes the first fault whose wait for a new leader timed out.
+fn missed_failover(run: &FinishedRun) -> Option<String> {
+    run.record.faults.iter().find_map(|fault| {
+        let planned = run.plan.faults.iter().find(|planned| planned.id == fault.id)?;
+        if planned.awaits_role()
+            && let Some(why) = skip_reason(fault)
+        {
+            return Some(why);
+        }
+
+        let why = fault.end_wait.as_ref()?.why_unmet()?;
+        let awaits_leader =
+            matches!(&planned.end, End::Until { condition, .. } if condition.other_leader);
+        awaits_leader
+            .then(|| format!("fault {} ({}) ended too early: {why}", fault.id.0, fault.kind))
+    })
+}
+
+/// Describes the first fault that did not begin, or a harm that had no effect.
+fn missed_fault(run: &FinishedRun) -> Option<String> {
+    if let Some(FaultRecord { id, kind, effect: Effect::None(why), .. }) = run.fault(HARM) {
+        return Some(format!("fault {} ({kind}) had no effect: {why}", id.0));
+    }
+    run.record.faults.iter().find_map(skip_reason)
+}
+
+fn skip_reason(fault: &FaultRecord) -> Option<String> {
+    let Effect::Skipped(why) = &fault.effect else { return None };
+    Some(format!("fault {} ({}) did not start: {why}", fault.id.0, fault.kind))
+}

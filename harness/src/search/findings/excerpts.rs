@@ -1,0 +1,205 @@
+//! Collects from a failed run what a bug report quotes, and removes local paths from the report.
+
+use std::collections::VecDeque;
+use std::fs;
+use std::path::Path;
+
+use serde_json::Value as Json;
+use splitbrain_history::Micros;
+use splitbrain_history::operation::NodeId;
+use splitbrain_judge::measure::END;
+use splitbrain_record::{Event, Phase};
+use splitbrain_reports::text::{self, RunDetail, StoreSetup, Subject};
+use splitbrain_runner::run::evaluate::read_history;
+use splitbrain_runner::suite::plan::PlannedRun;
+use splitbrain_testbed::results::{log_index, secret};
+use splitbrain_testbed::target::KnownTargets;
+
+use super::log_lines;
+use crate::search::campaign::FinishedRun;
+
+/// The log lines that are quoted up to an event, and after it.
+const LINES_BEFORE: usize = 5;
+const LINES_AFTER: usize = 4;
+
+/// Lines that come this long after a symptom are about something else.
+const AFTERMATH: Micros = Micros(3_000_000);
+
+/// Returns how the store was started.
+pub(super) fn setup(run: &FinishedRun, kinds: &KnownTargets) -> StoreSetup {
+    let description = run.plan.target.kind_in(kinds).expect("a planned run has a known target");
+    let read = |path: &Path| Some(without_passwords(fs::read_to_string(path).ok()?.trim()));
+    let mut setup = StoreSetup::default();
+
+    let nodes = NodeId::first(run.plan.target.nodes);
+    setup.commands.extend(nodes.filter_map(|node| read(&run.directory.command(node))));
+    for name in description.launch.files.keys().filter(|name| !name.ends_with(".sh")) {
+        setup.files.extend(
+            read(&run.directory.node(NodeId(1)).join(name)).map(|text| (name.clone(), text)),
+        );
+    }
+    for (name, task) in &description.admin.tasks {
+        setup.tasks.insert(name.clone(), task.steps.iter().map(|step| step.title()).collect());
+    }
+
+    if run.events.iter().any(|record| record.event == Event::Phase(Phase::Restart))
+        && let Event::Setup(planned) = &run.events[0].event
+    {
+        setup.final_restart = Some(planned.restart);
+    }
+
+    let at_calls = run
+        .plan
+        .faults
+        .iter()
+        .filter_map(|fault| fault.start.trigger())
+        .filter(|trigger| trigger.event.call().is_some());
+    setup.call_delay =
+        at_calls.filter_map(|trigger| trigger.delay).max().map(|delay| delay.to_string());
+
+    // Any other suite would need the user's files.
+    if run.plan.target.own.is_none()
+        && run.plan.checks.is_empty()
+        && !run.plan.workload.is_commands()
+    {
+        setup.suite = Some(compact_suite(&run.plan));
+    }
+    setup
+}
+
+/// Masks the user's secrets, and the run's generated password. That is useless by now, but would look like a leak.
+fn without_passwords(text: &str) -> String {
+    let text = secret::masked(text);
+    let generated = text
+        .split(|c: char| !c.is_ascii_alphanumeric())
+        .find(|word| word.len() == 32 && word.bytes().all(|byte| byte.is_ascii_hexdigit()));
+    generated.map_or_else(|| text.clone(), |password| text.replace(password, "PASSWORD"))
+}
+
+/// Writes a plan as a suite with one line per key and per fault. `serde_yaml` has no flow style, but JSON is YAML too.
+fn compact_suite(plan: &PlannedRun) -> String {
+    let run =
+        serde_json::to_value(&plan.to_suite(&plan.name).runs[0]).expect("a run is plain data");
+    let mut lines = vec!["suite: finding\nruns:\n- name: finding".to_string()];
+    for (key, value) in run.as_object().into_iter().flatten() {
+        match (key.as_str(), value) {
+            ("name", _) => {}
+            ("faults", Json::Array(faults)) if !faults.is_empty() => {
+                lines.push("  faults:".to_string());
+                lines.extend(faults.iter().map(|fault| format!("  - {fault}")));
+            }
+            _ => lines.push(format!("  {key}: {value}")),
+        }
+    }
+    lines.join("\n")
+}
+
+/// Returns when a node logged its fatal line, and the lines around it.
+pub(super) fn around_crash(
+    run: &FinishedRun,
+    node: NodeId,
+    fatal_line: &str,
+) -> (Option<Micros>, Vec<String>) {
+    // A fatal line can be shortened, or joined from two lines.
+    let start = String::from_iter(fatal_line.chars().take(80));
+    around(run, &[node], END, |_, line| {
+        line.contains(&start) || (line.ends_with(':') && start.starts_with(line))
+    })
+}
+
+/// Returns all nodes' log lines around the first symptom or, if that has no time, around the end of the load.
+pub(super) fn around_symptom(run: &FinishedRun) -> Vec<String> {
+    let at = first_symptom(run).unwrap_or(run.record.load_began + run.record.load);
+    around(
+        run,
+        &Vec::from_iter(NodeId::first(run.plan.target.nodes)),
+        Micros(at.0 + AFTERMATH.0),
+        |now, _| now >= at,
+    )
+    .1
+}
+
+fn first_symptom(run: &FinishedRun) -> Option<Micros> {
+    let history = read_history(&run.directory.of_workload(&run.record).history()).ok()?;
+    let milestones =
+        text::milestones(&run.record, &RunDetail { history, events: run.events.clone() });
+    let symptom = milestones.iter().find(|milestone| milestone.subject == Subject::Symptom);
+    symptom
+        .map(|milestone| milestone.at)
+        .or_else(|| run.record.faults.iter().find_map(|fault| fault.failed))
+}
+
+/// Returns the time of the first line that `is_event` and the lines around it, or else the last lines.
+fn around(
+    run: &FinishedRun,
+    nodes: &[NodeId],
+    until: Micros,
+    is_event: impl Fn(Micros, &str) -> bool,
+) -> (Option<Micros>, Vec<String>) {
+    let mut before = VecDeque::new();
+    let mut after = Vec::new();
+    let mut event = None;
+
+    // A run against an external cluster has no logs.
+    _ = log_index::merge(&run.directory, nodes, |at, node, line| {
+        let line = String::from_utf8_lossy(line);
+        if line.is_empty() || at > until || after.len() == LINES_AFTER {
+            return Ok(());
+        }
+
+        if event.is_some() {
+            after.push((at, node, line.into_owned()));
+        } else {
+            event = is_event(at, &line).then_some(at);
+            before.push_back((at, node, line.into_owned()));
+            before.drain(..before.len().saturating_sub(LINES_BEFORE));
+        }
+        Ok(())
+    });
+
+    let quote = |(at, node, line): (Micros, NodeId, String)| {
+        format!(
+            "{:.2} s {node}: {}",
+            at.as_secs_f64(),
+            log_lines::quote(&without_local_paths(&line))
+        )
+    };
+    (event, before.into_iter().chain(after).map(quote).collect())
+}
+
+/// Shortens each path on this machine to its part below a run's `nodes`, or else to its file name.
+pub(super) fn without_local_paths(text: &str) -> String {
+    let is_separator = |c: char| c.is_whitespace() || "\"'`=,;:()[]{}<>".contains(c);
+    text.split_inclusive(is_separator).map(shortened).collect()
+}
+
+fn shortened(word: &str) -> String {
+    // A path can follow a short option, as in `-L/usr/lib`, or the slashes of `file://`.
+    let has_prefix = word.starts_with('-') || word.starts_with("///");
+    let (prefix, path) =
+        word.split_at_checked(if has_prefix { 2 } else { 0 }).unwrap_or(("", word));
+
+    // Its first two levels tell a path from a URL or a JSON pointer.
+    let levels =
+        Vec::from_iter(path.trim_end_matches(|c: char| !c.is_alphanumeric()).split('/').take(3));
+    let is_local = matches!(levels[..], ["", first, _] if !first.is_empty())
+        && Path::new(&levels.join("/")).exists();
+    match path.split_once("/nodes/").or(path.rsplit_once('/')) {
+        Some((_, rest)) if is_local => format!("{prefix}{rest}"),
+        _ => word.to_string(),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_local_paths_are_shortened() {
+        let line = "/usr/bin/kv -L/usr/lib/a file:///usr/lib/b --dir=/usr/lib/runs/a/nodes/n1/data --url http://a/usr/bin `POST /v3/kv/put`";
+        assert_eq!(
+            without_local_paths(line),
+            "kv -La file://b --dir=n1/data --url http://a/usr/bin `POST /v3/kv/put`"
+        );
+    }
+}

@@ -1,0 +1,284 @@
+//! `finding.md`: a finding as a page for the store's issue tracker, for readers who do not know Splitbrain.
+
+use std::collections::BTreeMap;
+
+use serde::{Deserialize, Serialize};
+use splitbrain_history::verdict::AnomalyKind;
+use splitbrain_judge::wording;
+use splitbrain_record::{FaultRecord, Restart, RunRecord, units};
+
+use super::{Finding, milestones, words};
+
+/// The name of the page in the directory of a run.
+pub const FINDING_FILE: &str = "finding.md";
+
+/// The limits that keep a page within two screens.
+const FAULTS_MAX: usize = 10;
+const CONFIGURATION_LINES_MAX: usize = 16;
+const SUITE_LINES_MAX: usize = 25;
+
+/// How the store of a failed run was started.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct StoreSetup {
+    /// The command line of each node that the harness started.
+    pub commands: Vec<String>,
+    /// The text of the first node's configuration files, by name.
+    pub files: BTreeMap<String, String>,
+    /// The requests and commands of each maintenance task, by name.
+    pub tasks: BTreeMap<String, Vec<String>>,
+    /// How long a system call was blocked before the fault at it, such as `200ms`.
+    pub call_delay: Option<String>,
+    /// How the audit restarted all nodes, if it got that far.
+    pub final_restart: Option<Restart>,
+    /// The plan as a suite, if that needs no other file.
+    pub suite: Option<String>,
+}
+
+/// Renders a finding as Markdown. `run` is the record of the run that it shows.
+pub fn finding_page(finding: &Finding, run: &RunRecord) -> String {
+    let target = &run.target;
+    let version = if target.version.is_empty() { "unknown" } else { &target.version };
+
+    let mut sections = vec![
+        format!("# {}: {}", target.name, finding.title()),
+        format!("- Version: {version}\n- Reproduced: {}", rate(finding)),
+    ];
+    sections.extend(setup(&finding.setup));
+    sections.push(format!("## Steps\n\n{}", steps(finding, run).join("\n")));
+    sections.push(format!("## Expected\n\n{}", expected(finding, run)));
+    sections.push(format!("## Observed\n\n{}", observed(finding, run).join("\n\n")));
+    sections.push(reproduction(&finding.setup));
+    sections.join("\n\n") + "\n"
+}
+
+fn rate(finding: &Finding) -> String {
+    let own = format!(
+        "in {} of {} with these steps",
+        finding.failed,
+        units::counted(finding.tried as u64, "run")
+    );
+    match finding.plans - 1 {
+        0 => own,
+        others => {
+            format!("{own}, and with {}", units::counted(others as u64, "other fault sequence"))
+        }
+    }
+}
+
+fn setup(setup: &StoreSetup) -> Vec<String> {
+    let mut blocks = Vec::new();
+    if !setup.commands.is_empty() {
+        blocks.push(block("The nodes' command lines, starting with n1", "sh", &setup.commands));
+    }
+
+    let mut lines = Vec::new();
+    for (name, text) in &setup.files {
+        let settings =
+            Vec::from_iter(text.lines().filter(|line| !line.is_empty() && !line.starts_with('#')));
+        if lines.len() + settings.len() < CONFIGURATION_LINES_MAX {
+            lines.push(format!("# n1/{name}"));
+            lines.extend(settings.into_iter().map(String::from));
+        } else {
+            lines.push(format!("# n1/{name} is too long to quote"));
+        }
+    }
+    if !lines.is_empty() {
+        blocks.push(block("The first node's configuration", "text", &lines));
+    }
+    blocks
+}
+
+fn steps(finding: &Finding, run: &RunRecord) -> Vec<String> {
+    // Nothing after a crash is needed to reproduce it.
+    let is_needed = |at| finding.crashed_at.is_none_or(|crash| at <= crash);
+    let mut faults =
+        Vec::from_iter(run.faults.iter().filter(|fault| fault.requested.is_some_and(is_needed)));
+    faults.sort_by_key(|fault| fault.requested);
+    let omitted = faults.split_off(faults.len().min(FAULTS_MAX)).len();
+
+    let has_load = run.load.0 > 0;
+    let mut timed = Vec::from_iter(
+        faults.into_iter().map(|fault| (fault.requested, fault_step(fault, &finding.setup))),
+    );
+    if has_load {
+        timed.extend(
+            run.workloads().map(|workload| (Some(workload.load_began), load_step(workload))),
+        );
+    }
+    timed.sort_by_key(|(at, _)| *at);
+
+    let mut steps = vec![format!(
+        "Start a new cluster of {}.",
+        units::counted(run.target.nodes.into(), "node")
+    )];
+    steps.extend(timed.into_iter().map(|(_, step)| step));
+    if omitted > 0 {
+        steps.push(format!(
+            "Continue with {} from the plan.",
+            units::counted(omitted as u64, "more fault")
+        ));
+    }
+    let has_audit = has_load && is_needed(run.load_began + run.load);
+    if has_audit {
+        steps.push(format!(
+            "At {}, stop the clients. Let the cluster recover, and read all data from each node.",
+            words::seconds(run.load_began + run.load)
+        ));
+    }
+    match finding.setup.final_restart {
+        _ if !has_audit => {}
+        Some(Restart::Kill) => {
+            steps.push("Kill and restart all nodes, and read again.".to_string())
+        }
+        Some(Restart::PowerCut) => {
+            steps.push("Cut the power to all nodes, restart them, and read again.".to_string())
+        }
+        Some(Restart::Nothing) | None => {}
+    }
+    (1..).zip(steps).map(|(number, step)| format!("{number}. {step}")).collect()
+}
+
+fn load_step(run: &RunRecord) -> String {
+    let rate =
+        run.rate.map(|rate| format!(", {rate} operations per second in total")).unwrap_or_default();
+    format!(
+        "At {}, start {} clients{rate} (workload: {}).",
+        words::seconds(run.load_began),
+        run.clients,
+        run.workload
+    )
+}
+
+fn fault_step(fault: &FaultRecord, setup: &StoreSetup) -> String {
+    let mut text = format!("At {}, ", words::seconds(fault.requested.unwrap_or_default()));
+    if let Some(trigger) = &fault.trigger
+        && let Some(call) = &trigger.call
+    {
+        text += &format!(
+            "when {} is about to {} `{}`, ",
+            trigger.node,
+            call.name,
+            call.files.join("` to `")
+        );
+        text.extend(
+            setup.call_delay.iter().map(|delay| format!("block that call for {delay}, and then ")),
+        );
+    }
+    text += &instruction(fault, setup);
+
+    let Some(end) = fault.heal_requested.map(words::seconds) else { return text + "." };
+    match fault.kind.as_str() {
+        "task" | "syscall" | "promote" | "membership" => text + ".",
+        "stop" if !fault.killed_by.is_empty() => text + ".",
+        "kill" | "stop" | "wipe" | "disk-loss" | "disk-torn" | "disk-flip" => {
+            format!("{text}. Restart at {end}.")
+        }
+        "disk-error" | "disk-full" => {
+            format!("{text} until {end}. Then restart any node that has exited.")
+        }
+        _ => format!("{text} until {end}."),
+    }
+}
+
+/// Says how to cause a fault by hand.
+fn instruction(fault: &FaultRecord, setup: &StoreSetup) -> String {
+    let victims = wording::victims(fault);
+    let parameters =
+        milestones::parameters(fault).map(|text| format!(" ({text})")).unwrap_or_default();
+    match fault.kind.as_str() {
+        "kill" => format!("kill {victims} with SIGKILL"),
+        "stop" => format!("shut down {victims} gracefully"),
+        "pause" => format!("pause {victims} with SIGSTOP"),
+        "promote" => format!("promote {victims}"),
+        "wipe" => format!("kill {victims} and delete its data"),
+        "disk-flip" => format!("kill {victims} and flip one bit in its data"),
+        "disk-loss" => format!("cut the power to {victims}, losing all unsynced data"),
+        "disk-torn" => format!("cut the power to {victims}, losing some unsynced sectors"),
+        "disk-full" => format!("fill the disk of {victims} (ENOSPC)"),
+        "disk-error" => format!("fail all {} on {victims} with EIO", fault.form),
+        "syscall" if fault.description.contains("EIO") => {
+            "fail that system call with EIO. If the node exits, restart it".to_string()
+        }
+        "partition" if fault.form == "isolate" => {
+            format!("cut {victims} off the network{parameters}")
+        }
+        "partition" => format!("partition the network{parameters}"),
+        "membership" => format!("change the membership of {victims}{parameters}"),
+        "task" => {
+            let name = fault.description.split(' ').next().unwrap_or_default();
+            let requests = setup
+                .tasks
+                .get(name)
+                .map(|steps| format!(" (`{}`)", steps.join("`, `").replace("{folder}/", "")));
+            format!("run {name} on {victims}{}", requests.unwrap_or_default())
+        }
+        kind => format!("simulate {} on {victims}{parameters}", wording::fault_name(kind)),
+    }
+}
+
+fn expected(finding: &Finding, run: &RunRecord) -> String {
+    if let Some(gate) = run.gates().find(|gate| gate.name.to_string() == finding.kind) {
+        return format!(
+            "After these steps, {}.",
+            gate.rule.replace("the heal", "the last fault ends")
+        );
+    }
+
+    match AnomalyKind::ALL.iter().find(|kind| kind.name() == finding.kind) {
+        Some(kind) => {
+            format!("No client sees this anomaly: {}.", kind.meaning().trim_end_matches('.'))
+        }
+        None => "The store keeps its guarantees.".to_string(),
+    }
+}
+
+fn observed(finding: &Finding, run: &RunRecord) -> Vec<String> {
+    let why = finding.why.strip_prefix(&format!("gate {}: ", finding.kind)).unwrap_or(&finding.why);
+    let mut blocks = vec![match &finding.fatal_line {
+        Some(line) => block("A node crashes with", "text", std::slice::from_ref(line)),
+        None => without_fault_numbers(why, run),
+    }];
+    if finding.fatal_line.is_some() && finding.symptoms.iter().any(|symptom| symptom == "came-back")
+    {
+        blocks.push("It does not come back.".to_string());
+    }
+
+    let judgements = run.workloads().flat_map(|workload| &workload.judgements);
+    let mut anomalies = judgements.flat_map(|judgement| &judgement.anomalies);
+    if let Some(example) = anomalies.find(|anomaly| anomaly.kind.name() == finding.kind)
+        && !why.contains(&example.explanation.join(" "))
+    {
+        blocks.push(block("For example", "text", &example.explanation));
+    }
+
+    if !finding.log_excerpt.is_empty() {
+        blocks.push(block("The log around that time", "text", &finding.log_excerpt));
+    }
+    if finding.fatal_line.is_none() && !finding.log_lines.is_empty() {
+        blocks.push(block("No passing run logged lines like these", "text", &finding.log_lines));
+    }
+    blocks
+}
+
+/// The steps identify faults by their times, so "fault 2 (kill of n1)" becomes "the fault at 3.1 s (kill of n1)".
+fn without_fault_numbers(text: &str, run: &RunRecord) -> String {
+    run.faults.iter().fold(text.to_string(), |text, fault| {
+        let at = words::seconds(fault.requested.unwrap_or_default());
+        text.replace(&format!("fault {} ", fault.id.0), &format!("the fault at {at} "))
+    })
+}
+
+fn reproduction(setup: &StoreSetup) -> String {
+    match &setup.suite {
+        Some(suite) if suite.lines().count() <= SUITE_LINES_MAX => {
+            let instruction = "Save this as `suite.yaml`, and run `splitbrain run suite.yaml --repeat 5`";
+            let suite = block(instruction, "yaml", &[suite.trim_end().to_string()]);
+            format!("<details><summary>Reproduce it with Splitbrain</summary>\n\n{suite}\n</details>")
+        }
+        _ => "Found with Splitbrain. To reproduce it, run `splitbrain run plan.yaml --repeat 5` with this run's `plan.yaml`.".to_string(),
+    }
+}
+
+fn block(introduction: &str, language: &str, lines: &[String]) -> String {
+    format!("{introduction}:\n\n```{language}\n{}\n```", lines.join("\n"))
+}
