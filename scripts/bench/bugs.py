@@ -84,6 +84,8 @@ LOST = ("lost-write", "divergence")
 SIBLINGS = "eventual=siblings"
 # By default this profile keeps a counter in a register, which loses additions without any bug.
 MULTI_LEADER = "profile=couchdb counters=crdt"
+# conda-forge has this release. It must be on PATH under this name.
+OLD_ETCD = "etcd --set program=etcd-3.4.3"
 BUGS = [
     Published("etcd/20418", "etcd", ("stale-read",), unless=LOST),
     Published("etcd/15271", "etcd", ("duplicate",), unless=("divergence",)),
@@ -91,6 +93,9 @@ BUGS = [
     Published("etcd/18089", "etcd", ("poll-skip",), unless=("divergence",), plan="name: compact"),
     Published("etcd/12578", "etcd --set nodes=1", ("came-back",), why="failed to publish", only_crash_points=True),
     Published("etcd/14685", "etcd@3.5.1", ("inconsistent-offsets", "duplicate"), plan="name: defragment"),
+    Published("etcd-3.4.3/10219", OLD_ETCD, ("no-crash",), why="is out of range"),
+    Published("etcd-3.4.3/11613", OLD_ETCD, ("resurrected", "divergence"), plan="name: defragment"),
+    Published("etcd-3.4.3/18810", OLD_ETCD, ("no-crash",), why="nil pointer", plan="syscall:|disk-(full|error):"),
     Published("nats/7567", "nats@2.12.1", ("lost-write",), plan="disk-(loss|torn):"),
     Published("postgres-12.3/write-skew", "postgres@12.3", ("g2",)),
     Published("postgres/long-fork", "postgres", ("g-nonadjacent",), plan="clients: stay"),
