@@ -93,7 +93,7 @@ BUGS = [
     Published("etcd/18089", "etcd", ("poll-skip",), unless=("divergence",), plan="name: compact"),
     Published("etcd/12578", "etcd --set nodes=1", ("came-back",), why="failed to publish", only_crash_points=True),
     Published("etcd/14685", "etcd@3.5.1", ("inconsistent-offsets", "duplicate"), plan="name: defragment"),
-    Published("etcd-3.4.3/10219", OLD_ETCD, ("no-crash",), why="is out of range"),
+    Published("etcd-3.4.3/10219", OLD_ETCD, ("came-back",), why="is out of range"),
     Published("etcd-3.4.3/11613", OLD_ETCD, ("resurrected", "divergence"), plan="name: defragment"),
     Published("etcd-3.4.3/18810", OLD_ETCD, ("no-crash",), why="nil pointer", plan="syscall:|disk-(full|error):"),
     Published("nats/7567", "nats@2.12.1", ("lost-write",), plan="disk-(loss|torn):"),
