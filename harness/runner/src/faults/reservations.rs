@@ -395,7 +395,7 @@ impl Reservation {
         testbed.change(node, change).await
     }
 
-    /// Ends the faults that have paused, stopped or started `node`, whose process this fault may end.
+    /// Takes `node` over from any fault that has paused, stopped or started it.
     async fn take_over(&self, testbed: &dyn Testbed, node: NodeId) {
         let by = self.claim.id;
         let gives_way = |holder: &Holder| holder.claim.id != by && holder.gives_up(node);

@@ -33,7 +33,7 @@ pub struct Trial {
     pub seconds: f64,
     /// The duration of the run, with its start and its judgement.
     pub took: Micros,
-    /// The time from the start of its audit until its nodes had stopped.
+    /// The audit's duration, including the cluster's shutdown; zero if the run ended before its audit.
     pub audit: Micros,
     /// Its result, as the strategy interprets it.
     pub result: RunResult,

@@ -51,7 +51,7 @@ impl Search {
         Search { planner: explorer.planner, log }
     }
 
-    /// Returns the next plan, and logs that it has passed, and measured this failover time. A
+    /// Returns the next plan, and logs it as passed with the given failover time. A
     /// recording finds a log that all states write, and a file that only its own state renames.
     fn step(&mut self, failover: Option<Time>) -> Proposal {
         let situation =

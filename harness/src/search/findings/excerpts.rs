@@ -67,7 +67,7 @@ pub(super) fn setup(run: &FinishedRun, kinds: &KnownTargets) -> StoreSetup {
     setup
 }
 
-/// Masks the user's secrets, and the run's generated password. That is useless by now, but would look like a leak.
+/// Masks the user's secrets. Also masks the run's throwaway password, which readers would mistake for a leak.
 fn without_passwords(text: &str) -> String {
     let text = secret::masked(text);
     let generated = text
@@ -129,7 +129,7 @@ fn first_symptom(run: &FinishedRun) -> Option<Micros> {
         .or_else(|| run.record.faults.iter().find_map(|fault| fault.failed))
 }
 
-/// Returns the time of the first line that `is_event` and the lines around it, or else the last lines.
+/// Returns the time and context of the first line matching `is_event`. Without a match, returns the last lines.
 fn around(
     run: &FinishedRun,
     nodes: &[NodeId],
@@ -167,7 +167,7 @@ fn around(
     (event, before.into_iter().chain(after).map(quote).collect())
 }
 
-/// Shortens each path on this machine to its part below a run's `nodes`, or else to its file name.
+/// Makes paths under a run's `nodes` directory relative, and reduces other local paths to their file names.
 pub(super) fn without_local_paths(text: &str) -> String {
     let is_separator = |c: char| c.is_whitespace() || "\"'`=,;:()[]{}<>".contains(c);
     text.split_inclusive(is_separator).map(shortened).collect()

@@ -42,7 +42,7 @@ pub(super) fn is_new(log: &Log, trial: &Trial) -> bool {
     if trial.failure.is_some() { has_new_case(log, trial) } else { has_new_reason(log, trial) }
 }
 
-/// Returns whether a run that is not logged yet showed only bugs that are known or were already found.
+/// Returns whether `trial` showed only known bugs or earlier findings. It must not be in `log` yet.
 pub(super) fn is_familiar(log: &Log, trial: &Trial) -> bool {
     if !trial.shows_bug() {
         return false;
