@@ -44,6 +44,6 @@ explore:
         disk-torn of majority: *unsynced
     - { name: sync-always, nodes: [3], consistency: serializable, set: { sync: always } }
   known:
-    - symptoms: [settled, serving, came-back]
+    - symptoms: [settled]
       under: [disk-error]
-      issue: by design, a server stops replicating after a "Critical write error", until it is restarted
+      issue: a server stops replicating after a "Critical write error", apparently by design

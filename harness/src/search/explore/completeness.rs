@@ -83,7 +83,10 @@ fn missed_goal(run: &FinishedRun, parts: &[&Part], space: &Space) -> Option<Stri
         // The user's commands leave no history of their requests.
         Goal::StaleWindow if run.plan.workload.is_commands() => None,
         Goal::StaleWindow => {
-            let history = read_history(&run.directory.history()).ok()?;
+            let Ok(history) = read_history(&run.directory.history()) else {
+                return Some("the history could not be read".to_string());
+            };
+
             let mut cuts = run.record.faults.iter().filter(|fault| fault.kind == "partition");
             let was_open = cuts.any(|cut| has_stale_window(&history, cut));
             (!was_open).then(|| {
