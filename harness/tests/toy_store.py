@@ -37,6 +37,9 @@ if "data-directory" in FLAWS:
     os.makedirs("data", exist_ok=True)
     os.chdir("data")
 WAS_RESTARTED = os.path.exists("log.jsonl")
+if "writes-on-start" in FLAWS:
+    with open("pid", "w") as pid:
+        json.dump(os.getpid(), pid)
 # empty-identity: a crash after this file is created leaves it empty, and no later start can read it.
 if "empty-identity" in FLAWS:
     if not os.path.exists("identity"):

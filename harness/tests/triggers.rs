@@ -66,6 +66,19 @@ fn a_node_can_be_crashed_during_its_first_start() {
     with_faults(&kill.replace("source", "all")).ends(USAGE, &["cannot hit a first start"]);
 }
 
+#[test]
+#[cfg_attr(not(has_seccomp), ignore = "needs seccomp: Linux 5.19")]
+fn a_before_command_that_fails_after_a_crash_is_not_the_stores_fault() {
+    let trigger = "{ during: first-start, event: file-write }";
+    let await_crash = "until grep -q in-force {folder}/../../events.jsonl; do sleep 0.05; done";
+
+    with_faults(&format!("kill: {{ node: source, trigger: {trigger}, for: 100ms }}"))
+        .nodes(2)
+        .flaw("writes-on-start")
+        .target(&format!("before: [\"sh -c 'test {{node}} = n1 && exit; {await_crash}; exit 1'\"]"))
+        .ends(ENVIRONMENT, &["`before` of n2 failed"]);
+}
+
 /// The results go to a small tmpfs in a mount namespace, and a second process fills it.
 #[test]
 #[cfg_attr(not(has_namespaces), ignore = "needs namespaces: user namespaces")]

@@ -23,6 +23,11 @@ def harness_ticks(program):
     return ticks
 
 
+def has_faults(run):
+    """Earlier versions of the log name only a plan's parts."""
+    return bool(run["faults"]) if "faults" in run else run["parts"][0] not in ("no-faults", "recording")
+
+
 def main(program, target, seconds):
     with tempfile.TemporaryDirectory() as out:
         began = time.monotonic()
@@ -45,7 +50,7 @@ def main(program, target, seconds):
     print(f"{report['runs']} plans in {took:.0f} s ({report['undecided']} undecided): {60 * report['runs'] / took:.1f} a minute")
     print(f"CPU seconds: harness {harness:.0f}, store and its driver {store:.0f}; the harness has {harness / (harness + store):.0%}")
 
-    with_faults = sum(run["name"] == run["plan"] and bool(run["faults"]) for run in runs)
+    with_faults = sum(run["name"] == run["plan"] and has_faults(run) for run in runs)
     print(f"{60 * with_faults / took:.1f} plans with faults a minute")
     # Earlier versions of the log lack this time.
     if "audit" in runs[0]:

@@ -46,4 +46,5 @@ explore:
   known:
     - symptoms: [settled]
       under: [disk-error]
-      issue: a server stops replicating after a "Critical write error", apparently by design
+      log: Critical write error
+      issue: a server stops replicating after a write error, apparently by design

@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use splitbrain_record::{Event, FaultRecord, TargetFailure};
 use splitbrain_testbed::Testbed as _;
+use splitbrain_testbed::cluster::BeforeFailed;
 use splitbrain_testbed::config::units::Time;
 use splitbrain_testbed::results::secret;
 use tokio::sync::{oneshot, watch};
@@ -68,8 +69,10 @@ impl ActiveRun<'_> {
             if has_failure(faults) { Ok(false) } else { self.unless_interrupted(serve).await };
 
         // A cluster that does not serve is normally an error of the environment. If a fault has hit it, the
-        // store has failed to recover, which is recorded with the last such fault.
+        // store has failed to recover, which is recorded with the last such fault. But a `before` command gets
+        // only one try, so one that copies the victim's data fails with any store.
         if let Err(error) = &is_serving
+            && !error.is::<BeforeFailed>()
             && let Some(fault) = faults.iter_mut().rfind(|fault| fault.in_force.is_some())
         {
             fault.failure = Some(never_served(error));

@@ -13,7 +13,10 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use splitbrain_history::Micros;
+use splitbrain_history::operation::NodeId;
 use splitbrain_record::{Event, EventRecord, FaultRecord, Phase, RunRecord, RunResult};
+use splitbrain_testbed::host::log_tail;
+use splitbrain_testbed::target::LOGS;
 
 use self::log::Log;
 pub use self::parallelism::Parallelism;
@@ -89,6 +92,12 @@ impl FinishedRun {
         let planned =
             self.plan.faults.iter().find(|fault| fault.label.as_deref() == Some(label))?;
         self.record.faults.iter().find(|fault| fault.id == planned.id)
+    }
+
+    /// Returns whether the last 16 MiB of one of a node's logs contain `text`.
+    pub(super) fn has_logged(&self, node: NodeId, text: &str) -> bool {
+        let logs = LOGS.map(|log| log_tail::tail(&self.directory.node(node).join(log), 16 << 20));
+        logs.iter().flatten().any(|log| log.contains(text))
     }
 }
 

@@ -42,7 +42,7 @@ pub struct Trial {
     /// Whether it did what its plan says: the load and all faults began, and at least one took effect.
     /// In `explore`, it must also have reached its state.
     pub is_complete: bool,
-    /// Whether it missed the crash point, snapshot, stale-read window or failover that its plan aims at.
+    /// Whether it missed the harm, crash point, snapshot, stale-read window or failover that its plan aims at.
     pub missed_state: bool,
     /// Whether it showed only bugs that were known or had already been found.
     pub is_familiar: bool,

@@ -4,8 +4,6 @@ use splitbrain_history::{History, Operation};
 use splitbrain_record::{Effect, FaultRecord, RunResult};
 use splitbrain_runner::faults::schedule::End;
 use splitbrain_runner::run::evaluate::read_history;
-use splitbrain_testbed::host::log_tail;
-use splitbrain_testbed::target::LOGS;
 
 use super::calibration::Cause;
 use super::catalog::{CAUSE, Goal, HARM, Part};
@@ -13,9 +11,6 @@ use super::crash_points::Point;
 use super::file_names;
 use super::space::Space;
 use crate::search::campaign::FinishedRun;
-
-/// How much of a log's end is searched for a snapshot installation.
-const LOG_BYTES: u64 = 16 << 20;
 
 /// Fills in the trial's `is_complete` and `missed_state`. If an incomplete run has passed, its reason says what
 /// was missing. `point` is the crash point that it aimed at.
@@ -32,9 +27,11 @@ pub(super) fn assess(run: &mut FinishedRun, space: &Space, point: Option<&Point>
         return;
     }
 
-    // A bug can end a run before its state is visible, so then only the crash point is checked.
+    // A bug can end a run before its state is visible, so then it is enough that its harm began.
     let mut missed = point.and_then(|point| missed_point(run, point, &parts));
-    if !run.trial.shows_bug() {
+    if run.trial.shows_bug() {
+        missed = missed.or_else(|| run.fault(HARM).and_then(skip_reason));
+    } else {
         missed =
             missed.or_else(|| missed_goal(run, &parts, space)).or_else(|| missed_failover(run));
     }
@@ -74,10 +71,7 @@ fn missed_goal(run: &FinishedRun, parts: &[&Part], space: &Space) -> Option<Stri
             let line =
                 space.subject.variants[0].description.launch.snapshots.as_ref()?.log.as_ref()?;
             let node = run.fault(CAUSE)?.victims.first()?;
-            let logs =
-                LOGS.map(|log| log_tail::tail(&run.directory.node(*node).join(log), LOG_BYTES));
-            let has_installed = logs.iter().flatten().any(|log| log.contains(line));
-            (!has_installed).then(|| format!("{node} did not install a snapshot"))
+            (!run.has_logged(*node, line)).then(|| format!("{node} did not install a snapshot"))
         }
 
         // The user's commands leave no history of their requests.

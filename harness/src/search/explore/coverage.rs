@@ -87,7 +87,7 @@ impl Coverage {
             self.parts.entry(part.clone()).or_default().add(trial);
         }
 
-        let has_worked = trial.is_complete || trial.shows_bug();
+        let has_worked = trial.is_complete || (trial.shows_bug() && !trial.missed_state);
 
         // Crash points are given up one by one.
         if trial.result != RunResult::Environment && !trial.has_part(CRASH_POINT) {
@@ -115,8 +115,7 @@ impl Coverage {
     /// Returns the time spent on a part, in units of an average plan. A running plan counts as one.
     pub(super) fn time_spent(&self, part: &str) -> f64 {
         let Usage { started, finished, seconds, .. } = self.usage(part);
-        let average = self.all.seconds.max(1.0) / f64::from(self.all.finished.max(1));
-        seconds / average + f64::from(started - finished)
+        seconds / self.all.mean_seconds() + f64::from(started - finished)
     }
 
     /// Returns the factor for a part's weight. It falls if the part keeps showing known bugs, or is a load with a
@@ -125,7 +124,10 @@ impl Coverage {
         let usage = self.usage(&part.name);
         let novelty = 1.0 - f64::from(usage.familiar) / f64::from(usage.finished + 1);
         let speed = match (part.dimension, usage.mean_audit(), self.all.mean_audit()) {
-            (Dimension::Load, Some(own), Some(usual)) => usual / own,
+            (Dimension::Load, Some(own), Some(usual)) => {
+                let plan = self.all.mean_seconds().max(usual);
+                plan / (plan - usual + own)
+            }
             _ => 1.0,
         };
 
@@ -178,6 +180,10 @@ impl Usage {
         if trial.is_complete {
             self.results.add(matches!(trial.result, RunResult::Pass | RunResult::Fail));
         }
+    }
+
+    fn mean_seconds(&self) -> f64 {
+        self.seconds.max(1.0) / f64::from(self.finished.max(1))
     }
 
     fn mean_audit(&self) -> Option<f64> {

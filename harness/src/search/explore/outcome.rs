@@ -161,7 +161,9 @@ fn coverage(log: &Log, part: &str) -> PartCoverage {
             .clone()
             .filter(|trial| trial.is_complete && trial.result == RunResult::Pass)
             .count(),
-        failed: plans.filter(|trial| trial.result == RunResult::Fail).count(),
+        failed: plans
+            .filter(|trial| trial.result == RunResult::Fail && !trial.missed_state)
+            .count(),
     }
 }
 
@@ -267,7 +269,7 @@ fn lack_of_evidence(log: &Log, offer: &Offer, findings: &[Finding]) -> Option<&'
     }
     if has_missed_state(log, offer) {
         return Some(
-            "in one state, every plan missed its crash point; see CRASH POINTS in report.txt",
+            "one state was not recorded, or every plan missed its crash points; see CRASH POINTS in report.txt",
         );
     }
     if offer.parts.iter().any(|part| is_promised_but_untested(part, log)) {
@@ -283,12 +285,19 @@ fn lack_of_evidence(log: &Log, offer: &Offer, findings: &[Finding]) -> Option<&'
     missing_waiver.map(|waiver| waiver.request())
 }
 
-/// Returns whether a search that has only crash points tried some of a state's points, and covered none.
+/// Returns whether a search that has only crash points failed to record a state, or covered none of the
+/// points that it tried there.
 fn has_missed_state(log: &Log, offer: &Offer) -> bool {
     let mut shapes =
         offer.parts.iter().filter(|part| part.dimension == Dimension::Shape.to_string());
     if shapes.any(|shape| shape.name != CRASH_POINT) {
         return false;
+    }
+
+    let mut recordings = log.plans().filter(|trial| trial.has_part(RECORDING));
+    let recorded = Vec::from_iter(recordings.clone().filter_map(|trial| trial.recording.as_ref()));
+    if recordings.any(|trial| !recorded.iter().any(|found| trial.has_part(&found.state))) {
+        return true;
     }
 
     let points = Coverage::from_log(log).points.coverage();

@@ -7,11 +7,11 @@
 parts:
   shape:
     - name: no-faults
-      weight: 2
+      weight: 1
       choose: { rate: [2R], timeout: [2s], duration: [3s], stop: [at-end] }
 
     - name: composed
-      weight: 60
+      weight: 45
       parts: &all [state, harm, victim, aftermath]
 
     # A search opens with one of these for each harm.
@@ -24,13 +24,13 @@ parts:
     # The other nodes hide what one node loses, unless that node becomes the leader. This needs a certain state,
     # harm and aftermath together, which independent choices give too seldom.
     - name: succession
-      weight: 16
+      weight: 14
       parts: *all
       only: { state: [lagging-follower], harm: [crash], aftermath: [victim-leads] }
 
     # A node crashes or gets an I/O error at one file operation, which the planner fills in.
     - name: crash-point
-      weight: 120
+      weight: 65
       parts: [state, harm]
       only: { state: [recorded], harm: [crash, blackout, io-error], load: [lasting, registers, queue], size: [usual-size] }
       choose:
@@ -52,7 +52,7 @@ parts:
     # Many transactions wait for each other and for the replicas, while the leader's processes overtake each
     # other. That changes the order of steps which usually follow each other within microseconds.
     - name: contention
-      weight: 25
+      weight: 35
       only: { load: [transactions] }
       choose:
         clients: [32, 60]
@@ -68,7 +68,7 @@ parts:
 
     # Many faults on one cluster, whose log, files and memory grow meanwhile.
     - name: long
-      weight: 10
+      weight: 6
       only: { size: [usual-size] }
       choose:
         duration: [12E + 40s]
@@ -115,11 +115,11 @@ parts:
 
     # One to five faults of any kind, at random times.
     - name: random
-      weight: 25
+      weight: 14
 
     # Two leaders are cut off in turn, so the first may lead again while its old messages still arrive.
     - name: two-failovers
-      weight: 10
+      weight: 5
       needs: [failover-by-cut]
       only: { size: [cluster] }
       choose: { action: [drop, drop, stall], timeout: [1s] }

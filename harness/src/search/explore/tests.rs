@@ -153,6 +153,35 @@ fn each_point_gets_a_crash_and_an_error_before_any_is_repeated() {
         trial.missed_state = true;
     }
     assert_eq!(search.result(&[Waiver::Machine]), RunResult::Undecided);
+
+    for trial in search.log.trials.iter_mut().filter(|trial| trial.has_part("stopping")) {
+        trial.recording = None;
+    }
+    assert_eq!(search.result(&[Waiver::Machine]), RunResult::Undecided);
+}
+
+#[test]
+fn each_machine_ends_every_fourth_plan_with_a_kill() {
+    let options = Options { part: "2/2".parse().ok(), ..with_election(400) };
+    let plans = Search::new(small("nodes: 3"), 1, options).plans(5);
+
+    let kills = Vec::from_iter(plans.iter().map(|proposal| !proposal.plan.skips_final_kill));
+    assert_eq!(kills, [true, false, false, false, true]);
+}
+
+#[test]
+fn a_load_that_doubles_a_plans_time_is_drawn_half_as_often() {
+    let Planner { space, mut coverage, .. } = Search::new(full(), 1, with_election(400)).planner;
+    for (load, took, audit) in [("set", 10, 1), ("watch", 20, 11)] {
+        let [took, audit] = [took, audit].map(|seconds| Micros(seconds * 1_000_000));
+        let passed = Trial::new(String::new(), RunResult::Pass, String::new());
+        let trial = Trial { parts: vec![load.to_string()], took, audit, ..passed };
+        coverage.start(&trial.parts);
+        coverage.finish(&trial);
+    }
+
+    let preference = |load| coverage.preference(space.catalog.find(load).unwrap());
+    assert_eq!(["set", "watch"].map(preference), [1.5, 0.75]);
 }
 
 #[test]

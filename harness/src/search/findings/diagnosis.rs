@@ -99,7 +99,9 @@ fn record_failure(
         setup: excerpts::setup(run, &subject.kinds),
     };
 
-    run.trial.known = remove_known(&mut failure, &subject.known.for_run(&run.record));
+    let is_logged =
+        |text: &str| NodeId::first(run.plan.target.nodes).any(|node| run.has_logged(node, text));
+    run.trial.known = remove_known(&mut failure, &subject.known.for_run(&run.record), is_logged);
     if failure.symptoms.is_empty() {
         let issues = Outcome::Held(run.trial.known.join(", "));
         return Some(Check::new(CheckName::KnownBugs, "none has expired", issues));
@@ -228,12 +230,18 @@ fn observe_anomaly(record: &RunRecord, kind: AnomalyKind) -> Observation {
     Observation::new(symptom, what)
 }
 
-/// Removes the symptoms that known bugs explain, and returns the issues of those bugs.
-pub(super) fn remove_known(failure: &mut Failure, known: &[KnownFinding]) -> Vec<String> {
+/// Removes the symptoms that known bugs explain, and returns the issues of those bugs. `is_logged` says
+/// whether some node has logged a text.
+pub(super) fn remove_known(
+    failure: &mut Failure,
+    known: &[KnownFinding],
+    is_logged: impl Fn(&str) -> bool,
+) -> Vec<String> {
     let mut issues = Vec::new();
     for bug in known {
         let has_harms = bug.under.iter().all(|harm| failure.harms.contains(harm));
-        let has_line = failure.symptoms.iter().any(|observation| has_log_line(observation, bug));
+        let has_line = failure.symptoms.iter().any(|observation| has_log_line(observation, bug))
+            || bug.log.as_deref().is_some_and(&is_logged);
         if !has_harms || !has_line {
             continue;
         }

@@ -33,7 +33,11 @@ pub(super) fn setup(run: &FinishedRun, kinds: &KnownTargets) -> StoreSetup {
 
     let nodes = NodeId::first(run.plan.target.nodes);
     setup.commands.extend(nodes.filter_map(|node| read(&run.directory.command(node))));
-    for name in description.launch.files.keys().filter(|name| !name.ends_with(".sh")) {
+
+    // A start script holds the real command line. Other scripts are only helpers.
+    let commands = setup.commands.concat();
+    let is_relevant = |name: &&String| !name.ends_with(".sh") || commands.contains(*name);
+    for name in description.launch.files.keys().filter(is_relevant) {
         setup.files.extend(
             read(&run.directory.node(NodeId(1)).join(name)).map(|text| (name.clone(), text)),
         );

@@ -145,16 +145,21 @@ fn a_known_bug_excuses_only_its_own_symptoms_harms_and_line() {
     let known = serde_json::json!([
         { "symptoms": ["lost-write"], "under": ["power-cut"], "issue": "1" },
         { "symptoms": ["no-crash", "settled"], "log": "no entry", "issue": "2" },
+        { "symptoms": ["serving"], "log": "giving up", "issue": "3" },
     ]);
     let remaining = |trial: Trial| {
         let mut failure = trial.failure.unwrap();
-        diagnosis::remove_known(&mut failure, &from_json::<Vec<_>>(&known).unwrap());
+        diagnosis::remove_known(&mut failure, &from_json::<Vec<_>>(&known).unwrap(), |text| {
+            text == "giving up"
+        });
         failure.symptoms.len()
     };
 
     assert_eq!(remaining(failed("a", "lost-write", &[Restart, PowerCut])), 0);
     assert_eq!(remaining(failed("a", "lost-write duplicate", &[Restart, PowerCut])), 1);
     assert_eq!(remaining(failed("a", "lost-write", &[Restart])), 1);
+    assert_eq!(remaining(failed("a", "serving", &[])), 0);
+    assert_eq!(remaining(failed("a", "settled", &[])), 1);
     assert_eq!(remaining(crashed("a", "panic: no entry 7", &[])), 0);
     assert_eq!(remaining(crashed("a", "panic: bad snapshot", &[])), 2);
 

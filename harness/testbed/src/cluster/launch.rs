@@ -38,6 +38,11 @@ struct Step<'a> {
     node: NodeId,
 }
 
+/// Marks the error of a node's `before` command. Unlike an `after` step, it is never retried.
+#[derive(Debug, thiserror::Error)]
+#[error("`before` of {0} failed")]
+pub struct BeforeFailed(NodeId);
+
 impl Cluster {
     /// Starts the services, then the members, and then runs the steps that join them.
     pub(super) async fn launch_all(&self) -> anyhow::Result<()> {
@@ -268,7 +273,7 @@ impl Cluster {
         }
 
         for line in &self.target.description().launch.before {
-            self.run_before(node, line).await?;
+            self.run_before(node, line).await.context(BeforeFailed(node))?;
         }
         Ok(())
     }
@@ -288,14 +293,15 @@ impl Cluster {
 
     /// Runs one of the `before` commands for a node, and logs its output.
     async fn run_before(&self, node: NodeId, line: &str) -> anyhow::Result<()> {
-        let failed = || format!("`before` of {node} failed: `{line}`");
-        let (code, output) =
-            self.run_for(node, line, self.timeouts().command).await.with_context(failed)?;
+        let (code, output) = self
+            .run_for(node, line, self.timeouts().command)
+            .await
+            .with_context(|| format!("`{line}`"))?;
 
         let log = self.directory.node(node).join("before.log");
         append(&log, &output)?;
         if code != 0 {
-            let message = format!("{} exited with code {code}{}", failed(), log_tail(&log));
+            let message = format!("`{line}` exited with code {code}{}", log_tail(&log));
             bail!(Diagnostic::new(message, format!("see {}", log.display())));
         }
         Ok(())

@@ -31,6 +31,7 @@ use tokio::sync::{RwLock, watch};
 
 use exits::ExitLog;
 pub use freeze::Frozen;
+pub use launch::BeforeFailed;
 pub use preview::preview;
 
 use splitbrain_tracer::TraceCall;

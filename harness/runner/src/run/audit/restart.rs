@@ -23,7 +23,10 @@ pub(in crate::run) fn planned_restart(plan: &PlannedRun, description: &Descripti
 
     let possible =
         if has_file_layer(plan, description) { Restart::PowerCut } else { Restart::Kill };
-    possible.min(description.survives())
+    match possible.min(description.survives()) {
+        Restart::Kill if plan.skips_final_kill => Restart::Nothing,
+        restart => restart,
+    }
 }
 
 /// Returns whether the nodes are certain to run on the file layer. `disk-full` uses it only where it can.

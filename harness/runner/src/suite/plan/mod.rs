@@ -76,6 +76,8 @@ pub struct PlannedRun {
     pub in_order: bool,
     /// Whether all files are synced before the load.
     pub sync_before_load: bool,
+    /// Whether the audit leaves out a final restart that would only kill the nodes. No suite sets this.
+    pub skips_final_kill: bool,
     /// The system calls on a node's files that become events. No suite sets this.
     pub traced_calls: BTreeSet<FileCall>,
     /// Whether the functions that the nodes enter under load become events, after which the load ends. No suite
@@ -292,6 +294,7 @@ fn plan(
         faults: plan_faults(run, target.nodes, duration, &mut seed.stream("plan")),
         in_order: run.in_order,
         sync_before_load: run.sync_before_load.unwrap_or(true),
+        skips_final_kill: false,
         traced_calls: BTreeSet::new(),
         records_functions: false,
         target,

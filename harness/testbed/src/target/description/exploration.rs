@@ -58,7 +58,7 @@ pub struct KnownFinding {
     /// The fault classes that are needed to reproduce it.
     #[serde(default)]
     pub under: Vec<Harm>,
-    /// Text from the log line that the node prints when it crashes.
+    /// Text that a node logs when the bug occurs. For a crash, it must be in the fatal line.
     pub log: Option<String>,
     /// A reference to the bug report.
     pub issue: String,
