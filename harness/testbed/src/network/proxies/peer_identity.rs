@@ -152,6 +152,14 @@ impl PeerIdentifier {
         false
     }
 
+    /// Returns true if the driver's main process holds the socket from `local` to `remote`.
+    pub(super) fn is_driver(&self, local: SocketAddrV4, remote: SocketAddrV4) -> bool {
+        let Some(roots) = self.roots.lock().get(&Party::Clients).cloned() else { return false };
+        let Ok(Some(socket)) = look_up(local, remote) else { return false };
+
+        roots.iter().any(|root| holds(root.pid, socket.inode))
+    }
+
     /// Returns the nodes that have been started on this machine.
     pub(super) fn nodes(&self) -> Vec<Party> {
         let roots_by_party = self.roots.lock();

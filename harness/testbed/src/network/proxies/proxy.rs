@@ -408,11 +408,12 @@ impl Handler {
             return Ok(None);
         }
 
-        // Where the harness itself may connect, try its own sockets before the slow search of processes.
-        let may_be_harness = is_private || likely == Some(Party::Clients);
-        if kind == ListenerKind::Commands
-            || (may_be_harness && is_own_socket(caller, here, accepted))
-        {
+        // Try the clients before the slow search of processes. The driver comes first, because the harness
+        // holds the sockets of all clusters.
+        let may_be_client = is_private || likely == Some(Party::Clients);
+        let is_client =
+            || self.shared.peers.is_driver(caller, here) || is_own_socket(caller, here, accepted);
+        if kind == ListenerKind::Commands || (may_be_client && is_client()) {
             return Ok(Some(PeerIdentity::Known(Party::Clients)));
         }
 
