@@ -449,9 +449,10 @@ parts:
     - name: registers
       is: [contended, registers]
       choose: { workload: [{ register: { keys: 1..8, reads: 60, compare-and-sets: 0 } }] }
-    # A stale read shows even if it is possible only for a moment.
+    # A stale read shows even if it is possible only for a moment. The other states need more writes, for snapshots.
     - name: one-register
       is: [contended, registers]
+      only: { state: [fresh, just-acknowledged, lagging-follower, idle-term, new-leader, merging, election-under-fault] }
       choose: { workload: [{ register: { keys: 1, reads: 85, compare-and-sets: 0 } }] }
     - name: append
       weight: 4
