@@ -158,7 +158,7 @@ pub enum Operation {
         members: String,
         election_timeout_ms: i64,
     },
-    /// Makes one of `candidates` the leader. They are addresses separated by commas.
+    /// Makes one of `candidates` the leader. They are addresses or names, separated by commas.
     Promote {
         candidates: String,
     },

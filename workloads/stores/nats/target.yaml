@@ -25,6 +25,7 @@ status: { driver: status }
 leader: /leader
 # Only the leader answers, so this is the number of entries that the server has not acknowledged to it.
 lag: /lag
+promote: { driver: promote, body: { candidates: "{node}" } }
 driver: splitbrain-nats --reads {reads}
 can: [compare-and-set, delete]
 conformance:

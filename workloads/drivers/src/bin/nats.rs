@@ -6,6 +6,7 @@
 
 use async_nats::ConnectOptions;
 use async_nats::jetstream::kv::{Operation as Change, Store as Bucket, UpdateErrorKind};
+use async_nats::jetstream::response::Response;
 use async_nats::jetstream::stream::{Config, DiscardPolicy, Info, LastRawMessageErrorKind};
 use async_nats::jetstream::{self, Context};
 use serde_json::{Value as Json, json};
@@ -49,6 +50,7 @@ impl Store for Nats {
                 let stream = jetstream.get_stream(format!("KV_{BUCKET}")).await?;
                 Ok(status(stream.cached_info(), server))
             }
+            Operation::Promote { candidates } => promote(jetstream, &candidates).await,
             other => {
                 let bucket = match bucket {
                     Some(bucket) => bucket,
@@ -104,6 +106,24 @@ async fn compare_and_set(
             Err(OpError::Failed("conflict".to_string()))
         }
         Err(error) => Err(error.into()),
+    }
+}
+
+/// Asks the bucket's leader to hand over to `server`. Before version 2.11, the leader chooses its own successor.
+async fn promote(jetstream: &Context, server: &str) -> Result<Json, OpError> {
+    let stream = jetstream.get_stream(format!("KV_{BUCKET}")).await?;
+    if status(stream.cached_info(), server)["leader"] == server {
+        return Ok(json!({}));
+    }
+
+    let request = if jetstream.client().is_server_compatible(2, 11, 0) {
+        json!({ "placement": { "preferred": server } })
+    } else {
+        json!({})
+    };
+    match jetstream.request(format!("STREAM.LEADER.STEPDOWN.KV_{BUCKET}"), &request).await? {
+        Response::<Json>::Ok(_) => Ok(json!({})),
+        Response::Err { error } => Err(OpError::Failed(error.to_string())),
     }
 }
 
