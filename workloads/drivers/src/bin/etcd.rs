@@ -74,7 +74,9 @@ impl Store for Etcd {
             Operation::ReadList { key, consistency, .. } => {
                 member.read_list(&key, consistency).await?
             }
-            other => return Err(OpError::Failed(format!("this driver does not support {other:?}"))),
+            other => {
+                return Err(OpError::Failed(format!("this driver does not support {other:?}")));
+            }
         })
     }
 }

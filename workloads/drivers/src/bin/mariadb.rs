@@ -145,7 +145,9 @@ impl Store for Driver {
                 Server::MySqlGroup => group_status(server).await?,
             },
             Operation::Prepare {} => json!({}),
-            other => return Err(OpError::Failed(format!("this driver does not support {other:?}"))),
+            other => {
+                return Err(OpError::Failed(format!("this driver does not support {other:?}")));
+            }
         })
     }
 }

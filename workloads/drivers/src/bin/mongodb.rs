@@ -531,7 +531,9 @@ impl MongoDb {
             Operation::CompareAndSet { key, expect, value } => {
                 node.compare_and_set(key, expect, value, write).await
             }
-            other => return Err(OpError::Failed(format!("this driver does not support {other:?}"))),
+            other => {
+                return Err(OpError::Failed(format!("this driver does not support {other:?}")));
+            }
         };
 
         let mut answer = match outcome {

@@ -72,7 +72,9 @@ impl Store for OpenLdap {
                 let entry = entries.into_iter().next().map(SearchEntry::construct);
                 json!(entry.map(|entry| entry.attrs).unwrap_or_default())
             }
-            other => return Err(OpError::Failed(format!("this driver does not support {other:?}"))),
+            other => {
+                return Err(OpError::Failed(format!("this driver does not support {other:?}")));
+            }
         })
     }
 }

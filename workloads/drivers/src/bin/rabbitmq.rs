@@ -71,7 +71,9 @@ impl Store for RabbitMq {
                 self.declare_queue(&connection.channel).await?;
                 json!({})
             }
-            other => return Err(OpError::Failed(format!("this driver does not support {other:?}"))),
+            other => {
+                return Err(OpError::Failed(format!("this driver does not support {other:?}")));
+            }
         })
     }
 }

@@ -92,7 +92,9 @@ impl Store for ZooKeeper {
                 json!({ "done": self.write_guarded(session, &path(&resource), value, token).await? })
             }
             Operation::Status {} => status(&connection.node).await?,
-            other => return Err(OpError::Failed(format!("this driver does not support {other:?}"))),
+            other => {
+                return Err(OpError::Failed(format!("this driver does not support {other:?}")));
+            }
         })
     }
 }

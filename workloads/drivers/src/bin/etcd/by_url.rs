@@ -221,8 +221,10 @@ impl Session {
 
         let Some(error) = answer["message"].as_str() else {
             let start: String = String::from_utf8_lossy(&body).chars().take(200).collect();
-            let why =
-                format!("this is not a response from etcd's JSON gateway: {} {start:?}", head.status);
+            let why = format!(
+                "this is not a response from etcd's JSON gateway: {} {start:?}",
+                head.status
+            );
             return Err(OpError::Unknown(why));
         };
         Err(self.classify(error.trim_start_matches("etcdserver: ")))

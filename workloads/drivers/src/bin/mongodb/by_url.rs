@@ -269,7 +269,9 @@ async fn explain_invalid(url: &str) -> OpError {
         None => url.to_string(),
     };
     match ClientOptions::parse(without_login).await {
-        Ok(_) => invalid("special characters in the user name and password must be percent-encoded"),
+        Ok(_) => {
+            invalid("special characters in the user name and password must be percent-encoded")
+        }
         Err(error) => invalid(error.kind),
     }
 }
