@@ -14,7 +14,7 @@ use splitbrain_history::operation::{Key, Op, Reply, Value};
 use splitbrain_history::{History, Micros, Operation, OperationId};
 use splitbrain_record::units;
 
-/// How soon after an undone update a surviving write must come to suggest that no failover lies between them.
+/// How close two writes must be to suggest that no failover lies between them.
 const SOON: Micros = Micros(1_000_000);
 
 /// A write whose value came back after it was overwritten.
@@ -24,16 +24,39 @@ pub(super) struct RepeatedWrite {
     pub is_evident: bool,
 }
 
-/// Returns the most evident repeated write, if the key of each of the `culprits` has one. The store must have a
-/// single log.
-pub(super) fn find(history: &History, culprits: &[OperationId]) -> Option<RepeatedWrite> {
-    let keys = BTreeSet::from_iter(culprits.iter().map(|id| history.operation(*id).op.key()));
-    let all: Option<Vec<RepeatedWrite>> =
-        keys.into_iter().map(|key| of_key(history, key, culprits)).collect();
-    all?.into_iter().max_by_key(|repeated| repeated.is_evident)
+/// A write whose value a key had again after later updates.
+struct Reversal<'h> {
+    write: &'h Operation,
+    undone: Vec<&'h Operation>,
+    /// Lasting writes to other keys, each soon after an undone update. Never empty.
+    survivors: Vec<&'h Operation>,
 }
 
-fn of_key(history: &History, key: &Key, culprits: &[OperationId]) -> Option<RepeatedWrite> {
+/// Returns the repeated write that undid the most updates, if the key of each of the `culprits` has one. The store
+/// must have a single log.
+pub(super) fn find(history: &History, culprits: &[OperationId]) -> Option<RepeatedWrite> {
+    let keys = BTreeSet::from_iter(culprits.iter().map(|id| history.operation(*id).op.key()));
+    let reversals: Vec<Reversal<'_>> =
+        keys.into_iter().map(|key| of_key(history, key, culprits)).collect::<Option<_>>()?;
+
+    let is_evident = reversals.iter().flat_map(|reversal| &reversal.survivors).any(|survivor| {
+        let mut undone = reversals.iter().flat_map(|reversal| &reversal.undone);
+        undone.any(|update| is_soon_after(survivor, update))
+    });
+
+    let Reversal { write, undone, .. } =
+        reversals.iter().max_by_key(|reversal| reversal.undone.len())?;
+    let description = format!(
+        "\"{}\" was sent once, at {}, but {} applied twice: its value came back after {}, while writes to other keys from the same period survived",
+        write.op,
+        units::moment(write.invoked.at),
+        if is_evident { "was apparently" } else { "may have been" },
+        units::counted(undone.len() as u64, "acknowledged update"),
+    );
+    Some(RepeatedWrite { description, is_evident })
+}
+
+fn of_key<'h>(history: &'h History, key: &Key, culprits: &[OperationId]) -> Option<Reversal<'h>> {
     let own =
         Vec::from_iter(history.operations.iter().filter(|operation| operation.op.key() == key));
     let stale =
@@ -42,26 +65,25 @@ fn of_key(history: &History, key: &Key, culprits: &[OperationId]) -> Option<Repe
 
     own.iter().find_map(|witness| {
         let value = current_value(witness)?;
-        let write = updates().find(|write| matches!(write.op, Op::Write { value: written, .. } if written == value))?;
-        let undone = Vec::from_iter(updates().filter(|update| precedes(write, update) && precedes(update, witness)));
+        let write = updates().find(
+            |write| matches!(write.op, Op::Write { value: written, .. } if written == value),
+        )?;
+        let undone = Vec::from_iter(
+            updates().filter(|update| precedes(write, update) && precedes(update, witness)),
+        );
 
         // A repeated write explains only the stale reads of its own value, after the last undone update.
         let last = undone.last()?;
-        if stale.iter().any(|read| read.reply() != Some(&Reply::Read(Some(value))) || precedes(read, last)) {
+        if stale
+            .iter()
+            .any(|read| read.reply() != Some(&Reply::Read(Some(value))) || precedes(read, last))
+        {
             return None;
         }
 
-        let survivor = undone.iter().find_map(|update| survivor_after(history, update))?;
-
-        let is_evident = undone.iter().any(|update| update.node == survivor.node && precedes(survivor, update));
-        let description = format!(
-            "\"{}\" was sent once, at {}, but {} applied twice: its value came back after {}, while writes to other keys from the same period survived",
-            write.op,
-            units::moment(write.invoked.at),
-            if is_evident { "was apparently" } else { "may have been" },
-            units::counted(undone.len() as u64, "acknowledged update"),
-        );
-        Some(RepeatedWrite { description, is_evident })
+        let survivors =
+            Vec::from_iter(undone.iter().filter_map(|update| survivor_after(history, update)));
+        (!survivors.is_empty()).then_some(Reversal { write, undone, survivors })
     })
 }
 
@@ -74,8 +96,7 @@ fn current_value(operation: &Operation) -> Option<Value> {
     }
 }
 
-/// Returns a lasting write to another key that came soon after `update`. Both must be at the same node, because in
-/// a split brain the other side's writes survive.
+/// Returns a lasting write to another key that came soon after `update`.
 fn survivor_after<'h>(history: &'h History, update: &Operation) -> Option<&'h Operation> {
     let has_survived = |write: &&Operation| {
         let last_read = history
@@ -87,14 +108,17 @@ fn survivor_after<'h>(history: &'h History, update: &Operation) -> Option<&'h Op
             .is_some_and(|value| write.op.written_value() == Some(Some(value)))
     };
 
-    let soon = history
-        .operations
-        .iter()
-        .filter(|write| precedes(update, write) && write.invoked.at <= update.invoked.at + SOON);
-    soon.filter(|write| {
-        is_acknowledged(write) && write.node == update.node && write.op.key() != update.op.key()
-    })
-    .find(has_survived)
+    let soon = history.operations.iter().filter(|write| is_soon_after(update, write));
+    soon.filter(|write| is_acknowledged(write) && write.op.key() != update.op.key())
+        .find(has_survived)
+}
+
+/// Returns whether `second` closely follows `first`. Both must be at the same node, because in a split brain the
+/// other side's writes survive.
+fn is_soon_after(first: &Operation, second: &Operation) -> bool {
+    first.node == second.node
+        && precedes(first, second)
+        && second.invoked.at <= first.invoked.at + SOON
 }
 
 fn is_acknowledged(write: &Operation) -> bool {
@@ -130,5 +154,23 @@ mod tests {
         assert!(is_repeated("n1", 9));
         assert!(!is_repeated("n1", 8));
         assert!(!is_repeated("n2", 9));
+    }
+
+    #[test]
+    fn the_undone_updates_may_have_different_keys() {
+        let lines = "c1 n1 1-2 write z=5
+            c1 n1 10-20 write x=1
+            c1 n1 30-40 write x=2
+            c1 n1 50-60 write y=9
+            c1 n1 70-80 write z=6
+            c1 n1 82-84 write w=7
+            c1 n1 90-100 final read x=1
+            c1 n1 110-120 final read y=9
+            c1 n1 130-140 final read z=5
+            c1 n1 150-160 final read w=7";
+        let history = history("register", lines);
+
+        assert!(find(&history, &[OperationId(2), OperationId(4)]).unwrap().is_evident);
+        assert!(!find(&history, &[OperationId(2)]).unwrap().is_evident);
     }
 }
