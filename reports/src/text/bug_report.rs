@@ -14,7 +14,7 @@ pub const FINDING_FILE: &str = "finding.md";
 
 /// The limits that keep a page within two screens.
 const FAULTS_MAX: usize = 10;
-const CONFIGURATION_LINES_MAX: usize = 16;
+const CONFIGURATION_LINES_MAX: usize = 24;
 const SUITE_LINES_MAX: usize = 25;
 
 /// How the store of a failed run was started.
@@ -203,6 +203,8 @@ fn instruction(fault: &FaultRecord, setup: &StoreSetup) -> String {
             format!("cut {victims} off the network{parameters}")
         }
         "partition" => format!("partition the network{parameters}"),
+        "reset" => format!("reset the TCP connections of {victims}{parameters}"),
+        "delay" => format!("delay the network traffic of {victims}{parameters}"),
         "membership" => format!("change the membership of {victims}{parameters}"),
         "task" => {
             let name = fault.description.split(' ').next().unwrap_or_default();
@@ -252,7 +254,11 @@ fn observed(finding: &Finding, run: &RunRecord) -> Vec<String> {
     }
 
     if !finding.log_excerpt.is_empty() {
-        blocks.push(block("The log around that time", "text", &finding.log_excerpt));
+        blocks.push(block(
+            "The log around that time, without repeated messages",
+            "text",
+            &finding.log_excerpt,
+        ));
     }
     if finding.fatal_line.is_none() && !finding.log_lines.is_empty() {
         blocks.push(block("No passing run logged lines like these", "text", &finding.log_lines));

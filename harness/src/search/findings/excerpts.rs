@@ -1,6 +1,5 @@
 //! Collects from a failed run what a bug report quotes, and removes local paths from the report.
 
-use std::collections::VecDeque;
 use std::fs;
 use std::path::Path;
 
@@ -15,12 +14,9 @@ use splitbrain_runner::suite::plan::PlannedRun;
 use splitbrain_testbed::results::{log_index, secret};
 use splitbrain_testbed::target::KnownTargets;
 
+use super::log_excerpt::{Line, LogExcerpt};
 use super::log_lines;
 use crate::search::campaign::FinishedRun;
-
-/// The log lines that are quoted up to an event, and after it.
-const LINES_BEFORE: usize = 5;
-const LINES_AFTER: usize = 4;
 
 /// Lines that come this long after a symptom are about something else.
 const AFTERMATH: Micros = Micros(3_000_000);
@@ -140,35 +136,22 @@ fn around(
     until: Micros,
     is_event: impl Fn(Micros, &str) -> bool,
 ) -> (Option<Micros>, Vec<String>) {
-    let mut before = VecDeque::new();
-    let mut after = Vec::new();
-    let mut event = None;
+    let mut excerpt = LogExcerpt::default();
 
     // A run against an external cluster has no logs.
     _ = log_index::merge(&run.directory, nodes, |at, node, line| {
         let line = String::from_utf8_lossy(line);
-        if line.is_empty() || at > until || after.len() == LINES_AFTER {
-            return Ok(());
-        }
-
-        if event.is_some() {
-            after.push((at, node, line.into_owned()));
-        } else {
-            event = is_event(at, &line).then_some(at);
-            before.push_back((at, node, line.into_owned()));
-            before.drain(..before.len().saturating_sub(LINES_BEFORE));
+        if !line.is_empty() && at <= until {
+            excerpt.add(at, node, &line, is_event(at, &line));
         }
         Ok(())
     });
 
-    let quote = |(at, node, line): (Micros, NodeId, String)| {
-        format!(
-            "{:.2} s {node}: {}",
-            at.as_secs_f64(),
-            log_lines::quote(&without_local_paths(&line))
-        )
+    let quote = |Line { at, node, text, .. }: &Line| {
+        let text = log_lines::quote(&without_local_paths(text));
+        format!("{:.2} s {node}: {text}", at.as_secs_f64())
     };
-    (event, before.into_iter().chain(after).map(quote).collect())
+    (excerpt.event, excerpt.lines().map(quote).collect())
 }
 
 /// Makes paths under a run's `nodes` directory relative, and reduces other local paths to their file names.

@@ -66,7 +66,7 @@ pub(super) fn unusual(
 }
 
 /// Returns `false` for most lines of stack traces.
-fn is_message(line: &str) -> bool {
+pub(super) fn is_message(line: &str) -> bool {
     let is_call =
         line.ends_with(')') && line.split('(').next().is_some_and(|name| !name.contains(' '));
     line.contains(' ') && !line.starts_with(char::is_whitespace) && !is_call

@@ -3,6 +3,7 @@
 mod diagnosis;
 mod excerpts;
 mod groups;
+mod log_excerpt;
 mod log_lines;
 mod repeated_write;
 mod symptoms;
