@@ -179,6 +179,14 @@ fn the_final_restart_shows_writes_that_are_only_in_memory() {
 
 #[test]
 #[cfg_attr(not(long_tests), ignore = "long")]
+fn a_cluster_must_recover_from_the_final_restart() {
+    let toy = Toy::new().target("survives: kill").target("timeouts: { start: 10s, settle: 5s }");
+
+    toy.flaw("broken-after-restart").ends(FAIL, &["came-back", "after the final restart"]);
+}
+
+#[test]
+#[cfg_attr(not(long_tests), ignore = "long")]
 fn only_a_run_with_the_final_restart_is_called_durable() {
     Toy::new().target("survives: kill").ends(PASS, &["durable held"]);
     Toy::new().flaw("memory-only=15-20").ends(PASS, &["NOT CHECKED durable"]);

@@ -266,6 +266,9 @@ class Handler(BaseHTTPRequestHandler):
         pass
 
     def do_GET(self):
+        # broken-after-restart: a restarted node keeps running, but reports an error.
+        if "broken-after-restart" in FLAWS and WAS_RESTARTED:
+            return self.reply(500, {"error": "no such table"})
         self.reply(200, status())
 
     def do_POST(self):

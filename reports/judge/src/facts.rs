@@ -33,7 +33,8 @@ pub(crate) struct Facts<'a> {
     pub groups: Groups,
     pub convergence: Option<Convergence>,
     pub settling: Option<&'a Settling>,
-    pub restart_failure: Option<&'a str>,
+    /// When and why the audit gave up on the restarted cluster.
+    pub restart_failure: Option<(Micros, &'a str)>,
     /// Whether the audit reached its deadline, which interrupts it.
     pub is_audit_overdue: bool,
     pub user_checks: Vec<UserCheckRecord>,
@@ -134,7 +135,7 @@ impl<'a> Facts<'a> {
             }
 
             Event::Settling(settling) => self.settling = Some(settling),
-            Event::RestartFailed(why) => self.restart_failure = Some(why),
+            Event::RestartFailed(why) => self.restart_failure = Some((record.us, why)),
             Event::AuditTimedOut => {
                 self.is_audit_overdue = true;
                 self.is_interrupted = true;

@@ -281,6 +281,9 @@ fn harms(run: &FinishedRun) -> BTreeSet<Harm> {
     if harms.contains(&Harm::DiskError) && has_restart(run) {
         harms.insert(Harm::Restart);
     }
+    if run.events.iter().any(|record| matches!(record.event, Event::RestartFailed(_))) {
+        harms.insert(Harm::Restart);
+    }
     harms
 }
 

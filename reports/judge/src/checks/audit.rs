@@ -58,9 +58,10 @@ fn durable(run: &Facts<'_>, judgements: &[Judgement], required: &[FinalRead]) ->
     let has_loss =
         judgements.iter().any(|judgement| judgement.found.contains_key(&AnomalyKind::LostWrite));
     let outcome = match (run.restart_failure, time_of(run.events, Phase::Restart)) {
-        (Some(why), _) => {
-            let help = "if the store cannot recover from that, set `survives` in its target";
-            run.unknown(Cause::NoResponse, &format!("{why}; {help}"))
+        (Some(_), _) => {
+            let why =
+                "the cluster did not come back; if that is by design, set `survives` in its target";
+            run.unknown(Cause::NoResponse, why)
         }
         (None, Some(_)) if has_loss => record::Outcome::Broken(record::Proof {
             summary: "the restart lost writes".to_string(),

@@ -1,9 +1,12 @@
 //! The gates of every run: nodes come back, none crashes, and the healed cluster catches up.
 
-use splitbrain_record::{Cause, Check, CheckName, Convergence, Metric, Outcome, Settling, units};
+use splitbrain_record::{
+    Cause, Check, CheckName, Convergence, Metric, Outcome, Phase, Settling, units,
+};
 
 use crate::facts::Facts;
 use crate::measure::Window;
+use crate::measure::serving::time_of;
 use crate::wording;
 
 /// Returns the gates. The first broken one becomes the reason for the result, and `came-back` explains a crash.
@@ -15,7 +18,7 @@ pub(crate) fn gates(run: &Facts<'_>) -> Vec<Check> {
     gates
 }
 
-/// Returns a check for each fault during whose injection or heal the store failed.
+/// Returns a check for each fault during whose injection or heal the store failed. The audit's restart is a fault too.
 fn came_back(run: &Facts<'_>) -> Vec<Check> {
     let mut checks = Vec::new();
     for fault in &run.faults {
@@ -25,18 +28,30 @@ fn came_back(run: &Facts<'_>) -> Vec<Check> {
 
         let began = if fault.healed.is_some() { fault.requested } else { fault.heal_requested };
         let wait = began.zip(fault.failed).map(|(from, to)| Window { from, to });
-        let outcome = match run.doubt().starvation.explains(wait.unwrap_or_default()) {
-            _ if !run.crashes.is_empty() => Outcome::broken(what),
-            Some(starved) => {
-                let starved = units::duration(starved);
-                let why = format!("{what}, but the machine was overloaded for {starved}");
-                run.unknown(Cause::Imprecise, &why)
-            }
-            None => run.too_slow(&what),
-        };
-        checks.push(Check::new(CheckName::CameBack, "every node recovers from a fault", outcome));
+        checks.push(missed_recovery(run, what, wait.unwrap_or_default()));
+    }
+
+    if let Some((failed, why)) = run.restart_failure {
+        let what = format!("after the final restart of all nodes, {why}");
+        let wait =
+            Window { from: time_of(run.events, Phase::Restart).unwrap_or(failed), to: failed };
+        checks.push(missed_recovery(run, what, wait));
     }
     checks
+}
+
+/// Returns the check for a store that did not recover during `wait`.
+fn missed_recovery(run: &Facts<'_>, what: String, wait: Window) -> Check {
+    let outcome = match run.doubt().starvation.explains(wait) {
+        _ if !run.crashes.is_empty() => Outcome::broken(what),
+        Some(starved) => {
+            let starved = units::duration(starved);
+            let why = format!("{what}, but the machine was overloaded for {starved}");
+            run.unknown(Cause::Imprecise, &why)
+        }
+        None => run.too_slow(&what),
+    };
+    Check::new(CheckName::CameBack, "every node recovers from a fault", outcome)
 }
 
 fn no_crash(run: &Facts<'_>) -> Check {
