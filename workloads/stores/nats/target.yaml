@@ -45,7 +45,7 @@ explore:
         disk-torn of majority: *unsynced
     - { name: sync-always, nodes: [3], consistency: serializable, set: { sync: always } }
   known:
-    - symptoms: [settled]
+    - symptoms: [settled, came-back]
       under: [disk-error]
       log: Critical write error
       issue: a server stops replicating after a write error, apparently by design
