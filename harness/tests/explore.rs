@@ -57,8 +57,24 @@ fn three_unrelated_bugs_are_three_findings_with_a_page_each() {
 
     for finding in findings {
         let run = directory.path().join(finding["directory"].as_str().unwrap());
-        let page = fs::read_to_string(run.join("finding.md")).unwrap();
+        let page = fs::read_to_string(run.join(finding["bug_report"].as_str().unwrap())).unwrap();
         assert!(page.contains("## Steps") && page.lines().count() < 60, "{page}");
+    }
+}
+
+#[test]
+#[cfg_attr(not(long_tests), ignore = "long")]
+fn two_bugs_in_one_run_get_separate_pages() {
+    let toy = Toy::new().flaw("drops-after-restart").flaw("on-stop=101");
+
+    let directory = explore(toy, "--shape own-stop --election 200ms -n 1", FAIL, &["finding-2.md"]);
+
+    for (name, title) in [("finding.md", "lost writes"), ("finding-2.md", "crash")] {
+        let page =
+            fs::read_to_string(directory.path().join("runs/latest/explored-0001").join(name))
+                .unwrap();
+        assert!(page.lines().next().unwrap().contains(title), "{page}");
+        assert_eq!(page.matches("## Steps").count(), 1, "{page}");
     }
 }
 

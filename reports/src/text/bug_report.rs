@@ -9,9 +9,6 @@ use splitbrain_record::{FaultRecord, Restart, RunRecord, units};
 
 use super::{Finding, milestones, words};
 
-/// The name of the page in the directory of a run.
-pub const FINDING_FILE: &str = "finding.md";
-
 /// The limits that keep a page within two screens.
 const FAULTS_MAX: usize = 10;
 const CONFIGURATION_LINES_MAX: usize = 24;

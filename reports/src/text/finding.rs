@@ -5,7 +5,7 @@ use splitbrain_history::Micros;
 use splitbrain_history::verdict::AnomalyKind;
 use splitbrain_record::{page, units};
 
-use super::{FINDING_FILE, KeptRun, StoreSetup, table, words};
+use super::{KeptRun, StoreSetup, table, words};
 
 /// The number of further runs of a finding that the screen names.
 const OTHER_RUNS_SHOWN: usize = 4;
@@ -49,6 +49,8 @@ pub struct Finding {
     pub other_runs: Vec<KeptRun>,
     /// Its directory.
     pub directory: String,
+    /// The name of the bug report in that directory.
+    pub bug_report: String,
     /// The log lines around the symptom.
     pub log_excerpt: Vec<String>,
     /// How its store was started.
@@ -82,6 +84,7 @@ impl Finding {
             Some(_) => "a crash",
             None => match self.kind.as_str() {
                 "duplicate" => "a write applied or delivered twice",
+                "no-crash" => "a crash",
                 "lost-write" => "lost writes",
                 "resurrected" => "deleted data that comes back",
                 "came-back" => "a node that does not recover",
@@ -124,7 +127,7 @@ pub(super) fn lines(finding: &Finding) -> Vec<String> {
     lines.extend(details(finding));
 
     let path = words::quoted(&finding.directory);
-    let bug_report = format!("{}/{FINDING_FILE}", finding.directory);
+    let bug_report = format!("{}/{}", finding.directory, finding.bug_report);
     lines.extend(page::command("  see it        ", &format!("splitbrain report {path}")));
     lines.extend(page::command("  run again     ", &format!("splitbrain replay {path} -n 20")));
     lines.extend(page::command("  bug report    ", &bug_report));

@@ -53,7 +53,7 @@ use splitbrain_judge::measure::fault_coverage;
 use splitbrain_record::{EventRecord, Purpose, RunRecord, RunResult, SuiteRecord};
 
 pub use brief::{name_width, test_line};
-pub use bug_report::{FINDING_FILE, StoreSetup, finding_page};
+pub use bug_report::{StoreSetup, finding_page};
 pub use explore::{
     ExploreReport, ExploreStep, KeptRun, Obstacle, Offer, OfferedPart, PartCoverage, PointCoverage,
     Waiver, explore, explore_brief, explore_step,

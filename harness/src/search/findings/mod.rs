@@ -115,9 +115,10 @@ fn next_repetition<'a>(group: &Group<'a>, log: &Log, running: &BTreeSet<&str>) -
 
 /// Returns the findings: first those that count, and among them the most severe.
 pub(super) fn from_log(log: &Log, directory: &SuiteDirectory) -> Vec<Finding> {
-    let groups = groups::from_log(log);
-    let mut findings: Vec<Finding> =
-        groups.iter().map(|group| describe(group, log, directory)).collect();
+    let mut findings = Vec::new();
+    for group in groups::from_log(log) {
+        findings.push(describe(&group, log, directory, &findings));
+    }
     findings.sort_by_key(|finding| !finding.counts());
     findings
 }
@@ -129,29 +130,42 @@ pub(super) fn reason_to_fail(findings: &[Finding]) -> Option<String> {
     if titles.is_empty() { None } else { Some(format!("found {}", titles.join("; "))) }
 }
 
-/// Writes `finding.md` into the run of each finding.
+/// Writes each finding's bug report into its run directory.
 pub(super) fn write_pages(findings: &[Finding], records: &[RunRecord], directory: &SuiteDirectory) {
     for record in records {
-        let own = findings.iter().filter(|finding| finding.run == record.name);
-        let pages: Vec<String> = own.map(|finding| text::finding_page(finding, record)).collect();
-        let path = directory.run(&record.name).path().join(text::FINDING_FILE);
+        let run = directory.run(&record.name);
 
-        if pages.is_empty() {
-            // Another run may show its finding by now.
-            std::fs::remove_file(&path).ok();
-        } else if let Err(error) =
-            directory::write(&path, excerpts::without_local_paths(&pages.join("\n")))
-        {
-            // A full disk must not hide a finding.
-            tracing::error!("{error:#}");
+        // In a resumed search, other runs may show these findings by now.
+        for old_page in (0..).map(page_name) {
+            if std::fs::remove_file(run.path().join(old_page)).is_err() {
+                break;
+            }
+        }
+
+        for finding in findings.iter().filter(|finding| finding.run == record.name) {
+            let page = excerpts::without_local_paths(&text::finding_page(finding, record));
+            if let Err(error) = directory::write(&run.path().join(&finding.bug_report), page) {
+                // A full disk must not hide a finding.
+                tracing::error!("{error:#}");
+            }
         }
     }
+}
+
+/// Names a run's bug reports, counting from zero. One run can show several bugs.
+fn page_name(index: usize) -> String {
+    if index == 0 { "finding.md".to_string() } else { format!("finding-{}.md", index + 1) }
 }
 
 /// Turns a `group` of failures with one cause into a finding for the report. Each case in the group is one
 /// reason why a run failed. The finding shows one case as its example: the best one whose run still has its
 /// files, or else the most severe.
-fn describe(group: &Group<'_>, log: &Log, directory: &SuiteDirectory) -> Finding {
+fn describe(
+    group: &Group<'_>,
+    log: &Log,
+    directory: &SuiteDirectory,
+    earlier: &[Finding],
+) -> Finding {
     let Group(cases) = group;
     let mut kept = cases.clone();
     kept.retain(|case| directory.run(&case.trial.name).path().exists());
@@ -185,6 +199,7 @@ fn describe(group: &Group<'_>, log: &Log, directory: &SuiteDirectory) -> Finding
         failed: group.failures_of(&trial.plan),
         other_runs: other_runs(&kept, shown),
         directory: directory.run(&trial.name).path().display().to_string(),
+        bug_report: page_name(earlier.iter().filter(|other| other.run == trial.name).count()),
         crashed_at: observation.crashed_at,
         log_excerpt: observation.log_excerpt.clone(),
         setup: failure.setup.clone(),
