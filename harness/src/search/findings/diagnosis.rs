@@ -281,6 +281,8 @@ fn harms(run: &FinishedRun) -> BTreeSet<Harm> {
     if harms.contains(&Harm::DiskError) && has_restart(run) {
         harms.insert(Harm::Restart);
     }
+
+    // The audit's restart is not in the plan. Counting it groups its failures, whatever faults came before.
     if run.events.iter().any(|record| matches!(record.event, Event::RestartFailed(_))) {
         harms.insert(Harm::Restart);
     }

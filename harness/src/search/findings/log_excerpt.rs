@@ -34,7 +34,7 @@ pub(super) struct LogExcerpt {
 }
 
 impl LogExcerpt {
-    /// Offers the log's next line.
+    /// Adds the log's next line, unless the excerpt is complete.
     pub(super) fn add(&mut self, at: Micros, node: NodeId, text: &str, is_event: bool) {
         if self.after.len() == LINES_AFTER {
             return;
@@ -63,7 +63,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn messages_are_quoted_once_but_stack_frames_all() {
+    fn repeated_messages_are_dropped_but_stack_frames_are_kept() {
         let crash = ["fatal error", "\tat Log.append(Log.java:3)", "\tat Log.append(Log.java:9)"];
         let log = [
             &["disk full"][..],

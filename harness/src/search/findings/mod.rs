@@ -135,7 +135,7 @@ pub(super) fn write_pages(findings: &[Finding], records: &[RunRecord], directory
     for record in records {
         let run = directory.run(&record.name);
 
-        // In a resumed search, other runs may show these findings by now.
+        // Remove stale reports: a resumed search may have picked other runs as its examples.
         for old_page in (0..).map(page_name) {
             if std::fs::remove_file(run.path().join(old_page)).is_err() {
                 break;

@@ -24,11 +24,11 @@ pub(super) struct RepeatedWrite {
     pub is_evident: bool,
 }
 
-/// A write whose value a key had again after later updates.
+/// One key's return to an overwritten value.
 struct Reversal<'h> {
     write: &'h Operation,
     undone: Vec<&'h Operation>,
-    /// Lasting writes to other keys, each soon after an undone update. Never empty.
+    /// Writes to other keys that closely followed an undone update and survived. Never empty.
     survivors: Vec<&'h Operation>,
 }
 

@@ -18,7 +18,7 @@ pub(crate) fn gates(run: &Facts<'_>) -> Vec<Check> {
     gates
 }
 
-/// Returns a check for each fault during whose injection or heal the store failed. The audit's restart is a fault too.
+/// Returns a check for each fault that the store did not recover from, including the audit's restart.
 fn came_back(run: &Facts<'_>) -> Vec<Check> {
     let mut checks = Vec::new();
     for fault in &run.faults {
