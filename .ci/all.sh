@@ -104,6 +104,7 @@ select_suites
 suites_step "conformance of the drivers" 3 "${conformance[@]}"
 suites_step "stores" 3 "${suites[@]}"
 suites_step "stores that run alone" 1 "${alone[@]}"
+step "commands in the README" cargo test --workspace --locked --test harness -- --ignored --test-threads 1 readme::
 step "ticket shop" try_ticket_shop
 step "mutation matrix" scripts/dev/matrix.sh --covering --out "$out/matrix"
 

@@ -102,7 +102,7 @@ fn the_known_bug_of_a_suite_does_not_excuse_a_further_workload() {
         .flaw("stale-reads")
         .workload("append")
         .run("alongside: [{ register: { keys: 2, compare-and-sets: 0 } }]")
-        .run("known: { anomaly: stale-read, issue: only-lists }");
+        .run("known: { symptoms: stale-read, issue: only-lists }");
 
     let directory = explore(toy, "--shape own-pause -n 1", FAIL, &["(workload: register"]);
 

@@ -35,7 +35,7 @@ runs:
     workload: { commands: { run: 'bash -c "(echo GET / HTTP/1.0; echo; sleep 0.2) >/dev/tcp/{n1.client.host}/{n1.client.port}; true"' } }
     duration: 3s
     faults: [{ kill: { node: n1, at: 1s, for: 100ms } }]
-    known: { anomaly: "assert:in a node", issue: planted }
+    known: { symptoms: "assert:in a node", issue: planted }
 "#;
 
 struct Project(tempfile::TempDir);
@@ -158,7 +158,7 @@ fn a_workload_alongside_gets_the_gates_and_a_known_assertion_is_tolerated() {
     let project =
         Project::new(&[("parallel_driver_a", "ask; report always flawed false; sleep 0.1")]);
     let keys = "workload: commands, alongside: [set], rate: 100, gates: { lost-writes: '= 0' }, \
-                known: { anomaly: 'assert:flawed', issue: '17' }";
+                known: { symptoms: 'assert:flawed', issue: '17' }";
     project.run("{ store: { nodes: 1 } }", keys, 0, &["a known bug", "no lost writes"]);
 }
 

@@ -197,10 +197,10 @@ fn final_reads_are_marked_for_the_driver() {
     let finals = are_final[first..].iter().take_while(|is_final| **is_final).count();
     assert!(first > 0 && finals >= 4, "{are_final:?}");
 
-    // The load, the final reads, the rewrites, and the final reads again.
+    // The load and then two rounds of rewrites, each followed by final reads.
     let mut rounds = are_final;
     rounds.dedup();
-    assert_eq!(rounds, [false, true, false, true]);
+    assert_eq!(rounds, [false, true, false, true, false, true]);
 }
 
 #[test]
@@ -375,7 +375,7 @@ fn a_known_anomaly_passes_and_one_that_is_gone_fails() {
             "suite: known\ntarget: {{ store: {{ bug: \"{bug}\" }} }}\nruns:\n- name: reads\n  \
              workload: {{ set: {{ by-key: true }} }}\n  duration: 8s\n  rate: 100\n  \
              faults: [{{ delay: {{ node: follower, by: 120ms, at: 1s, for: 6s }} }}]\n  \
-             known: {{ anomaly: stale-read, issue: \"https://example.org/issues/7\" }}\n"
+             known: {{ symptoms: stale-read, issue: \"https://example.org/issues/7\" }}\n"
         );
         run(directory.path(), &suite, code, &["known"]);
     }

@@ -180,6 +180,6 @@ fn ctrl_c_leaves_a_screen_that_shows_the_progress_of_the_suite() {
 stopping: ...
 UNDECIDED  first
 Details: splitbrain report runs/...-it
-STOPPED  interrupted; no violation was found; 1 of 2 runs did not start";
+STOPPED  interrupted; no violation was found; 1 of 2 runs did not start: second";
     session.expect(130, Color::Default, screen);
 }

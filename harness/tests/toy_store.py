@@ -47,6 +47,13 @@ if "empty-identity" in FLAWS:
             json.dump(args.node, identity)
     with open("identity") as identity:
         json.load(identity)
+# needs-seed: n1 starts slowly, and the others exit if it is not up yet.
+if "needs-seed" in FLAWS and IS_LEADER:
+    time.sleep(0.5)
+elif "needs-seed" in FLAWS:
+    seed = http.client.HTTPConnection(LEADER, timeout=5)
+    seed.request("GET", "/status")
+    seed.getresponse()
 READS = ("read", "list", "read-list")
 # The harness checks a description with a few requests before the load. Flaws begin after those.
 HEALTHY_WRITES = 12

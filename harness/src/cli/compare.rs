@@ -52,7 +52,7 @@ pub(super) fn main(args: &Args) -> CommandResult {
         baseline: &baseline,
         comparison: &comparison,
         exit_code: code as u8,
-        exit_reason: reason,
+        exit_reason: &reason,
     };
     print(&text::regression_report(&report, &style::stdout(args.style)));
     Ok(code)

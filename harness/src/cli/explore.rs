@@ -8,6 +8,7 @@ use splitbrain_reports::text::{self, ExploreStep, Finding, Waiver};
 use splitbrain_runner::run::batch::selection::Part;
 use splitbrain_runner::run::batch::{Batch, Targets};
 use splitbrain_runner::run::pool::Pool;
+use splitbrain_runner::run::pool::parallelism::Parallelism;
 use splitbrain_runner::suite::plan::PlannedRun;
 use splitbrain_testbed::config::units::Time;
 use splitbrain_testbed::target;
@@ -16,8 +17,8 @@ use splitbrain_tracer::FunctionPattern;
 use super::output::Output;
 use super::subject::SubjectArgs;
 use super::{CommandResult, Failure, eprint, number, print, shrink, style, with_pool};
+use crate::search::campaign::Campaign;
 use crate::search::campaign::log::Log;
-use crate::search::campaign::{Campaign, Parallelism};
 use crate::search::explore::{CRASH_POINT, Explorer, Options, RANDOM};
 use crate::search::replay::RecordedRun;
 use crate::search::stall_points::{self, StallSweep};
@@ -160,7 +161,8 @@ impl Search<'_> {
             Explorer::new(subject, options, self.seed, self.resume.as_deref(), &progress)?;
 
         let batch = self.start_batch("explore", &explorer.targets(), &log)?;
-        let (report, code) = explorer.run(Campaign::new(&batch, log, self.parallelism())?)?;
+        let (report, result) = explorer.run(Campaign::new(&batch, log, self.parallelism())?)?;
+        let code = self.pool.signals.exit_code(ExitCode::from_result(result));
         // Shrinking can take minutes, so the report is saved first. It is printed last, to stay on the screen.
         args.output.save(&batch.directory, &|style| text::explore(&report, style))?;
 
@@ -180,11 +182,7 @@ impl Search<'_> {
     fn shrink(&self, finding: &Finding, batch: &Batch<'_>, code: ExitCode) -> Result<(), Failure> {
         let used = u32::try_from(batch.began.elapsed().as_millis()).unwrap_or(u32::MAX);
         let budget = self.args.budget.minus(Time::from_millis(used)).min(SHRINK_MAX);
-        if self.args.no_shrink
-            || !finding.counts()
-            || budget < SHRINK_MIN
-            || self.pool.signals.is_interrupted()
-        {
+        if self.args.no_shrink || budget < SHRINK_MIN || self.pool.signals.is_interrupted() {
             return Ok(());
         }
 

@@ -4,8 +4,8 @@
 use std::path::{Path, PathBuf};
 
 use parking_lot::Mutex;
-use splitbrain_judge::ExitCode;
-use splitbrain_record::{RunResult, SuiteRecord};
+use splitbrain_judge::{self as judge, ExitCode};
+use splitbrain_record::{Cause, RunResult, SuiteRecord};
 use splitbrain_reports::text::{self, Style};
 use splitbrain_testbed::results::directory::SuiteDirectory;
 
@@ -34,21 +34,20 @@ pub(super) fn reconcile(code: ExitCode) -> ExitCode {
     code
 }
 
-/// Puts a problem outside the runs into a summary, unless that would hide a proven failure.
+/// Adds a problem outside the runs to the summary's plan, so that `check` sees it too.
 fn amend(summary: &mut SuiteRecord, code: ExitCode) -> ExitCode {
-    let result = match code {
-        ExitCode::Environment => RunResult::Environment,
-        ExitCode::HarnessBug => RunResult::HarnessBug,
-        ExitCode::Interrupted | ExitCode::Terminated => RunResult::Undecided,
+    let cause = match code {
+        _ if summary.exit_code == code as u8 => return code,
+        ExitCode::Environment => Cause::Setup,
+        ExitCode::HarnessBug => Cause::HarnessBug,
+        ExitCode::Interrupted | ExitCode::Terminated => Cause::Interrupted,
         ExitCode::Pass | ExitCode::Fail | ExitCode::Undecided | ExitCode::Usage => return code,
     };
-    if summary.result == RunResult::Fail {
-        return ExitCode::Fail;
-    }
+    summary.plan.add_gap(cause, code.meaning());
+    *summary = judge::conclude(summary.clone());
 
-    summary.result = result;
+    let code = if summary.result == RunResult::Fail { ExitCode::Fail } else { code };
     summary.exit_code = code as u8;
-    summary.exit_reason = code.meaning().to_string();
     code
 }
 
@@ -65,6 +64,12 @@ mod tests {
         assert_eq!((passed.result, passed.exit_code), (RunResult::HarnessBug, 70));
 
         let mut failed = empty(RunResult::Fail);
+        failed.discarded.push(splitbrain_record::RunOutcome {
+            name: "a".to_string(),
+            result: RunResult::Fail,
+            why: String::new(),
+            assertions: Default::default(),
+        });
         assert_eq!(amend(&mut failed, ExitCode::Environment), ExitCode::Fail);
         assert_eq!(failed.result, RunResult::Fail);
     }

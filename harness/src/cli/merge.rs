@@ -58,8 +58,8 @@ fn merge_campaign(paths: &[PathBuf], output: &Output) -> CommandResult {
         return Ok(ExitCode::from_result(whole.summary.result));
     }
 
-    let (report, code) = outcome::save_merged(&whole)?;
+    let report = outcome::save(&whole.log, &whole.summary, &whole.directory)?;
     output.save(&whole.directory, &|style| text::explore(&report, style))?;
     print(&text::explore_brief(&report, &style::stdout(output.style)));
-    Ok(code)
+    Ok(ExitCode::from_result(whole.summary.result))
 }

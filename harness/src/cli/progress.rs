@@ -70,6 +70,13 @@ impl Progress for Results {
         });
         self.bar.suspend(|| print(&line));
     }
+
+    fn run_deferred(&self, run: &RunRecord) {
+        let line = text::with_width(style::columns(), || {
+            text::deferred_line(run, *self.name_width.lock(), &self.style)
+        });
+        self.bar.suspend(|| print(&line));
+    }
 }
 
 /// What the events so far have told about a fault.

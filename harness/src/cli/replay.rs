@@ -11,13 +11,14 @@ use splitbrain_record::{RunRecord, SuiteRecord, Symptom};
 use splitbrain_reports::text::{self, FailureRate, Repetition, Replay};
 use splitbrain_runner::run::batch::Targets;
 use splitbrain_runner::run::pool::Pool;
+use splitbrain_runner::run::pool::parallelism::Parallelism;
 use splitbrain_testbed::results::directory::SuiteDirectory;
 use splitbrain_testbed::target;
 
 use super::output::Output;
 use super::{CommandResult, JobsArg, number, print, style, with_pool};
+use crate::search::campaign::Campaign;
 use crate::search::campaign::log::Log;
-use crate::search::campaign::{Campaign, Parallelism};
 use crate::search::replay::{RecordedRun, Repetitions, ReplayPlan, first_anomaly};
 
 #[derive(clap::Args)]

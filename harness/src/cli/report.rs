@@ -177,16 +177,10 @@ fn open_run(path: &Path) -> anyhow::Result<(SuiteDirectory, SuiteRecord)> {
         return Err(not_a_suite(path));
     };
 
-    let mut summary = directory.read_summary()?;
-    summary.runs.retain(|run| directory.run(&run.directory).path() == canonical);
-    let [run] = &summary.runs[..] else { return Err(not_a_suite(path)) };
-
-    let code = ExitCode::from_result(run.result);
-    summary.result = run.result;
-    summary.exit_code = code as u8;
-    summary.planned = None;
-    summary.exit_reason = judge::exit_reason(code, &summary.runs, 1);
-    Ok((directory, summary))
+    let summary = directory.read_summary()?;
+    let run = summary.runs.iter().find(|run| directory.run(&run.directory).path() == canonical);
+    let name = run.ok_or_else(|| not_a_suite(path))?.name.clone();
+    Ok((directory, judge::conclude_run(summary, &name)))
 }
 
 /// Returns the path for the commands that the report suggests: the recorded one if it still leads to

@@ -90,14 +90,14 @@ pub(super) fn main(args: &Args, verbose: bool) -> CommandResult {
     with_pool(jobs(args), &|pool| run_suites(args, verbose, pool))
 }
 
-/// Returns the number of runs at a time. The built-in gate's runs mostly wait. Any other suite may have heavy
-/// nodes or gates on latency, and interleaved logs would be unreadable.
+/// Returns the most runs at a time; on a busy machine there are fewer. The built-in gate's runs mostly wait. Any
+/// other suite may have heavy nodes or gates on latency, and interleaved logs would be unreadable.
 fn jobs(args: &Args) -> u32 {
     if !args.suite.is_empty() || !args.hosts.is_empty() || tracing::enabled!(tracing::Level::INFO) {
         return 1;
     }
     let processors = std::thread::available_parallelism().map_or(1, usize::from);
-    processors.min(5) as u32 + 1
+    processors.min(4) as u32 + 2
 }
 
 /// Runs the suites one after the other, and returns the exit code of the worst result.
@@ -318,11 +318,8 @@ fn try_alternatives(
         let count = units::counted(plans.len() as u64, "failed run");
         args.output.note(&format!("repeating {count} with other settings"));
         batch.targets = Targets::open(&plans, 1)?;
-        *summary = batch.run_after(
-            summary.runs.clone(),
-            &plans,
-            args.output.progress_without_results(),
-        )?;
+        *summary =
+            batch.run_after(summary.clone(), &plans, args.output.progress_without_results())?;
     }
     Ok(())
 }

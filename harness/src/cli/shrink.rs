@@ -6,13 +6,14 @@ use splitbrain_judge::ExitCode;
 use splitbrain_reports::text;
 use splitbrain_runner::run::batch::Targets;
 use splitbrain_runner::run::pool::Pool;
+use splitbrain_runner::run::pool::parallelism::Parallelism;
 use splitbrain_testbed::config::units::Time;
 use splitbrain_testbed::target;
 
 use super::output::Output;
 use super::{CommandResult, JobsArg, print, style, with_pool};
+use crate::search::campaign::Campaign;
 use crate::search::campaign::log::Log;
-use crate::search::campaign::{Campaign, Parallelism};
 use crate::search::replay::RecordedRun;
 use crate::search::shrink::{Outcome, Progress, RecordedFailure};
 

@@ -7,7 +7,6 @@ pub mod campaign;
 mod exception;
 pub mod explore;
 mod findings;
-mod known;
 pub mod replay;
 pub mod shrink;
 pub mod stall_points;

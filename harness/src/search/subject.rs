@@ -5,13 +5,13 @@ use std::collections::{BTreeMap, BTreeSet};
 use anyhow::Context as _;
 use splitbrain_history::level::Conflicts;
 use splitbrain_record::{Diagnostic, Expect, Purpose};
+use splitbrain_runner::run::batch::inputs;
 use splitbrain_runner::suite::gates::Gates;
 use splitbrain_runner::suite::limits::NODES_MAX;
 use splitbrain_runner::suite::plan::PlannedRun;
 use splitbrain_runner::suite::stop::Stop;
 use splitbrain_testbed::config::from_json;
 use splitbrain_testbed::config::usage::usage;
-use splitbrain_testbed::results::hash;
 use splitbrain_testbed::target::KnownTargets;
 use splitbrain_testbed::target::description::Description;
 use splitbrain_testbed::target::description::exploration::{Exploration, Promise};
@@ -19,8 +19,6 @@ use splitbrain_testbed::target::loading::spec::{DEFAULT_NODES, TargetSpec};
 use splitbrain_workloads::WorkloadSpec;
 
 use super::exception::Exception;
-use super::findings::is_symptom;
-use super::known::KnownBugs;
 
 /// What the user has decided, and a search must not vary.
 #[derive(Clone, Debug, Default)]
@@ -35,7 +33,6 @@ pub struct Given {
 pub struct Subject {
     /// One for each promise; at least one.
     pub(super) variants: Vec<Variant>,
-    pub(super) known: KnownBugs,
     pub(super) given: Given,
     pub(super) kinds: KnownTargets,
 }
@@ -70,10 +67,11 @@ impl Subject {
             usage(Diagnostic::new(message, "see docs/reference/search.md"))
         })?;
 
-        let known = KnownBugs::new(exploration.known, &plan.known);
-        let mut subject = Subject { variants: Vec::new(), known, given, kinds: kinds.clone() };
+        let mut subject = Subject { variants: Vec::new(), given, kinds: kinds.clone() };
 
         let mut base = without_schedule(plan);
+        base.known.extend(exploration.known);
+
         let mut promises = Vec::new();
         if !subject.given.is_suite {
             base.target = subject.with_settings(&base.target, &exploration.set);
@@ -101,21 +99,18 @@ impl Subject {
         description.has_own_processes() && base.hosts.is_empty()
     }
 
-    /// Returns a hash of the descriptions, their input files, the settings, the levels, the known bugs and
-    /// the user's workloads and checks.
+    /// Returns a hash of the descriptions, the settings, the levels, the known bugs and the user's workloads
+    /// and checks.
     pub(super) fn fingerprint(&self, options: &str) -> String {
         let mut variants = Vec::new();
         for Variant { base, description, sizes, .. } in &self.variants {
-            // An unreadable file is ignored here, because starting a node reports that error.
-            let files = description.launch.copies.values();
-            let inputs: Vec<_> = files.map(|path| hash::hash(path.as_ref()).ok()).collect();
-
             let settings = base.target.all_settings();
             let load =
                 self.given.is_suite.then_some((&base.workload, &base.alongside, &base.checks));
-            variants.push((description, inputs, settings, base.consistency, sizes, load));
+            let test = (load, inputs::hash_for_test(base), &base.known);
+            variants.push((description, settings, base.consistency, sizes, test));
         }
-        super::fingerprint(&(variants, &self.known, options))
+        super::fingerprint(&(variants, options))
     }
 
     /// Returns the target of a variant with the settings that make snapshots frequent.
@@ -258,17 +253,6 @@ fn check(exploration: &Exploration) -> Result<(), String> {
             return Err(format!("`nodes`: expected 1 to {NODES_MAX}, got {nodes}"));
         }
     }
-
-    for bug in &exploration.known {
-        if let Some(name) = bug.symptoms.iter().find(|name| !is_symptom(name)) {
-            return Err(format!(
-                "`symptoms`: expected an anomaly or a gate, such as `lost-write` or `no-crash`, got `{name}`"
-            ));
-        }
-        if bug.symptoms.is_empty() || bug.log.as_deref() == Some("") {
-            return Err(format!("`symptoms` and `log` of {} cannot be empty", bug.issue));
-        }
-    }
     Ok(())
 }
 
@@ -283,11 +267,11 @@ fn without_schedule(plan: PlannedRun) -> PlannedRun {
         purpose: Purpose::Test,
         faults: Vec::new(),
         in_order: false,
+        optional_faults: true,
         gates: Gates::default(),
         liveness: None,
         backup: None,
         require: Vec::new(),
-        known: Vec::new(),
         stop: Stop::AfterFaults,
         expect: Expect::Pass,
         may_break: Vec::new(),

@@ -1,7 +1,6 @@
-//! The exit code of a command, and the result of a suite from which it follows.
+//! The exit code of a command.
 
-use splitbrain_history::verdict::Verdict;
-use splitbrain_record::{Expect, RunRecord, RunResult, units};
+use splitbrain_record::RunResult;
 
 /// The exit code of a command. Scripts and CI depend on the numbers.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -69,61 +68,9 @@ impl ExitCode {
     }
 }
 
-/// Explains the exit code of a suite: which kinds of failure occurred, and how many of the
-/// `planned` runs did not take place.
-pub fn exit_reason(code: ExitCode, runs: &[RunRecord], planned: usize) -> String {
-    let mut reasons = if code == ExitCode::Fail { describe_failures(runs) } else { Vec::new() };
-    if reasons.is_empty() {
-        reasons.push(code.meaning().to_string());
-    }
-
-    if runs.len() < planned {
-        let all = units::counted(planned as u64, "run");
-        reasons.push(format!("{} of {all} did not start", planned - runs.len()));
-    }
-    reasons.join("; ")
-}
-
-/// Returns a phrase for each kind of failure that occurred in `runs`.
-fn describe_failures(runs: &[RunRecord]) -> Vec<String> {
-    let failed = || runs.iter().filter(|run| run.result == RunResult::Fail);
-    let is_canary = |run: &RunRecord| run.expect != Expect::Pass;
-    let is_violation =
-        |run: &RunRecord| run.verdict == Verdict::Fail || run.main_incident().is_some();
-
-    let mut failures = Vec::new();
-    if failed().any(|run| !is_canary(run) && is_violation(run)) {
-        failures.push("a violation was proven".to_string());
-    }
-    if failed().any(|run| !is_canary(run) && !is_violation(run)) {
-        failures.push("a gate failed".to_string());
-    }
-    if failed().any(is_canary) {
-        failures.push("a canary did not fail as predicted, or broke a gate".to_string());
-    }
-    failures
-}
-
-/// Returns the most severe result. Without any run the result is undecided.
-pub fn worst(results: impl Iterator<Item = RunResult>) -> RunResult {
-    results.max().unwrap_or(RunResult::Undecided)
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    #[test]
-    fn the_most_severe_result_wins_and_no_runs_are_undecided() {
-        use RunResult::{Environment, Fail, HarnessBug, Pass, Undecided};
-        let order = [Pass, Undecided, Environment, HarnessBug, Fail];
-        for (index, worse) in order.iter().enumerate() {
-            for better in &order[..=index] {
-                assert_eq!(worst([*better, *worse, *better].into_iter()), *worse);
-            }
-        }
-        assert_eq!(worst([].into_iter()), Undecided);
-    }
 
     #[test]
     fn the_numbers_of_exit_codes_do_not_change() {

@@ -5,7 +5,8 @@ use splitbrain_history::verdict::AnomalyKind;
 use splitbrain_record::CheckName::{self, *};
 use splitbrain_record::{Expect, Expectation, Metric, Purpose, RunSetup, Symptom};
 
-use super::consequences;
+use crate::facts::Facts;
+use crate::{consequences, tolerated};
 
 /// The evidence that makes a clean history mean something. A canary that shows its anomaly needs none of it.
 const EVIDENCE_OF_ABSENCE: [CheckName; 12] = [
@@ -26,12 +27,12 @@ const EVIDENCE_OF_ABSENCE: [CheckName; 12] = [
 /// The gates that need a working cluster after the faults.
 const LIVENESS: [CheckName; 3] = [Settled, Progress, Serving];
 
-/// Returns the expectation of a suite's run.
-pub(crate) fn of_run(setup: &RunSetup) -> Expectation {
+/// Returns the outcomes with which `run` passes.
+pub(crate) fn for_run(run: &Facts<'_>) -> Expectation {
+    let setup = run.setup;
     let expected = setup.expectation.anomaly().map(Symptom::Anomaly);
     let expected = expected.or(setup.expectation.check().map(Symptom::Check));
     let mut expectation = expected.map(expecting).unwrap_or_default();
-    expectation.must_break.extend(setup.known.iter().map(|bug| bug.anomaly.clone()));
     expectation.may_break.extend(setup.may_break.iter().cloned());
     for kind in
         setup.may_break.iter().filter_map(Symptom::anomaly).chain(setup.expectation.anomaly())
@@ -46,17 +47,25 @@ pub(crate) fn of_run(setup: &RunSetup) -> Expectation {
         expectation.optional.extend([FaultsTookEffect, AnyFault]);
     }
 
+    if setup.optional_faults {
+        expectation.optional.extend([FaultsTookEffect, TrafficIntoFaults]);
+    }
+
     // The plan was written for the canary. Its control may protect the data precisely by refusing the
     // failover, the writes or the replication.
     if let Purpose::Control { .. } = setup.purpose {
         expectation.optional.extend([WaitsMet, Durability, Replicas, Serving]);
     }
 
-    // The audit does not restart a cluster with such damage, because that could repair it.
+    // The audit does not restart a canary with such damage, because that could repair it.
     let repairable = [AnomalyKind::LostWrite, AnomalyKind::Divergence].map(Symptom::Anomaly);
     if repairable.iter().any(|symptom| expectation.allows(symptom)) {
         expectation.optional.insert(Durable);
     }
+
+    let tolerated = tolerated::expectation(run);
+    expectation.may_break.extend(tolerated.may_break);
+    expectation.may_crash = tolerated.may_crash;
 
     // Replicas that may diverge need not converge, unless the suite sets that gate itself.
     let sets_convergence = setup.gates.iter().any(|gate| gate.metric == Metric::Convergence);
@@ -67,12 +76,6 @@ pub(crate) fn of_run(setup: &RunSetup) -> Expectation {
             .extend([Gate(Metric::Convergence), Checker(agreement::NAME.to_string())]);
     }
     expectation
-}
-
-/// Returns what a search adds to the expectation of a trial with random faults: one of them is enough.
-pub fn of_random_faults() -> Expectation {
-    let optional = [FaultsTookEffect, TrafficIntoFaults, ServedAroundFaults, WaitsMet];
-    Expectation { optional: optional.into(), ..Expectation::default() }
 }
 
 fn consequences_of(kind: AnomalyKind, setup: &RunSetup) -> Vec<Symptom> {

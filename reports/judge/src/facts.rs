@@ -1,11 +1,13 @@
 //! Collects what the events of a run say about each subject that the judge needs.
 
+use std::collections::BTreeSet;
+
 use splitbrain_history::operation::NodeId;
 use splitbrain_history::{History, Micros};
 use splitbrain_record::{
     Assertion, Backup, Cause, CommandKind, Convergence, Event, EventRecord, Execution, ExitCause,
-    FaultRecord, LiveCheckRecord, Outcome, Phase, ProcessChange, RegionsRecord, RunSetup, Settling,
-    UserCheckRecord, WorkerExit,
+    FaultClass, FaultRecord, LiveCheckRecord, Outcome, Phase, ProcessChange, RegionsRecord,
+    RunSetup, Settling, UserCheckRecord, WorkerExit,
 };
 
 use crate::checks::network::Network;
@@ -13,6 +15,15 @@ use crate::measure::doubt::Doubt;
 use crate::measure::groups::Groups;
 use crate::measure::starvation::Starvation;
 use crate::measure::{END, Window, convergence};
+
+/// The crash of a node or of one of its workers.
+pub(crate) struct Crash {
+    pub node: NodeId,
+    /// `None` if only the node's log shows it.
+    pub at: Option<Micros>,
+    /// A description, such as "n1 exit code 2".
+    pub what: String,
+}
 
 /// The recorded facts of one run. An optional one is `None` if the run did not get that far.
 pub(crate) struct Facts<'a> {
@@ -24,8 +35,10 @@ pub(crate) struct Facts<'a> {
     pub background_cpu: Option<f64>,
     /// Every planned fault.
     pub faults: Vec<FaultRecord>,
-    /// Descriptions of the crashes: first the exits, then the log lines.
-    pub crashes: Vec<String>,
+    /// First the exits, then the log lines.
+    pub crashes: Vec<Crash>,
+    /// The nodes that crashed, and were not started again.
+    pub down: BTreeSet<NodeId>,
     /// The first exit since the start of the load that may or may not be a crash.
     pub doubtful_exit: Option<String>,
     /// The first node that did not stop in time.
@@ -87,6 +100,7 @@ impl<'a> Facts<'a> {
             background_cpu: None,
             faults: Vec::new(),
             crashes: Vec::new(),
+            down: BTreeSet::new(),
             doubtful_exit: None,
             overdue_stop: None,
             groups: Groups::from_events(events),
@@ -126,12 +140,15 @@ impl<'a> Facts<'a> {
             Event::FaultEnded(fault) => self.note_fault(fault),
 
             Event::Process { node, change: ProcessChange::Exited { status, cause }, .. } => {
-                self.note_exit(*node, status, *cause);
+                self.note_exit(*node, record.us, status, *cause);
             }
-            Event::WorkerExited { node, exit, .. } => self.note_worker(*node, exit),
+            Event::Process { node, change: ProcessChange::Started, .. } => {
+                self.down.remove(node);
+            }
+            Event::WorkerExited { node, exit, .. } => self.note_worker(*node, record.us, exit),
             Event::StopOverdue { node } => _ = self.overdue_stop.get_or_insert(*node),
             Event::CrashLogged { node, line } => {
-                self.note_crash(format!("{node} logged: {line}"));
+                self.note_crash(*node, None, format!("{node} logged: {line}"));
             }
 
             Event::Settling(settling) => self.settling = Some(settling),
@@ -168,12 +185,14 @@ impl<'a> Facts<'a> {
     }
 
     /// Notes the exit of a node, unless the harness or a fault caused it.
-    fn note_exit(&mut self, node: NodeId, status: &'a str, cause: ExitCause) {
+    fn note_exit(&mut self, node: NodeId, at: Micros, status: &'a str, cause: ExitCause) {
         match cause {
-            ExitCause::Crash if self.is_restarted => {
-                self.note_crash(format!("{node} {status} after the final restart of all nodes"))
+            ExitCause::Crash => {
+                let when =
+                    if self.is_restarted { " after the final restart of all nodes" } else { "" };
+                self.note_crash(node, Some(at), format!("{node} {status}{when}"));
+                self.down.insert(node);
             }
-            ExitCause::Crash => self.note_crash(format!("{node} {status}")),
             ExitCause::Environment => {
                 self.error.get_or_insert(format!(
                     "{node} was killed by {status}, which Splitbrain did not send"
@@ -184,16 +203,16 @@ impl<'a> Facts<'a> {
     }
 
     /// Once the machine has disrupted a run, a crash may be a consequence of that.
-    fn note_crash(&mut self, what: String) {
+    fn note_crash(&mut self, node: NodeId, at: Option<Micros>, what: String) {
         if self.error.is_none() {
-            self.crashes.push(what);
+            self.crashes.push(Crash { node, at, what });
         }
     }
 
-    fn note_worker(&mut self, node: NodeId, exit: &WorkerExit) {
+    fn note_worker(&mut self, node: NodeId, at: Micros, exit: &WorkerExit) {
         let status = match exit {
             WorkerExit::Crashed(status) => {
-                return self.note_crash(format!("a worker of {node} {status}"));
+                return self.note_crash(node, Some(at), format!("a worker of {node} {status}"));
             }
             // A script may retry its server until the other nodes are up.
             _ if self.load.is_none() => return,
@@ -209,6 +228,39 @@ impl<'a> Facts<'a> {
     /// Returns whether the workload records operations. The user's commands do not.
     pub(crate) fn has_history(&self) -> bool {
         !self.setup.workload.is_commands()
+    }
+
+    /// Returns the classes of the faults that were injected.
+    pub(crate) fn fault_classes(&self) -> BTreeSet<FaultClass> {
+        let injected = self.faults.iter().filter(|fault| fault.requested.is_some());
+        let mut classes = BTreeSet::from_iter(injected.flat_map(|fault| &fault.classes).copied());
+
+        // A disk error leads to a restart if the store exits on it. The audit's restart counts only if it
+        // went wrong, because nearly every run has one.
+        let has_exited_on_fault = self.events.iter().any(|record| match &record.event {
+            Event::Process { change: ProcessChange::Exited { cause, .. }, .. } => {
+                *cause == ExitCause::Fault
+            }
+            _ => false,
+        });
+        if has_exited_on_fault || self.restart_failure.is_some() {
+            classes.insert(FaultClass::Restart);
+        }
+        classes
+    }
+
+    /// Returns the nodes that are down after a crash which does not fail the run.
+    pub(crate) fn tolerably_down(&self) -> BTreeSet<NodeId> {
+        &self.down & &crate::tolerated::expectation(self).may_crash
+    }
+
+    /// Returns the *retired* nodes: those that are tolerably down while the rest of the cluster can be judged
+    /// without them. That needs a majority and a single leader, or else a retired node might have had the only
+    /// copy of a write.
+    pub(crate) fn retired(&self) -> BTreeSet<NodeId> {
+        let down = self.tolerably_down();
+        let has_majority = 2 * down.len() < usize::from(self.setup.target.nodes);
+        if has_majority && self.setup.leaders.is_one() { down } else { BTreeSet::new() }
     }
 
     /// Returns the period of the load, which is empty if the load never began.
@@ -260,9 +312,17 @@ impl<'a> Facts<'a> {
 
     /// Returns the outcome of a missed limit. It proves something only if the store had a working setup.
     pub(crate) fn too_slow(&self, what: &str) -> Outcome {
-        match self.setup_problem() {
-            Some(problem) => Outcome::Unknown(Cause::Setup, problem),
-            None => Outcome::broken(what),
+        if let Some(problem) = self.setup_problem() {
+            return Outcome::Unknown(Cause::Setup, problem);
         }
+
+        let down = self.tolerably_down();
+        let must_work = self.setup.promises_progress && down == self.retired();
+        if !down.is_empty() && !must_work {
+            let nodes = Vec::from_iter(down.iter().map(NodeId::to_string)).join(", ");
+            let why = format!("{what}, but the store does not promise to work without {nodes}");
+            return Outcome::Unknown(Cause::NoResponse, why);
+        }
+        Outcome::broken(what)
     }
 }

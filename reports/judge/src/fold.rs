@@ -48,7 +48,7 @@ fn why_broken(check: &Check, expectation: &Expectation) -> String {
         CheckName::Assertion(message) => {
             return format!("assertion \"{message}\" {}", outcome.text());
         }
-        CheckName::Command(_) | CheckName::RequiredAssertions => return outcome.text().to_string(),
+        CheckName::Command(_) => return outcome.text().to_string(),
         CheckName::User(name) => return format!("your check script {name} failed"),
         _ if name.is_gate() => {
             return format!("gate {name}: required {rule}, measured {}", outcome.text());
@@ -59,8 +59,7 @@ fn why_broken(check: &Check, expectation: &Expectation) -> String {
         return outcome.text().to_string();
     }
 
-    let symptoms = check.symptoms();
-    let unexpected = list(symptoms.iter().filter(|symptom| !expectation.allows(symptom)));
+    let unexpected = list(&expectation.unexpected(check));
     format!("expected {}, but not {unexpected}: {}", list(&expectation.must_break), outcome.text())
 }
 
@@ -68,16 +67,16 @@ fn why_unknown(check: &Check, cause: Cause) -> String {
     let Check { name, rule, outcome, .. } = check;
     let text = outcome.text();
     match (name, cause) {
-        (_, Cause::HarnessBug | Cause::Setup | Cause::ControlFailed) => text.to_string(),
+        (_, Cause::HarnessBug | Cause::Setup) => text.to_string(),
         (
             CheckName::Completed
             | CheckName::Network
             | CheckName::FaultsTookEffect
             | CheckName::Command(_)
-            | CheckName::AssertionLines
-            | CheckName::Trial,
+            | CheckName::AssertionLines,
             _,
         ) => text.to_string(),
+        (CheckName::AnyFault, _) => format!("no fault took effect ({text})"),
         (CheckName::Checker(_), _) => format!("{name}: {text}"),
         _ if name.is_gate() => format!("gate {name} ({rule}) is unknown: {text}"),
         _ => format!("not enough evidence for {name}: required {rule}, got {text}"),
@@ -85,12 +84,6 @@ fn why_unknown(check: &Check, cause: Cause) -> String {
 }
 
 fn why_missing(symptom: &Symptom, record: &RunRecord) -> String {
-    if let Some(known) = record.check(&CheckName::KnownBugs) {
-        let bugs = known.outcome.text();
-        return format!(
-            "no {symptom} was found; if the bug is fixed, remove it from `known`: {bugs}"
-        );
-    }
     match symptom {
         Symptom::Check(name) if record.check(name).is_none() => {
             format!("{name} was expected to fail, but was never evaluated")
@@ -102,19 +95,13 @@ fn why_missing(symptom: &Symptom, record: &RunRecord) -> String {
 }
 
 fn why_passed(record: &RunRecord) -> String {
-    if let Some(known) = record.check(&CheckName::KnownBugs) {
-        return format!("only known bugs: {}", known.outcome.text());
-    }
-
-    let why = match record.expectation.must_break.first() {
+    let known = Vec::from_iter(record.known_bugs_seen());
+    match record.expectation.must_break.first() {
+        None if !known.is_empty() => format!("only known bugs: {}", known.join(", ")),
         None if !record.commands.is_empty() => "every assertion and every gate held".to_string(),
         None => "every checker and every gate passed".to_string(),
         Some(Symptom::Check(name)) => format!("{name} failed, as predicted"),
         Some(symptom) => format!("found {symptom}, as predicted"),
-    };
-    match record.check(&CheckName::Controls) {
-        Some(controls) => format!("{why}; {}", controls.outcome.text()),
-        None => why,
     }
 }
 

@@ -8,6 +8,7 @@
 //!
 //! It does no I/O and reads no clock, so `splitbrain check` gets the same result from a run's files on any
 //! machine and any day. Start with `fold.rs`, which has the rule, and [`evaluate`], which lists the checks.
+//! [`conclude`] then turns the results of all runs into the result of a suite or a search.
 
 mod applicable;
 pub mod checks;
@@ -17,30 +18,37 @@ mod expectation;
 mod facts;
 mod fold;
 pub mod measure;
+pub mod ongoing;
+mod overload;
 mod recheck;
+mod remarks;
+mod suite;
 #[cfg(test)]
 mod tests;
+mod tolerated;
 pub mod violation;
 pub mod wording;
 mod workloads;
 
+use std::borrow::Cow;
+
 pub use applicable::not_applicable;
-pub use checks::assertions::{assertion_coverage, with_required_assertions};
+pub use checks::assertions::assertion_coverage;
 pub use checks::baseline::against_baseline;
-pub use checks::controls::with_controls;
 pub use checks::evidence::successes_required;
 use consistency_checker::check::summary;
-pub use exit_code::{ExitCode, exit_reason, worst};
-pub use expectation::of_random_faults;
+pub use exit_code::ExitCode;
+pub use overload::was_overloaded;
 pub use recheck::recheck;
 use splitbrain_history::History;
 use splitbrain_history::verdict::{Judgement, Verdict};
+pub use suite::{conclude, conclude_run, worst};
 use thiserror::Error;
-pub use workloads::{extended, with_workloads};
+pub use workloads::with_workloads;
 
 use splitbrain_record::{
-    Cause, Check, CheckName, EventRecord, FaultRecord, Metric, Opinion, Outcome, RunRecord,
-    RunResult, RunSetup, Settling,
+    Cause, Check, CheckName, EventRecord, FaultRecord, Opinion, Outcome, RunRecord, RunResult,
+    Settling,
 };
 
 use self::facts::Facts;
@@ -55,7 +63,7 @@ use crate::measure::{MeasureInput, availability, latency, operations};
 /// The output of the judge for one run.
 #[derive(Debug)]
 pub struct Evaluation {
-    /// The run's entry in `summary.json`. A canary is not yet compared with its controls.
+    /// The run's entry in `summary.json`.
     pub record: RunRecord,
     /// After a violation, the content of `minimal.jsonl`: only the operations that prove it.
     pub minimal: Option<String>,
@@ -80,8 +88,9 @@ pub fn evaluate(events: &[EventRecord], history: &History) -> Result<Evaluation,
 }
 
 fn evaluate_all(events: &[EventRecord], history: &History) -> Result<Evaluation, MissingSetup> {
+    let history = &*without_retired_nodes(events, history);
     let mut run = Facts::collect(events, history).ok_or(MissingSetup)?;
-    let expectation = expectation::of_run(run.setup);
+    let expectation = expectation::for_run(&run);
 
     // The anomaly that the report shows is reduced to the few operations that prove it, and a second,
     // brute-force checker judges those again.
@@ -109,11 +118,15 @@ fn evaluate_all(events: &[EventRecord], history: &History) -> Result<Evaluation,
     checks.retain(|check| ruled_out.iter().all(|other| other.name != check.name));
     checks.extend(ruled_out);
 
+    let known_bugs = tolerated::known_bugs(&run, &checks);
+    checks.extend(tolerated::expiry(&run, &checks));
+
     let verdicts = judgements.iter().map(|judgement| judgement.verdict);
     let verdict = verdicts.reduce(Verdict::and).unwrap_or(Verdict::Unknown);
-    let measured = record_measurements(run, &hits);
-    let mut record =
-        fold::decided(RunRecord { expectation, checks, verdict, judgements, recheck, ..measured });
+    let remarks = remarks::all(&run, &judgements);
+    let measured = RunRecord { remarks, ..record_measurements(run, &hits) };
+    let checked = RunRecord { checks, known_bugs, verdict, judgements, recheck, ..measured };
+    let mut record = fold::decided(RunRecord { expectation, ..checked });
 
     if record.result == RunResult::Fail && verdict == Verdict::Fail {
         record.levels = describe_levels(history, &record.judgements);
@@ -121,31 +134,26 @@ fn evaluate_all(events: &[EventRecord], history: &History) -> Result<Evaluation,
     Ok(Evaluation { record, minimal: minimal.flatten() })
 }
 
-/// Returns the record of a run that an `error` of the machine left without files to judge.
-pub fn without_files(setup: &RunSetup, error: String) -> RunRecord {
-    let check =
-        Check::new(CheckName::Completed, completed::RULE, Outcome::Unknown(Cause::Setup, error));
-    fold::decided(RunRecord { checks: vec![check], ..RunRecord::new(setup) })
+/// Returns the record of a run that has no files to judge. `run` says only which run that is.
+pub fn without_files(run: RunRecord, cause: Cause, why: String) -> RunRecord {
+    let check = Check::new(CheckName::Completed, completed::RULE, Outcome::Unknown(cause, why));
+    fold::decided(RunRecord {
+        checks: vec![check],
+        alongside: Vec::new(),
+        verdict: Verdict::Unknown,
+        ..run
+    })
 }
 
-/// Returns whether more load could decide a check of a run in progress, whose faults have all ended. It
-/// runs no checker.
-pub fn lacks_load(events: &[EventRecord], history: &History) -> bool {
-    let Some(run) = Facts::collect(events, history) else { return false };
-    let is_short = |check: &Check| check.outcome.cause() == Some(Cause::TooLittleLoad);
-    if evidence::of_load(&run).iter().any(is_short) {
-        return true;
+/// Returns the history of a cluster that must go on without its retired nodes, as if those had no clients. Nobody
+/// then expects them to serve, or to take part in the final reads.
+fn without_retired_nodes<'h>(events: &[EventRecord], history: &'h History) -> Cow<'h, History> {
+    let mut history = Cow::Borrowed(history);
+    let retired = ongoing::retired_nodes(events);
+    if !retired.is_empty() {
+        history.to_mut().header.without_clients.extend(retired);
     }
-
-    let faults = measured_faults(&run, &[]);
-    run.setup.gates.iter().any(|gate| {
-        let longest = match gate.metric {
-            Metric::Recovery => measure::longest_recovery(&faults),
-            Metric::Unavailability => measure::longest_outage(&faults),
-            _ => None,
-        };
-        longest.is_some_and(|interval| interval.at_most.is_none())
-    })
+    history
 }
 
 fn all_gates(run: &Facts<'_>, judgements: &[Judgement]) -> Vec<Check> {
@@ -158,7 +166,6 @@ fn all_gates(run: &Facts<'_>, judgements: &[Judgement]) -> Vec<Check> {
     }
     checks.extend(run.setup.checks.iter().map(|name| user_checks::check(name, run)));
     checks.extend(prediction::caused_by_fault(run, judgements));
-    checks.extend(prediction::known_bugs(run));
     checks
 }
 
@@ -207,6 +214,8 @@ fn record_measurements(run: Facts<'_>, hits: &[Hit]) -> RunRecord {
     };
 
     RunRecord {
+        starved: run.starvation().within(load),
+        fault_classes: run.fault_classes(),
         load: load.length(),
         load_began: load.from,
         commands: commands::stats(&run),

@@ -6,6 +6,7 @@ use std::collections::BTreeSet;
 use std::fmt;
 
 use serde::{Deserialize, Serialize};
+use splitbrain_history::operation::NodeId;
 use splitbrain_history::verdict::AnomalyKind;
 
 use super::{CheckName, RunResult, Symptom};
@@ -58,7 +59,7 @@ pub enum Outcome {
 impl Outcome {
     /// Returns the outcome of a broken check that is not a checker.
     pub fn broken(summary: impl Into<String>) -> Outcome {
-        Outcome::Broken(Proof { summary: summary.into(), anomalies: BTreeSet::new() })
+        Outcome::Broken(Proof { summary: summary.into(), ..Proof::default() })
     }
 
     /// Returns the outcome of an evidence requirement. Missing evidence never breaks a check.
@@ -97,7 +98,7 @@ impl Outcome {
 }
 
 /// What shows that a check is broken. A checker's counterexample is in its judgement.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Proof {
     /// What was observed.
@@ -105,6 +106,9 @@ pub struct Proof {
     /// The kinds of anomaly that a checker found.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     pub anomalies: BTreeSet<AnomalyKind>,
+    /// The nodes that crashed, if that is what broke the check.
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    pub crashed: BTreeSet<NodeId>,
 }
 
 /// Why the outcome of a check is unknown. An earlier cause often brings later ones with it, so the reason
@@ -128,13 +132,11 @@ pub enum Cause {
     TooLittleLoad,
     /// The measured interval includes the limit.
     Imprecise,
-    /// A canary's control or fault-free run did not pass.
-    ControlFailed,
 }
 
 impl Cause {
     /// Every cause.
-    pub const ALL: [Cause; 9] = [
+    pub const ALL: [Cause; 8] = [
         Cause::HarnessBug,
         Cause::Setup,
         Cause::Interrupted,
@@ -143,7 +145,6 @@ impl Cause {
         Cause::NoResponse,
         Cause::TooLittleLoad,
         Cause::Imprecise,
-        Cause::ControlFailed,
     ];
 
     /// Returns the result of a run that this cause keeps from passing.

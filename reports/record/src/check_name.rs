@@ -69,10 +69,8 @@ check_names! {
         Serving "serving",
         /// A canary's anomaly follows a fault.
         CausedByFault "caused-by-fault",
-        /// No known bug is past its date.
+        /// No known bug appeared after its `until`.
         KnownBugs "known-bugs",
-        /// Each assertion that the suite requires held in some run.
-        RequiredAssertions "required-assertions",
     }
     evidence {
         /// The run took place as planned, to its end.
@@ -117,10 +115,6 @@ check_names! {
         Durable "durable",
         /// Several replicas were compared.
         Replicas "replicas",
-        /// A canary's control and fault-free run passed.
-        Controls "controls",
-        /// A search trial tested what it was planned for.
-        Trial "trial",
     }
 }
 

@@ -1,18 +1,15 @@
-//! The criteria that a suite sets for a run: gates, known bugs and required fault coverage.
+//! The criteria that a suite sets for a run: gates and required fault coverage.
 
 use std::fmt;
 use std::str::FromStr;
 
 use chrono::NaiveDate;
-use schemars::{JsonSchema, Schema, SchemaGenerator, json_schema};
-use serde::de::IntoDeserializer as _;
-use serde::{Deserialize, Deserializer, Serialize};
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
 use serde_with::skip_serializing_none;
 use splitbrain_history::Micros;
-use splitbrain_history::verdict::AnomalyKind;
 
 use super::coverage::{ClusterState, VictimRole};
-use super::{CheckName, Symptom};
 
 /// A threshold on a measure, such as `recovery: "<= 3s"`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -209,35 +206,6 @@ pub enum Bound {
     Share(u16),
     /// A count.
     Count(u64),
-}
-
-/// A bug that the target is known to have. Its anomaly does not fail the run, but the run fails if
-/// the anomaly is absent or the date has passed.
-#[skip_serializing_none]
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
-#[serde(deny_unknown_fields)]
-pub struct KnownBug {
-    /// The anomaly that the bug causes, or `assert:MESSAGE`, `command:NAME` or `check:NAME`.
-    #[serde(deserialize_with = "known_symptom")]
-    #[schemars(schema_with = "known_symptom_schema")]
-    pub anomaly: Symptom,
-    /// A reference to the bug report.
-    pub issue: String,
-    /// The last day, in UTC, on which the anomaly is tolerated.
-    pub until: Option<Day>,
-}
-
-fn known_symptom<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Symptom, D::Error> {
-    let text = String::deserialize(deserializer)?;
-    match CheckName::user_defined(&text) {
-        Some(name) => Ok(Symptom::Check(name)),
-        None => AnomalyKind::deserialize(text.into_deserializer()).map(Symptom::Anomaly),
-    }
-}
-
-fn known_symptom_schema(generator: &mut SchemaGenerator) -> Schema {
-    let anomaly = generator.subschema_for::<AnomalyKind>();
-    json_schema!({ "anyOf": [anomaly, { "type": "string", "pattern": "^(assert|command|check):" }] })
 }
 
 /// A date, written `2027-03-01`.

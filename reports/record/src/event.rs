@@ -214,6 +214,13 @@ pub enum Event {
         /// The first such line.
         line: String,
     },
+    /// A node's log contains the `log` of a known bug.
+    KnownBugLogged {
+        /// The node.
+        node: NodeId,
+        /// The text that the known bug names.
+        text: String,
+    },
     /// The log line that most likely explains a node's crash. No result depends on it.
     CrashCause {
         /// The node.
@@ -302,8 +309,10 @@ pub enum Phase {
     FinalReads,
     /// Some keys are written and read once more.
     Rewrite,
-    /// All nodes are restarted, and the final state is read again.
+    /// All nodes are killed and restarted.
     Restart,
+    /// They are ready again. The final state is read once more, and some keys are written.
+    Restarted,
     /// All processes are gone. This is the last event.
     Stopped,
 }

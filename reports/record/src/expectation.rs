@@ -1,4 +1,4 @@
-//! What a run is expected to show. Tests, canaries, controls, known bugs and search trials differ only in this.
+//! What a run is expected to show. Tests, canaries, controls and runs with known bugs differ only in this.
 
 use std::collections::BTreeSet;
 use std::convert::Infallible;
@@ -7,9 +7,10 @@ use std::str::FromStr;
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
+use splitbrain_history::operation::NodeId;
 use splitbrain_history::verdict::{AnomalyKind, Judgement};
 
-use super::{Check, CheckName};
+use super::{Check, CheckName, Outcome};
 
 /// The outcomes with which a run passes. By default, every applicable check must hold.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -19,6 +20,9 @@ pub struct Expectation {
     pub must_break: BTreeSet<Symptom>,
     /// Further symptoms that may appear.
     pub may_break: BTreeSet<Symptom>,
+    /// The nodes that may crash and stay down, because of a known bug or because a fault damaged their data.
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    pub may_crash: BTreeSet<NodeId>,
     /// The checks that may be unknown.
     pub optional: BTreeSet<CheckName>,
 }
@@ -34,14 +38,28 @@ impl Expectation {
         if check.outcome.is_unknown() {
             return self.optional.contains(&check.name);
         }
-        check.symptoms().iter().all(|symptom| self.allows(symptom))
+        self.unexpected(check).is_empty()
+    }
+
+    /// Returns the symptoms of `check` that fail a run.
+    pub fn unexpected(&self, check: &Check) -> Vec<Symptom> {
+        if let Outcome::Broken(proof) = &check.outcome
+            && !proof.crashed.is_empty()
+            && proof.crashed.is_subset(&self.may_crash)
+        {
+            return Vec::new();
+        }
+        check.symptoms().into_iter().filter(|symptom| !self.allows(symptom)).collect()
     }
 
     /// Returns the kind of anomaly with which a report leads: an unexpected one before the expected one.
-    /// Returns `None` if nothing is expected.
+    /// Returns `None` if nothing is expected or allowed.
     pub fn main_kind(&self, judgements: &[Judgement]) -> Option<AnomalyKind> {
-        let expected = self.must_break.first()?.anomaly();
+        if self.must_break.is_empty() && self.may_break.is_empty() {
+            return None;
+        }
 
+        let expected = self.must_break.first().and_then(Symptom::anomaly);
         let found = judgements.iter().flat_map(|judgement| judgement.found.keys().copied());
         found.filter(|kind| !self.allows(&Symptom::Anomaly(*kind))).min().or(expected)
     }

@@ -1,7 +1,9 @@
 //! The record of a fault: what was planned, when it was active, and whether it took effect.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
+use std::fmt;
 
+use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use serde_with::skip_serializing_none;
 use splitbrain_history::Micros;
@@ -28,6 +30,9 @@ pub struct FaultRecord {
     /// Its form, such as `isolate` for a partition; empty if the kind has only one.
     #[serde(default)]
     pub form: String,
+    /// The classes of its kind.
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    pub classes: BTreeSet<FaultClass>,
     /// The nodes that it hit.
     pub victims: Vec<NodeId>,
     /// The names of the victims that are sidecars or services, such as `sentinel-1`.
@@ -136,6 +141,7 @@ impl FaultRecord {
             kind: kind.to_string(),
             description: String::new(),
             form: String::new(),
+            classes: BTreeSet::new(),
             victims: Vec::new(),
             sidecars: BTreeMap::new(),
             leaders: Vec::new(),
@@ -170,6 +176,36 @@ impl FaultRecord {
     /// Returns whether there is evidence that the fault took effect.
     pub fn took_effect(&self) -> bool {
         matches!(self.effect, Effect::Seen(_))
+    }
+}
+
+/// A class of faults that exercise the same code in a store.
+#[derive(
+    Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, JsonSchema,
+)]
+#[serde(rename_all = "kebab-case")]
+pub enum FaultClass {
+    /// Messages are lost or late, because of the network or because a node is paused.
+    Network,
+    /// A node exits and restarts.
+    Restart,
+    /// A node loses what it has not synced.
+    PowerCut,
+    /// File operations fail or are slow.
+    DiskError,
+    /// Synced data is changed or lost.
+    Damage,
+    /// A clock is wrong.
+    Clock,
+    /// One thread of a node is late.
+    Stall,
+    /// An operator runs a task, or changes the leader or the members.
+    Operator,
+}
+
+impl fmt::Display for FaultClass {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        self.serialize(f)
     }
 }
 
@@ -208,6 +244,8 @@ pub enum OnData {
     UnsyncedLost,
     /// The data directory may lose what was synced.
     Damaged,
+    /// Synced data changes in place, which a node may notice at any later time.
+    Corrupted,
     /// A user's command may destroy synced data, anywhere.
     DestroyedByCommand,
     /// In a sharded store, keys move to another group.
@@ -217,12 +255,12 @@ pub enum OnData {
 impl OnData {
     /// Returns whether the fault reaches only the files in the data directory.
     pub fn is_in_data_directory(self) -> bool {
-        matches!(self, OnData::Disturbed | OnData::UnsyncedLost | OnData::Damaged)
+        !matches!(self, OnData::DestroyedByCommand | OnData::Moved)
     }
 
     /// Returns whether a node may lose what it had synced.
     pub fn is_destructive(self) -> bool {
-        matches!(self, OnData::Damaged | OnData::DestroyedByCommand)
+        matches!(self, OnData::Damaged | OnData::Corrupted | OnData::DestroyedByCommand)
     }
 }
 

@@ -39,6 +39,7 @@ mod group;
 mod interval;
 mod invariant;
 pub mod json;
+mod known;
 mod link;
 mod network;
 pub mod page;
@@ -46,6 +47,7 @@ mod run;
 mod scenario;
 mod setup;
 mod suite;
+mod suite_plan;
 #[doc(hidden)]
 pub mod testing;
 pub mod units;
@@ -67,16 +69,18 @@ pub use fault::*;
 pub use group::*;
 pub use interval::*;
 pub use invariant::*;
+pub use known::*;
 pub use link::*;
 pub use network::*;
 pub use run::*;
 pub use scenario::*;
 pub use setup::*;
 pub use suite::*;
+pub use suite_plan::*;
 pub use user_check::*;
 
 /// The version of `summary.json` that this build writes.
-pub const SCHEMA_VERSION: u32 = 3;
+pub const SCHEMA_VERSION: u32 = 4;
 
 /// The version of `events.jsonl` that this build writes.
 pub const EVENTS_VERSION: u32 = 4;

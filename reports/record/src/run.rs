@@ -1,6 +1,6 @@
 //! The record of one run in `summary.json`: its checks, its measures and its result.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 
 use serde::{Deserialize, Serialize};
@@ -11,8 +11,8 @@ use splitbrain_history::verdict::{AnomalyKind, Judgement, Verdict};
 
 use super::{
     AssertionCoverage, Check, CheckEnd, CheckName, CommandStats, Convergence, CoverageRecord,
-    Expect, Expectation, FaultRecord, Incident, Interval, Leaders, Purpose, RunSetup, TargetRecord,
-    UserCheckRecord,
+    Expect, Expectation, FaultClass, FaultRecord, Incident, Interval, Leaders, Purpose, RunSetup,
+    TargetRecord, UserCheckRecord,
 };
 
 /// The results of one run.
@@ -41,7 +41,12 @@ pub struct RunRecord {
     pub by_hand: bool,
     /// The timeout of an operation.
     pub timeout: Micros,
-    /// The duration of the load.
+    /// The planned length of the load.
+    pub duration: Micros,
+    /// The faults that the suite lists, without any random choices.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub listed_faults: Vec<String>,
+    /// The measured length of the load.
     pub load: Micros,
     /// The start of the load, from the start of the run.
     pub load_began: Micros,
@@ -60,8 +65,15 @@ pub struct RunRecord {
     /// For a failed run, the consistency levels that the history satisfies and violates.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub levels: Option<String>,
+    /// Facts that the result does not show, such as a leader that no other node replaced. Each is a sentence
+    /// without a full stop.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub remarks: Vec<String>,
     /// Every check, with its outcome.
     pub checks: Vec<Check>,
+    /// The `issue` of each known bug, and whether the bug appeared.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub known_bugs: BTreeMap<String, bool>,
     /// The exit status and the output of each user check that ran.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub user_checks: Vec<UserCheckRecord>,
@@ -87,8 +99,13 @@ pub struct RunRecord {
     /// The share of CPU time that other programs used during the load, from 0 to 1.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub background_cpu: Option<f64>,
+    /// The part of the load in which the harness or a node was waiting for a CPU.
+    pub starved: Micros,
     /// Every planned fault.
     pub faults: Vec<FaultRecord>,
+    /// The classes of the faults that began.
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    pub fault_classes: BTreeSet<FaultClass>,
     /// The roles and cluster states that the faults hit, by kind and form.
     #[serde(default)]
     pub coverage: Vec<CoverageRecord>,
@@ -133,6 +150,8 @@ impl RunRecord {
             rate: setup.rate,
             by_hand: setup.by_hand,
             timeout: setup.timeout,
+            duration: setup.duration,
+            listed_faults: setup.listed_faults.clone(),
             load: Micros(0),
             load_began: Micros(0),
             expect: setup.expectation.clone(),
@@ -142,7 +161,9 @@ impl RunRecord {
             why: String::new(),
             judgements: Vec::new(),
             levels: None,
+            remarks: Vec::new(),
             checks: Vec::new(),
+            known_bugs: BTreeMap::new(),
             user_checks: Vec::new(),
             commands: Vec::new(),
             incidents: Vec::new(),
@@ -152,7 +173,9 @@ impl RunRecord {
             shed: 0,
             ok_outside_faults: None,
             background_cpu: None,
+            starved: Micros(0),
             faults: Vec::new(),
+            fault_classes: BTreeSet::new(),
             coverage: Vec::new(),
             recovery: None,
             unavailability: None,
@@ -197,6 +220,12 @@ impl RunRecord {
         self.checks.iter().filter(|check| check.name.is_evidence())
     }
 
+    /// Returns the `issue` of each known bug that appeared in any workload.
+    pub fn known_bugs_seen(&self) -> BTreeSet<&str> {
+        let all = self.workloads().flat_map(|workload| &workload.known_bugs);
+        all.filter(|(_, appeared)| **appeared).map(|(issue, _)| issue.as_str()).collect()
+    }
+
     /// Returns the kind of anomaly with which a report leads; see [`Expectation::main_kind`].
     pub fn main_kind(&self) -> Option<AnomalyKind> {
         self.expectation.main_kind(&self.judgements)
@@ -217,7 +246,7 @@ impl RunRecord {
     }
 }
 
-/// The result of a run, ordered by severity. The result of a suite is the maximum over its runs.
+/// The result of a run, ordered by severity.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum RunResult {

@@ -58,6 +58,12 @@ pub struct RunSetup {
     /// Whether a user's commands took the place of the load. `clients` and `rate` are then those of a replay.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub by_hand: bool,
+    /// The planned length of the load.
+    #[serde(default)]
+    pub duration: Micros,
+    /// The faults that the suite lists, such as `kill for 2s`, without any random choices.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub listed_faults: Vec<String>,
     /// The timeout of an operation.
     pub timeout: Micros,
     /// The time that the healed cluster has to settle.
@@ -74,6 +80,9 @@ pub struct RunSetup {
     /// The number of planned faults. A complete run has a `fault-ended` event for each.
     #[serde(default)]
     pub faults: usize,
+    /// Whether one fault with a proven effect is enough, as in a search's plans.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub optional_faults: bool,
     /// Whether a backup is planned.
     pub has_backup: bool,
     /// The expected verdict.
@@ -219,6 +228,8 @@ pub struct TargetRecord {
     pub version: String,
     /// The SHA-256 of its program, in hexadecimal.
     pub binary: String,
+    /// The SHA-256 of the other files that its commands name, such as the script of an interpreted store.
+    pub inputs: Option<String>,
     /// The machines that got its nodes in turn; none if they ran beside the harness.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub hosts: Vec<String>,

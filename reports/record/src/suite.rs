@@ -4,7 +4,7 @@ use serde::{Deserialize, Serialize};
 use serde_with::skip_serializing_none;
 use splitbrain_history::Micros;
 
-use super::{DatabaseRecord, RunRecord, RunResult, Scenario};
+use super::{DatabaseRecord, RunOutcome, RunRecord, RunResult, Scenario, SuitePlan};
 
 /// The results of a suite.
 #[skip_serializing_none]
@@ -31,10 +31,16 @@ pub struct SuiteRecord {
     pub directory: String,
     /// The machine.
     pub host: HostRecord,
+    /// What the command set out to test.
+    pub plan: SuitePlan,
     /// The runs, in the order of the plan.
     pub runs: Vec<RunRecord>,
-    /// The number of planned runs, if some did not take place.
-    pub planned: Option<u32>,
+    /// The runs whose files a search has not kept.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub discarded: Vec<RunOutcome>,
+    /// The names of the runs that were repeated alone, because the machine was overloaded the first time.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub repeated: Vec<String>,
     /// The part of the suite that these runs are, if it is split between machines.
     pub part: Option<PartRecord>,
     /// The N of `run --repeat N`, if it was given. The name of every test then ends with `-NUMBER`.
@@ -51,7 +57,7 @@ pub struct SuiteRecord {
     pub scenarios: Vec<Scenario>,
     /// The summary of `run --url`.
     pub database: Option<DatabaseRecord>,
-    /// The worst result of all runs.
+    /// The result, which follows from `plan`, `runs` and `discarded` alone.
     pub result: RunResult,
     /// The exit code of the command.
     pub exit_code: u8,
@@ -63,7 +69,23 @@ impl SuiteRecord {
     /// Returns whether this is a part of a suite that had no runs to execute. It is done, but has tested
     /// nothing.
     pub fn is_empty_part(&self) -> bool {
-        self.part.is_some() && self.runs.is_empty() && self.planned.is_none()
+        self.part.is_some() && self.plan.goals.is_empty() && self.plan.gaps.is_empty()
+    }
+
+    /// Adds a run at its place in the plan, instead of any earlier run with its name.
+    pub fn insert_run(&mut self, run: RunRecord) {
+        self.runs.retain(|other| other.name != run.name);
+        self.runs.push(run);
+
+        let goals = &self.plan.goals;
+        self.runs.sort_by_cached_key(|run| goals.iter().position(|goal| goal.name == run.name));
+    }
+
+    /// Returns the names of the planned tests that have no run.
+    pub fn not_started(&self) -> Vec<&str> {
+        let tests = self.plan.goals.iter().filter(|goal| goal.is_test());
+        let names = tests.map(|test| test.name.as_str());
+        names.filter(|name| self.runs.iter().all(|run| run.name != *name)).collect()
     }
 }
 
@@ -77,7 +99,7 @@ pub struct PartRecord {
     pub of: u32,
     /// The names of the runs of all parts, in order.
     pub suite_runs: Vec<String>,
-    /// The SHA-256 of the plans of all these runs, in hexadecimal.
+    /// The SHA-256 of the plans of all these runs and of their input files, in hexadecimal.
     pub plans: String,
     /// The SHA-256 of the Splitbrain program, in hexadecimal.
     pub build: String,

@@ -26,9 +26,9 @@ pub fn write_suite(suite: &SuiteRecord, to: impl Write) -> io::Result<()> {
     ]);
 
     tests.add_test_cases(suite.runs.iter().map(|run| test_case(suite, run)));
-    // Without this case, a suite that was interrupted after its passing runs would look green.
+    // Without this case, a suite that lacks runs or a required assertion would look green.
     let all_passed = suite.runs.iter().all(|run| run.result == RunResult::Pass);
-    if suite.planned.is_some() || (suite.exit_code != 0 && all_passed) {
+    if !suite.not_started().is_empty() || (suite.exit_code != 0 && all_passed) {
         tests.add_test_case(missing_runs_case(suite));
     }
 
@@ -145,7 +145,7 @@ mod tests {
     fn runs_that_did_not_take_place_are_an_error() {
         let (mut suite, _) = samples::release_gate();
         let runs = suite.runs.len();
-        suite.planned = Some(runs as u32 + 1);
+        suite.plan.add_goal(splitbrain_record::Goal::test("b"));
         suite.exit_reason = "1 of 9 runs did not take place: b".into();
         let xml = xml(&suite);
         assert!(

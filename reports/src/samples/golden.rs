@@ -320,7 +320,9 @@ fn a_control_with_a_skipped_fault_says_so() {
 #[test]
 fn an_unfinished_suite_shows_its_progress() {
     let (mut suite, details) = suites::lost_write_on_raft();
-    suite.planned = Some(59);
+    for number in suite.runs.len()..59 {
+        suite.plan.add_goal(splitbrain_record::Goal::test(&format!("test-{number}")));
+    }
     let told = |alive| {
         let begun = vec!["leader-paused".to_string()];
         let unfinished = UnfinishedSuite { process: Some(4711), alive, begun };

@@ -30,7 +30,7 @@ fn a_summary_of_another_version_is_rejected_with_its_version() {
     let newer = br#"{"schema_version": 9, "surprise": true}"#;
     let error = read_suite(&newer[..]).unwrap_err();
     insta::assert_snapshot!(error, @"
-        expected schema version 3, got 9
+        expected schema version 4, got 9
           = help: use the release of splitbrain that wrote the file
         ");
 }

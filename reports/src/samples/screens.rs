@@ -35,6 +35,7 @@ fn a_pass_a_failure_and_an_undecided_run() {
 fn a_database_summary() {
     let (mut suite, details) = suites::lost_write_on_raft();
     suite.runs.truncate(1);
+    suite.plan.goals.truncate(1);
     let detail = &details[&suite.runs[0].name];
     let hosts = ["a:1", "b:1", "c:1"].map(String::from).into();
     suite.database =
@@ -65,6 +66,7 @@ fn a_search() {
         faults: [("kill".into(), 20), ("disk-loss".into(), 9)].into(),
         findings: Vec::new(),
         known: Default::default(),
+        remarks: Vec::new(),
         never_held: Vec::new(),
         undecided_runs: Vec::new(),
         command: Some("splitbrain explore store".into()),

@@ -253,6 +253,12 @@ fn run(
         .flatten();
 
     let record = RunRecord {
+        duration: Micros(10_000_000),
+        listed_faults: Vec::new(),
+        fault_classes: [].into(),
+        known_bugs: [].into(),
+        remarks: Vec::new(),
+        starved: Micros(0),
         user_checks: Vec::new(),
         commands: Vec::new(),
         incidents: Vec::new(),
@@ -307,6 +313,7 @@ fn target(profile: &str) -> TargetRecord {
         sidecars: BTreeMap::new(),
         version: "0.1.0".into(),
         binary: "9f2c".repeat(16),
+        inputs: None,
         hosts: Vec::new(),
         network: Some(splitbrain_record::NetworkPath::Switch),
     }
@@ -315,13 +322,13 @@ fn target(profile: &str) -> TargetRecord {
 fn expectation(expect: &Expect, checks: &[Check]) -> Expectation {
     let Some(kind) = expect.anomaly() else { return Expectation::default() };
     let may_break = checks.iter().flat_map(Check::symptoms).collect();
-    Expectation { must_break: [Symptom::Anomaly(kind)].into(), may_break, optional: [].into() }
+    Expectation { must_break: [Symptom::Anomaly(kind)].into(), may_break, ..Expectation::default() }
 }
 
 fn violations(judgements: &[Judgement]) -> Vec<Check> {
     let check = |judgement: &Judgement| {
         let proof =
-            Proof { summary: String::new(), anomalies: judgement.found.keys().copied().collect() };
+            Proof { anomalies: judgement.found.keys().copied().collect(), ..Proof::default() };
         Check::new(
             CheckName::Checker(judgement.checker.clone()),
             "",
@@ -426,8 +433,10 @@ fn suite(name: &str, runs: Vec<(RunRecord, RunDetail)>, code: u8, reason: &str) 
         directory: format!("runs/20261121-095148-{name}"),
         host: HostRecord { processors: 2, kernel: "Linux 6.12.0".into() },
         result: runs.iter().map(|run| run.result).max().unwrap(),
+        plan: record::SuitePlan::for_tests(runs.iter().map(|run| &run.name)),
         runs,
-        planned: None,
+        discarded: Vec::new(),
+        repeated: Vec::new(),
         part: None,
         repeat: None,
         has_answer: false,

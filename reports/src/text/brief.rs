@@ -1,7 +1,7 @@
 //! The screen that `run` prints: a line for each test, the failures, and the verdict as the last line.
 
 use splitbrain_history::Micros;
-use splitbrain_record::{CheckName, Purpose, RunRecord, RunResult, SuiteRecord, page, units};
+use splitbrain_record::{Purpose, RunRecord, RunResult, SuiteRecord, page, units};
 
 use super::{
     RunDetail, Style, answer, checked, database, findings, story, table, theme, verdict, warnings,
@@ -31,6 +31,12 @@ pub fn test_line(run: &RunRecord, name_width: usize, style: &Style) -> String {
     )
 }
 
+/// Renders the line of a run that will be repeated, because the machine was overloaded.
+pub fn deferred_line(run: &RunRecord, name_width: usize, style: &Style) -> String {
+    let why = "undecided on an overloaded machine; will run again, alone";
+    theme::finish(&[format!("BUSY  {:name_width$}  {why}", run.name)], style)
+}
+
 /// Returns the width of the name column in the [`test_line`]s of these runs.
 pub fn name_width<'r>(runs: impl Iterator<Item = (&'r str, &'r Purpose)>) -> usize {
     let listed = runs.filter(|(_, purpose)| matches!(purpose, Purpose::Test | Purpose::Canary));
@@ -45,7 +51,7 @@ fn effort(run: &RunRecord) -> String {
         units::counted(faults, "fault")
     );
 
-    if run.has_held(&CheckName::KnownBugs) {
+    if !run.known_bugs_seen().is_empty() {
         text.push_str(", a known bug");
     } else if let Some(longest) = run.unavailability.and_then(|outage| outage.at_most) {
         let rounded_up = Micros((longest.0 / 100_000 + 1) * 100_000);
@@ -71,7 +77,7 @@ pub(super) fn lines(
         None if suite.result == RunResult::Pass => [passed(own, detail), details(suite)].concat(),
         None => stories(suite, own, detail),
     };
-    [body, verdict::of_suite(own)].concat()
+    [body, repetitions(suite), verdict::of_suite(own)].concat()
 }
 
 fn passed(suite: &SuiteRecord, detail: &dyn Fn(&RunRecord) -> Option<RunDetail>) -> Vec<String> {
@@ -130,6 +136,17 @@ fn stories(
     }
     lines.extend(runs.iter().flat_map(|run| story::lines(suite, run, detail(run).as_ref())));
     lines
+}
+
+fn repetitions(suite: &SuiteRecord) -> Vec<String> {
+    if suite.repeated.is_empty() {
+        return Vec::new();
+    }
+    let names = words::row(&suite.repeated);
+    table::paragraph(
+        "Note: ",
+        &format!("the machine was overloaded, so {names} ran a second time, alone."),
+    )
 }
 
 fn details(suite: &SuiteRecord) -> Vec<String> {

@@ -76,6 +76,8 @@ pub struct ExploreReport {
     pub findings: Vec<Finding>,
     /// The number of plans that showed each known bug.
     pub known: BTreeMap<String, usize>,
+    /// What the plans that measure the failover saw, such as a leader that no other node replaced.
+    pub remarks: Vec<String>,
     /// The messages of the assertions that should hold at least once, but held in no run.
     pub never_held: Vec<String>,
     /// The first runs that were undecided or did not start.
@@ -155,7 +157,7 @@ impl Waiver {
                 "this machine could not run some kinds of plan; `--waive machine` accepts that"
             }
             Waiver::Failover => {
-                "plans that need a failover were not tried; `--waive failover` accepts that"
+                "the failover was missing or too slow, so plans that need one were not tried"
             }
         }
     }
@@ -321,7 +323,8 @@ fn crash_points(report: &ExploreReport) -> Vec<String> {
 }
 
 fn warnings(report: &ExploreReport) -> Vec<String> {
-    let mut all = Vec::from_iter(warnings::never_held(&report.never_held));
+    let mut all = Vec::from_iter(report.remarks.iter().map(|remark| format!("{remark}.")));
+    all.extend(warnings::never_held(&report.never_held));
     let parts = || report.offer.parts.iter();
 
     let has_untried =
@@ -334,13 +337,35 @@ fn warnings(report: &ExploreReport) -> Vec<String> {
                 .to_string(),
         );
     }
+    let is_open = |part: &&OfferedPart| {
+        let coverage = report.coverage[&part.name];
+        part.dimension == "harm" && coverage.plans > 0 && !coverage.is_covered()
+    };
+    let open = Vec::from_iter(parts().filter(is_open).map(|part| format!("`{}`", part.name)));
+    if !open.is_empty() && report.findings.is_empty() {
+        all.push(format!(
+            "no plan with {} was conclusive. If a fault cannot affect this store, list it under \
+             `except-parts` in the target's `explore.promises`.",
+            words::row(&open)
+        ));
+    }
+
     let unwaived = parts().filter_map(|part| part.obstacle.as_ref()).find(|obstacle| {
         obstacle.waiver().is_some_and(|waiver| !report.offer.waived.contains(&waiver))
     });
-    if let Some(Obstacle::Machine(why) | Obstacle::Failover(why)) = unwaived {
-        all.push(format!(
-            "some plans were not possible: {why}. Fix that, or accept it with --waive."
-        ));
+    match unwaived {
+        Some(Obstacle::Machine(why)) => all.push(format!(
+            "some plans were not possible: {why}. Fix that, or accept it with `--waive machine`."
+        )),
+        Some(Obstacle::Failover(_)) => {
+            all.extend(report.offer.failover.clone());
+            all.push(
+                "plans that need a failover were not tried. Check that the other nodes have joined the \
+                 cluster and can vote. Use `--waive failover` only if the store is meant to work like this."
+                    .to_string(),
+            );
+        }
+        _ => {}
     }
     all
 }

@@ -21,8 +21,6 @@ pub struct Finding {
     pub symptoms: Vec<String>,
     /// The classes of its faults, such as `power-cut`.
     pub harms: Vec<String>,
-    /// Whether it can be believed.
-    pub status: FindingStatus,
     /// The time from the start of the search until the first of these runs had ended.
     pub seconds: f64,
     /// The number of their plans.
@@ -35,6 +33,8 @@ pub struct Finding {
     pub plan: String,
     /// The reason why it failed.
     pub why: String,
+    /// The judge's remarks on that run.
+    pub remarks: Vec<String>,
     /// The line with which a node crashed.
     pub fatal_line: Option<String>,
     /// When it logged that line.
@@ -58,25 +58,7 @@ pub struct Finding {
     pub setup: StoreSetup,
 }
 
-/// The certainty of a finding.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
-#[serde(rename_all = "kebab-case")]
-pub enum FindingStatus {
-    /// The files of one run prove it, however slow the machine was.
-    Proven,
-    /// A time limit was missed, and again when the plan was repeated.
-    Confirmed,
-
-    /// A time limit was missed, and no repetition confirmed that.
-    Unconfirmed,
-}
-
 impl Finding {
-    /// Returns whether the store is blamed for it.
-    pub fn counts(&self) -> bool {
-        self.status != FindingStatus::Unconfirmed
-    }
-
     /// Returns a few words that tell it from the other findings.
     pub fn title(&self) -> String {
         let symptom = match self.fatal_line {
@@ -98,11 +80,9 @@ impl Finding {
     fn frequency(&self) -> String {
         let runs =
             format!("{} of {} of this plan", self.failed, units::counted(self.tried as u64, "run"));
-        match self.status {
-            _ if self.tried == 1 => "seen once; the plan was not run again".to_string(),
-            FindingStatus::Proven if self.failed == 1 => {
-                format!("{runs}; it is rare, but this run proves it")
-            }
+        match (self.failed, self.tried) {
+            (_, 1) => "seen once; the plan was not run again".to_string(),
+            (1, _) => format!("{runs}; it is rare, but this run proves it"),
             _ => runs,
         }
     }
@@ -118,12 +98,11 @@ pub fn finding_title(symptom: &str, harms: &[String]) -> String {
 
 /// Returns the lines of a finding in a report.
 pub(super) fn lines(finding: &Finding) -> Vec<String> {
-    let label = if finding.counts() { "FOUND  " } else { "UNCONFIRMED  " };
     let plans = units::counted(finding.plans as u64, "plan");
     let first = units::duration(Micros((finding.seconds * 1e6) as u64));
     let title = format!("{} in {plans}, first after {first}", finding.title());
 
-    let mut lines = table::paragraph(label, &title);
+    let mut lines = table::paragraph("FOUND  ", &title);
     lines.extend(details(finding));
 
     let path = words::quoted(&finding.directory);
@@ -147,6 +126,7 @@ fn details(finding: &Finding) -> Vec<String> {
     if let Some(kind) = AnomalyKind::ALL.iter().find(|kind| kind.name() == finding.kind) {
         add("meaning", kind.meaning());
     }
+    finding.remarks.iter().for_each(|remark| add("note", remark));
     add("symptoms", &finding.symptoms.join(", "));
     add("plan", &finding.plan);
     add("how often", &finding.frequency());

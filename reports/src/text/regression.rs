@@ -60,12 +60,17 @@ fn change_table(comparison: &Comparison) -> Vec<String> {
         change.test.is_none() || change.significance == Significance::Worse
     };
     let rows: Vec<Vec<String>> = comparison.compared.iter().filter(is_shown).map(row).collect();
-    if rows.is_empty() || comparison.lacks_samples() {
+    if rows.is_empty() || lacks_samples(comparison) {
         return Vec::new();
     }
 
     let header = ["test", "measure", "before", "now", "change", "seen from", "result"];
     [vec![String::new()], table::blank(&header, &rows, &[2, 3, 4, 5], 0)].concat()
+}
+
+/// Returns whether there are too few runs to estimate the noise of any measure.
+fn lacks_samples(comparison: &Comparison) -> bool {
+    comparison.compared.iter().all(|change| change.seen_from.is_infinite())
 }
 
 /// Returns the circumstances that limit the comparison: a busier machine, or another one.
@@ -96,7 +101,7 @@ fn regressions(comparison: &Comparison) -> String {
     let compared = units::counted(comparison.compared.len() as u64, "comparison");
     match comparison.worse().count() {
         _ if comparison.compared.is_empty() => "nothing was compared".to_string(),
-        _ if comparison.lacks_samples() => {
+        _ if lacks_samples(comparison) => {
             "unknown: there are too few runs to measure random variation; give several earlier \
              ones, or one made with `run --repeat 5`"
                 .to_string()

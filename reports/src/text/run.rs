@@ -128,6 +128,7 @@ fn about(run: &RunRecord, depth: Depth) -> Vec<String> {
     if let Some(levels) = &run.levels {
         lines.extend(table::wrapped("  levels    ", levels));
     }
+    lines.extend(run.remarks.iter().flat_map(|remark| table::wrapped("  note      ", remark)));
 
     lines.push(format!("  second 0  {}", run.began));
     lines.extend(table::wrapped("  evidence  ", &evidence(run)));

@@ -60,9 +60,9 @@ fn process_status(unfinished: &UnfinishedSuite) -> String {
 /// Counts the finished runs: `3 of 9 runs done, 1 failed so far, 1 undecided`.
 fn progress(suite: &SuiteRecord) -> String {
     let finished = suite.runs.len();
-    let done = match suite.planned {
-        Some(planned) => format!("{finished} of {} done", units::counted(planned.into(), "run")),
-        None => format!("{} done", units::counted(finished as u64, "run")),
+    let done = match suite.not_started().len() {
+        0 => format!("{} done", units::counted(finished as u64, "run")),
+        rest => format!("{finished} of {} done", units::counted((finished + rest) as u64, "run")),
     };
 
     let failed = with_result(suite, RunResult::Fail).len();

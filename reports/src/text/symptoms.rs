@@ -48,6 +48,9 @@ pub(super) fn lines(run: &RunRecord, detail: Option<&RunDetail>) -> Vec<String> 
             lines.extend(table::wrapped(margin, &table::shortened(sentence, SENTENCE_MAX)));
         }
     }
+    lines.extend(
+        run.remarks.iter().flat_map(|remark| table::wrapped("  Note: ", &format!("{remark}."))),
+    );
     lines
 }
 
@@ -99,7 +102,9 @@ fn quote(output: &[String]) -> Vec<String> {
 fn of_crash(run: &RunRecord, detail: &RunDetail) -> Option<Symptom> {
     let check = unexpected(run).find(|check| check.name == CheckName::NoCrash)?;
     let causes = detail.events.iter().filter_map(|record| match &record.event {
-        Event::CrashCause { node, line } => Some((process_name(&run.target.sidecars, *node), line)),
+        Event::CrashCause { node, line } if !run.expectation.may_crash.contains(node) => {
+            Some((process_name(&run.target.sidecars, *node), line))
+        }
         _ => None,
     });
 
@@ -115,6 +120,11 @@ fn of_crash(run: &RunRecord, detail: &RunDetail) -> Option<Symptom> {
 
 fn of_anomalies(run: &RunRecord, detail: &RunDetail) -> Option<Symptom> {
     let main = main_anomaly(&run.judgements, run.main_kind())?;
+    let is_known = run.expectation.allows(&splitbrain_record::Symptom::Anomaly(main.anomaly.kind));
+    if is_known {
+        return None;
+    }
+
     let Violation { summary, notes, .. } = Violation::of(run, &detail.history, &detail.events)?;
     Some(
         [vec![summary, format!("Example: {}", example(main.anomaly, &detail.history))], notes]

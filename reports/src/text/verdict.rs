@@ -87,8 +87,9 @@ fn outcomes(suite: &SuiteRecord) -> String {
             count => parts.push(format!("{count} {verb}")),
         }
     }
-    parts.extend(suite.planned.map(|planned| {
-        format!("{} did not start", (planned as usize).saturating_sub(suite.runs.len()))
-    }));
+    let not_started = suite.not_started().len();
+    if not_started > 0 {
+        parts.push(format!("{not_started} did not start"));
+    }
     words::row(&parts)
 }

@@ -1,8 +1,11 @@
 //! The warnings of a pass. Each says what the user can do about it; other limits are left to the report.
 
+use std::collections::BTreeSet;
+
 use splitbrain_judge::{assertion_coverage, wording};
 use splitbrain_record::{
-    Check, CheckName, Event, Measurement, Metric, NetworkFinding, RunRecord, SuiteRecord,
+    Check, CheckName, Event, Measurement, Metric, NetworkFinding, Purpose, RunRecord, SuiteRecord,
+    units,
 };
 
 use super::{RunDetail, commands, scenarios, table, words};
@@ -17,6 +20,8 @@ pub(super) fn lines(
     if runs.iter().all(|run| words::faults_seen(run).0 == 0) {
         warnings.push("the store was not tested under faults. Add `faults` to a test.".to_string());
     }
+    warnings.extend(remarks(suite));
+    warnings.extend(absent_bugs(&runs));
     warnings.extend(runs.iter().find_map(|run| close_gate(run)));
     warnings.extend(
         runs.iter()
@@ -37,6 +42,42 @@ pub(super) fn lines(
     warnings.extend(never_held(&assertion_coverage(&suite.runs).never_held()));
 
     warnings.iter().flat_map(|warning| table::wrapped("Warning: ", warning)).collect()
+}
+
+/// Returns the remarks on the first few tests that have any. Canaries are expected to misbehave.
+fn remarks(suite: &SuiteRecord) -> Vec<String> {
+    const TESTS_MAX: usize = 3;
+
+    let mut tests = Vec::from_iter(suite.runs.iter().filter(|run| run.purpose == Purpose::Test));
+    tests.retain(|test| test.workloads().any(|workload| !workload.remarks.is_empty()));
+
+    let mut warnings = Vec::new();
+    for test in tests.iter().take(TESTS_MAX) {
+        // Commands have no history, so the workload beside them knows more.
+        let remarks =
+            test.workloads().map(|workload| &workload.remarks).max_by_key(|all| all.len());
+        warnings
+            .extend(remarks.into_iter().flatten().map(|fact| format!("in {}, {fact}.", test.name)));
+    }
+    if tests.len() > TESTS_MAX {
+        let more = units::counted((tests.len() - TESTS_MAX) as u64, "more test");
+        warnings.push(format!("the report has such notes on {more}."));
+    }
+    warnings
+}
+
+/// Names the known bugs that appeared in no test.
+fn absent_bugs(runs: &[&RunRecord]) -> Option<String> {
+    let seen = BTreeSet::from_iter(runs.iter().flat_map(|run| run.known_bugs_seen()));
+    let listed = BTreeSet::from_iter(runs.iter().flat_map(|run| run.known_bugs.keys()));
+    let absent =
+        Vec::from_iter(listed.into_iter().filter(|issue| !seen.contains(issue.as_str())).cloned());
+    (!absent.is_empty()).then(|| {
+        format!(
+            "a known bug did not appear ({}). If it is fixed, remove it from `known`.",
+            absent.join(", ")
+        )
+    })
 }
 
 /// Names the assertions that should have held at least once.

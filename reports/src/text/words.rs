@@ -13,7 +13,7 @@ pub(crate) use splitbrain_judge::wording::{
 pub(crate) use splitbrain_record::page::quoted;
 use splitbrain_record::{
     CheckEnd, CheckName, Effect, Expect, FaultRecord, Interval, Outcome, Purpose, RunRecord,
-    RunResult, SuiteRecord, TargetRecord, process_name, units,
+    RunResult, SuiteRecord, Symptom, TargetRecord, process_name, units,
 };
 
 /// The result of one run.
@@ -217,6 +217,13 @@ pub(crate) fn finding(run: &RunRecord) -> String {
         return check;
     }
 
+    // A test that failed for another reason is not named after its known bugs.
+    let is_known = |kind: &AnomalyKind| run.expectation.allows(&Symptom::Anomaly(*kind));
+    let has_failed = run.result == RunResult::Fail && run.expectation.must_break.is_empty();
+    if has_failed && found(&run.judgements).keys().all(is_known) {
+        return finding_without_anomaly(run);
+    }
+
     // The checker of sums reports one anomaly for each counter, however many increments it lacks.
     let sums = run.judgements.iter().find(|judgement| judgement.checker == sums::NAME);
     if let Some(counters) = sums.and_then(|sums| sums.found.get(&AnomalyKind::LostWrite)) {
@@ -231,10 +238,10 @@ pub(crate) fn finding(run: &RunRecord) -> String {
 }
 
 fn finding_without_anomaly(run: &RunRecord) -> String {
-    match gate_names(run, Outcome::is_broken).first() {
-        _ if run.check(&CheckName::NoCrash).is_some_and(|check| check.outcome.is_broken()) => {
-            "a node crashed".to_string()
-        }
+    let unexpected = run.gates().filter(|gate| !run.expectation.unexpected(gate).is_empty());
+    let gates = Vec::from_iter(unexpected.map(|gate| &gate.name));
+    match gates.first() {
+        _ if gates.contains(&&CheckName::NoCrash) => "a node crashed".to_string(),
         Some(gate) if run.result == RunResult::Fail => format!("gate {gate} failed"),
         _ if run.verdict == Verdict::Unknown && run.result != RunResult::Pass => {
             "undecided".to_string()

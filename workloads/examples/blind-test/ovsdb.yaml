@@ -3,7 +3,7 @@
 name: ovsdb
 run: sh {folder}/start.sh
 links: namespaces
-one-by-one: true
+one-by-one: first-start
 version: ovsdb-server --version
 files:
   schema.json: >-

@@ -4,7 +4,7 @@ name: dqlite-demo
 about: the key-value demo of dqlite, which replicates SQLite with Raft
 run: dqlite-demo --api {client} --db {peer} --dir {data} [--join {seed.peer}]
 links: namespaces
-one-by-one: true
+one-by-one: first-start
 before: ["mkdir -p {data}"]
 # It tries to rename temporary files into its directory, which the file layer does not support.
 env: { TMPDIR: "{data}" }

@@ -22,7 +22,7 @@ set:
 survives: power-cut
 run: sh {folder}/start.sh [{options}...]
 first: --wsrep-new-cluster
-one-by-one: true
+one-by-one: first-start
 # A joining server needs two more ports, for full (SST) and incremental (IST) state transfer.
 ports: [sst, ist]
 # InnoDB aborts if it cannot write or sync its log.

@@ -16,7 +16,7 @@ set:
 survives: power-cut
 run: sh {folder}/operator.sh start [{options}...]
 check: sh {folder}/check.sh [{options}...]
-one-by-one: true
+one-by-one: first-start
 # InnoDB aborts if it cannot write or sync its log.
 exits-by-design: { disk-error: [SIGABRT] }
 before: ["sh {folder}/operator.sh prepare"]

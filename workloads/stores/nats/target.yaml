@@ -18,7 +18,7 @@ version: "{program} --version"
 on-disk: { log: "*/_js_/*.blk", data: "*/streams/*.blk", snapshot: "*/snapshots/*", metadata: "*/meta.inf" }
 package: nats
 # If servers of version 2.10 start simultaneously, half of the clusters fail to place the bucket.
-one-by-one: true
+one-by-one: first-start
 ready: { log: Server is ready }
 after: [{ driver: prepare }]
 status: { driver: status }

@@ -39,7 +39,7 @@ when:
     "*":
       after: ["sh {folder}/operator.sh tables", "sh {folder}/operator.sh base-backup"]
       backup: sh {folder}/operator.sh recover
-one-by-one: true
+one-by-one: first-start
 before: ["sh {folder}/operator.sh prepare"]
 after: ["sh {folder}/operator.sh tables"]
 # The fast shutdown; SIGTERM would wait for the clients.

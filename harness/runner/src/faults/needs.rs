@@ -1,6 +1,6 @@
 //! The needs of a fault as data, and the one place that decides whether a target meets them.
 
-use splitbrain_record::{OnData, OnLinks};
+use splitbrain_record::{FaultClass, OnData, OnLinks};
 use splitbrain_testbed::config::units::Time;
 use splitbrain_testbed::target::description::Description;
 use splitbrain_testbed::target::description::files::FileRole;
@@ -156,6 +156,31 @@ impl Refusal {
 }
 
 impl Needs {
+    /// Returns the classes of a fault with these needs.
+    pub fn classes(&self) -> &'static [FaultClass] {
+        use FaultClass::*;
+
+        if self.task.is_some() || self.has(Feature::Promote) || self.has(Feature::Membership) {
+            return &[Operator];
+        }
+        if self.held_call {
+            return &[DiskError];
+        }
+        // A stall includes a pause, so it is in the class of a pause too.
+        if self.has(Feature::Stalls) {
+            return &[Network, Stall];
+        }
+
+        match (self.data, self.resource()) {
+            (Some(OnData::UnsyncedLost), _) => &[Restart, PowerCut],
+            (Some(OnData::Damaged | OnData::Corrupted), _) => &[Restart, Damage],
+            (Some(_), resource) if resource.includes_processes() => &[DiskError],
+            (_, Resource::Clock) => &[Clock],
+            (Some(_), _) | (_, Resource::Links | Resource::Scheduling) => &[Network],
+            (None, _) => &[Restart],
+        }
+    }
+
     /// Returns the needs of a fault that depends on `features`, with defaults for everything else.
     pub(super) fn from_features(features: &'static [Feature]) -> Needs {
         Needs { features, ..Needs::default() }

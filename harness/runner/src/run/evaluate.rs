@@ -7,7 +7,7 @@ use std::path::Path;
 use anyhow::Context as _;
 use splitbrain_history::{History, jsonl};
 use splitbrain_judge::{self as judge, Evaluation};
-use splitbrain_record::{Event, EventRecord, Phase, RunRecord, RunSetup, json};
+use splitbrain_record::{Cause, Event, EventRecord, Phase, RunRecord, RunSetup, json};
 use splitbrain_testbed::results::directory::{RunDirectory, write};
 use splitbrain_testbed::results::{compressed, secret};
 
@@ -39,7 +39,7 @@ fn evaluate_workload(
         Ok(evaluation) => evaluation,
         Err(unreadable) => {
             let why = error.unwrap_or_else(|| format!("{unreadable:#}"));
-            return judge::without_files(setup, why);
+            return judge::without_files(RunRecord::new(setup), Cause::Setup, why);
         }
     };
 

@@ -26,6 +26,7 @@ mod preflight;
 pub mod probe;
 pub mod recording;
 mod setup;
+mod tolerated;
 
 use std::sync::Arc;
 

@@ -10,6 +10,7 @@ use futures_util::future::try_join_all;
 use splitbrain_history::Micros;
 use splitbrain_history::operation::NodeId;
 use splitbrain_history::verdict::AnomalyKind;
+use splitbrain_judge::ongoing;
 use splitbrain_record::{
     Backup, Diagnostic, Event, ExitCause, FaultRecord, Phase, ProcessChange, StopRecord,
 };
@@ -62,7 +63,7 @@ impl ActiveRun<'_> {
         };
 
         let monitored = self.record_network().await;
-        let fetched = self.cluster.fetch_logs().await;
+        let fetched = self.cluster.fetch_logs().await.and(self.record_known_bugs().await);
         self.record_regions();
 
         let stopped = self.cluster.stop().await;
@@ -123,7 +124,10 @@ impl ActiveRun<'_> {
         }
 
         // If the run is to stop at an anomaly, the live check looks for it in the growing history.
-        let wanted = self.plan.stop.trigger(&self.plan.expect);
+        // It reports only the first one, which may be a known bug that must not end the run.
+        let wanted = self.plan.stop.trigger(&self.plan.expect).filter(|trigger| {
+            trigger.kind.is_some() || self.plan.known.iter().all(|bug| bug.anomalies().count() == 0)
+        });
         let observed = self.observed();
         let live_check =
             LiveCheck::start(observed.directory.history(), wanted, observed.events.clone());
@@ -206,6 +210,7 @@ impl ActiveRun<'_> {
             tokio::time::sleep(self.cluster.links().backoff()?).await;
         }
 
+        self.restart_tolerated_nodes().await?;
         self.audit(before_load, load).await?;
         self.run_checks().await
     }
@@ -377,10 +382,11 @@ impl ActiveRun<'_> {
             self.outcome_is_certain(async {}, injection.failed()).await;
         }
 
-        tokio::select! {
-            () = injection.failed() => Ok(()),
-            ended = try_join_all(self.workloads().map(ActiveRun::await_evidence)) => ended.map(drop),
+        self.restart_tolerated_nodes().await?;
+        if !ongoing::has_failed_to_recover(&self.events.records()) {
+            try_join_all(self.workloads().map(ActiveRun::await_evidence)).await?;
         }
+        Ok(())
     }
 
     /// Makes the planned backup at its time, if there is one, and records the result. The run continues

@@ -67,12 +67,15 @@ fn described_setup(plan: &PlannedRun, description: &Description, record: TargetR
         clients: first_workload.clients,
         rate: first_workload.rate.per_second(),
         by_hand: false,
+        duration: micros(plan.duration.duration()),
+        listed_faults: plan.listed_faults(),
         timeout: micros(plan.timeout.duration()),
         settle_bound: micros(description.timeouts().settle),
         convergence_timeout: audit::convergence_timeout(plan, description),
         restart: audit::planned_restart(plan, description),
         needs_operator: description.admin.final_write == Some(false),
         faults: plan.faults.len(),
+        optional_faults: plan.optional_faults,
         has_backup: first_workload.backup.is_some(),
         expectation: plan.expect.clone(),
         may_break: plan.may_break.clone(),
@@ -81,6 +84,6 @@ fn described_setup(plan: &PlannedRun, description: &Description, record: TargetR
         checks: plan.checks.keys().cloned().collect(),
         require: plan.require.clone(),
         required_assertions: plan.required_assertions.clone(),
-        known: first_workload.known,
+        known: plan.known.clone(),
     }
 }

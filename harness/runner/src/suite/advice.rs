@@ -24,7 +24,7 @@ const WRONG_TYPE: [(&str, &str); 5] = [
     ("node", "name one node or a role; another node needs a fault of its own"),
     ("workload", "name one workload here, and any others in `alongside`"),
     ("gates", "for example, write `gates: { recovery: \"<= 3s\" }`"),
-    ("known", "say which bug it is: `known: { anomaly: lost-write, issue: https://example.org/1 }`"),
+    ("known", "say which bug it is: `known: { symptoms: lost-write, issue: https://example.org/1 }`"),
 ];
 
 /// Help for a key that a fault does not have: the key that it has instead, the wrong key, the help.

@@ -191,6 +191,10 @@ pub struct Run {
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     #[serde(rename = "in-order", alias = "in_order")]
     pub in_order: bool,
+    /// Whether the test can pass if only some of its faults had an effect. A search sets this in its plans, and
+    /// counts only those faults as tested.
+    #[serde(default, rename = "optional-faults", skip_serializing_if = "std::ops::Not::not")]
+    pub optional_faults: bool,
     /// Whether all files are synced before the load, so that no power failure loses what the first
     /// start wrote; `true` by default.
     #[serde(default, skip_serializing_if = "Option::is_none")]

@@ -97,8 +97,8 @@ pub(super) fn main(args: &Args) -> CommandResult {
         return runs::check_suite(&suite, args);
     }
 
-    if let Some((run, detail)) = runs::rejudge_run(path, args)? {
-        return Ok(runs::print_run(&run, &detail, args));
+    if let Some(checked) = runs::rejudge_run(path, args)? {
+        return Ok(runs::print_run(&checked, args));
     }
     check_one(&Source::open(path)?, args)
 }
@@ -310,9 +310,10 @@ impl BriefResult {
 
 /// Judges `path` as a whole run if it is one, else as a history.
 fn check_briefly(path: &Path, args: &Args, timer: &mut Timer) -> Result<BriefResult, Failure> {
-    if let Some((run, _)) = runs::rejudge_run(path, args)? {
-        let line = runs::line(&run, &path.display().to_string(), &run.why);
-        return Ok(BriefResult { line, code: ExitCode::from_result(run.result), operations: 0 });
+    if let Some(runs::CheckedRun { run, result, reason, .. }) = runs::rejudge_run(path, args)? {
+        let why = if result == run.result { run.why } else { reason };
+        let line = runs::line(result, &path.display().to_string(), &why);
+        return Ok(BriefResult { line, code: ExitCode::from_result(result), operations: 0 });
     }
 
     let judged = judge_file(&Source::open(path)?, args, timer)?;

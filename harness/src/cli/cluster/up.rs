@@ -6,7 +6,7 @@ use anyhow::Context as _;
 use serde_json::{Value as Json, json};
 use splitbrain_history::seed::Seed;
 use splitbrain_judge::ExitCode;
-use splitbrain_record::RunResult;
+use splitbrain_record::{RunResult, SuitePlan};
 use splitbrain_runner::run::batch::Targets;
 use splitbrain_runner::run::pool::Pool;
 use splitbrain_runner::suite::Suite;
@@ -64,7 +64,8 @@ pub(in crate::cli) fn main(args: &Args, verbose: bool) -> CommandResult {
         }
 
         batch.directory.link_as_latest().context("cannot link `latest` to the new results")?;
-        let summary = batch.conclude(vec![record], 1)?;
+        let summary =
+            batch.conclude(batch.summary(SuitePlan::for_tests([&record.name]), vec![record]))?;
         output.publish_suite(&batch.directory, &summary, verbose)?;
         Ok(ExitCode::from_result(summary.result))
     })

@@ -8,7 +8,7 @@ use std::path::Path;
 use anyhow::Context as _;
 use serde::{Deserialize, Serialize};
 use splitbrain_history::seed::Seed;
-use splitbrain_record::Diagnostic;
+use splitbrain_record::{Cause, Diagnostic, RunOutcome, RunRecord, RunResult, SuitePlan};
 use splitbrain_reports::text::Offer;
 use splitbrain_runner::run::batch::selection::Part;
 use splitbrain_testbed::config::usage::usage;
@@ -20,7 +20,11 @@ use super::trial::Trial;
 pub(super) const FILE: &str = "campaign.jsonl";
 
 /// The version of its format.
-const VERSION: u32 = 3;
+const VERSION: u32 = 4;
+
+/// A campaign gives up after this many runs in a row could not start: at its beginning, and later.
+const FIRST_ERRORS_MAX: usize = 4;
+const LATER_ERRORS_MAX: usize = 12;
 
 /// The command that a campaign serves.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -202,6 +206,36 @@ impl Log {
     /// Returns all runs of a plan.
     pub fn runs_of<'a>(&'a self, plan: &'a str) -> impl Iterator<Item = &'a Trial> + Clone {
         self.trials.iter().filter(move |trial| trial.plan == plan)
+    }
+
+    /// Returns the run because of which the campaign cannot continue, if there is one.
+    pub(in crate::search) fn stopped_by(&self) -> Option<&Trial> {
+        let is_error = |trial: &&Trial| trial.result == RunResult::Environment;
+        let errors = self.trials.iter().rev().take_while(is_error).count();
+        if errors == self.trials.len() && errors >= FIRST_ERRORS_MAX {
+            return self.trials.first();
+        }
+
+        let last = self.trials.last()?;
+        (errors >= LATER_ERRORS_MAX || last.result == RunResult::HarnessBug).then_some(last)
+    }
+
+    /// Returns a plan without goals. It has a gap if the campaign had to give up.
+    pub(in crate::search) fn empty_plan(&self) -> SuitePlan {
+        let (_, machines) = self.header.part;
+        let mut plan = SuitePlan { is_part: machines > 1, ..SuitePlan::default() };
+        if let Some(trial) = self.stopped_by() {
+            let is_bug = trial.result == RunResult::HarnessBug;
+            let cause = if is_bug { Cause::HarnessBug } else { Cause::Setup };
+            plan.add_gap(cause, format!("{}: {}", trial.name, trial.why));
+        }
+        plan
+    }
+
+    /// Returns the outcomes of the runs that are not among the `kept` ones.
+    pub(in crate::search) fn discarded(&self, kept: &[RunRecord]) -> Vec<RunOutcome> {
+        let is_kept = |trial: &Trial| kept.iter().any(|record| record.name == trial.name);
+        self.trials.iter().filter(|trial| !is_kept(trial)).map(Trial::to_outcome).collect()
     }
 
     /// Returns the time that the campaign has taken.

@@ -2,8 +2,8 @@
 
 use std::path::{Path, PathBuf};
 
-use splitbrain_judge::ExitCode;
-use splitbrain_record::{Diagnostic, RunRecord, RunResult, SuiteRecord};
+use splitbrain_judge as judge;
+use splitbrain_record::{Diagnostic, RunRecord, SuitePlan, SuiteRecord};
 use splitbrain_testbed::config::usage::usage;
 use splitbrain_testbed::results::directory::SuiteDirectory;
 use splitbrain_testbed::results::sparse::{Links, copy};
@@ -68,26 +68,23 @@ fn why_unfit(part: &Results, earlier: &[Results]) -> Option<String> {
     is_running.then(|| "is still running".to_string())
 }
 
-/// Copies the kept runs of all parts to `directory`, and writes their log and summary there. The result is
-/// the worst of the parts, and no pass if one is missing. `parts` must not be empty.
+/// Copies the kept runs of all parts to `directory`, and writes their log and summary there. `parts` must not
+/// be empty.
 pub fn merge(parts: &[Results], directory: SuiteDirectory) -> anyhow::Result<Results> {
-    let worst = parts.iter().max_by_key(|part| part.summary.result).expect("there is a part");
-    let (number, of) = worst.log.header.part;
-
-    let mut whole = worst.without_runs(directory);
+    let mut whole = parts[0].without_runs(directory);
     for part in parts {
         whole.add(part)?;
     }
     whole.log.trials.sort_by(|a, b| a.seconds.total_cmp(&b.seconds));
 
-    let summary = &mut whole.summary;
-    if summary.result != RunResult::Pass {
-        summary.exit_reason = format!("part {number}: {}", summary.exit_reason);
-    } else if (parts.len() as u64) < of {
-        summary.result = RunResult::Undecided;
-        summary.exit_reason = format!("only {} of {of} parts were given", parts.len());
-    }
-    summary.exit_code = ExitCode::from_result(summary.result) as u8;
+    let plans = Vec::from_iter(parts.iter().map(Results::plan_with_new_names));
+    let numbers = parts.iter().map(|part| part.log.header.part.0);
+    whole.summary = judge::conclude(SuiteRecord {
+        plan: SuitePlan::join(numbers.zip(&plans), parts[0].log.header.part.1),
+        discarded: whole.log.discarded(&whole.summary.runs),
+        took: parts.iter().map(|part| part.summary.took).max().unwrap_or_default(),
+        ..whole.summary
+    });
 
     whole.log.write(whole.directory.path())?;
     whole.directory.write_summary(&whole.summary)?;
@@ -95,7 +92,7 @@ pub fn merge(parts: &[Results], directory: SuiteDirectory) -> anyhow::Result<Res
 }
 
 impl Results {
-    /// Returns the header and the result of this part as those of a whole campaign in `directory`, which has
+    /// Returns the header and the summary of this part as those of a whole campaign in `directory`, which has
     /// no runs yet.
     fn without_runs(&self, directory: SuiteDirectory) -> Results {
         let mut whole = Results { directory, ..self.clone() };
@@ -104,19 +101,30 @@ impl Results {
         whole.log.trials.clear();
 
         whole.summary.runs.clear();
-        whole.summary.planned = None;
         whole.summary.directory = whole.directory.path().display().to_string();
         whole
     }
 
+    /// Returns the name that one of this part's runs has in the whole campaign.
+    fn new_name(&self, name: &str) -> String {
+        match self.log.header.kind {
+            // Each part of a sweep makes its own recordings, and numbers the points by them.
+            Kind::StallSweep => format!("part-{}-{name}", self.log.header.part.0),
+            Kind::Explore | Kind::Shrink | Kind::Replay => name.to_string(),
+        }
+    }
+
+    fn plan_with_new_names(&self) -> SuitePlan {
+        let mut plan = self.summary.plan.clone();
+        for run in plan.goals.iter_mut().flat_map(|goal| &mut goal.runs) {
+            *run = self.new_name(run);
+        }
+        plan
+    }
+
     /// Adds the trials and the records of a part, and copies its kept runs.
     fn add(&mut self, part: &Results) -> anyhow::Result<()> {
-        // Each part of a sweep makes its own recordings, and numbers the points by them.
-        let rename = |name: &str| match part.log.header.kind {
-            Kind::StallSweep => format!("part-{}-{name}", part.log.header.part.0),
-            Kind::Explore | Kind::Shrink | Kind::Replay => name.to_string(),
-        };
-
+        let rename = |name: &str| part.new_name(name);
         for trial in &part.log.trials {
             let name = rename(&trial.name);
             let source = part.directory.run(&trial.name);

@@ -6,7 +6,6 @@
 
 pub mod log;
 pub mod merge;
-mod parallelism;
 pub mod trial;
 
 use std::collections::BTreeSet;
@@ -14,22 +13,20 @@ use std::time::Duration;
 
 use splitbrain_history::Micros;
 use splitbrain_history::operation::NodeId;
-use splitbrain_record::{Event, EventRecord, FaultRecord, Phase, RunRecord, RunResult};
+use splitbrain_record::{
+    Cause, Event, EventRecord, FaultRecord, Phase, RunRecord, RunResult, SuitePlan, SuiteRecord,
+};
 use splitbrain_testbed::host::log_tail;
-use splitbrain_testbed::target::LOGS;
 
 use self::log::Log;
-pub use self::parallelism::Parallelism;
 use splitbrain_runner::run::batch::Batch;
 use splitbrain_runner::run::evaluate::read_events;
-use splitbrain_runner::run::pool::{FinishedJob, Queue};
+use splitbrain_runner::run::pool::parallelism::Parallelism;
+use splitbrain_runner::run::pool::{FinishedJob, Queue, TICK};
 use splitbrain_runner::suite::plan::PlannedRun;
 use splitbrain_testbed::results::directory::{RunDirectory, SuiteDirectory};
 
 use self::trial::Trial;
-
-/// How often the campaign looks at the clock and at the load of the machine.
-const TICK: Duration = Duration::from_millis(250);
 
 /// Runs are cut short when the budget is exceeded by this part of it. Stopping them takes some more time.
 const OVERTIME_DIVISOR: u32 = 20;
@@ -41,6 +38,12 @@ pub(super) trait Strategy {
 
     /// Completes the trial of a run before it is logged, and decides about its files.
     fn assess(&mut self, log: &Log, run: &mut FinishedRun) -> Files;
+
+    /// Returns whether a run that the budget or a signal has cut short is logged too. Otherwise it is
+    /// forgotten, and a resumed campaign proposes it again.
+    fn logs_unfinished_runs(&self) -> bool {
+        false
+    }
 
     /// Reacts to the trial that was just logged.
     fn observe(&mut self, campaign: &Campaign<'_>, trial: &Trial) -> anyhow::Result<Next>;
@@ -96,8 +99,7 @@ impl FinishedRun {
 
     /// Returns whether the last 16 MiB of one of a node's logs contain `text`.
     pub(super) fn has_logged(&self, node: NodeId, text: &str) -> bool {
-        let logs = LOGS.map(|log| log_tail::tail(&self.directory.node(node).join(log), 16 << 20));
-        logs.iter().flatten().any(|log| log.contains(text))
+        log_tail::contains(&self.directory.node(node), text)
     }
 }
 
@@ -109,8 +111,6 @@ pub struct Campaign<'a> {
     pub(super) records: Vec<RunRecord>,
     /// The parent of the runs' directories.
     pub(super) runs: SuiteDirectory,
-    /// The number of runs that the budget or a signal has cut short, and that are not in the log.
-    pub(super) cut_short: usize,
     running: Vec<StartedRun>,
     parallelism: Parallelism,
     /// The duration of earlier sessions.
@@ -137,7 +137,6 @@ impl<'a> Campaign<'a> {
             batch,
             records,
             runs: directory.clone(),
-            cut_short: 0,
             running: Vec::new(),
             parallelism,
             earlier_seconds: log.seconds(),
@@ -209,10 +208,23 @@ impl<'a> Campaign<'a> {
         self.log.runs_of(plan).next().is_none() && !self.is_running(plan)
     }
 
-    /// Saves a summary in which one run is missing, so that it does not pass if this process is killed.
-    pub(super) fn save_unfinished_summary(&self) -> anyhow::Result<()> {
-        self.batch.save(self.records.clone(), self.records.len() + 1)?;
-        Ok(())
+    /// Saves a summary that cannot pass, in case this process is killed.
+    pub(super) fn save_unfinished(&self, mut plan: SuitePlan) -> anyhow::Result<SuiteRecord> {
+        plan.add_gap(Cause::Interrupted, "the search has not finished");
+        self.batch.save(self.summary(plan))
+    }
+
+    /// Saves the last summary, with the result of all runs for `plan`.
+    pub(super) fn conclude(&self, plan: SuitePlan) -> anyhow::Result<SuiteRecord> {
+        self.batch.conclude(self.summary(plan))
+    }
+
+    fn summary(&self, plan: SuitePlan) -> SuiteRecord {
+        SuiteRecord {
+            discarded: self.log.discarded(&self.records),
+            took: Micros((self.seconds() * 1e6) as u64),
+            ..self.batch.summary(plan, self.records.clone())
+        }
     }
 
     fn has_results(&self) -> bool {
@@ -228,12 +240,6 @@ impl<'a> Campaign<'a> {
 
     fn start(&mut self, queue: &mut Queue<'_>, proposal: Proposal) -> anyhow::Result<()> {
         let name = self.unused_name(&proposal.plan.name);
-
-        // A campaign that was killed leaves the runs that it had not logged.
-        let directory = self.runs.run(&name);
-        if directory.path().exists() {
-            directory.remove()?;
-        }
 
         let plan = PlannedRun { name: name.clone(), ..proposal.plan.clone() };
         queue.start(self.batch.job(plan, &self.runs));
@@ -253,8 +259,7 @@ impl<'a> Campaign<'a> {
     }
 
     /// Handles a run that has ended: lets the strategy assess it, appends it to the log as a [`Trial`], and
-    /// returns whether the strategy wants to go on. A run that the budget or a signal has cut short is
-    /// discarded instead, unless it has already shown a failure.
+    /// returns whether the strategy wants to go on.
     fn finish(
         &mut self,
         job: FinishedJob,
@@ -266,23 +271,23 @@ impl<'a> Campaign<'a> {
         let proposal = self.running.remove(index).proposal;
         let record = job.record?;
 
-        // Even an unfinished run can prove a violation or a crash, or show that a node did not come back.
-        let has_failed_in_fault = record.faults.iter().any(|fault| fault.failure.is_some());
-        let shows_failure = record.result == RunResult::Fail || has_failed_in_fault;
-        if is_cut_short && !shows_failure {
-            self.cut_short += 1;
+        // Even an unfinished run can prove a violation or a crash.
+        let is_cut_short =
+            is_cut_short && !matches!(record.result, RunResult::Pass | RunResult::Fail);
+        if is_cut_short && !strategy.logs_unfinished_runs() {
             job.directory.remove()?;
             return Ok(Next::Continue);
         }
 
         // A run that could not begin has no events.
         let events = read_events(&job.directory.events()).unwrap_or_default();
-        self.parallelism.learn(&events);
+        self.parallelism.learn(&record);
 
         let trial = Trial {
             parts: proposal.parts,
             seconds: self.seconds(),
             took: job.took,
+            is_cut_short,
             audit: audit_length(&events).unwrap_or_default(),
             ..Trial::from_record(&record, proposal.plan.name)
         };

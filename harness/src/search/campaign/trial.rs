@@ -5,11 +5,12 @@ use std::fmt;
 
 use serde::{Deserialize, Serialize};
 use splitbrain_history::Micros;
-use splitbrain_record::{AssertionCoverage, Effect, FaultRecord, RunRecord, RunResult, Symptom};
+use splitbrain_record::{
+    AssertionCoverage, Effect, FaultClass, FaultRecord, RunOutcome, RunRecord, RunResult, Symptom,
+};
 use splitbrain_reports::text::{ExploreStep, StoreSetup, plan_sentence};
 use splitbrain_testbed::FileCall;
 use splitbrain_testbed::config::units::Time;
-use splitbrain_testbed::target::description::exploration::Harm;
 
 /// One run of a campaign.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
@@ -35,13 +36,19 @@ pub struct Trial {
     pub took: Micros,
     /// The audit's duration, including the cluster's shutdown; zero if the run ended before its audit.
     pub audit: Micros,
-    /// Its result, as the strategy interprets it.
+    /// Its result.
     pub result: RunResult,
     /// The reason for the result.
     pub why: String,
     /// Whether it did what its plan says: the load and all faults began, and at least one took effect.
     /// In `explore`, it must also have reached its state.
     pub is_complete: bool,
+    /// What it did not do, if a search has found it incomplete.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub why_incomplete: Option<String>,
+    /// Whether the budget or a signal ended it early.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_cut_short: bool,
     /// Whether it missed the harm, crash point, snapshot, stale-read window or failover that its plan aims at.
     pub missed_state: bool,
     /// Whether it showed only bugs that were known or had already been found.
@@ -54,6 +61,12 @@ pub struct Trial {
     pub recording: Option<Recording>,
     /// What went wrong, apart from known bugs.
     pub failure: Option<Failure>,
+    /// Its plan as a suite, if that may have to be repeated.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub suite: Option<String>,
+    /// The judge's remarks on it.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub remarks: Vec<String>,
     /// The assertions that held, and those that should.
     #[serde(default, skip_serializing_if = "AssertionCoverage::is_empty")]
     pub assertions: AssertionCoverage,
@@ -104,14 +117,12 @@ pub struct LinePattern(pub u64);
 pub struct Failure {
     /// The anomalies and broken gates, the most severe first. There is at least one.
     pub symptoms: Vec<Observation>,
-    /// The kinds of harm that the faults of the run did.
-    pub harms: BTreeSet<Harm>,
+    /// The classes of the run's faults.
+    pub harms: BTreeSet<FaultClass>,
     /// Whether no node answered the final read of some acknowledged write.
     pub is_unreadable: bool,
     /// The log lines that no passing run had until then.
     pub lines: Vec<LogLine>,
-    /// The plan, as a suite.
-    pub suite: String,
     /// How the store was started.
     pub setup: StoreSetup,
 }
@@ -164,12 +175,16 @@ impl Trial {
             result,
             why,
             is_complete: true,
+            why_incomplete: None,
+            is_cut_short: false,
             missed_state: false,
             is_familiar: false,
             latency: None,
             failover: None,
             recording: None,
             failure: None,
+            suite: None,
+            remarks: Vec::new(),
             assertions: AssertionCoverage::default(),
             known: Vec::new(),
             new_patterns: Vec::new(),
@@ -191,6 +206,8 @@ impl Trial {
                 .collect(),
             is_complete: record.load > Micros(0) && has_effect && !has_skipped,
             latency: record.latency.p50,
+            remarks: record.remarks.clone(),
+            known: record.known_bugs_seen().into_iter().map(String::from).collect(),
             assertions: splitbrain_judge::assertion_coverage(std::slice::from_ref(record)),
             ..Trial::new(plan, record.result, record.why.clone())
         }
@@ -202,11 +219,27 @@ impl Trial {
             name: &self.name,
             plan: &self.sentence,
             result: self.result,
-            is_known: self.failure.is_none() && !self.known.is_empty(),
+            is_known: self.result == RunResult::Pass && !self.known.is_empty(),
             is_complete: self.is_complete,
-            why: &self.why,
+            why: self.reason(),
             seconds: self.seconds,
         }
+    }
+
+    /// Returns the reason for its result or, if it passed without being complete, what it did not do.
+    pub(in crate::search) fn reason(&self) -> &str {
+        let incomplete = self.why_incomplete.as_ref().filter(|_| self.result == RunResult::Pass);
+        incomplete.unwrap_or(&self.why)
+    }
+
+    /// Returns whether it was complete, and passed or failed.
+    pub(in crate::search) fn is_conclusive(&self) -> bool {
+        self.result == RunResult::Fail || (self.result == RunResult::Pass && self.is_complete)
+    }
+
+    pub(super) fn to_outcome(&self) -> RunOutcome {
+        let Trial { name, result, why, assertions, .. } = self.clone();
+        RunOutcome { name, result, why, assertions }
     }
 
     /// Returns whether it failed, or showed a known bug.

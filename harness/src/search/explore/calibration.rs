@@ -64,7 +64,8 @@ impl Cause {
 
     /// Returns whether a run of its shape is still needed.
     pub(super) fn is_open(self, log: &Log) -> bool {
-        let mut runs = log.plans().filter(|trial| trial.has_part(self.shape()));
+        let mut runs =
+            log.plans().filter(|trial| trial.has_part(self.shape()) && !trial.is_cut_short);
         runs.clone().count() < ATTEMPTS && runs.all(|trial| trial.result == RunResult::Environment)
     }
 }

@@ -11,7 +11,7 @@ use splitbrain_record::Diagnostic;
 use splitbrain_testbed::config::usage::usage;
 
 use super::recording::Phase;
-use super::template::Choices;
+use super::template::{Choices, literal};
 use crate::search::subject::Subject;
 
 /// The shapes and parts that the code refers to.
@@ -235,9 +235,10 @@ impl Catalog {
             Dimension::Load,
             base.workload.name().into(),
             "workload",
-            serde_json::to_value(&base.workload)?,
+            literal(serde_json::to_value(&base.workload)?),
         );
-        own.choose.insert("alongside".to_string(), vec![serde_json::to_value(&base.alongside)?]);
+        own.choose
+            .insert("alongside".to_string(), vec![literal(serde_json::to_value(&base.alongside)?)]);
 
         self.parts.retain(|part| part.dimension != Dimension::Load);
         for part in &mut self.parts {
@@ -262,7 +263,7 @@ impl Catalog {
             let mut part = Part { name: format!("{}-{task}", general.name), ..general.clone() };
             part.is.push(general.name.clone());
             part.weight = Some(general.weight().div_ceil(tasks.len() as u32));
-            part.choose.insert("task".to_string(), vec![task.as_str().into()]);
+            part.choose.insert("task".to_string(), vec![literal(task.as_str())]);
             self.parts.push(part);
         }
     }

@@ -1,7 +1,7 @@
 //! Checks that a run did what its plan says. Only then does it count as coverage.
 
 use splitbrain_history::{History, Operation};
-use splitbrain_record::{Effect, FaultRecord, RunResult};
+use splitbrain_record::{Effect, FaultRecord};
 use splitbrain_runner::faults::schedule::End;
 use splitbrain_runner::run::evaluate::read_history;
 
@@ -12,8 +12,7 @@ use super::file_names;
 use super::space::Space;
 use crate::search::campaign::FinishedRun;
 
-/// Fills in the trial's `is_complete` and `missed_state`. If an incomplete run has passed, its reason says what
-/// was missing. `point` is the crash point that it aimed at.
+/// Fills in the trial's `is_complete`, `why_incomplete` and `missed_state`. `point` is the crash point that it aimed at.
 pub(super) fn assess(run: &mut FinishedRun, space: &Space, point: Option<&Point>) {
     let parts = space.catalog.named(&run.trial.parts);
 
@@ -24,6 +23,8 @@ pub(super) fn assess(run: &mut FinishedRun, space: &Space, point: Option<&Point>
         let fixed = with_mix.map_or(0, |part| part.faults.len());
         run.trial.is_complete =
             run.record.faults.iter().filter(|fault| fault.took_effect()).count() > fixed;
+        run.trial.why_incomplete =
+            (!run.trial.is_complete).then(|| "no fault had an effect".into());
         return;
     }
 
@@ -39,9 +40,7 @@ pub(super) fn assess(run: &mut FinishedRun, space: &Space, point: Option<&Point>
 
     if let Some(why) = missed.or_else(|| missed_fault(run)) {
         run.trial.is_complete = false;
-        if run.trial.result == RunResult::Pass && run.trial.known.is_empty() {
-            run.trial.why = why;
-        }
+        run.trial.why_incomplete = Some(why);
     }
 }
 

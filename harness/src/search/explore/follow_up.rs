@@ -5,6 +5,8 @@
 
 use serde_json::{Value as Json, json};
 
+use super::template::literal;
+
 /// One step. A plan leaves out those that the store does not support or guarantee.
 pub(super) enum Step<'a> {
     Task(&'a str),
@@ -25,12 +27,12 @@ impl Step<'_> {
 
     /// Returns its faults in the notation of `parts.yaml`. They begin when the fault labelled `previous` is healed.
     pub(super) fn faults(&self, previous: &str) -> Json {
-        let label = self.label();
+        let (label, previous) = (literal(self.label()), literal(previous));
         let after =
             |delay: &str| json!({ "event": "fault-healed", "label": previous, "delay": delay });
         match self {
             Step::Task(name) => json!([
-                { "task": { "name": name, "node": "source", "label": label, "trigger": after("500ms"), "for": "6E + 8s" } },
+                { "task": { "name": literal(*name), "node": "source", "label": label, "trigger": after("500ms"), "for": "6E + 8s" } },
             ]),
             Step::Restart => json!([
                 { "kill": { "node": "source", "label": label, "trigger": after("300ms"), "for": "50ms" } },

@@ -8,6 +8,7 @@
 //!
 //! A `recording` finds the `crash_points` of one state, and later plans aim at each of them. `completeness` checks
 //! that a run has reached its state, and `coverage` steers the planner away from what is covered or costly.
+//! `goals` lists what the search must show in order to pass.
 
 mod calibration;
 mod catalog;
@@ -17,6 +18,7 @@ mod coverage;
 mod crash_points;
 mod file_names;
 mod follow_up;
+mod goals;
 pub mod outcome;
 mod planner;
 mod random;
@@ -32,9 +34,8 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use splitbrain_history::seed::Seed;
-use splitbrain_judge::ExitCode;
 use splitbrain_record::RunResult;
-use splitbrain_reports::text::{ExploreReport, ExploreStep, Finding, Offer, Waiver};
+use splitbrain_reports::text::{ExploreReport, ExploreStep, Offer, Waiver};
 
 pub(super) use self::calibration::time_until_met;
 use self::calibration::{Cause, Failover};
@@ -52,7 +53,10 @@ use super::campaign::log::{Header, Kind, Log};
 use super::campaign::trial::{Recording, Trial};
 use super::campaign::{Campaign, Files, FinishedRun, Next, Proposal, Strategy};
 use super::subject::Subject;
-use super::{findings, from_yaml};
+use super::{findings, from_yaml, to_yaml};
+
+/// How often a plan is repeated if it leaves a goal open.
+const REPETITIONS_MAX: usize = 2;
 
 /// What the user asks of a search.
 #[derive(Clone, Debug, Default)]
@@ -84,8 +88,8 @@ pub struct Explorer<'a> {
     progress: &'a dyn Fn(&ExploreStep<'_>),
     /// The number of plans of this session that count towards the limit.
     started: u32,
-    /// The plans that have failed, and may be repeated.
-    failed: Vec<Proposal>,
+    /// The plans that failed or were inconclusive, and may be repeated.
+    repeatable: Vec<Proposal>,
 }
 
 impl<'a> Explorer<'a> {
@@ -106,29 +110,29 @@ impl<'a> Explorer<'a> {
         let space = Space { subject, catalog, workloads: options.workloads.clone() };
         check_variants(&space)?;
 
-        let failed = unrepeated_plans(&log, &space)?;
+        let repeatable = unrepeated_plans(&log, &space)?;
         let planner =
             Planner::new(space, &log, &options.shapes, options.election.map(Failover::Given))?;
-        Ok((Explorer { planner, options, progress, started: 0, failed }, log))
+        Ok((Explorer { planner, options, progress, started: 0, repeatable }, log))
     }
 
     /// Returns a plan for each target that the search may start.
     pub fn targets(&self) -> Vec<PlannedRun> {
-        let failed = self.failed.iter().map(|proposal| proposal.plan.clone());
-        self.planner.space.targets().into_iter().chain(failed).collect()
+        let repeatable = self.repeatable.iter().map(|proposal| proposal.plan.clone());
+        self.planner.space.targets().into_iter().chain(repeatable).collect()
     }
 
     /// Runs plans until a limit is reached.
-    pub fn run(mut self, mut campaign: Campaign<'_>) -> anyhow::Result<(ExploreReport, ExitCode)> {
+    pub fn run(mut self, mut campaign: Campaign<'_>) -> anyhow::Result<(ExploreReport, RunResult)> {
         self.save_offer(&mut campaign)?;
-        outcome::save_unfinished(&campaign)?;
+        save_unfinished(&campaign)?;
 
         let budget = self.options.budget;
         campaign.run(&mut self, budget)?;
 
         self.save_offer(&mut campaign)?;
-        let is_interrupted = campaign.batch.pool.signals.is_interrupted();
-        outcome::save(&campaign, is_interrupted.then_some("the search was interrupted"))
+        let summary = campaign.conclude(goals::plan(&campaign.log))?;
+        Ok((outcome::save(&campaign.log, &summary, &campaign.batch.directory)?, summary.result))
     }
 
     fn save_offer(&self, campaign: &mut Campaign<'_>) -> anyhow::Result<()> {
@@ -137,27 +141,35 @@ impl<'a> Explorer<'a> {
         campaign.log.write(campaign.batch.directory.path())
     }
 
-    /// Returns a failed plan to run again. A missed time limit needs its confirmation at once. A proven finding
-    /// needs only a reproduction rate, which can wait until the search ends.
+    /// Returns a plan to run again. An inconclusive one is due at once, because the search cannot pass without
+    /// it. A failed one only gives a reproduction rate, which can wait until the search ends.
     fn repetition(&self, campaign: &Campaign<'_>) -> Option<Proposal> {
-        let Options { plans, budget, .. } = self.options;
-        let time_left = budget.saturating_sub(campaign.elapsed());
-        let is_ending = time_left < (3 * usual_duration(&campaign.log)).min(budget / 4)
-            || plans.is_some_and(|plans| self.started >= plans);
+        let running = campaign.running_plans();
+        let mut names = inconclusive_plans(&campaign.log);
+        names.retain(|name| !running.contains(name));
+        if self.is_ending(campaign) {
+            names.extend(findings::to_repeat(&campaign.log, &running));
+        }
 
-        let mut names = findings::to_repeat(&campaign.log, &campaign.running_plans());
-        names.retain(|name| is_ending || !campaign.log.runs_of(name).any(findings::is_proven));
-        self.failed.iter().find(|failed| names.contains(&failed.plan.name.as_str())).cloned()
+        let is_due = |proposal: &&Proposal| names.contains(&proposal.plan.name.as_str());
+        self.repeatable.iter().find(is_due).cloned()
+    }
+
+    /// Returns whether it is too late for new plans. A slow plan and one repetition must still fit.
+    fn is_ending(&self, campaign: &Campaign<'_>) -> bool {
+        let Options { plans, budget, .. } = self.options;
+        let needed = duration_at(90, &campaign.log) + duration_at(50, &campaign.log);
+        let is_late = budget.saturating_sub(campaign.elapsed()) < needed.min(budget / 2);
+        (is_late && self.started > 0) || plans.is_some_and(|plans| self.started >= plans)
     }
 
     fn new_plan(&mut self, campaign: &Campaign<'_>) -> Option<Proposal> {
-        let Options { plans, budget, .. } = self.options;
-        let time_left = budget.saturating_sub(campaign.elapsed());
-        let would_be_cut_short = self.started > 0 && time_left < usual_duration(&campaign.log) / 2;
-        if would_be_cut_short || plans.is_some_and(|plans| self.started >= plans) {
+        if self.is_ending(campaign) {
             return None;
         }
 
+        let Options { plans, budget, .. } = self.options;
+        let time_left = budget.saturating_sub(campaign.elapsed());
         let proposal = self.planner.next(&Situation {
             log: &campaign.log,
             running: campaign.running_parts(),
@@ -204,14 +216,27 @@ impl Strategy for Explorer<'_> {
         run.trial.failover = cause.and_then(|cause| cause.measure(&run.record));
         run.trial.recording = self.recording(run);
 
-        if run.trial.failure.is_some() && !run.trial.is_repetition() {
-            self.failed.push(Proposal { plan: run.plan.clone(), parts: run.trial.parts.clone() });
+        // The planner itself repeats a recording that has found nothing.
+        let is_settled = run.trial.result == RunResult::Pass && run.trial.is_complete;
+        let may_repeat = run.trial.failure.is_some() || !run.trial.has_part(RECORDING);
+        if !is_settled && may_repeat && !run.trial.is_repetition() {
+            run.trial.suite = Some(to_yaml(&run.plan));
+            self.repeatable
+                .push(Proposal { plan: run.plan.clone(), parts: run.trial.parts.clone() });
         }
-        if findings::is_new(log, &run.trial) { Files::Keep } else { Files::Remove }
+
+        let is_needed = !run.trial.is_cut_short && findings::is_new(log, &run.trial);
+        if is_needed { Files::Keep } else { Files::Remove }
+    }
+
+    fn logs_unfinished_runs(&self) -> bool {
+        true
     }
 
     fn observe(&mut self, campaign: &Campaign<'_>, trial: &Trial) -> anyhow::Result<Next> {
-        (self.progress)(&trial.to_step());
+        if !trial.is_cut_short {
+            (self.progress)(&trial.to_step());
+        }
 
         if !trial.is_repetition() {
             self.planner.coverage.finish(trial);
@@ -220,13 +245,33 @@ impl Strategy for Explorer<'_> {
 
         // The files must be usable even if this process is killed.
         if trial.result != RunResult::Pass {
-            let report = outcome::save_unfinished(campaign)?;
-            if self.options.first && report.findings.iter().any(Finding::counts) {
-                return Ok(Next::Stop);
-            }
+            save_unfinished(campaign)?;
         }
-        Ok(if outcome::stopped_by(&campaign.log).is_some() { Next::Stop } else { Next::Continue })
+
+        let has_enough = self.options.first && trial.result == RunResult::Fail;
+        Ok(if has_enough || campaign.log.stopped_by().is_some() {
+            Next::Stop
+        } else {
+            Next::Continue
+        })
     }
+}
+
+fn save_unfinished(campaign: &Campaign<'_>) -> anyhow::Result<()> {
+    let summary = campaign.save_unfinished(goals::plan(&campaign.log))?;
+    outcome::save(&campaign.log, &summary, &campaign.batch.directory).map(drop)
+}
+
+/// Returns the plans that must run again, because they began something that no conclusive run has tested.
+fn inconclusive_plans(log: &Log) -> Vec<&str> {
+    let is_due = |trial: &&Trial| {
+        let finished = log.runs_of(&trial.plan).filter(|run| !run.is_cut_short);
+        trial.suite.is_some()
+            && !log.runs_of(&trial.plan).any(Trial::is_conclusive)
+            && finished.count() <= REPETITIONS_MAX
+            && goals::has_open_goal(trial, log)
+    };
+    log.plans().filter(is_due).map(|trial| trial.plan.as_str()).collect()
 }
 
 /// Returns whether a plan with these parts only prepares others, by measuring the failover or recording files.
@@ -246,23 +291,23 @@ fn check_variants(space: &Space) -> anyhow::Result<()> {
     Ok(())
 }
 
-/// Returns the failed plans that an earlier session had no time to repeat.
+/// Returns the plans that an earlier session had no time to repeat.
 fn unrepeated_plans(log: &Log, space: &Space) -> anyhow::Result<Vec<Proposal>> {
-    let names = findings::to_repeat(log, &BTreeSet::new());
+    let names = [findings::to_repeat(log, &BTreeSet::new()), inconclusive_plans(log)].concat();
 
     let mut proposals = Vec::new();
     for trial in log.plans().filter(|trial| names.contains(&trial.plan.as_str())) {
-        if let Some(failure) = &trial.failure {
-            let plan = from_yaml(&trial.plan, &failure.suite, &space.subject.kinds)?;
+        if let Some(suite) = &trial.suite {
+            let plan = from_yaml(&trial.plan, suite, &space.subject.kinds)?;
             proposals.push(Proposal { plan, parts: trial.parts.clone() });
         }
     }
     Ok(proposals)
 }
 
-/// Returns the median duration of the runs so far.
-fn usual_duration(log: &Log) -> Duration {
+/// Returns a percentile of the durations of the runs so far.
+fn duration_at(percentile: usize, log: &Log) -> Duration {
     let mut durations: Vec<u64> = log.trials.iter().map(|trial| trial.took.0).collect();
     durations.sort_unstable();
-    Duration::from_micros(durations.get(durations.len() / 2).copied().unwrap_or(0))
+    Duration::from_micros(durations.get(durations.len() * percentile / 100).copied().unwrap_or(0))
 }

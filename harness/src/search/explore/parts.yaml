@@ -12,6 +12,7 @@
 #
 #   $name       a variable. Null leaves an entry out, and a list of faults becomes several entries.
 #   ...: $name  the entries of a map
+#   {=: value}  the value itself, even if it looks like this notation
 #   2E, 30/E    a time or a rate in units of the measured failover time
 #   2R          a rate in units of one that keeps the store moderately busy
 #   1E..3E      a random time, or with 1..9 a random number
@@ -322,7 +323,8 @@ parts:
         aftermath: [heal, follow-up]
         size: [3-nodes, 5-nodes]
       choose: { of: [digits, digits, any] }
-      faults: [{ disk-flip: { node: $victim, of: $of, ...: $start, for: 500ms } }]
+      # A file needs some data before a bit in it can be flipped.
+      faults: [{ disk-flip: { node: $victim, of: $of, label: harm, at: $at, when: { acknowledged: 100 }, for: 500ms } }]
 
     - name: replaced-disk
       needs: [known-leader]

@@ -32,9 +32,6 @@ use crate::search::campaign::log::Log;
 /// The most plans that a kind of fault gets in the opening, if it has no effect.
 const OPENING_TRIES: u32 = 2;
 
-/// Restarting all nodes is the costliest step of an audit, and most plans already restart their victim.
-const PLANS_PER_FINAL_KILL: u64 = 4;
-
 /// The length of a recording without faults: enough for a few snapshots.
 const STEADY_LOAD: Time = Time::from_secs(3);
 
@@ -172,10 +169,7 @@ impl Planner {
     /// Returns the next plan; `None` if it must wait for a measurement, or if nothing is left to try.
     pub(super) fn next(&mut self, situation: &Situation<'_>) -> Option<Proposal> {
         let calibration = Calibration::new(self.failover, situation.log);
-        let mut proposal = self.choose(situation, calibration)?;
-
-        let earlier_plans = (self.next - 1) / self.step;
-        proposal.plan.skips_final_kill = !earlier_plans.is_multiple_of(PLANS_PER_FINAL_KILL);
+        let proposal = self.choose(situation, calibration)?;
 
         self.next += self.step;
         self.coverage.start(&proposal.parts);

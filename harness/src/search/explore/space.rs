@@ -24,7 +24,7 @@ use super::calibration::{Calibration, Cause};
 use super::catalog::{Catalog, HARM, Need, Part};
 use super::follow_up::Step;
 use super::random;
-use super::template::{Choices, Draw};
+use super::template::{Choices, Draw, literal};
 use crate::search::exception;
 use crate::search::subject::{Subject, Variant};
 
@@ -490,7 +490,7 @@ fn check_need(need: Need, variant: &Variant, calibration: Calibration) -> Result
 /// its value is drawn. The head of `parts.yaml` explains them.
 fn variables_of(variant: &Variant, nodes: u16, calibration: Calibration) -> Choices {
     let description = &variant.description;
-    let tasks = description.admin.tasks.keys().map(|name| json!(name)).collect();
+    let tasks = description.admin.tasks.keys().map(|name| literal(name.as_str())).collect();
 
     // A service is a further process that belongs to no node.
     let processes = description.numbered_sidecars(nodes + variant.base.target.spares());

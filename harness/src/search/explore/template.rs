@@ -11,6 +11,15 @@ use splitbrain_testbed::config::units::Time;
 /// The key whose value is merged into its map.
 const SPLICE: &str = "...";
 
+/// The only key of a map that stands for its value, unevaluated.
+const LITERAL: &str = "=";
+
+/// Returns a template for exactly this value. Whatever comes from the user or the target must pass through here,
+/// or `go test ./...` would be read as a range.
+pub(super) fn literal(value: impl Into<Json>) -> Json {
+    serde_json::json!({ LITERAL: value.into() })
+}
+
 /// The options of each variable, by its name.
 pub(super) type Choices = BTreeMap<String, Vec<Json>>;
 
@@ -63,7 +72,10 @@ impl<'a> Draw<'a> {
                     items.iter().map(|item| self.fill(item)).collect::<Result<_, _>>()?;
                 Ok(items.into_iter().filter(|item| !item.is_null()).collect())
             }
-            Json::Object(entries) => self.fill_map(entries),
+            Json::Object(entries) => match entries.get(LITERAL) {
+                Some(value) => Ok(value.clone()),
+                None => self.fill_map(entries),
+            },
             other => Ok(other.clone()),
         }
     }

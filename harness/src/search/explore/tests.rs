@@ -3,10 +3,11 @@
 use std::collections::BTreeSet;
 
 use splitbrain_history::Micros;
+use splitbrain_record::SuiteRecord;
 use splitbrain_reports::text::Obstacle;
 use splitbrain_runner::suite::testing::kinds;
 use splitbrain_testbed::FileCall;
-use splitbrain_testbed::results::directory::SuiteDirectory;
+use splitbrain_testbed::results::summary;
 use splitbrain_testbed::target::KnownTargets;
 use splitbrain_testbed::target::description::Description;
 
@@ -93,7 +94,9 @@ impl Search {
 
     fn result(&mut self, waived: &[Waiver]) -> RunResult {
         self.log.header.offer = Offer { waived: waived.to_vec(), ..self.planner.offer() };
-        outcome::report(&self.log, &SuiteDirectory::at(Path::new("nowhere")), None).1
+        let (plan, discarded) = (goals::plan(&self.log), self.log.discarded(&[]));
+        let empty = summary::empty(RunResult::Undecided);
+        splitbrain_judge::conclude(SuiteRecord { plan, discarded, ..empty }).result
     }
 }
 
@@ -149,24 +152,14 @@ fn each_point_gets_a_crash_and_an_error_before_any_is_repeated() {
     );
 
     assert_eq!(search.result(&[Waiver::Machine]), RunResult::Pass);
-    for trial in search.log.trials.iter_mut().filter(|trial| trial.has_part("stopping")) {
-        trial.missed_state = true;
+
+    // One state needs both its recording and a crash.
+    for shape in [RECORDING, CRASH_POINT] {
+        for trial in &mut search.log.trials {
+            trial.is_complete = !(trial.has_part("stopping") && trial.has_part(shape));
+        }
+        assert_eq!(search.result(&[Waiver::Machine]), RunResult::Undecided, "{shape}");
     }
-    assert_eq!(search.result(&[Waiver::Machine]), RunResult::Undecided);
-
-    for trial in search.log.trials.iter_mut().filter(|trial| trial.has_part("stopping")) {
-        trial.recording = None;
-    }
-    assert_eq!(search.result(&[Waiver::Machine]), RunResult::Undecided);
-}
-
-#[test]
-fn each_machine_ends_every_fourth_plan_with_a_kill() {
-    let options = Options { part: "2/2".parse().ok(), ..with_election(400) };
-    let plans = Search::new(small("nodes: 3"), 1, options).plans(5);
-
-    let kills = Vec::from_iter(plans.iter().map(|proposal| !proposal.plan.skips_final_kill));
-    assert_eq!(kills, [true, false, false, false, true]);
 }
 
 #[test]
@@ -258,7 +251,7 @@ fn a_search_without_a_failover_passes_only_if_that_is_waived() {
 }
 
 #[test]
-fn a_search_passes_only_if_most_of_its_plans_did() {
+fn a_search_whose_runs_cannot_start_is_an_error_until_one_does() {
     let mut search = Search::new(small("nodes: 3"), 1, with_election(400));
     let mut result_after = |result| {
         search.step(None);
@@ -267,49 +260,49 @@ fn a_search_passes_only_if_most_of_its_plans_did() {
     };
 
     assert_eq!(result_after(RunResult::Environment), RunResult::Environment);
-    assert_eq!(result_after(RunResult::Pass), RunResult::Undecided);
     assert_eq!(result_after(RunResult::Pass), RunResult::Pass);
     assert_eq!(result_after(RunResult::HarnessBug), RunResult::HarnessBug);
 }
 
 #[test]
-fn a_search_does_not_pass_if_a_known_bug_leaves_most_plans_undecided() {
-    let mut search = Search::new(small("nodes: 3"), 1, with_election(400));
-    search.step(None);
+fn a_fault_without_a_conclusive_plan_is_repeated_and_prevents_a_pass() {
+    let spoilers: [fn(&mut Trial); 2] =
+        [|trial| trial.result = RunResult::Undecided, |trial| trial.is_complete = false];
 
-    for expected in [RunResult::Pass, RunResult::Undecided] {
-        search.step(None);
-        let trial = search.log.trials.last_mut().unwrap();
-        trial.result = RunResult::Undecided;
-        trial.known = vec!["17".to_string()];
+    for spoil in spoilers {
+        let mut search = Search::new(small("nodes: 3"), 1, with_election(400));
+        search.plans(6);
+        let passed = search.log.trials[5].clone();
+        let again = |number| Trial { name: format!("again-{number}"), ..passed.clone() };
 
-        assert_eq!(search.result(&[Waiver::Machine]), expected);
+        spoil(&mut search.log.trials[5]);
+        search.log.trials[5].suite = Some(String::new());
+        for number in 1..=REPETITIONS_MAX {
+            assert_eq!(search.result(&[Waiver::Machine]), RunResult::Undecided);
+            assert_eq!(inconclusive_plans(&search.log), [&passed.plan]);
+            search.log.trials.push(again(number));
+            spoil(search.log.trials.last_mut().unwrap());
+        }
+        assert!(inconclusive_plans(&search.log).is_empty());
+
+        search.log.trials.push(again(9));
+        assert_eq!(search.result(&[Waiver::Machine]), RunResult::Pass);
     }
 }
 
 #[test]
-fn a_search_does_not_pass_if_most_of_its_plans_were_incomplete() {
-    let mut search = Search::new(small("nodes: 3"), 1, with_election(400));
-    search.plans(4);
+fn the_users_workload_is_not_read_as_a_template() {
+    let workload = "{ commands: { run: 'ls ../..', env: { A: 1..5, B: 2R, C: $x + y } } }";
+    let suite = format!("{{ suite: s, target: kv, runs: [{{ name: a, workload: {workload} }}] }}");
+    let kinds = KnownTargets::from_iter([small("nodes: 3")]);
+    let own = from_yaml("s.yaml", &suite, &kinds).unwrap();
 
-    search.log.trials[2].is_complete = false;
-    assert_eq!(search.result(&[Waiver::Machine]), RunResult::Pass);
+    let given = Given { is_suite: true, ..Given::default() };
+    let subject = Subject::new(own.clone(), given, &kinds).unwrap();
+    let (explorer, log) =
+        Explorer::new(subject, with_election(400), Seed(1), None, &|_| {}).unwrap();
 
-    search.log.trials[3].is_complete = false;
-    assert_eq!(search.result(&[Waiver::Machine]), RunResult::Undecided);
-}
-
-#[test]
-fn undecided_plans_with_and_without_a_known_bug_count_together() {
-    let mut search = Search::new(small("nodes: 3"), 1, with_election(400));
-    search.plans(4);
-
-    search.log.trials[2].result = RunResult::Undecided;
-    assert_eq!(search.result(&[Waiver::Machine]), RunResult::Pass);
-
-    search.log.trials[3].result = RunResult::Undecided;
-    search.log.trials[3].known = vec!["17".to_string()];
-    assert_eq!(search.result(&[Waiver::Machine]), RunResult::Undecided);
+    assert_eq!(Search { planner: explorer.planner, log }.step(None).plan.workload, own.workload);
 }
 
 #[test]
@@ -382,18 +375,6 @@ fn a_misspelled_fault_in_a_part_is_an_error() {
         Explorer::new(subject(full(), Given::default()), options, Seed(7), None, &|_| {}).err();
 
     assert!(error.unwrap().to_string().contains("part mine is invalid"));
-}
-
-#[test]
-fn a_changed_input_file_is_another_search() {
-    let file = tempfile::NamedTempFile::new().unwrap();
-    let kind = small(&format!("copies: {{ kv.py: '{}' }}", file.path().display()));
-    let fingerprint = || subject(kind.clone(), Given::default()).fingerprint("");
-
-    let before = fingerprint();
-    std::fs::write(&file, "a bug").unwrap();
-
-    assert_ne!(fingerprint(), before);
 }
 
 #[test]

@@ -5,8 +5,7 @@
 
 use std::collections::BTreeSet;
 
-use splitbrain_record::RunResult;
-use splitbrain_testbed::target::description::exploration::Harm;
+use splitbrain_record::FaultClass;
 
 use super::log_lines;
 use super::symptoms::{Severity, are_alike, name};
@@ -66,11 +65,6 @@ impl<'a> Case<'a> {
         self.failure.harms.iter().map(ToString::to_string).collect()
     }
 
-    /// Returns whether the files of the run prove it, however slow the machine was.
-    pub(super) fn is_proven(&self) -> bool {
-        Severity::for_symptom(&self.observation.symptom) != Severity::TimeLimit
-    }
-
     /// Returns whether nothing that is used for grouping tells the two apart.
     pub(super) fn is_like(&self, other: &Case<'_>) -> bool {
         self.observation.symptom == other.observation.symptom
@@ -78,7 +72,6 @@ impl<'a> Case<'a> {
             && self.line == other.line
             && self.severity() == other.severity()
             && self.failure.harms == other.failure.harms
-            && self.trial.result == other.trial.result
     }
 }
 
@@ -98,7 +91,7 @@ impl<'a> Group<'a> {
     }
 
     /// Returns the harms that all its runs had.
-    fn harms(&self) -> BTreeSet<Harm> {
+    fn harms(&self) -> BTreeSet<FaultClass> {
         let mut common = self.0[0].failure.harms.clone();
         common.retain(|harm| self.0.iter().all(|case| case.failure.harms.contains(harm)));
         common
@@ -112,23 +105,15 @@ impl<'a> Group<'a> {
     /// Counts the runs of a plan that have failed for this cause.
     pub(super) fn failures_of(&self, plan: &str) -> usize {
         let trials = self.0.iter().map(|case| case.trial);
-        let failed = trials.filter(|trial| trial.plan == plan && trial.result == RunResult::Fail);
+        let failed = trials.filter(|trial| trial.plan == plan);
         failed.map(|trial| &trial.name).collect::<BTreeSet<_>>().len()
-    }
-
-    /// Returns whether one of its plans has failed twice.
-    pub(super) fn is_reproduced(&self) -> bool {
-        self.plans().into_iter().any(|plan| self.failures_of(plan) > 1)
     }
 }
 
 /// Returns the groups of a campaign, the most severe first.
 pub(super) fn from_log(log: &Log) -> Vec<Group<'_>> {
     let mut cases: Vec<Case<'_>> = log.trials.iter().flat_map(Case::all_of).collect();
-    cases.retain(|case| !is_excused(log, case.trial));
-    cases.sort_by_key(|case| {
-        (case.trial.result != RunResult::Fail, case.severity(), case.failure.harms.len())
-    });
+    cases.sort_by_key(|case| (case.severity(), case.failure.harms.len()));
 
     let mut groups: Vec<Group<'_>> = Vec::new();
     for case in cases {
@@ -138,10 +123,4 @@ pub(super) fn from_log(log: &Log) -> Vec<Group<'_>> {
         }
     }
     groups
-}
-
-/// Returns whether the judge has left a time limit open, and the same plan has passed in another run.
-fn is_excused(log: &Log, trial: &Trial) -> bool {
-    trial.result != RunResult::Fail
-        && log.runs_of(&trial.plan).any(|run| run.result == RunResult::Pass)
 }

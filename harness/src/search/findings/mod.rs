@@ -5,7 +5,6 @@ mod excerpts;
 mod groups;
 mod log_excerpt;
 mod log_lines;
-mod repeated_write;
 mod symptoms;
 #[cfg(test)]
 mod tests;
@@ -13,24 +12,19 @@ mod tests;
 use std::cmp::Reverse;
 use std::collections::BTreeSet;
 
-use splitbrain_record::{RunRecord, RunResult};
-use splitbrain_reports::text::{self, Finding, FindingStatus, KeptRun};
+use splitbrain_record::{RunRecord, RunResult, SuiteRecord};
+use splitbrain_reports::text::{self, Finding, KeptRun};
 
 pub(super) use self::diagnosis::diagnose;
 use self::groups::{Case, Group};
 use self::symptoms::Severity;
-pub(super) use self::symptoms::is_name as is_symptom;
 use splitbrain_testbed::results::directory::{self, SuiteDirectory};
 
 use super::campaign::log::{Kind, Log};
 use super::campaign::trial::{LogLine, Trial};
 
-/// The most repetitions of one plan, and for one finding.
-const REPETITIONS_OF_PLAN: usize = 3;
-const REPETITIONS_OF_FINDING: usize = 9;
-
-/// The repetitions that measure how often a proven finding recurs.
-const REPETITIONS_FOR_RATE: usize = 2;
+/// The repetitions that measure how often a finding recurs.
+const REPETITIONS: usize = 2;
 
 /// The number of undecided runs with different reasons that are kept, and of those that did not start.
 const UNDECIDED_KEPT: usize = 5;
@@ -56,17 +50,7 @@ pub(super) fn is_familiar(log: &Log, trial: &Trial) -> bool {
 /// Returns whether a failed run has a case that a finding may need to show.
 fn has_new_case(log: &Log, trial: &Trial) -> bool {
     let earlier: Vec<Case<'_>> = log.trials.iter().flat_map(Case::all_of).collect();
-
-    for case in Case::all_of(trial) {
-        let alike = earlier.iter().filter(|other| other.is_like(&case)).count();
-        // Any missed time limit may become the one that a repetition confirms.
-        let may_be_confirmed =
-            !case.is_proven() && !trial.is_repetition() && alike < REPETITIONS_OF_FINDING;
-        if alike == 0 || may_be_confirmed {
-            return true;
-        }
-    }
-    false
+    Case::all_of(trial).iter().any(|case| earlier.iter().all(|other| !other.is_like(case)))
 }
 
 /// Returns whether a run without a failure has one of the first few reasons for its result.
@@ -75,15 +59,10 @@ fn has_new_reason(log: &Log, trial: &Trial) -> bool {
         .trials
         .iter()
         .filter(|other| other.result == trial.result && other.known == trial.known);
-    let reasons: BTreeSet<_> = alike.map(|other| log_lines::pattern(&other.why)).collect();
+    let reasons: BTreeSet<_> = alike.map(|other| log_lines::pattern(other.reason())).collect();
 
     let limit = if trial.result == RunResult::Pass { 1 } else { UNDECIDED_KEPT };
-    reasons.len() < limit && !reasons.contains(&log_lines::pattern(&trial.why))
-}
-
-/// Returns whether the files of a failed run prove something, however slow the machine was.
-pub(super) fn is_proven(trial: &Trial) -> bool {
-    Case::all_of(trial).iter().any(Case::is_proven)
+    reasons.len() < limit && !reasons.contains(&log_lines::pattern(trial.reason()))
 }
 
 /// Returns the plans that should run again, to learn whether their findings repeat. No finding is repeated
@@ -99,35 +78,25 @@ fn next_repetition<'a>(group: &Group<'a>, log: &Log, running: &BTreeSet<&str>) -
 
     let plans = group.plans();
     let spent: usize = plans.iter().map(|plan| repetitions(plan)).sum();
-    // A rate needs a fixed number of runs, while a confirmation needs only one more failure.
-    let is_done = if group.0[0].is_proven() {
-        spent >= REPETITIONS_FOR_RATE
-    } else {
-        group.is_reproduced() || spent >= REPETITIONS_OF_FINDING
-    };
-    if is_done || !plans.is_disjoint(running) {
-        return None;
-    }
-
-    let mut by_severity = group.0.iter().map(|case| case.trial.plan.as_str());
-    by_severity.find(|plan| repetitions(plan) < REPETITIONS_OF_PLAN)
+    let is_due = spent < REPETITIONS && plans.is_disjoint(running);
+    is_due.then_some(group.0[0].trial.plan.as_str())
 }
 
-/// Returns the findings: first those that count, and among them the most severe.
+/// Returns the findings, the most severe first.
 pub(super) fn from_log(log: &Log, directory: &SuiteDirectory) -> Vec<Finding> {
     let mut findings = Vec::new();
     for group in groups::from_log(log) {
         findings.push(describe(&group, log, directory, &findings));
     }
-    findings.sort_by_key(|finding| !finding.counts());
     findings
 }
 
-/// Returns the reason why a campaign fails, if any of its findings counts.
-pub(super) fn reason_to_fail(findings: &[Finding]) -> Option<String> {
-    let titles: Vec<String> =
-        findings.iter().filter(|finding| finding.counts()).map(Finding::title).collect();
-    if titles.is_empty() { None } else { Some(format!("found {}", titles.join("; "))) }
+/// Returns the last line of a campaign's report. It names the findings, or else gives the judge's reason.
+pub(super) fn last_line(findings: &[Finding], summary: &SuiteRecord) -> String {
+    if findings.is_empty() {
+        return summary.exit_reason.clone();
+    }
+    format!("found {}", Vec::from_iter(findings.iter().map(Finding::title)).join("; "))
 }
 
 /// Writes each finding's bug report into its run directory.
@@ -181,7 +150,6 @@ fn describe(
         is_unreadable: shown.is_unreadable(),
         symptoms: shown.symptoms(),
         harms: shown.harms(),
-        status: status(group),
         seconds: first_seen,
         plans: group.plans().len(),
         run: trial.name.clone(),
@@ -193,6 +161,7 @@ fn describe(
             trial.parts.join(", ")
         },
         why: observation.what.clone(),
+        remarks: trial.remarks.clone(),
         fatal_line: observation.fatal_line.clone(),
         log_lines: telling_lines(group, shown, log),
         tried: log.runs_of(&trial.plan).count(),
@@ -209,8 +178,6 @@ fn describe(
 /// How well a case serves as the example of its finding. The lowest is the best, and earlier fields count more.
 #[derive(PartialEq, Eq, PartialOrd, Ord)]
 struct ExampleRank {
-    /// Whether it is a missed time limit that no repetition has confirmed.
-    is_unconfirmed: bool,
     /// A run with one stall point names the cause, even if one with many has worse symptoms.
     stall_points: usize,
     severity: Severity,
@@ -224,7 +191,6 @@ impl ExampleRank {
         let is_single = group.failures_of(&case.trial.plan) < 2;
         let is_stall_sweep = log.header.kind == Kind::StallSweep;
         ExampleRank {
-            is_unconfirmed: is_single && !case.is_proven(),
             stall_points: if is_stall_sweep { case.trial.parts.len() } else { 0 },
             severity: case.severity(),
             harms: case.failure.harms.len(),
@@ -245,17 +211,6 @@ fn other_runs(kept: &[Case<'_>], shown: &Case<'_>) -> Vec<KeptRun> {
         runs.push(KeptRun { name: case.trial.name.clone(), why });
     }
     runs
-}
-
-fn status(group: &Group<'_>) -> FindingStatus {
-    let first = &group.0[0];
-    if first.is_proven() {
-        FindingStatus::Proven
-    } else if group.is_reproduced() {
-        FindingStatus::Confirmed
-    } else {
-        FindingStatus::Unconfirmed
-    }
 }
 
 /// Returns the lines of a run that no passing run has, first those that most runs of its group have.

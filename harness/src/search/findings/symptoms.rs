@@ -3,8 +3,8 @@
 use splitbrain_history::verdict::AnomalyKind;
 use splitbrain_record::{CheckName, Metric, Symptom};
 
-/// The gates that are broken if the store is too slow, which a busy machine can cause.
-pub(super) const TIME_LIMITS: [CheckName; 5] = [
+/// The gates that are broken if the store is too slow.
+const TIME_LIMITS: [CheckName; 5] = [
     CheckName::CameBack,
     CheckName::Settled,
     CheckName::Gate(Metric::Convergence),
@@ -62,12 +62,4 @@ pub(super) fn are_alike(first: &Symptom, second: &Symptom) -> bool {
 /// Returns the name of the anomaly or the gate.
 pub(super) fn name(symptom: &Symptom) -> String {
     if *symptom == Symptom::Anything { "failure".to_string() } else { symptom.to_string() }
-}
-
-/// Returns whether a finding can have a symptom with this name.
-pub(in crate::search) fn is_name(name: &str) -> bool {
-    match name.parse() {
-        Ok(Symptom::Check(check)) => check.is_gate(),
-        Ok(other) => other != Symptom::Anything,
-    }
 }

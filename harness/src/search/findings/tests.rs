@@ -3,10 +3,7 @@
 use std::path::Path;
 
 use splitbrain_history::seed::Seed;
-use splitbrain_testbed::config::from_json;
-use splitbrain_testbed::target::description::exploration::Harm::{
-    self, Network, PowerCut, Restart,
-};
+use splitbrain_record::FaultClass::{self, Network, PowerCut, Restart};
 
 use super::*;
 use crate::search::campaign::log::Header;
@@ -17,7 +14,7 @@ fn passed(plan: &str) -> Trial {
 }
 
 /// Returns a failed run with these anomalies and gates, the most severe first.
-fn failed(plan: &str, symptoms: &str, harms: &[Harm]) -> Trial {
+fn failed(plan: &str, symptoms: &str, harms: &[FaultClass]) -> Trial {
     let observation = |name: &str| Observation::new(name.parse().unwrap(), String::new());
     let failure = Failure {
         symptoms: symptoms.split(' ').map(observation).collect(),
@@ -32,7 +29,7 @@ fn with(mut trial: Trial, change: impl FnOnce(&mut Failure)) -> Trial {
     trial
 }
 
-fn crashed(plan: &str, line: &str, harms: &[Harm]) -> Trial {
+fn crashed(plan: &str, line: &str, harms: &[FaultClass]) -> Trial {
     with(failed(plan, "no-crash settled", harms), |failure| {
         failure.symptoms[0].fatal_line = Some(line.into())
     })
@@ -81,7 +78,7 @@ fn a_run_joins_only_a_finding_with_the_same_worst_symptom() {
 fn harms_that_only_some_runs_have_do_not_split_a_finding() {
     let trials = [
         failed("a", "stale-read", &[Network, Restart]),
-        failed("b", "stale-read", &[Network, Harm::Clock]),
+        failed("b", "stale-read", &[Network, FaultClass::Clock]),
     ];
     assert_eq!(summary(&trials), ["a 2"]);
     assert!(is_familiar(&log(&trials[..1]), &trials[1]));
@@ -106,26 +103,14 @@ fn unreadable_data_ranks_with_lost_writes() {
 }
 
 #[test]
-fn a_missed_time_limit_counts_only_if_it_repeats() {
-    let late = failed("a", "came-back", &[Restart]);
-    let mut trials = vec![late.clone(), again(passed("a"))];
-    assert_eq!(findings(&trials)[0].status, FindingStatus::Unconfirmed);
+fn a_finding_is_repeated_twice_and_stays_a_finding_if_the_repetitions_pass() {
+    let mut trials = vec![failed("a", "came-back", &[Restart]), again(passed("a"))];
     assert_eq!(to_repeat(&log(&trials), &BTreeSet::new()), ["a"]);
     assert!(to_repeat(&log(&trials), &["a"].into()).is_empty());
 
-    trials.push(again(late));
-    assert_eq!(findings(&trials)[0].status, FindingStatus::Confirmed);
-    assert!(to_repeat(&log(&trials), &BTreeSet::new()).is_empty());
-}
-
-#[test]
-fn a_starved_run_is_excused_only_by_a_repetition_that_passes() {
-    let starved = Trial { result: RunResult::Undecided, ..failed("a", "settled", &[Restart]) };
-    let mut trials = vec![starved.clone(), again(starved)];
-    assert_eq!(findings(&trials)[0].status, FindingStatus::Unconfirmed);
-
     trials.push(again(passed("a")));
-    assert!(findings(&trials).is_empty());
+    assert!(to_repeat(&log(&trials), &BTreeSet::new()).is_empty());
+    assert_eq!((findings(&trials)[0].failed, findings(&trials)[0].tried), (1, 3));
 }
 
 #[test]
@@ -141,31 +126,9 @@ fn a_finding_quotes_no_line_that_a_later_passing_run_has() {
 }
 
 #[test]
-fn a_known_bug_excuses_only_its_own_symptoms_harms_and_line() {
-    let known = serde_json::json!([
-        { "symptoms": ["lost-write"], "under": ["power-cut"], "issue": "1" },
-        { "symptoms": ["no-crash", "settled"], "log": "no entry", "issue": "2" },
-        { "symptoms": ["serving"], "log": "giving up", "issue": "3" },
-    ]);
-    let remaining = |trial: Trial| {
-        let mut failure = trial.failure.unwrap();
-        diagnosis::remove_known(&mut failure, &from_json::<Vec<_>>(&known).unwrap(), |text| {
-            text == "giving up"
-        });
-        failure.symptoms.len()
-    };
-
-    assert_eq!(remaining(failed("a", "lost-write", &[Restart, PowerCut])), 0);
-    assert_eq!(remaining(failed("a", "lost-write duplicate", &[Restart, PowerCut])), 1);
-    assert_eq!(remaining(failed("a", "lost-write", &[Restart])), 1);
-    assert_eq!(remaining(failed("a", "serving", &[])), 0);
-    assert_eq!(remaining(failed("a", "settled", &[])), 1);
-    assert_eq!(remaining(crashed("a", "panic: no entry 7", &[])), 0);
-    assert_eq!(remaining(crashed("a", "panic: bad snapshot", &[])), 2);
-
+fn two_different_crashes_in_one_run_are_two_findings() {
     let second = crashed("a", "panic: bad snapshot", &[]).failure.unwrap().symptoms.remove(0);
     let both =
         with(crashed("a", "panic: no entry 7", &[]), |failure| failure.symptoms.insert(1, second));
-    assert_eq!(findings(std::slice::from_ref(&both)).len(), 2);
-    assert_eq!(remaining(both), 1);
+    assert_eq!(findings(&[both]).len(), 2);
 }

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use splitbrain_history::Micros;
-use splitbrain_record::{RunRecord, SuiteRecord};
+use splitbrain_record::{RunRecord, SuitePlan, SuiteRecord};
 use splitbrain_runner::suite::plan::PlannedRun;
 
 use crate::search::campaign::log::{Header, Kind, Log};
@@ -37,7 +37,11 @@ impl Repetitions<'_> {
         campaign.run(&mut self, Duration::MAX)?;
 
         campaign.records.sort_by(|a, b| a.name.cmp(&b.name));
-        campaign.batch.conclude(campaign.records, self.plans.len())
+        campaign.conclude(self.suite_plan())
+    }
+
+    fn suite_plan(&self) -> SuitePlan {
+        SuitePlan::for_tests(self.plans.iter().map(|plan| &plan.name))
     }
 }
 
@@ -52,7 +56,7 @@ impl Strategy for Repetitions<'_> {
     }
 
     fn observe(&mut self, campaign: &Campaign<'_>, trial: &Trial) -> anyhow::Result<Next> {
-        campaign.batch.save(campaign.records.clone(), self.plans.len())?;
+        campaign.batch.save(campaign.batch.summary(self.suite_plan(), campaign.records.clone()))?;
         (self.progress)(&campaign.records, trial.took);
         Ok(Next::Continue)
     }

@@ -17,10 +17,8 @@ use std::time::Duration;
 
 use splitbrain_history::seed::Seed;
 use splitbrain_judge::ExitCode;
-use splitbrain_record::RunResult;
-use splitbrain_reports::text::{
-    self, ExploreStep, Finding, StallOutcome, StallRow, StallSweepReport,
-};
+use splitbrain_record::{Cause, Goal, SuitePlan};
+use splitbrain_reports::text::{self, ExploreStep, StallOutcome, StallRow, StallSweepReport};
 use splitbrain_runner::run::batch::selection::Part;
 use splitbrain_runner::suite::plan::PlannedRun;
 use splitbrain_testbed::config::units::Time;
@@ -31,10 +29,9 @@ use self::plans::Planner;
 use self::points::{Point, Tally};
 use self::preparation::Preparation;
 use self::stalls::Stalls;
+use super::campaign::Campaign;
 use super::campaign::log::{Header, Kind, Log};
 use super::campaign::trial::Trial;
-use super::campaign::{Campaign, FinishedRun};
-use super::explore::outcome::stopped_by;
 use super::findings;
 use super::subject::Subject;
 
@@ -91,7 +88,7 @@ impl<'a> StallSweep<'a> {
 
     /// Records the functions, and tries them.
     pub fn run(&self, mut campaign: Campaign<'_>) -> anyhow::Result<StallSweepReport> {
-        campaign.save_unfinished_summary()?;
+        campaign.save_unfinished(campaign.log.empty_plan())?;
         campaign.run(&mut Preparation::new(self)?, self.scope.budget)?;
 
         let failover = preparation::failover(&campaign.log);
@@ -114,17 +111,11 @@ impl<'a> StallSweep<'a> {
         self.conclude(&campaign, &points, is_any_selected, notes)
     }
 
-    /// Gives a run of the sweep its result and its failure.
-    fn judge(&self, log: &Log, run: &mut FinishedRun) {
-        // The summary of a sweep has the results of its trials.
-        run.record = findings::diagnose(run, log, self.subject);
-    }
-
     /// Shows a finished run, and saves a summary that does not pass if this process is killed.
     fn announce(&self, campaign: &Campaign<'_>, trial: &Trial) -> anyhow::Result<()> {
         let parts = points::summary(&trial.parts);
         (self.progress)(&ExploreStep { plan: &parts.join(", "), ..trial.to_step() });
-        campaign.save_unfinished_summary()
+        campaign.save_unfinished(campaign.log.empty_plan()).map(drop)
     }
 
     fn notes(&self, log: &Log, failover: Option<Time>, length: Time) -> Vec<String> {
@@ -160,18 +151,14 @@ impl<'a> StallSweep<'a> {
         let tally = Tally::from_log(log);
         let rows: Vec<StallRow> = points.iter().map(|point| tally.row(point)).collect();
 
+        let summary = campaign.conclude(suite_plan(log, points, is_any_selected))?;
+        let exit = batch.pool.signals.exit_code(ExitCode::from_result(summary.result));
         let findings = findings::from_log(log, &batch.directory);
-        let is_interrupted = batch.pool.signals.is_interrupted();
-        let (result, reason) = decide(log, &rows, &findings, is_any_selected, is_interrupted);
-        let exit = batch.pool.signals.exit_code(ExitCode::from_result(result));
-
-        // `records` has only the runs whose files are kept, so the result of their summary is replaced with
-        // that of the whole sweep. With 0 planned runs, the summary reports none as missing.
-        let mut summary = batch.summarize(campaign.records.clone(), 0);
-        summary.result = result;
-        summary.exit_code = exit as u8;
-        summary.exit_reason.clone_from(&reason);
-        batch.write(&summary)?;
+        let reason = match exit {
+            ExitCode::Pass if rows.is_empty() => "all points belong to other parts".to_string(),
+            ExitCode::Pass => "the store survived every stall that was tried".to_string(),
+            _ => findings::last_line(&findings, &summary),
+        };
         findings::write_pages(&findings, &summary.runs, &batch.directory);
 
         let list = batch.directory.path().join(text::STALL_POINTS_FILE);
@@ -191,54 +178,30 @@ impl<'a> StallSweep<'a> {
     }
 }
 
-/// Returns the result of a sweep, and the reason for it.
-fn decide(
-    log: &Log,
-    rows: &[StallRow],
-    findings: &[Finding],
-    is_any_selected: bool,
-    is_interrupted: bool,
-) -> (RunResult, String) {
-    if let Some(reason) = findings::reason_to_fail(findings) {
-        return (RunResult::Fail, reason);
+/// Returns what a sweep must show: the store passes without faults, and with a stall at each point that its
+/// threads reach.
+fn suite_plan(log: &Log, points: &[Point], is_any_selected: bool) -> SuitePlan {
+    let mut plan = log.empty_plan();
+    plan.add_goal(preparation::recording_goal(log));
+    if !is_any_selected && preparation::passed_recording(log).is_some() {
+        plan.add_gap(Cause::FaultMissed, "none of the selected functions runs under load");
     }
 
-    let harness_bug = log.trials.iter().find(|trial| trial.result == RunResult::HarnessBug);
-    if let Some(trial) = harness_bug.or(preparation::failed_recording(log)).or(stopped_by(log)) {
-        return (trial.result, format!("{}: {}", trial.name, trial.why));
+    let tally = Tally::from_log(log);
+    let is_unreached =
+        |point: &&Point| tally.attempts_at(point).outcome() == StallOutcome::NotReached;
+    let (unreached, others): (Vec<&Point>, Vec<&Point>) = points.iter().partition(is_unreached);
+    if unreached.len() * UNREACHED_ONE_IN > points.len() {
+        plan.add_gap(Cause::FaultMissed, "many points were not reached");
     }
 
-    if is_interrupted {
-        return (RunResult::Undecided, "the sweep was interrupted".to_string());
+    for point in others.into_iter().map(Point::to_string) {
+        let trials = log.trials.iter().filter(|trial| trial.has_part(&point));
+        plan.add_goal(Goal {
+            name: format!("the stall point `{point}`"),
+            runs: trials.map(|trial| trial.name.clone()).collect(),
+            why_untested: Some("no run failed, but the budget ran out; --resume continues".into()),
+        });
     }
-    match lack_of_evidence(rows, findings, is_any_selected) {
-        Some(doubt) => (RunResult::Undecided, doubt.to_string()),
-        None if rows.is_empty() => {
-            (RunResult::Pass, "all points belong to other parts".to_string())
-        }
-        None => (RunResult::Pass, "the store survived every stall that was tried".to_string()),
-    }
-}
-
-/// Returns why a sweep cannot pass although none of its findings counts.
-fn lack_of_evidence(
-    rows: &[StallRow],
-    findings: &[Finding],
-    is_any_selected: bool,
-) -> Option<&'static str> {
-    let count = |outcome| rows.iter().filter(|row| row.outcome == outcome).count();
-
-    if !findings.is_empty() {
-        Some("a time limit was missed, but no repetition confirmed it")
-    } else if !is_any_selected {
-        Some("none of the selected functions runs under load")
-    } else if count(StallOutcome::NotTried) > 0 {
-        Some("no run failed, but the budget ran out; --resume continues")
-    } else if count(StallOutcome::Undecided) > 0 {
-        Some("no run failed, but some stall points were inconclusive")
-    } else if count(StallOutcome::NotReached) * UNREACHED_ONE_IN > rows.len() {
-        Some("many points were not reached")
-    } else {
-        None
-    }
+    plan
 }

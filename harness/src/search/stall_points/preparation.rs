@@ -1,6 +1,6 @@
 //! The first runs of a sweep: one records the functions, and some measure the failover.
 
-use splitbrain_record::{EventRecord, RunResult};
+use splitbrain_record::{EventRecord, Goal, RunResult};
 use splitbrain_runner::run::evaluate::read_events;
 use splitbrain_testbed::config::units::Time;
 
@@ -9,6 +9,7 @@ use crate::search::campaign::log::Log;
 use crate::search::campaign::trial::Trial;
 use crate::search::campaign::{Campaign, Files, FinishedRun, Next, Proposal, Strategy};
 use crate::search::explore::time_until_met;
+use crate::search::findings;
 
 const RECORDING: &str = "recording";
 
@@ -57,7 +58,7 @@ impl Strategy for Preparation<'_> {
     }
 
     fn assess(&mut self, log: &Log, run: &mut FinishedRun) -> Files {
-        self.sweep.judge(log, run);
+        findings::diagnose(run, log, self.sweep.subject);
 
         let micros = run.record.faults.first().and_then(time_until_met);
         run.trial.failover = micros.map(|micros| Time::from_millis((micros / 1000) as u32));
@@ -82,14 +83,12 @@ pub(super) fn recorded(campaign: &Campaign<'_>) -> anyhow::Result<Vec<EventRecor
     read_events(&campaign.runs.run(&recording.name).events())
 }
 
-/// Returns the last recording, if none has passed.
-pub(super) fn failed_recording(log: &Log) -> Option<&Trial> {
-    if passed_recording(log).is_some() {
-        return None;
-    }
-    log.runs_of(RECORDING).last()
+/// Returns the goal that the store passes without faults. If it does not, we can't blame a failure on a stall.
+pub(super) fn recording_goal(log: &Log) -> Goal {
+    let runs = log.runs_of(RECORDING).map(|trial| trial.name.clone()).collect();
+    Goal { name: "the store without faults".to_string(), runs, why_untested: None }
 }
 
-fn passed_recording(log: &Log) -> Option<&Trial> {
+pub(super) fn passed_recording(log: &Log) -> Option<&Trial> {
     log.runs_of(RECORDING).find(|trial| trial.result == RunResult::Pass)
 }

@@ -1,7 +1,6 @@
 //! The strategy of a sweep: tries many points on each cluster, and each of them alone if that fails.
 
 use splitbrain_record::{Effect, FaultRecord, RunResult, Symptom};
-use splitbrain_reports::text::Finding;
 use splitbrain_runner::suite::plan::PlannedRun;
 use splitbrain_testbed::config::units::Time;
 
@@ -11,8 +10,7 @@ use super::preparation::PAUSE;
 use crate::search::campaign::log::Log;
 use crate::search::campaign::trial::Trial;
 use crate::search::campaign::{Campaign, Files, FinishedRun, Next, Proposal, Strategy};
-use crate::search::explore::outcome::stopped_by;
-use crate::search::{findings, from_yaml};
+use crate::search::findings;
 
 /// The names of runs with many points begin with this. A run that tries one of them alone adds a suffix.
 const PREFIX: &str = "stalls-";
@@ -106,19 +104,6 @@ impl Stalls<'_> {
         None
     }
 
-    /// Returns a plan that has missed a time limit, which only a repetition can confirm.
-    fn repetition(&self, campaign: &Campaign<'_>) -> Option<Proposal> {
-        let log = &campaign.log;
-        let names = findings::to_repeat(log, &campaign.running_plans());
-
-        let is_unconfirmed =
-            |trial: &&Trial| names.contains(&trial.plan.as_str()) && !findings::is_proven(trial);
-        let trial = log.plans().find(is_unconfirmed)?;
-        let failure = trial.failure.as_ref()?;
-        let plan = from_yaml(&trial.plan, &failure.suite, &self.sweep.subject.kinds).ok()?;
-        Some(Proposal { plan, parts: trial.parts.clone() })
-    }
-
     fn plan(&self, name: &str, points: &[Point]) -> PlannedRun {
         let plan = self.sweep.planner.stalls(name, points, self.length);
         plan.expect("it differs from the example only in its functions")
@@ -127,13 +112,13 @@ impl Stalls<'_> {
     /// Returns whether no further points are tried.
     fn has_first_finding(&self, campaign: &Campaign<'_>) -> bool {
         self.sweep.scope.until_failure
-            && findings::from_log(&campaign.log, &campaign.runs).iter().any(Finding::counts)
+            && campaign.log.trials.iter().any(|trial| trial.result == RunResult::Fail)
     }
 }
 
 impl Strategy for Stalls<'_> {
     fn propose(&mut self, campaign: &Campaign<'_>) -> Option<Proposal> {
-        if let Some(proposal) = self.narrowing(campaign).or_else(|| self.repetition(campaign)) {
+        if let Some(proposal) = self.narrowing(campaign) {
             return Some(proposal);
         }
         if self.has_first_finding(campaign) {
@@ -143,7 +128,7 @@ impl Strategy for Stalls<'_> {
     }
 
     fn assess(&mut self, log: &Log, run: &mut FinishedRun) -> Files {
-        self.sweep.judge(log, run);
+        findings::diagnose(run, log, self.sweep.subject);
 
         if !run.trial.has_part(PAUSE) {
             separate_missed_points(run);
@@ -158,7 +143,7 @@ impl Strategy for Stalls<'_> {
 
         let names_cause = trial.result == RunResult::Fail && !trial.has_part(IN_TURN);
         let is_over = (names_cause && self.has_first_finding(campaign))
-            || stopped_by(&campaign.log).is_some();
+            || campaign.log.stopped_by().is_some();
         Ok(if is_over { Next::Stop } else { Next::Continue })
     }
 }

@@ -261,7 +261,7 @@ impl Cluster {
                 self.signal(node, Signal::Resume).await?;
             }
             // `Start` does not wait until the node is ready. `Restart` is `Start` and then `AwaitReady`.
-            NodeChange::Start => self.start_node(node).await?,
+            NodeChange::Start => self.start_in_turn(node).await?,
             NodeChange::AwaitReady => self.await_restart(node).await?,
             NodeChange::Restart => self.restart(node).await?,
             // Get a spare or a removed member ready to be added to the cluster.
@@ -392,7 +392,7 @@ impl Cluster {
     }
 
     async fn restart(&self, node: NodeId) -> anyhow::Result<()> {
-        self.start_node(node).await?;
+        self.start_in_turn(node).await?;
         self.await_restart(node).await
     }
 

@@ -126,6 +126,8 @@ impl Cluster {
             watchdog: Default::default(),
             activity: RwLock::default(),
             starting: Default::default(),
+            restart_turn: Default::default(),
+            restarting: Default::default(),
         })
     }
 }

@@ -102,7 +102,7 @@ impl Cluster {
         self.start_node(node).await?;
         drop(starting);
 
-        if self.target.description().launch.one_by_one {
+        if self.target.description().launch.one_by_one.at_first_start() {
             // A fault that ends the node during its first start also starts it again.
             while !self.wait_until_ready(node).await? {
                 let exit = tokio::time::timeout(POLL_INTERVAL, self.unexpected_exit()).await;
@@ -307,6 +307,26 @@ impl Cluster {
         Ok(())
     }
 
+    /// Starts a node again. If the target starts its nodes one by one, this first waits for the node whose
+    /// restart is still in progress.
+    pub(super) async fn start_in_turn(&self, node: NodeId) -> anyhow::Result<()> {
+        if !self.target.description().launch.one_by_one.at_restarts() {
+            return self.start_node(node).await;
+        }
+
+        // The lock is fair, so nodes get their turns in the order in which they asked.
+        let _turn = self.restart_turn.lock().await;
+        let previous = self.restarting.lock().take();
+        if let Some(previous) = previous.filter(|previous| *previous != node) {
+            // Whoever restarted that node reports it if it never becomes ready.
+            self.wait_until_ready(previous).await.ok();
+        }
+
+        self.start_node(node).await?;
+        *self.restarting.lock() = Some(node);
+        Ok(())
+    }
+
     /// Starts a node and its sidecars, without waiting for them.
     pub(super) async fn start_node(&self, node: NodeId) -> anyhow::Result<()> {
         let _guard = self.activity.read().await;
@@ -336,6 +356,7 @@ impl Cluster {
             tokio::time::sleep(POLL_INTERVAL).await;
         }
 
+        self.restarting.lock().take_if(|restarting| *restarting == node);
         self.proxies.refresh(self.parent(node)).await?;
         Ok(true)
     }

@@ -96,6 +96,10 @@ pub struct Cluster {
     activity: RwLock<()>,
     /// Held while a node is started outside any fault, so that a kill does not overtake the start.
     starting: tokio::sync::Mutex<()>,
+    /// With `one-by-one`, held while a restart waits for its turn.
+    restart_turn: tokio::sync::Mutex<()>,
+    /// With `one-by-one`, the node that was restarted last, until it is ready.
+    restarting: Mutex<Option<NodeId>>,
 }
 
 impl Cluster {

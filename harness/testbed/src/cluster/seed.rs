@@ -41,7 +41,7 @@ fn joins_a_leading_seed(description: &Description) -> bool {
         || names.any(|name| name.starts_with("seed.") || name.starts_with("n1."));
 
     has_seed
-        && description.launch.one_by_one
+        && description.launch.one_by_one.at_first_start()
         && description.reports_leader()
         && description.status.ready.is_none()
 }

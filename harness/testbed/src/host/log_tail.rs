@@ -180,6 +180,12 @@ pub fn tail(log: &Path, limit: u64) -> std::io::Result<String> {
     Ok(String::from_utf8_lossy(&bytes).into_owned())
 }
 
+/// Returns whether the last 16 MiB of a log in a node's `directory` contain `text`.
+pub fn contains(directory: &Path, text: &str) -> bool {
+    let logs = LOGS.map(|log| tail(&directory.join(log), 16 << 20));
+    logs.iter().flatten().any(|log| log.contains(text))
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

@@ -58,8 +58,7 @@ pub fn not_a_suite(path: &Path) -> anyhow::Error {
     error("is not a suite directory: it has no summary.json", help)
 }
 
-/// Returns a summary without runs, for tests.
-#[doc(hidden)]
+/// Returns a summary without runs. It stands in for the suite of a run that was copied elsewhere.
 pub fn empty(result: splitbrain_record::RunResult) -> SuiteRecord {
     use splitbrain_record::{HostRecord, SCHEMA_VERSION};
     SuiteRecord {
@@ -73,8 +72,10 @@ pub fn empty(result: splitbrain_record::RunResult) -> SuiteRecord {
         command: String::new(),
         directory: String::new(),
         host: HostRecord { processors: 2, kernel: String::new() },
+        plan: Default::default(),
         runs: Vec::new(),
-        planned: None,
+        discarded: Vec::new(),
+        repeated: Vec::new(),
         part: None,
         repeat: None,
         has_answer: false,

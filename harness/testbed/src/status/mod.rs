@@ -109,6 +109,12 @@ impl ClusterStatus {
         self
     }
 
+    /// Returns the status as if these nodes had never been members.
+    pub fn without_all(mut self, nodes: &BTreeSet<NodeId>) -> ClusterStatus {
+        self.samples.retain(|node, _| !nodes.contains(node));
+        self
+    }
+
     /// Returns the groups that have a replica on a node that answers.
     pub fn groups(&self) -> BTreeSet<GroupId> {
         self.all_replicas().map(|(_, replica)| replica.group).collect()

@@ -4,8 +4,8 @@ use std::collections::BTreeSet;
 
 use splitbrain_history::Micros;
 use splitbrain_record::{
-    Assertion, AssertionCoverage, AssertionState, Cause, Check, CheckName, Execution, Expectation,
-    Incident, Outcome, Reporter, RunRecord, RunResult, process_name,
+    Assertion, AssertionCoverage, AssertionState, Cause, Check, CheckName, Execution, Incident,
+    Outcome, Reporter, RunRecord, process_name,
 };
 
 use super::commands;
@@ -76,22 +76,4 @@ fn messages(run: &Facts<'_>, state: AssertionState) -> BTreeSet<String> {
 /// Returns the assertion coverage of all workloads in these runs.
 pub fn assertion_coverage(runs: &[RunRecord]) -> AssertionCoverage {
     AssertionCoverage::sum(runs.iter().flat_map(RunRecord::workloads).map(|run| &run.assertions))
-}
-
-/// Gives the last run of a complete suite the broken gate `required-assertions` if one never held. A run
-/// that did not pass may have ended before reaching it, so this needs a pass of all runs.
-pub fn with_required_assertions(mut runs: Vec<RunRecord>) -> Vec<RunRecord> {
-    let missing = assertion_coverage(&runs).missing();
-    if !missing.is_empty()
-        && runs.iter().all(|run| run.result == RunResult::Pass)
-        && let Some(last) = runs.last_mut()
-    {
-        let outcome = Outcome::broken(format!(
-            "a required assertion never held: {}",
-            wording::messages(&missing)
-        ));
-        let check = Check::new(CheckName::RequiredAssertions, "each holds in some run", outcome);
-        *last = crate::extended(last, &Expectation::default(), &[check]);
-    }
-    runs
 }

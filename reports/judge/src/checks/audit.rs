@@ -64,8 +64,9 @@ fn durable(run: &Facts<'_>, judgements: &[Judgement], required: &[FinalRead]) ->
             run.unknown(Cause::NoResponse, why)
         }
         (None, Some(_)) if has_loss => record::Outcome::Broken(record::Proof {
-            summary: "the restart lost writes".to_string(),
+            summary: "writes are missing after the restart".to_string(),
             anomalies: [AnomalyKind::LostWrite].into(),
+            ..record::Proof::default()
         }),
         (None, Some(restarted)) => responses(run.history, required, restarted),
         (None, None) => run.unknown(Cause::NoResponse, "the audit stopped at an earlier problem"),

@@ -1,30 +1,43 @@
 //! Decides the exit code of `splitbrain compare` from a suite and its comparison with a baseline.
 
-use splitbrain_record::{RunResult, SuiteRecord};
+use splitbrain_record::{Cause, RunResult, SuiteRecord};
 
-use crate::ExitCode;
 use crate::measure::regression::Comparison;
+use crate::{ExitCode, conclude};
 
-/// Returns the exit code and its reason. A comparison never masks a failure of the suite itself.
-pub fn against_baseline(now: &SuiteRecord, comparison: &Comparison) -> (ExitCode, &'static str) {
-    let own = ExitCode::from_result(now.result);
-    let is_worse = comparison.worse().count() > 0;
-    match now.result {
-        RunResult::Fail => (own, own.meaning()),
-        _ if is_worse => {
-            (ExitCode::Fail, "a result or a measurement got worse than in the baseline")
+/// Returns the exit code and its reason. The suite's own result counts too, and whatever could not be compared
+/// is a gap in its plan.
+pub fn against_baseline(now: &SuiteRecord, comparison: &Comparison) -> (ExitCode, String) {
+    let mut suite = now.clone();
+    if let Some(why) = what_was_not_compared(comparison) {
+        suite.plan.add_gap(Cause::Imprecise, why);
+    }
+
+    let suite = conclude(suite);
+    let code = ExitCode::from_result(suite.result);
+    match suite.result {
+        RunResult::Fail => (code, suite.exit_reason),
+        _ if comparison.worse().next().is_some() => {
+            (ExitCode::Fail, "a measurement got worse than in the baseline".to_string())
         }
-        RunResult::Pass if comparison.lacks_samples() => {
-            (ExitCode::Undecided, "undecided: nothing could be compared with the baseline")
-        }
-        RunResult::Pass if !comparison.uncompared.is_empty() => {
-            (ExitCode::Undecided, "undecided: some runs of the baseline could not be compared")
-        }
-        RunResult::Pass if now.exit_code != 0 => {
-            (ExitCode::Undecided, "undecided: the suite was stopped early")
-        }
-        RunResult::Pass => (own, "every run ended as expected, and none got worse"),
-        _ => (own, own.meaning()),
+        RunResult::Pass => (code, "every run ended as expected, and none got worse".to_string()),
+        _ => (code, suite.exit_reason),
+    }
+}
+
+fn what_was_not_compared(comparison: &Comparison) -> Option<String> {
+    let too_noisy = comparison.too_noisy();
+    if comparison.compared.is_empty() {
+        Some("nothing could be compared with the baseline".to_string())
+    } else if !comparison.uncompared.is_empty() {
+        Some("some tests could not be compared with the baseline".to_string())
+    } else if comparison.busier.is_some() {
+        Some("latencies were not compared, because the machine was busier".to_string())
+    } else if !too_noisy.is_empty() {
+        let measures = too_noisy.join(", ");
+        Some(format!("too few runs to compare {measures}; add baselines, or use `run --repeat`"))
+    } else {
+        None
     }
 }
 
@@ -35,11 +48,9 @@ mod tests {
     use crate::tests::sample_suite;
 
     fn suite(result: RunResult) -> SuiteRecord {
-        SuiteRecord {
-            result,
-            exit_code: ExitCode::from_result(result) as u8,
-            ..sample_suite("release-gate")
-        }
+        let mut suite = sample_suite("release-gate");
+        suite.runs[0].result = result;
+        suite
     }
 
     fn comparison(significance: Significance) -> Comparison {
@@ -71,7 +82,10 @@ mod tests {
         let missing = vec![("b".to_string(), "it was not run now".to_string())];
         let partly = Comparison { uncompared: missing, ..held.clone() };
         assert_eq!(code(RunResult::Pass, &partly), ExitCode::Undecided);
-        let stopped = SuiteRecord { exit_code: 130, ..suite(RunResult::Pass) };
+        let busier = Comparison { busier: Some((0.9, 0.1)), ..held.clone() };
+        assert_eq!(code(RunResult::Pass, &busier), ExitCode::Undecided);
+        let mut stopped = suite(RunResult::Pass);
+        stopped.runs.pop();
         assert_eq!(against_baseline(&stopped, &held).0, ExitCode::Undecided);
     }
 }

@@ -1,25 +1,28 @@
 //! The gates of every run: nodes come back, none crashes, and the healed cluster catches up.
 
+use std::collections::BTreeSet;
+
+use splitbrain_history::operation::NodeId;
 use splitbrain_record::{
-    Cause, Check, CheckName, Convergence, Metric, Outcome, Phase, Settling, units,
+    Cause, Check, CheckName, Convergence, Metric, Outcome, Phase, Proof, Settling, units,
 };
 
-use crate::facts::Facts;
-use crate::measure::Window;
+use crate::facts::{Crash, Facts};
 use crate::measure::serving::time_of;
-use crate::wording;
+use crate::measure::{END, Window};
+use crate::{tolerated, wording};
 
 /// Returns the gates. The first broken one becomes the reason for the result, and `came-back` explains a crash.
 pub(crate) fn gates(run: &Facts<'_>) -> Vec<Check> {
     let mut gates = came_back(run);
-    gates.push(no_crash(run));
+    gates.extend(no_crash(run));
     gates.push(settled(run));
     gates.extend(converged(run));
     gates
 }
 
 /// Returns a check for each fault that the store did not recover from, including the audit's restart.
-fn came_back(run: &Facts<'_>) -> Vec<Check> {
+pub(crate) fn came_back(run: &Facts<'_>) -> Vec<Check> {
     let mut checks = Vec::new();
     for fault in &run.faults {
         let Some(failure) = &fault.failure else { continue };
@@ -28,22 +31,39 @@ fn came_back(run: &Facts<'_>) -> Vec<Check> {
 
         let began = if fault.healed.is_some() { fault.requested } else { fault.heal_requested };
         let wait = began.zip(fault.failed).map(|(from, to)| Window { from, to });
-        checks.push(missed_recovery(run, what, wait.unwrap_or_default()));
+        let active =
+            Window { from: fault.requested.unwrap_or_default(), to: fault.failed.unwrap_or(END) };
+        let mut crashed = crashed_in(active, run);
+        crashed.retain(|node| fault.victims.contains(node));
+        checks.push(missed_recovery(run, what, crashed, wait.unwrap_or_default()));
     }
 
     if let Some((failed, why)) = run.restart_failure {
         let what = format!("after the final restart of all nodes, {why}");
         let wait =
             Window { from: time_of(run.events, Phase::Restart).unwrap_or(failed), to: failed };
-        checks.push(missed_recovery(run, what, wait));
+        checks.push(missed_recovery(run, what, crashed_in(wait, run), wait));
     }
     checks
 }
 
-/// Returns the check for a store that did not recover during `wait`.
-fn missed_recovery(run: &Facts<'_>, what: String, wait: Window) -> Check {
+fn crashed_in(period: Window, run: &Facts<'_>) -> BTreeSet<NodeId> {
+    let is_within = |crash: &&Crash| crash.at.is_some_and(|at| period.touches(at, at));
+    run.crashes.iter().filter(is_within).map(|crash| crash.node).collect()
+}
+
+/// Returns the check for a store that did not recover during `wait`. A slow machine cannot excuse that if
+/// nodes have `crashed`.
+fn missed_recovery(
+    run: &Facts<'_>,
+    what: String,
+    crashed: BTreeSet<NodeId>,
+    wait: Window,
+) -> Check {
     let outcome = match run.doubt().starvation.explains(wait) {
-        _ if !run.crashes.is_empty() => Outcome::broken(what),
+        _ if !crashed.is_empty() => {
+            Outcome::Broken(Proof { summary: what, crashed, ..Proof::default() })
+        }
         Some(starved) => {
             let starved = units::duration(starved);
             let why = format!("{what}, but the machine was overloaded for {starved}");
@@ -54,15 +74,35 @@ fn missed_recovery(run: &Facts<'_>, what: String, wait: Window) -> Check {
     Check::new(CheckName::CameBack, "every node recovers from a fault", outcome)
 }
 
-fn no_crash(run: &Facts<'_>) -> Check {
-    let outcome = if !run.crashes.is_empty() {
-        Outcome::broken(run.crashes.join(", "))
+/// Returns one check for the crashes that fail the run, and another for those that are tolerated.
+fn no_crash(run: &Facts<'_>) -> Vec<Check> {
+    let may_crash = tolerated::expectation(run).may_crash;
+    let (tolerated, unexpected): (Vec<&Crash>, Vec<&Crash>) =
+        run.crashes.iter().partition(|crash| may_crash.contains(&crash.node));
+
+    let mut outcomes = Vec::new();
+    if !unexpected.is_empty() {
+        outcomes.push(crash_proof(&unexpected));
     } else if let Some(exit) = &run.doubtful_exit {
-        Outcome::Unknown(Cause::NoResponse, exit.clone())
-    } else {
-        Outcome::Held("0".to_string())
-    };
-    Check::new(CheckName::NoCrash, "no node crashes", outcome)
+        outcomes.push(Outcome::Unknown(Cause::NoResponse, exit.clone()));
+    }
+    if !tolerated.is_empty() {
+        outcomes.push(crash_proof(&tolerated));
+    }
+    if outcomes.is_empty() {
+        outcomes.push(Outcome::Held("0".to_string()));
+    }
+
+    let check = |outcome| Check::new(CheckName::NoCrash, "no node crashes", outcome);
+    outcomes.into_iter().map(check).collect()
+}
+
+fn crash_proof(crashes: &[&Crash]) -> Outcome {
+    Outcome::Broken(Proof {
+        summary: Vec::from_iter(crashes.iter().map(|crash| crash.what.as_str())).join(", "),
+        crashed: crashes.iter().map(|crash| crash.node).collect(),
+        ..Proof::default()
+    })
 }
 
 /// Requires that every node responds and, if the nodes report log positions, has caught up.

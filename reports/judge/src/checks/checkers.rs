@@ -45,6 +45,7 @@ pub(crate) fn checks(
             (Verdict::Fail, None) => Outcome::Broken(Proof {
                 summary: if found.is_empty() { summary.clone() } else { violation.clone() },
                 anomalies: found.keys().copied().collect(),
+                ..Proof::default()
             }),
             (Verdict::Fail, Some(Recheck { how, .. })) => Outcome::Unknown(
                 Cause::HarnessBug,

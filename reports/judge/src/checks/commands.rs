@@ -13,16 +13,18 @@ use crate::wording;
 pub(crate) fn checks(run: &Facts<'_>) -> Vec<Check> {
     let mut checks = Vec::new();
     for CommandStats { name, executions, ok, .. } in stats(run) {
-        let outcome = match worst_execution(&name, run) {
-            Some((_, outcome)) => outcome,
-            None if ok > 0 => {
-                Outcome::Held(format!("in {ok} of {}", units::counted(executions, "execution")))
-            }
-            None if is_skipped(&name, run) => Outcome::NotApplicable("a command was killed".into()),
-            // The seed decides which commands run, so the report lists the others for the whole suite.
-            None => continue,
-        };
-        checks.push(Check::new(CheckName::Command(name), "exit code 0", outcome));
+        let mut outcomes = Vec::from_iter(problems(&name, run).map(|(_, outcome)| outcome));
+        if outcomes.is_empty() && ok > 0 {
+            let all = units::counted(executions, "execution");
+            outcomes.push(Outcome::Held(format!("in {ok} of {all}")));
+        } else if outcomes.is_empty() && is_skipped(&name, run) {
+            outcomes.push(Outcome::NotApplicable("a command was killed".into()));
+        }
+
+        // The seed decides which commands run, so the report lists the others for the whole suite.
+        for outcome in outcomes {
+            checks.push(Check::new(CheckName::Command(name.clone()), "exit code 0", outcome));
+        }
     }
     checks
 }
@@ -33,11 +35,13 @@ fn is_skipped(name: &str, run: &Facts<'_>) -> bool {
         && run.executions.iter().any(|execution| execution.end == ExecutionEnd::Killed)
 }
 
-/// Returns a command's first failure or, if it has none, its first execution without a verdict.
-fn worst_execution<'a>(name: &str, run: &Facts<'a>) -> Option<(&'a Execution, Outcome)> {
+/// Returns a command's first failure, and then its first execution without a verdict. The second still counts
+/// if the first is a known bug.
+fn problems<'a>(name: &str, run: &Facts<'a>) -> impl Iterator<Item = (&'a Execution, Outcome)> {
     let own = run.executions.iter().filter(|execution| execution.name == name);
-    let problems = own.filter_map(|execution| Some((*execution, problem(execution, run)?)));
-    problems.min_by_key(|(_, outcome)| !outcome.is_broken())
+    let all = own.filter_map(|execution| Some((*execution, problem(execution, run)?)));
+    let (failed, undecided): (Vec<_>, Vec<_>) = all.partition(|(_, outcome)| outcome.is_broken());
+    failed.into_iter().take(1).chain(undecided.into_iter().take(1))
 }
 
 /// Returns the outcome of an execution, unless it succeeded or we killed it.
@@ -76,7 +80,7 @@ fn problem(execution: &Execution, run: &Facts<'_>) -> Option<Outcome> {
 
 /// Returns the execution that decided each check that did not hold.
 pub(crate) fn incidents(run: &Facts<'_>) -> Vec<Incident> {
-    let worst = names(run).into_iter().filter_map(|name| worst_execution(name, run));
+    let worst = names(run).into_iter().filter_map(|name| problems(name, run).next());
     worst.map(|(execution, _)| incident(execution)).collect()
 }
 

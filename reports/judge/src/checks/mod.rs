@@ -9,7 +9,6 @@ pub(crate) mod checkers;
 pub(crate) mod command_evidence;
 pub(crate) mod commands;
 pub(crate) mod completed;
-pub(crate) mod controls;
 pub(crate) mod effect;
 pub(crate) mod evidence;
 pub(crate) mod gates;

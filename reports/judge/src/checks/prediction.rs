@@ -1,4 +1,4 @@
-//! The checks on what a suite predicts: the cause of a canary's anomaly, and the dates of known bugs.
+//! The check that a canary's anomaly has the predicted cause.
 
 use splitbrain_history::verdict::{AnomalyKind, Judgement};
 use splitbrain_history::{Micros, Operation};
@@ -35,19 +35,4 @@ fn anomaly_time(culprit: &Operation) -> Micros {
         Some(completed) if !culprit.op.wait().is_zero() => completed.at,
         _ => culprit.invoked.at,
     }
-}
-
-/// Requires that no known bug is past its `until`. Returns `None` if the run has no known bugs.
-pub(crate) fn known_bugs(run: &Facts<'_>) -> Option<Check> {
-    let check = |outcome| Check::new(CheckName::KnownBugs, "none has expired", outcome);
-
-    let mut names = Vec::new();
-    for bug in &run.setup.known {
-        let name = format!("{} ({})", bug.anomaly, bug.issue);
-        if let Some(until) = bug.until.filter(|until| run.setup.day > *until) {
-            return Some(check(Outcome::broken(format!("{name} was to be fixed by {until}"))));
-        }
-        names.push(name);
-    }
-    (!names.is_empty()).then(|| check(Outcome::Held(names.join(", "))))
 }

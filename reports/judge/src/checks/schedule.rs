@@ -16,7 +16,10 @@ pub(crate) fn checks(faults: &[FaultRecord], was_stopped: bool) -> Vec<Check> {
         Some(why) if !was_stopped => Outcome::Unknown(Cause::FaultMissed, why),
         _ => Outcome::Held(count.clone()),
     };
-    let any = Outcome::evidence(effective > 0, Cause::FaultMissed, count);
+    let any = match faults.iter().find_map(why_untested) {
+        Some(why) if effective == 0 => Outcome::Unknown(Cause::FaultMissed, why),
+        _ => Outcome::evidence(effective > 0, Cause::FaultMissed, count),
+    };
 
     let mut checks = vec![
         Check::new(CheckName::FaultsTookEffect, "every listed or injected fault", every),

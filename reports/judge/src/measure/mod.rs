@@ -26,6 +26,7 @@ pub mod rate;
 pub mod recovery;
 pub mod regions;
 pub mod regression;
+pub(crate) mod repeated_write;
 pub mod schedule;
 pub mod serving;
 pub mod starvation;

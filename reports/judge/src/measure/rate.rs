@@ -12,16 +12,15 @@ use splitbrain_record::{Check, CheckName, RunRecord, RunResult, Symptom};
 
 use super::main_anomaly::main_anomaly;
 
-/// Returns the symptom that identifies a recorded run: the expected anomaly if it was found,
-/// else the first anomaly, else the first broken gate.
+/// Returns the symptom that identifies a recorded run. One that fails the run comes before an expected
+/// or known one, and an anomaly comes before a gate.
 pub fn symptom_of(run: &RunRecord) -> Symptom {
-    if let Some(shown) = main_anomaly(&run.judgements, run.main_kind()) {
-        return Symptom::Anomaly(shown.anomaly.kind);
-    }
-    let symptoms = run.gates().flat_map(Check::symptoms);
-    let is_known =
-        |symptom: &Symptom| run.result == RunResult::Fail && run.expectation.allows(symptom);
-    symptoms.min_by_key(is_known).unwrap_or(Symptom::Anything)
+    let anomaly = main_anomaly(&run.judgements, run.main_kind());
+    let anomaly = anomaly.map(|shown| Symptom::Anomaly(shown.anomaly.kind));
+    let new_anomaly = anomaly.clone().filter(|symptom| !run.expectation.allows(symptom));
+    let new_gate = run.gates().flat_map(|gate| run.expectation.unexpected(gate)).next();
+    let any_gate = run.gates().flat_map(Check::symptoms).next();
+    new_anomaly.or(new_gate).or(anomaly).or(any_gate).unwrap_or(Symptom::Anything)
 }
 
 /// How many runs show the symptom, of those that decided.

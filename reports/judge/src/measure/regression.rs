@@ -17,9 +17,6 @@ use std::collections::BTreeMap;
 use splitbrain_history::Micros;
 use splitbrain_record::{Purpose, RunRecord, SuiteRecord, units};
 
-/// How much the lengths of two loads may differ, in percent, in addition to one operation timeout.
-const LOAD_TOLERANCE: u64 = 10;
-
 /// Critical values of the t-distribution for p = 0.0001, by degrees of freedom. A comparison makes
 /// about 30 tests, so one in 300 comparisons of equal builds is a false alarm.
 const CRITICAL_VALUES: [(usize, f64); 16] = [
@@ -52,8 +49,8 @@ const BACKGROUND_TOLERANCE: f64 = 0.1;
 /// made a run of ZooKeeper 3.3 times as slow.
 const SINGLE_RUN_FACTOR: f64 = 10.0;
 
-/// If only a factor above this could be detected, the measure counts as not measured.
-const DETECTABLE_MAX: f64 = 100.0;
+/// A measure counts as held only if a regression by this factor would have been detected.
+const DETECTABLE_MAX: f64 = SINGLE_RUN_FACTOR;
 
 /// A measure that is compared.
 #[derive(Clone, Copy)]
@@ -117,7 +114,7 @@ pub enum Significance {
     Held,
     /// Significantly worse.
     Worse,
-    /// There are too few runs to estimate the noise.
+    /// There are too few runs to tell even a large regression from noise.
     NotMeasured,
 }
 
@@ -145,7 +142,7 @@ pub struct MeasureChange {
 pub struct Comparison {
     /// Each measure for all tests together, then for each test.
     pub compared: Vec<MeasureChange>,
-    /// Tests of the baseline that cannot be compared, with the reason.
+    /// Tests that cannot be compared, with the reason.
     pub uncompared: Vec<(String, String)>,
     /// Tests that the baseline does not have.
     pub new: Vec<String>,
@@ -160,10 +157,12 @@ impl Comparison {
         self.compared.iter().filter(|compared| compared.significance == Significance::Worse)
     }
 
-    /// Whether there are too few runs to compare any measure.
-    pub fn lacks_samples(&self) -> bool {
-        let mut together = self.compared.iter().filter(|compared| compared.test.is_none());
-        together.all(|compared| compared.significance == Significance::NotMeasured)
+    /// Returns the measures that are too noisy to compare, even in all tests together.
+    pub fn too_noisy(&self) -> Vec<&'static str> {
+        let together = self.compared.iter().filter(|compared| compared.test.is_none());
+        let unknown =
+            together.filter(|compared| compared.significance == Significance::NotMeasured);
+        unknown.map(|compared| compared.measure).collect()
     }
 }
 
@@ -179,7 +178,8 @@ pub fn compare(now: &SuiteRecord, baseline: &[SuiteRecord], least: f64) -> Compa
             uncompared.push((name.clone(), "the new suite has no such test".to_string()));
             continue;
         };
-        match before.iter().chain(now).find_map(|run| differs(now[0], run)) {
+        let other_plan = before.iter().chain(now).find_map(|run| differs(now[0], run));
+        match other_plan.or_else(|| missing_measure(before, now)) {
             Some(what) => uncompared.push((name.clone(), what)),
             None => comparable.push(TestRuns { name, before, now }),
         }
@@ -238,7 +238,8 @@ fn compare_measures(
     together
 }
 
-/// The tests of suites by name. One that `run --repeat` carried out several times is one test.
+/// Returns the runs of each test, by its name. `run --repeat` gives a test several runs, and each workload in
+/// `alongside` counts as a test of its own.
 fn tests<'s>(
     suites: impl IntoIterator<Item = &'s SuiteRecord>,
 ) -> BTreeMap<String, Vec<&'s RunRecord>> {
@@ -250,13 +251,23 @@ fn tests<'s>(
                 Some((without_number, _)) if is_repeated => without_number,
                 _ => run.name.as_str(),
             };
-            tests.entry(name.to_string()).or_default().push(run);
+            for workload in run.workloads() {
+                // Commands have no measures, so the workloads beside them stand in for them.
+                if !workload.commands.is_empty() && !run.alongside.is_empty() {
+                    continue;
+                }
+                let name = match &workload.subdirectory {
+                    Some(subdirectory) => format!("{name}/{subdirectory}"),
+                    None => name.to_string(),
+                };
+                tests.entry(name).or_default().push(workload);
+            }
         }
     }
     tests
 }
 
-/// Returns the parameter in which two runs differ, if that makes them incomparable.
+/// Returns how the plans of two runs differ, if that makes them different tests.
 fn differs(now: &RunRecord, then: &RunRecord) -> Option<String> {
     if now.target.name != then.target.name || now.target.nodes != then.target.nodes {
         return Some("its target or number of nodes differs".to_string());
@@ -272,13 +283,26 @@ fn differs(now: &RunRecord, then: &RunRecord) -> Option<String> {
         return Some("its clients, rate or timeout differ".to_string());
     }
 
-    let tolerance = then.load.0 * LOAD_TOLERANCE / 100 + now.timeout.0;
-    if now.load.0.abs_diff(then.load.0) > tolerance {
-        let now = units::duration(now.load);
-        let then = units::duration(then.load);
+    if now.duration != then.duration {
+        let [now, then] = [now.duration, then.duration].map(units::duration);
         return Some(format!("its duration is {now}, was {then}"));
     }
-    None
+    (now.listed_faults != then.listed_faults).then(|| "its faults differ".to_string())
+}
+
+/// Returns why a test's measures cannot be compared. A recovery that never ended has no value, for example.
+fn missing_measure(before: &[&RunRecord], now: &[&RunRecord]) -> Option<String> {
+    let has_value = |run: &&RunRecord, measure: &Measure| (measure.read)(run).is_some();
+    let mut measures = MEASURES.to_vec();
+    measures.retain(|measure| before.iter().any(|run| has_value(run, measure)));
+    if measures.is_empty() {
+        return Some(
+            "it has no measurements; add a built-in workload with `alongside`".to_string(),
+        );
+    }
+
+    let missing = measures.iter().find(|measure| !now.iter().all(|run| has_value(run, measure)))?;
+    Some(format!("its {} was not measured this time", missing.name))
 }
 
 /// Describes the first setting that differs between two targets.
@@ -446,6 +470,9 @@ impl TTest {
             Some(threshold) if estimate.difference > threshold => {
                 (threshold.exp(), Significance::Worse)
             }
+            Some(threshold) if threshold > DETECTABLE_MAX.ln() => {
+                (threshold.exp(), Significance::NotMeasured)
+            }
             Some(threshold) => (threshold.exp(), Significance::Held),
         };
         MeasureChange {
@@ -460,15 +487,14 @@ impl TTest {
     }
 
     /// Returns the difference above which the measure counts as worse. Returns `None` if the noise is
-    /// unknown, or so large that only a factor above [`DETECTABLE_MAX`] would be detected.
+    /// unknown.
     fn threshold(&self, estimate: &Estimate) -> Option<f64> {
         let measured_noise = self.critical? * estimate.variance.sqrt();
         let (_, lowest_critical) = CRITICAL_VALUES[CRITICAL_VALUES.len() - 1];
         let assumed_noise = lowest_critical * DEVIATION_MIN * estimate.unit_variance.sqrt();
         let least_ratio = if estimate.runs_now == 1 { SINGLE_RUN_FACTOR } else { 1.0 + self.least };
 
-        let threshold = measured_noise.max(assumed_noise).max(least_ratio.ln());
-        if threshold > DETECTABLE_MAX.ln() { None } else { Some(threshold) }
+        Some(measured_noise.max(assumed_noise).max(least_ratio.ln()))
     }
 }
 
@@ -545,7 +571,7 @@ mod tests {
             let comparison = compare(&noisy(seed, 1.0), &baseline, LEAST);
             assert_eq!(worse(&comparison), Vec::<String>::new(), "{seed}");
             assert!(comparison.uncompared.is_empty() && comparison.new.is_empty());
-            assert!(!comparison.lacks_samples());
+            assert!(comparison.too_noisy().is_empty());
         }
     }
 
@@ -615,7 +641,9 @@ mod tests {
     #[test]
     fn a_baseline_of_one_run_is_not_enough() {
         let comparison = compare(&noisy(1, 9.0), &[noisy(2, 1.0)], LEAST);
-        assert!(comparison.lacks_samples() && comparison.worse().next().is_none());
+        assert!(
+            comparison.too_noisy().len() == MEASURES.len() && comparison.worse().next().is_none()
+        );
     }
 
     #[test]
@@ -634,7 +662,32 @@ mod tests {
         suite.repeat = Some(5);
         let comparison = compare(&noisy(9, 1.0), &[suite], LEAST);
         assert!(comparison.new.is_empty() && comparison.uncompared.is_empty());
-        assert!(!comparison.lacks_samples());
+        assert!(comparison.too_noisy().is_empty());
+    }
+
+    #[test]
+    fn a_test_is_identified_by_its_plan_and_not_by_how_long_it_took() {
+        let baseline = noisy(1, 1.0);
+        let mut now = baseline.clone();
+        now.runs[0].load = Micros(99_000_000);
+        now.runs[1].duration = Micros(99_000_000);
+        now.runs[2].listed_faults.push("kill for 1s".into());
+        now.runs[3].recovery = None;
+
+        let uncompared = compare(&now, &[baseline], LEAST).uncompared;
+        assert_eq!(Vec::from_iter(uncompared.iter().map(|(name, _)| name)), ["b", "c", "d"]);
+    }
+
+    #[test]
+    fn a_workload_alongside_is_compared_too() {
+        let with_alongside = |seed, slower| {
+            let mut suite = noisy(seed, 1.0);
+            let other = noisy(seed, slower).runs.remove(0);
+            suite.runs[0].alongside = vec![RunRecord { subdirectory: Some("set".into()), ..other }];
+            suite
+        };
+        let baseline = Vec::from_iter((0..5).map(|seed| with_alongside(seed, 1.0)));
+        assert_eq!(worse(&compare(&with_alongside(9, 50.0), &baseline, LEAST)), ["a/set recovery"]);
     }
 
     #[test]

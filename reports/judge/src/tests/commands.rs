@@ -1,7 +1,7 @@
 //! Variations of a recorded run of the user's own workload, which passes under a partition.
 
 use splitbrain_history::Micros;
-use splitbrain_record::{CommandKind, Event, Execution, ExecutionEnd};
+use splitbrain_record::{CommandKind, Execution, SuitePlan, SuiteRecord};
 
 use super::*;
 
@@ -80,7 +80,8 @@ fn a_required_assertion_must_hold_in_one_run_of_the_suite() {
     const REQUIRED: Edit = (r#""expectation":"#, r#""required_assertions":["*"],"expectation":"#);
     let result = |edits: &[Edit], states: [&str; 2]| {
         let runs = states.map(|state| judge_case(CASE, edits, &[&assertion(state)]));
-        worst(with_required_assertions(runs.into()).iter().map(|run| run.result))
+        let plan = SuitePlan::for_tests([&runs[0].name]);
+        conclude(SuiteRecord { plan, runs: runs.into(), ..sample_suite("release-gate") }).result
     };
 
     assert_eq!(result(&[], ["awaited", "awaited"]), RunResult::Pass);

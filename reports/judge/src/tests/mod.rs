@@ -5,12 +5,14 @@
 
 mod commands;
 mod properties;
+mod suite;
+mod tolerated;
 
 use std::fs;
 use std::path::{Path, PathBuf};
 
 use splitbrain_history::jsonl;
-use splitbrain_record::{Expectation, Purpose, json};
+use splitbrain_record::{Event, ExecutionEnd, json};
 
 use super::*;
 
@@ -167,7 +169,8 @@ fn a_fault_without_effect_does_not_hide_other_doubts_about_a_trial() {
     let as_trial = |added: &[&str]| {
         let record = judge_case("pass", &[], added);
         assert_eq!(record.result, RunResult::Undecided, "{}", record.why);
-        extended(&record, &of_random_faults(), &[]).result
+        judge_case("pass", &[(r#""has_backup""#, r#""optional_faults":true,"has_backup""#)], added)
+            .result
     };
 
     assert_eq!(as_trial(&[without_effect]), RunResult::Pass);
@@ -177,39 +180,9 @@ fn a_fault_without_effect_does_not_hide_other_doubts_about_a_trial() {
 }
 
 #[test]
-fn known_bugs_do_not_hide_other_doubts_about_a_trial() {
-    let known =
-        Expectation { may_break: ["lost-write".parse().unwrap()].into(), ..of_random_faults() };
-    let as_trial = |edits: &[Edit], added: &[&str]| {
-        let record = judge_case("lost-write", edits, added);
-        assert_eq!(record.result, RunResult::Fail, "{}", record.why);
-        extended(&record, &known, &[]).result
-    };
-
-    assert_eq!(as_trial(&[], &[]), RunResult::Pass);
-    for doubt in [r#"{"stop-overdue":{"node":"n1"}}"#, r#"{"panicked":"index"}"#] {
-        assert_ne!(as_trial(&[], &[doubt]), RunResult::Pass, "{doubt}");
-    }
-    assert_eq!(as_trial(&[NO_EFFECT], &[]), RunResult::Undecided);
-    let unmeasured_check = (r#""has_backup""#, r#""checks":["mine"],"has_backup""#);
-    assert_eq!(as_trial(&[unmeasured_check], &[]), RunResult::Undecided);
-}
-
-#[test]
 fn a_crash_before_the_load_is_a_problem_of_the_environment() {
     let no_load = (r#"{"phase":"load"}"#, r#"{"aborted":"n3 did not start"}"#);
     assert_eq!(decision("crash", &[no_load], &[]), "environment: n3 did not start");
-}
-
-#[test]
-fn a_known_bug_fails_the_run_when_it_is_overdue_or_absent() {
-    let next_day = (r#""day":"2026-11-21""#, r#""day":"2026-11-22""#);
-    insta::assert_snapshot!(decision("known-bug", &[next_day], &[]), @"fail: gate known-bugs: required none has expired, measured stale-read (#7) was to be fixed by 2026-11-21");
-    let known =
-        (r#""expectation""#, r##""known":[{"anomaly":"stale-read","issue":"#7"}],"expectation""##);
-    insta::assert_snapshot!(decision("pass", &[known], &[]), @"fail: no stale-read was found; if the bug is fixed, remove it from `known`: stale-read (#7)");
-    assert_eq!(judge_case("pass", &[known, NO_EFFECT], &[]).result, RunResult::Undecided);
-    insta::assert_snapshot!(decision("lost-write", &[known], &[]), @"fail: expected stale-read, but not lost-write: 1 of 17 acknowledged writes lost, sent at 2.850 s, 150 ms before fault 1 (kill of n2)");
 }
 
 #[test]
@@ -274,33 +247,6 @@ fn a_canary_without_faults_fails_only_with_enough_evidence() {
     assert_eq!(enough, "fail: no lost-write was found");
     let expected = "undecided: not enough evidence";
     assert!(too_little.starts_with(expected), "{too_little}");
-}
-
-#[test]
-fn a_canary_passes_only_if_its_control_passes() {
-    let with_control = |case| {
-        let purpose = Purpose::Control { of: "case".to_string() };
-        let control =
-            RunRecord { name: "case-control".to_string(), purpose, ..judge_case(case, &[], &[]) };
-        let canary = with_controls(vec![judge_case("canary", &[], &[]), control]).remove(0);
-        format!("{}: {}", canary.result, canary.why)
-    };
-    insta::assert_snapshot!(with_control("pass"), @"pass: found lost-write, as predicted; control passed");
-    insta::assert_snapshot!(with_control("lost-write"), @"undecided: its control case-control did not pass");
-}
-
-#[test]
-fn a_canary_depends_only_on_the_fault_free_run_that_was_planned_for_it() {
-    let canary = judge_case("canary", &[], &[]);
-    let other = RunRecord { name: "other".to_string(), ..canary.clone() };
-    let result = |shared_with: Vec<String>| {
-        let purpose = Purpose::FaultFree { of: other.name.clone(), shared_with };
-        let failed = RunRecord { purpose, ..judge_case("lost-write", &[], &[]) };
-        with_controls(vec![canary.clone(), other.clone(), failed]).remove(0).result
-    };
-
-    assert_eq!(result(Vec::new()), RunResult::Pass);
-    assert_eq!(result(vec![canary.name.clone()]), RunResult::Undecided);
 }
 
 #[test]

@@ -27,7 +27,7 @@ runs:
     require: [{ fault: pause, hits: candidate }]
   - { name: check-fails, workload: *set, duration: 2s, checks: { mine: "false" } }
   - { name: check-without-verdict, workload: *set, duration: 2s, checks: { mine: sh -c 'exit 2' } }
-  - { name: known-bug-fixed, workload: *set, duration: 2s, known: [{ anomaly: lost-write, issue: "#7" }] }
+  - { name: known-bug-fixed, workload: *set, duration: 2s, known: [{ symptoms: lost-write, issue: "#7" }] }
   - name: canary
     target: { store: { profile: async } }
     workload: *set

@@ -13,6 +13,7 @@ pub mod table;
 mod truncated;
 
 use std::borrow::Cow;
+use std::collections::BTreeSet;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 
 pub use self::assessment::Assessment;
@@ -20,6 +21,7 @@ use self::assessment::CAVEAT;
 pub use self::models::{ExplainedCall, Explanation, ModelHistory};
 pub use self::summary::LevelSummary;
 use splitbrain_history::level::Level;
+use splitbrain_history::operation::Key;
 use splitbrain_history::verdict::{Judgement, Verdict};
 use splitbrain_history::{History, Kind};
 
@@ -79,15 +81,22 @@ pub fn check_run(history: &History) -> Assessment {
         .unwrap_or_else(|error| Assessment::undecided(error.to_string()))
 }
 
-/// Returns whether the final reads so far show a violation. A run in progress can then give the store more
-/// time before it reads again.
-pub fn final_state_fails(mut history: History) -> bool {
+/// Returns the keys whose final reads so far show a violation, or `None` if there is no violation. A run in
+/// progress can then give the store more time, and read those keys again. The set is empty if the checker
+/// cannot name the keys.
+pub fn failing_final_state(mut history: History) -> Option<BTreeSet<Key>> {
     history.complete = true;
 
     let checkers =
         table::checkers(&history.header.kind, history.header.consistency).unwrap_or_default();
-    let mut of_final_state = checkers.iter().filter(|checker| checker.role == Role::FinalState);
-    of_final_state.any(|checker| run(checker, &history, Budget::default()).verdict == Verdict::Fail)
+    let of_final_state = checkers.iter().filter(|checker| checker.role == Role::FinalState);
+    let mut failed =
+        Vec::from_iter(of_final_state.map(|checker| run(checker, &history, Budget::default())));
+    failed.retain(|judgement| judgement.verdict == Verdict::Fail);
+
+    let culprits = failed.iter().flat_map(|judgement| judgement.culprits.values().flatten());
+    let keys = culprits.flat_map(|id| history.operation(*id).op.keys()).cloned();
+    (!failed.is_empty()).then(|| keys.collect())
 }
 
 /// Returns the history with `level` in its header, where the checkers read it.

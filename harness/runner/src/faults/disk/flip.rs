@@ -5,6 +5,7 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use serde_with::skip_serializing_none;
 use splitbrain_history::seed::Stream;
+use splitbrain_record::OnData;
 use splitbrain_testbed::config::is_default;
 use splitbrain_testbed::target::description::files::Files;
 
@@ -38,6 +39,7 @@ impl Fault for DiskFlip {
     fn needs(&self) -> Needs {
         Needs {
             alters_keys: true,
+            data: Some(OnData::Corrupted),
             in_random_plans: InRandomPlans::Alone,
             ..damage::needs(self.files.as_ref())
         }

@@ -351,6 +351,7 @@ impl FaultTask {
         FaultRecord {
             description: self.fault.describe(),
             form: fault.form().unwrap_or_default().to_string(),
+            classes: fault.needs().classes().iter().copied().collect(),
             on_links: fault.needs().links.unwrap_or_default(),
             from_mix: self.fault.drawn,
             on_data: if moves_keys { Some(OnData::Moved) } else { fault.needs().data },

@@ -36,17 +36,19 @@ impl ActiveRun<'_> {
         try_join_all(shares(reads).map(|share| self.read_share(nodes, share))).await.map(drop)
     }
 
-    /// Sends the reads from one client, which gives up when none has succeeded for `timeouts.settle`.
+    /// Sends the reads from one client, which gives up when none has succeeded for as long as the gate
+    /// `serving` allows.
     async fn read_share(&self, nodes: &[NodeId], reads: &[Op]) -> anyhow::Result<()> {
         let mut client = self.connect(nodes).await?;
         let mut pending: VecDeque<&Op> = reads.iter().collect();
+        let limit = self.settle_timeout().max(self.plan.liveness.unwrap_or_default().duration());
         let began = self.clock.now();
         let mut last_success = Instant::now();
 
         while let Some(read) = pending.pop_front() {
             if try_read(&mut client, read).await {
                 last_success = Instant::now();
-            } else if last_success.elapsed() < self.extended(self.settle_timeout(), began) {
+            } else if last_success.elapsed() < self.extended(limit, began) {
                 pending.push_back(read);
                 sleep(RETRY_PAUSE).await;
             } else {

@@ -2,7 +2,7 @@
 //!
 //! 1. Read the final state: [`settle`], [`compare`] the replicas, and send the [`final_reads`].
 //! 2. [`rewrite`] some keys, and read them again.
-//! 3. [`restart`] all nodes, and read everything again.
+//! 3. [`restart`] all nodes, and repeat both steps.
 //!
 //! The order matters: a read can repair a replica, a write can repair a key, and a restart can repair a
 //! node. For the same reason the audit ends as soon as a violation is proven. It decides nothing else: its
@@ -21,13 +21,12 @@ mod settle;
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use consistency_checker::check::{check_run, final_state_fails};
+use consistency_checker::check::failing_final_state;
 use futures_util::future::try_join_all;
 use splitbrain_history::operation::{Consistency, Key, NodeId};
-use splitbrain_history::verdict::{AnomalyKind, Judgement};
 use splitbrain_history::{History, Micros};
-use splitbrain_judge::measure::serving::{self, Service};
-use splitbrain_record::{Event, Phase, Restart, Settling};
+use splitbrain_judge::ongoing;
+use splitbrain_record::{Event, KnownBug, Phase, Restart, Settling};
 use splitbrain_workloads::WorkloadSpec;
 use tokio::task::spawn_blocking;
 use tokio::time::{sleep, timeout};
@@ -50,6 +49,7 @@ enum Stage {
     Healed,
     Rewritten,
     Restarted,
+    RewrittenAfterRestart,
 }
 
 impl ActiveRun<'_> {
@@ -57,8 +57,8 @@ impl ActiveRun<'_> {
     /// status before the load, which lasted for `load`.
     pub(super) async fn audit(&self, before: &ClusterStatus, load: Duration) -> anyhow::Result<()> {
         // A slow store has written less, so the time for reading its data is in proportion to the load.
-        let limit = 4 * (load + self.catch_up_timeout())
-            + self.target.description().timeouts().start
+        let limit = 5 * (load + self.catch_up_timeout())
+            + 2 * self.target.description().timeouts().start
             + self.commands.as_ref().map_or(Duration::ZERO, CommandLoad::time_for_finals);
         let deadline = timeout(2 * limit, self.sleep_unstarved(self.clock.now(), limit));
         tokio::select! {
@@ -72,10 +72,7 @@ impl ActiveRun<'_> {
     async fn run_stages(&self, before: &ClusterStatus) -> anyhow::Result<()> {
         self.events.emit(Event::Phase(Phase::Quiesce));
         self.run_stage(Stage::Healed, before).await?;
-        let Some(built_in) = self.built_in_workloads().next() else { return Ok(()) };
-        let mut known =
-            Vec::from_iter(built_in.plan.known.iter().filter_map(|bug| bug.anomaly.anomaly()));
-        if self.has_failed(&known).await? {
+        if self.built_in_workloads().next().is_none() || self.has_new_damage().await? {
             return Ok(());
         }
 
@@ -86,14 +83,17 @@ impl ActiveRun<'_> {
             self.run_stage(Stage::Rewritten, before).await?;
         }
 
-        // A known bug must still show at the end, and the restart could repair the final state.
-        known.retain(|kind| is_provable_early(*kind));
         let restart = planned_restart(self.plan, self.target.description());
-        if restart == Restart::Nothing || self.has_failed(&known).await? {
+        if restart == Restart::Nothing || self.has_new_damage().await? {
             return Ok(());
         }
-        if self.restart_all(restart).await? {
-            self.run_stage(Stage::Restarted, before).await?;
+        if !self.restart_all(restart).await? {
+            return Ok(());
+        }
+
+        self.run_stage(Stage::Restarted, before).await?;
+        if self.may_write() && !self.has_new_damage().await? {
+            self.run_stage(Stage::RewrittenAfterRestart, before).await?;
         }
         Ok(())
     }
@@ -116,9 +116,9 @@ impl ActiveRun<'_> {
 
         let keys = match stage {
             Stage::Healed | Stage::Restarted => self.clients.recorder.written_keys(),
-            Stage::Rewritten => self.rewrite_keys().await?,
+            Stage::Rewritten | Stage::RewrittenAfterRestart => self.rewrite_keys(stage).await?,
         };
-        if stage == Stage::Rewritten && keys.is_empty() {
+        if matches!(stage, Stage::Rewritten | Stage::RewrittenAfterRestart) && keys.is_empty() {
             return Ok(());
         }
 
@@ -140,7 +140,7 @@ impl ActiveRun<'_> {
     /// Compares the replicas of `keys`, and reads them.
     ///
     /// Replicas can agree while an acknowledged write still waits in a queue or a hint. If the store may
-    /// return old data, both steps are therefore repeated until nothing is missing or time is up.
+    /// return old data, we therefore read the affected keys again until nothing is missing or time is up.
     async fn read_final_state(
         &self,
         stage: Stage,
@@ -148,7 +148,7 @@ impl ActiveRun<'_> {
         began: Micros,
         settling: &Settling,
     ) -> anyhow::Result<()> {
-        let reads = self.plan.workload.final_reads(keys, Consistency::Linearizable);
+        let mut reads = self.plan.workload.final_reads(keys, Consistency::Linearizable);
         // In a sharded store, the owner of a key says which nodes have a replica of it.
         self.refresh_owners(&reads).await;
 
@@ -166,8 +166,17 @@ impl ActiveRun<'_> {
             // This is decided before the reads, so that the last ones begin after the time is up.
             let may_repeat = !self.is_late(&comparison) && self.may_read_old_data();
             self.send_final_reads(&reads).await?;
-            if !may_repeat || !self.with_history(final_state_fails).await? {
+            if !may_repeat {
                 return Ok(());
+            }
+            let Some(failing) = self.with_history(failing_final_state).await? else {
+                return Ok(());
+            };
+
+            // Repeating the reads that were right would give each of them another chance to be stale.
+            let again = self.plan.workload.final_reads(&failing, Consistency::Linearizable);
+            if !again.is_empty() {
+                reads = again;
             }
 
             sleep(RETRY_PAUSE.max(comparison.elapsed() / 4)).await;
@@ -175,35 +184,28 @@ impl ActiveRun<'_> {
         }
     }
 
-    /// Returns whether the guarantee under test allows a read to miss an acknowledged write.
+    /// Returns whether the guarantee under test, or a known bug, allows a read to miss an acknowledged write.
     fn may_read_old_data(&self) -> bool {
         use WorkloadSpec::{Bank, BoundedReads, Sessions, Siblings, UniqueIds, Watch};
 
+        let mut known = self.plan.known.iter().flat_map(KnownBug::anomalies);
         self.plan.consistency.is_some_and(|level| !level.is_strongest())
+            || known.any(is_provable_early)
             || matches!(
                 self.plan.workload,
                 Bank(_) | BoundedReads(_) | Sessions(_) | Siblings(_) | UniqueIds(_) | Watch(_)
             )
     }
 
-    /// Returns whether the cluster has not settled or does not serve, or a history has an anomaly that is not `tolerated`.
-    async fn has_failed(&self, tolerated: &[AnomalyKind]) -> anyhow::Result<bool> {
+    /// Returns whether the audit must stop, because its next step could repair damage that fails the run.
+    async fn has_new_damage(&self) -> anyhow::Result<bool> {
+        self.record_known_bugs().await?;
         for workload in self.built_in_workloads() {
-            if workload.events.any(|event| matches!(event, Event::Settling(Settling::Never { .. })))
-            {
-                return Ok(true);
-            }
-
             let events = workload.events.records();
-            let assess =
-                move |history| (serving::of_nodes(&events, &history), judge_so_far(history));
-            let (service, judgements) = workload.with_history(assess).await?;
-            if self.may_write() && self.by_hand.is_none() && matches!(service, Service::Failed(_)) {
-                return Ok(true);
-            }
-
-            let mut found = judgements.iter().flat_map(|judgement| judgement.found.keys());
-            if found.any(|kind| !tolerated.contains(kind)) {
+            if workload
+                .with_history(move |history| ongoing::has_new_damage(&events, history))
+                .await?
+            {
                 return Ok(true);
             }
         }
@@ -217,9 +219,12 @@ impl ActiveRun<'_> {
     ) -> anyhow::Result<T> {
         let recorder = self.clients.recorder.clone();
         let path = self.directory.history();
+        let retired = self.retired_nodes();
         let apply = move || {
             recorder.flush()?;
-            read_history(&path).map(function)
+            let mut history = read_history(&path)?;
+            history.header.without_clients.extend(retired);
+            Ok(function(history))
         };
         spawn_blocking(apply).await?
     }
@@ -259,9 +264,4 @@ impl ActiveRun<'_> {
     pub(super) fn settle_timeout(&self) -> Duration {
         self.target.description().timeouts().settle
     }
-}
-
-/// Judges the history of a run in progress as if it ended here.
-fn judge_so_far(history: History) -> Vec<Judgement> {
-    check_run(&History { complete: true, ..history }).judgements
 }

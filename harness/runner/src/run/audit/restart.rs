@@ -1,4 +1,9 @@
-//! Restarts all nodes at once, so that the last final reads show what is on their disks.
+//! Kills all nodes at once and restarts them, so that the last final reads show what is on their disks.
+//!
+//! The nodes start as they do after any `kill`, and the cluster then has `timeouts.start` to become ready, as at
+//! its first start.
+
+use std::time::Instant;
 
 use futures_util::future::try_join_all;
 use splitbrain_history::operation::NodeId;
@@ -7,6 +12,7 @@ use splitbrain_testbed::results::secret;
 use splitbrain_testbed::target::description::Description;
 use splitbrain_testbed::target::disk::{DiskControl, PowerCut, cannot_mount};
 use splitbrain_testbed::{NodeChange, Testbed as _};
+use tokio::time::timeout;
 
 use crate::faults::Feature;
 use crate::run::ActiveRun;
@@ -23,10 +29,7 @@ pub(in crate::run) fn planned_restart(plan: &PlannedRun, description: &Descripti
 
     let possible =
         if has_file_layer(plan, description) { Restart::PowerCut } else { Restart::Kill };
-    match possible.min(description.survives()) {
-        Restart::Kill if plan.skips_final_kill => Restart::Nothing,
-        restart => restart,
-    }
+    possible.min(description.survives())
 }
 
 /// Returns whether the nodes are certain to run on the file layer. `disk-full` uses it only where it can.
@@ -43,24 +46,37 @@ impl ActiveRun<'_> {
         self.close_connections().await?;
         self.events.emit(Event::Phase(Phase::Restart));
 
-        self.change_all(NodeChange::Kill).await?;
+        let retired = self.retired_nodes();
+        let mut nodes = Vec::from_iter(NodeId::first(self.target.nodes()));
+        nodes.retain(|node| !retired.contains(node));
+
+        self.change_all(&nodes, NodeChange::Kill).await?;
         if restart == Restart::PowerCut {
-            try_join_all(NodeId::first(self.target.nodes()).map(|node| self.cut_power(node)))
-                .await?;
+            try_join_all(nodes.iter().map(|node| self.cut_power(*node))).await?;
         }
 
         // Start all before waiting: a node may not become ready until a majority is running.
-        self.change_all(NodeChange::Start).await?;
-        let Err(error) = self.change_all(NodeChange::AwaitReady).await else { return Ok(true) };
+        self.change_all(&nodes, NodeChange::Start).await?;
+        let started = Instant::now();
+        if let Err(error) = self.change_all(&nodes, NodeChange::AwaitReady).await {
+            let failure = error.downcast::<TargetFailure>()?;
+            self.events.emit(Event::RestartFailed(secret::masked(&failure.summary)));
+            return Ok(false);
+        }
 
-        let failure = error.downcast::<TargetFailure>()?;
-        self.events.emit(Event::RestartFailed(secret::masked(&failure.summary)));
-        Ok(false)
+        // A timeout is no error here. The wait for the cluster to settle comes next, and reports it.
+        let mut status = self.cluster.status();
+        let is_ready =
+            status.wait_for(|status| status.since(started).without_all(&retired).is_ready());
+        timeout(self.target.description().timeouts().start, is_ready).await.ok();
+
+        self.events.emit(Event::Phase(Phase::Restarted));
+        Ok(true)
     }
 
-    async fn change_all(&self, change: NodeChange) -> anyhow::Result<()> {
-        let nodes = NodeId::first(self.target.nodes());
-        try_join_all(nodes.map(|node| self.cluster.change(node, change.clone()))).await.map(drop)
+    async fn change_all(&self, nodes: &[NodeId], change: NodeChange) -> anyhow::Result<()> {
+        let changes = nodes.iter().map(|node| self.cluster.change(*node, change.clone()));
+        try_join_all(changes).await.map(drop)
     }
 
     /// Orders a dead node's file layer to lose the unsynced data at the next start.

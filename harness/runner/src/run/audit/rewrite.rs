@@ -5,22 +5,27 @@ use std::ops::Range;
 use std::sync::atomic::{AtomicI64, Ordering};
 use std::time::Duration;
 
+use consistency_checker::check::failing_final_state;
 use futures_util::future::try_join_all;
 use splitbrain_history::operation::{Key, NodeId, Op, OpKind, Value};
 use splitbrain_history::{History, Micros, Origin};
 use splitbrain_judge::measure::Window;
 use splitbrain_judge::measure::serving::Deadline;
-use splitbrain_record::Event;
+use splitbrain_record::{Event, KnownBug};
 use splitbrain_workloads::rewrite::{self, LastWrite};
 use splitbrain_workloads::written_keys;
 use tokio::time::sleep;
 
 use super::connections::{Connections, shares};
-use super::{RETRY_PAUSE, judge_so_far};
+use super::{RETRY_PAUSE, Stage};
 use crate::run::ActiveRun;
+use crate::suite::stop::is_provable_early;
 
 /// Each fault adds this many keys to the sample, for the writes that it has interrupted.
 const KEYS_PER_FAULT: usize = 16;
+
+/// Each round of rewrites has its own range of values, because the checkers need unique ones.
+const VALUES_PER_ROUND: i64 = 100_000_000;
 
 /// The time that watches get to open before the first write.
 const WATCH_HEAD_START: Duration = Duration::from_millis(200);
@@ -44,7 +49,8 @@ impl Attempts<'_> {
         self.failing = Some(Window { to: now, ..earlier });
 
         let proven = Window { to: earlier.to.saturating_sub(OVERTIME), ..earlier };
-        let deadline = Deadline::from_events(&self.run.events.records());
+        let events = self.run.events.records();
+        let deadline = Deadline::after_restart(&events).or_else(|| Deadline::from_events(&events));
         deadline.is_some_and(|deadline| !deadline.is_missed_by(proven, self.op))
     }
 }
@@ -60,18 +66,14 @@ impl ActiveRun<'_> {
     }
 
     /// Rewrites a sample of the keys, and returns the keys that may have changed.
-    pub(super) async fn rewrite_keys(&self) -> anyhow::Result<BTreeSet<Key>> {
+    pub(super) async fn rewrite_keys(&self, stage: Stage) -> anyhow::Result<BTreeSet<Key>> {
         let history = self.with_history(|history| history).await?;
         let faults = self.fault_periods();
         let count = self.sample_size() + KEYS_PER_FAULT * faults.len();
         let mut writes = rewrite::choose(&history, &faults, count);
-        if !self.plan.known.is_empty() {
-            // A rewrite would erase the proof of a known bug.
-            let judgements = self.with_history(judge_so_far).await?;
-            let culprits =
-                judgements.iter().flat_map(|judgement| judgement.culprits.values().flatten());
-            let damaged: BTreeSet<&Key> =
-                culprits.map(|id| history.operation(*id).op.key()).collect();
+        if !self.plan.known.iter().flat_map(KnownBug::anomalies).all(is_provable_early) {
+            // Only the final reads show that a write is lost. After a rewrite, it would look like a stale read.
+            let damaged = self.with_history(failing_final_state).await?.unwrap_or_default();
             writes.retain(|write| !damaged.contains(write.op.key()));
         }
 
@@ -80,7 +82,8 @@ impl ActiveRun<'_> {
         }
 
         let nodes = self.running_nodes().await;
-        let values = AtomicI64::new(rewrite::FIRST_VALUE);
+        let round = i64::from(stage == Stage::RewrittenAfterRestart);
+        let values = AtomicI64::new(rewrite::FIRST_VALUE + round * VALUES_PER_ROUND);
 
         // The load would not notice that open watches get no events, because its next watch finds them.
         let watches: Vec<_> = nodes.iter().filter_map(|node| last_watch(&history, *node)).collect();

@@ -18,7 +18,7 @@ use crate::run::ActiveRun;
 impl ActiveRun<'_> {
     /// Waits for the cluster, and records the result. `before` is its status before the load.
     pub(super) async fn settle(&self, stage: Stage, before: &ClusterStatus) -> Settling {
-        let exited = self.cluster.exited_nodes().await;
+        let exited = self.missing_nodes().await;
         let settling = if self.may_lose_nodes() {
             self.await_primary().await
         } else if exited.is_empty() {
@@ -91,6 +91,8 @@ impl ActiveRun<'_> {
         // The same moment on two clocks: that of the run's events, and that of the status polls.
         let healed = self.clock.now();
         let began = Instant::now();
+        let retired = &self.retired_nodes();
+        let of_members = |status: &ClusterStatus| status.clone().without_all(retired);
         let settled_at = |at: Micros| Settling::After(Micros(at.0.saturating_sub(healed.0)));
 
         // A timeout is no error here, because the judge reports replicas that stay away.
@@ -99,11 +101,11 @@ impl ActiveRun<'_> {
 
         let deadline = self.sleep_unstarved(self.clock.now(), limit);
         let ready_since =
-            self.await_stable(deadline, |status| status.since(began).is_ready()).await;
+            self.await_stable(deadline, |status| of_members(status).since(began).is_ready()).await;
 
         // The nodes must reach the commit indices of this moment. They might never reach the latest ones,
         // because stores keep committing entries of their own.
-        let when_ready = status.borrow().clone();
+        let when_ready = of_members(&status.borrow());
         let goals = when_ready.commit_indices();
         let Some(ready_since) = ready_since else { return self.unsettled(&when_ready).await };
         if !when_ready.has_positions() {
@@ -114,7 +116,7 @@ impl ActiveRun<'_> {
         }
 
         let deadline = self.sleep_unstarved(healed, limit);
-        match self.await_stable(deadline, |status| status.is_settled(&goals)).await {
+        match self.await_stable(deadline, |status| of_members(status).is_settled(&goals)).await {
             Some(since) => settled_at(since),
             None => self.unsettled(&when_ready).await,
         }
@@ -124,7 +126,7 @@ impl ActiveRun<'_> {
     /// A node can run and answer its status with an error, as when it
     /// cannot load its data, so that error is quoted.
     async fn unsettled(&self, earlier: &ClusterStatus) -> Settling {
-        let status = self.cluster.status().borrow().clone();
+        let status = self.cluster.status().borrow().clone().without_all(&self.retired_nodes());
         let topology = self.cluster.topology();
         let mut lagging = status.lagging_nodes(&earlier.commit_indices());
 

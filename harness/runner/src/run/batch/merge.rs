@@ -6,9 +6,10 @@ use std::collections::BTreeMap;
 use std::path::{Component, Path, PathBuf};
 
 use anyhow::Context as _;
-use splitbrain_judge::{self as judge, ExitCode};
+use splitbrain_judge as judge;
 use splitbrain_record::{
-    Diagnostic, PartRecord, Purpose, RunRecord, RunResult, SuiteRecord, TargetRecord,
+    Diagnostic, Goal, PartRecord, Purpose, RunRecord, RunResult, SuitePlan, SuiteRecord,
+    TargetRecord,
 };
 use splitbrain_testbed::config::usage::usage;
 use splitbrain_testbed::results::directory::SuiteDirectory;
@@ -17,9 +18,6 @@ use splitbrain_testbed::results::{abandoned, summary};
 
 /// The length of a SHA-256 in hexadecimal.
 const HASH_LENGTH: usize = 64;
-
-/// The maximum number of missing runs that the last line of the report names.
-const NAMED_MAX: usize = 8;
 
 /// The help for a part that is incomplete or damaged.
 const COPY_AGAIN: &str = "copy the part again from the machine that ran it";
@@ -125,7 +123,7 @@ impl StoredPart {
         let StoredPart { summary, record, .. } = self;
         let parts = record.of.to_string();
         let build = "build splitbrain once, and run all parts with that program";
-        let plan = "run all parts with the same files, and the same --set, --only and --repeat";
+        let plan = "run all parts with the same suite and scripts, and the same --set, --only and --repeat";
         [
             Property::new("suite", &summary.suite, "merge each suite's parts separately"),
             Property::new("seed", &summary.seed, "run all parts with the same --seed"),
@@ -176,8 +174,13 @@ fn check_compatible(parts: &[StoredPart]) -> Result<(), Diagnostic> {
 fn find_program(target: &TargetRecord) -> Property {
     Property {
         name: format!("program of {}", target.name),
-        value: format!("{} {}", target.version, target.binary),
-        help: "install the same program on all machines",
+        value: [&target.version, &target.binary]
+            .into_iter()
+            .chain(&target.inputs)
+            .cloned()
+            .collect::<Vec<_>>()
+            .join(" "),
+        help: "use the same program and the same scripts on all machines",
     }
 }
 
@@ -213,40 +216,21 @@ fn merge_summaries(parts: &[StoredPart], directory: &Path) -> SuiteRecord {
         parts.iter().flat_map(|part| part.summary.runs.clone()).collect();
     runs.sort_by_key(|run| position_in_suite(run, suite_runs));
 
-    let is_missing = |name: &&String| !runs.iter().any(|run| run.name == **name);
-    let missing_runs: Vec<&str> =
-        suite_runs.iter().filter(is_missing).map(String::as_str).collect();
-    let planned = runs.len() + missing_runs.len();
-    let incomplete_parts = describe_incomplete_parts(parts);
-
-    if missing_runs.is_empty() {
-        runs = judge::with_required_assertions(runs);
-    }
-
-    let part_results = parts.iter().map(|part| part.summary.result);
-    let mut result = judge::worst(runs.iter().map(|run| run.result).chain(part_results));
-    if !missing_runs.is_empty() || !incomplete_parts.is_empty() {
-        result = result.max(RunResult::Undecided);
-    }
-
-    let code = ExitCode::from_result(result);
-    let mut exit_reason = judge::exit_reason(code, &runs, planned);
-    exit_reason += &describe_missing_runs(&missing_runs);
-    exit_reason += &incomplete_parts;
+    let plans = parts.iter().map(|part| (part.record.number.into(), &part.summary.plan));
+    let mut plan = SuitePlan::join(plans, parts[0].record.of.into());
+    suite_runs.iter().for_each(|name| plan.add_goal(Goal::test(name)));
 
     let first = parts.iter().min_by_key(|part| part.record.number).unwrap_or(&parts[0]);
-    SuiteRecord {
+    judge::conclude(SuiteRecord {
         // The parts are meant to run in parallel, so the longest one counts.
         took: parts.iter().map(|part| part.summary.took).max().unwrap_or_default(),
         command: without_part_option(&first.summary.command),
         directory: directory.display().to_string(),
-        planned: if missing_runs.is_empty() { None } else { u32::try_from(planned).ok() },
+        plan,
         runs,
-        result,
-        exit_code: code as u8,
-        exit_reason,
+        repeated: parts.iter().flat_map(|part| part.summary.repeated.clone()).collect(),
         ..first.summary.clone()
-    }
+    })
 }
 
 /// Returns the place of a run among the names of all runs of the suite.
@@ -259,43 +243,6 @@ fn position_in_suite(run: &RunRecord, suite_runs: &[String]) -> Option<usize> {
         Purpose::Test | Purpose::Canary => &run.name,
     };
     suite_runs.iter().position(|name| name == key)
-}
-
-/// Returns the clause of the exit reason that names the missing runs; empty if there are none.
-fn describe_missing_runs(missing: &[&str]) -> String {
-    if missing.is_empty() {
-        return String::new();
-    }
-
-    let (named, more) = missing.split_at(missing.len().min(NAMED_MAX));
-    let mut text = format!(": {}", named.join(", "));
-    if !more.is_empty() {
-        text += &format!(" and {} more", more.len());
-    }
-    text
-}
-
-/// Returns the clauses of the exit reason that name the parts that are missing or ended early; empty if
-/// there are none.
-fn describe_incomplete_parts(parts: &[StoredPart]) -> String {
-    let of = parts[0].record.of;
-    let is_given = |number: u32| parts.iter().any(|part| part.record.number == number);
-    let absent: Vec<u32> = (1..=of).filter(|number| !is_given(*number)).collect();
-
-    // A summary has `planned` only if some of its runs are missing.
-    let unfinished: Vec<u32> = parts
-        .iter()
-        .filter(|part| part.summary.planned.is_some())
-        .map(|part| part.record.number)
-        .collect();
-
-    list_parts("missing", &absent, of) + &list_parts("ended early", &unfinished, of)
-}
-
-/// Returns a clause such as `; missing: part 1/3, part 2/3`; empty without `numbers`.
-fn list_parts(label: &str, numbers: &[u32], of: u32) -> String {
-    let parts: Vec<_> = numbers.iter().map(|number| format!("part {number}/{of}")).collect();
-    if parts.is_empty() { String::new() } else { format!("; {label}: {}", parts.join(", ")) }
 }
 
 /// Turns the command line of a part into the one that runs the whole suite, for display.
@@ -333,6 +280,7 @@ mod tests {
             sidecars: BTreeMap::new(),
             version: "1".to_string(),
             binary: "abc".to_string(),
+            inputs: None,
             hosts: Vec::new(),
         };
         // Opening the built-in store would execute the test program, so use a stand-in.
@@ -350,13 +298,15 @@ mod tests {
         let part = |number: u32| format!("{number}/{of}").parse::<Part>().unwrap();
         let record = part(1).record(&plans(&whole)).unwrap();
         let stored = |number: u32| {
+            let own = plans(&part(number).select(&whole));
             let summary = SuiteRecord {
+                plan: SuitePlan::for_tests(own.iter().map(|plan| &plan.name)),
                 suite: whole.suite.clone(),
                 seed: "0x7".to_string(),
                 took: Micros(number.into()),
                 version: "0.1.0".to_string(),
                 command: format!("splitbrain run --part {number}/{of} --seed 7"),
-                runs: plans(&part(number).select(&whole)).iter().map(passed).collect(),
+                runs: own.iter().map(passed).collect(),
                 part: Some(PartRecord { number, ..record.clone() }),
                 ..summary::empty(RunResult::Pass)
             };
@@ -375,7 +325,7 @@ mod tests {
         let mut parts = parts(3);
         parts.reverse();
         let whole = merged(&parts);
-        assert_eq!((whole.result, whole.exit_code, whole.planned), (RunResult::Pass, 0, None));
+        assert_eq!((whole.result, whole.exit_code), (RunResult::Pass, 0));
         assert_eq!(whole.command, "splitbrain run --seed 7");
         assert_eq!(whole.took, Micros(3), "the parts run in parallel");
         let mut names: Vec<&String> = whole.runs.iter().map(|run| &run.name).collect();
@@ -393,7 +343,7 @@ mod tests {
             let whole = merged(&parts);
             assert_eq!((whole.result, whole.exit_code), (RunResult::Undecided, 3));
             let reason = &whole.exit_reason;
-            assert!(reason.ends_with(&format!("; missing: part {}/3", index + 1)), "{reason}");
+            assert!(reason.starts_with(&format!("missing: part {}/3", index + 1)), "{reason}");
             assert!(reason.contains(&missing.summary.runs[0].name), "{reason}");
             parts[0].summary.runs[0].result = RunResult::Fail;
             assert_eq!(merged(&parts).exit_code, 1, "a missing part does not mask a failure");
@@ -406,15 +356,10 @@ mod tests {
         let summary = &mut parts[1].summary;
         // This fault-free run exists only in the part, so no run of the whole suite is missing.
         let extra = summary.runs.pop().unwrap();
-        summary.planned = Some(summary.runs.len() as u32 + 1);
         assert!(!parts[1].record.suite_runs.contains(&extra.name));
         let whole = merged(&parts);
         assert_eq!((whole.result, whole.exit_code), (RunResult::Undecided, 3));
-        assert!(whole.exit_reason.ends_with("; ended early: part 2/2"), "{}", whole.exit_reason);
-
-        let missing = parts[1].summary.runs.remove(0).name;
-        let reason = merged(&parts).exit_reason;
-        assert!(reason.ends_with(&format!(": {missing}; ended early: part 2/2")), "{reason}");
+        assert!(whole.exit_reason.ends_with(&extra.name), "{}", whole.exit_reason);
     }
 
     #[test]

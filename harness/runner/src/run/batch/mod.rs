@@ -2,12 +2,12 @@
 
 pub(crate) mod hosts;
 mod in_order;
+pub mod inputs;
 pub mod machine;
 pub mod merge;
 pub mod selection;
 mod targets;
 
-use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Instant;
 
@@ -15,8 +15,8 @@ use splitbrain_history::Micros;
 use splitbrain_history::seed::Seed;
 use splitbrain_judge::{self as judge, ExitCode};
 use splitbrain_record::{
-    Event, HostRecord, PartRecord, RunRecord, RunResult, SCHEMA_VERSION, Scenario, SuiteRecord,
-    TargetRecord,
+    Cause, Event, Goal, HostRecord, PartRecord, RunRecord, RunResult, SCHEMA_VERSION, Scenario,
+    SuitePlan, SuiteRecord, TargetRecord,
 };
 
 pub use targets::{OpenTarget, Targets};
@@ -27,6 +27,7 @@ use splitbrain_testbed::results::directory::SuiteDirectory;
 use self::in_order::InOrder;
 use super::by_hand::Prompt;
 use super::pool::job::Job;
+use super::pool::parallelism::Parallelism;
 use super::pool::{FinishedJob, Pool};
 use super::recording::Listener;
 use super::setup;
@@ -42,6 +43,8 @@ pub trait Progress: Send + Sync {
     fn event(&self, _at: Micros, _event: Option<&Event>, _operations_ok: u64) {}
     /// Reports a judged run.
     fn run_ends(&self, _run: &RunRecord) {}
+    /// Reports a run that an overloaded machine left undecided, and that will be repeated.
+    fn run_deferred(&self, _run: &RunRecord) {}
 }
 
 /// Ignores all progress.
@@ -129,50 +132,84 @@ impl Batch<'_> {
         plans: &[PlannedRun],
         progress: Arc<dyn Progress>,
     ) -> anyhow::Result<SuiteRecord> {
-        self.run_after(Vec::new(), plans, progress)
+        self.run_after(self.summary(SuitePlan::default(), Vec::new()), plans, progress)
     }
 
-    /// Executes `plans`, and saves the summary after each run. The summary begins with the `earlier` runs
-    /// of this batch, if `plans` repeat some of those with other settings. None of the earlier runs may be
-    /// a canary; only `--set` causes such repetitions, and it turns canaries into ordinary runs.
+    /// Executes `plans` as further tests of `summary`, and saves it after each run.
+    ///
+    /// A run that was undecided only because the machine was overloaded is repeated once, alone. No other run is
+    /// ever repeated: a second try must not turn a failure into a pass.
     pub fn run_after(
         &self,
-        earlier: Vec<RunRecord>,
+        mut summary: SuiteRecord,
         plans: &[PlannedRun],
         progress: Arc<dyn Progress>,
     ) -> anyhow::Result<SuiteRecord> {
         progress.batch_begins(plans);
-        let progress = InOrder::new(progress);
-        let first_index = earlier.len();
-        let planned = earlier.len() + plans.len();
-        self.save(earlier.clone(), planned)?;
+        plans.iter().for_each(|plan| summary.plan.add_goal(Goal::test(&plan.name)));
+        summary = self.save(summary)?;
 
+        let parallelism = match self.pool.size() {
+            1 => Parallelism::fixed(1),
+            workers => Parallelism::measured(workers),
+        };
+        summary = self.execute(summary, plans, parallelism, &progress)?;
+
+        let mut again = plans.to_vec();
+        again.retain(|plan| self.needs_repetition(plan, &summary));
+        summary.repeated.extend(again.iter().map(|plan| plan.name.clone()));
+        summary = self.execute(summary, &again, Parallelism::fixed(1), &progress)?;
+
+        self.conclude(summary)
+    }
+
+    /// Executes each of `plans`, and puts its record into `summary`.
+    fn execute(
+        &self,
+        mut summary: SuiteRecord,
+        plans: &[PlannedRun],
+        mut parallelism: Parallelism,
+        progress: &Arc<dyn Progress>,
+    ) -> anyhow::Result<SuiteRecord> {
+        let progress = InOrder::new(progress.clone());
         let mut waiting = (1..).zip(plans);
         let mut next_job = || {
             let (number, plan) = waiting.next()?;
             Some(self.announce_job(plan, number, plans.len(), &progress))
         };
 
-        // Jobs end in any order, so the records are keyed by their position in the summary.
-        let mut records: BTreeMap<usize, RunRecord> = earlier.into_iter().enumerate().collect();
         let mut queue = self.pool.queue();
-        while let Some(FinishedJob { index, plan, record, .. }) = queue.next(&mut next_job)? {
+        while let Some(job) = queue.next(&mut parallelism, &mut next_job)? {
+            let FinishedJob { index, plan, record, .. } = job;
             let record = match record {
                 Ok(record) => record,
                 // An error of the environment must not hide a violation in an earlier run.
-                Err(error) if records.values().any(|run| run.result == RunResult::Fail) => {
+                Err(error) if summary.result == RunResult::Fail => {
                     self.record_of_error(&plan, &error)
                 }
                 Err(error) => return Err(error),
             };
+            summary.insert_run(record.clone());
 
-            let ended = record.clone();
-            progress.update(index, move |shown| shown.run_ends(&ended));
+            if self.needs_repetition(&plan, &summary) {
+                progress.update(index, move |shown| shown.run_deferred(&record));
+            } else {
+                progress.update(index, move |shown| shown.run_ends(&record));
+            }
             progress.finish(index);
-            records.insert(first_index + index, record);
-            self.save(records.values().cloned().collect(), planned)?;
+            summary = self.save(summary)?;
         }
-        self.conclude(records.into_values().collect(), planned)
+        Ok(summary)
+    }
+
+    fn needs_repetition(&self, plan: &PlannedRun, summary: &SuiteRecord) -> bool {
+        // We must not put somebody's running database through a second failover.
+        let is_ours = !self.targets.get(plan).target.description().is_external();
+        let record = summary.runs.iter().find(|run| run.name == plan.name);
+        is_ours
+            && record.is_some_and(judge::was_overloaded)
+            && !summary.repeated.contains(&plan.name)
+            && !self.pool.signals.is_interrupted()
     }
 
     /// Tells `progress` that run `number` of `total` begins, and returns a job that reports to it.
@@ -200,28 +237,32 @@ impl Batch<'_> {
     fn record_of_error(&self, plan: &PlannedRun, error: &anyhow::Error) -> RunRecord {
         let OpenTarget { target, record } = self.targets.get(plan);
         let setup = setup(plan, target, record.clone());
-        judge::without_files(&setup, format!("{error:#}"))
+        judge::without_files(RunRecord::new(&setup), Cause::Setup, format!("{error:#}"))
     }
 
-    /// Like [`Batch::save`], for the last summary of a command.
-    pub fn conclude(&self, runs: Vec<RunRecord>, planned: usize) -> anyhow::Result<SuiteRecord> {
-        let mut summary = self.save(runs, planned)?;
-
-        // The last line of the report must show the code with which the process exits.
-        let code = self.pool.signals.exit_code(ExitCode::from_result(summary.result));
-        if code as u8 != summary.exit_code {
-            summary.exit_code = code as u8;
-            summary.exit_reason = judge::exit_reason(code, &summary.runs, planned);
-            self.directory.write_summary(&summary)?;
+    /// Like [`Batch::save`], for the last summary of a command. It has the code with which the process exits.
+    pub fn conclude(&self, mut summary: SuiteRecord) -> anyhow::Result<SuiteRecord> {
+        let signals = &self.pool.signals;
+        if signals.is_interrupted() {
+            summary.plan.add_gap(Cause::Interrupted, signals.exit_code(ExitCode::Pass).meaning());
         }
-        Ok(summary)
-    }
 
-    /// Summarizes the finished `runs` out of `planned`, and writes the summary.
-    pub fn save(&self, runs: Vec<RunRecord>, planned: usize) -> anyhow::Result<SuiteRecord> {
-        let summary = self.summarize(runs, planned);
+        let mut summary = self.judge(summary);
+        summary.exit_code = signals.exit_code(ExitCode::from_result(summary.result)) as u8;
         self.write(&summary)?;
         Ok(summary)
+    }
+
+    /// Gives a summary its result, and writes it.
+    pub fn save(&self, summary: SuiteRecord) -> anyhow::Result<SuiteRecord> {
+        let summary = self.judge(summary);
+        self.write(&summary)?;
+        Ok(summary)
+    }
+
+    fn judge(&self, summary: SuiteRecord) -> SuiteRecord {
+        let took = summary.took.max(micros(self.began.elapsed()));
+        judge::conclude(SuiteRecord { took, ..summary })
     }
 
     /// Writes a summary. An error is only logged if it would hide a proven violation.
@@ -233,39 +274,11 @@ impl Batch<'_> {
         Ok(())
     }
 
-    /// Returns the summary of the finished `runs` out of `planned`.
-    pub fn summarize(&self, runs: Vec<RunRecord>, planned: usize) -> SuiteRecord {
+    /// Returns a summary with the finished `runs` of `plan`. It is undecided until it is saved.
+    pub fn summary(&self, mut plan: SuitePlan, runs: Vec<RunRecord>) -> SuiteRecord {
         let Origin { name, suite_sha256, seed, command, started, part, repeat, has_answer, .. } =
             self.origin.clone();
-        let mut runs = judge::with_controls(runs);
-        let is_incomplete = runs.len() < planned;
-        if runs.len() == planned && part.is_none() {
-            runs = judge::with_required_assertions(runs);
-        }
-
-        // An empty part has nothing left to do. `merge` checks that the parts together ran the whole suite.
-        let is_empty_part = part.is_some() && planned == 0;
-        let mut result = if is_empty_part {
-            RunResult::Pass
-        } else {
-            judge::worst(runs.iter().map(|run| run.result))
-        };
-        if is_incomplete {
-            // Missing runs prevent a pass, but do not mask a failure.
-            result = result.max(RunResult::Undecided);
-        }
-
-        let code = ExitCode::from_result(result);
-        let mut exit_reason = judge::exit_reason(code, &runs, planned);
-        if let Some(PartRecord { number, of, .. }) = &part {
-            exit_reason = if is_empty_part {
-                format!(
-                    "part {number}/{of} is empty: the other parts have all of the suite's tests"
-                )
-            } else {
-                format!("{exit_reason}; this is only part {number}/{of} of the suite")
-            };
-        }
+        plan.is_part |= part.as_ref().is_some_and(|part| part.of > 1);
 
         SuiteRecord {
             schema_version: SCHEMA_VERSION,
@@ -273,22 +286,24 @@ impl Batch<'_> {
             suite_sha256,
             seed: seed.to_string(),
             started,
-            took: micros(self.began.elapsed()),
+            took: Micros(0),
             version: crate::VERSION.to_string(),
             command,
             directory: self.directory.path().display().to_string(),
             host: host(),
-            planned: if is_incomplete { u32::try_from(planned).ok() } else { None },
+            plan,
             runs,
+            discarded: Vec::new(),
+            repeated: Vec::new(),
             part,
             repeat,
             has_answer,
             given_settings: self.origin.given_settings.clone(),
             scenarios: self.origin.scenarios.clone(),
             database: None,
-            result,
-            exit_code: code as u8,
-            exit_reason,
+            result: RunResult::Undecided,
+            exit_code: ExitCode::Undecided as u8,
+            exit_reason: String::new(),
         }
     }
 }

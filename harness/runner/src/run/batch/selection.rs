@@ -15,6 +15,7 @@ use splitbrain_testbed::results::hash::{hash, hexadecimal, sha256};
 use splitbrain_testbed::target::KnownTargets;
 use splitbrain_testbed::target::loading::spec::TargetSpec;
 
+use super::inputs;
 use crate::suite::plan::{self, PlannedRun};
 use crate::suite::{self, Suite, limits};
 
@@ -66,6 +67,7 @@ impl Part {
         let portable = |target: &TargetSpec| TargetSpec { own: None, ..target.clone() };
         let mut plans = String::new();
         for run in planned {
+            plans.extend(inputs::hash_for_test(run));
             let target = portable(&run.target);
             let control = run.control.as_ref().map(portable);
             let run = PlannedRun { target, control, ..run.clone() };

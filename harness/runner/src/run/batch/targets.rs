@@ -13,7 +13,7 @@ use splitbrain_testbed::target::loading::spec::TargetSpec;
 use splitbrain_testbed::target::programs::not_installed;
 use splitbrain_testbed::target::{self, Target};
 
-use super::{hosts, machine};
+use super::{hosts, inputs, machine};
 use crate::faults::schedule::Schedule;
 use crate::faults::{AnyFault, Refusal};
 use crate::suite::plan::PlannedRun;
@@ -90,7 +90,9 @@ impl Targets {
         let records = self.opened.iter().map(|(_, opened)| &opened.record);
         records
             .map(|record| {
-                format!("{} {} (sha256 {:.12})", record.name, record.version, record.binary)
+                let TargetRecord { name, version, binary, inputs, .. } = record;
+                let scripts = inputs.as_ref().map(|hash| format!(", scripts {hash:.12}"));
+                format!("{name} {version} (sha256 {binary:.12}{})", scripts.unwrap_or_default())
             })
             .collect()
     }
@@ -217,6 +219,7 @@ fn target_record(
             .collect(),
         version: target.version().to_string(),
         binary,
+        inputs: inputs::hash_for_target(target.description(), target.program()),
         hosts: Vec::new(),
     })
 }

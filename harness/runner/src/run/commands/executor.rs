@@ -10,7 +10,7 @@ use parking_lot::Mutex;
 use rand::RngExt as _;
 use splitbrain_history::operation::NodeId;
 use splitbrain_history::seed::Seed;
-use splitbrain_record::{Event, Execution, ExecutionEnd};
+use splitbrain_record::{CheckName, Event, Execution, ExecutionEnd, KnownBug, Symptom};
 use splitbrain_testbed::assertions::files::environment;
 use splitbrain_testbed::command_client::{CommandClient, RunningCommand};
 use splitbrain_testbed::events::EventLog;
@@ -69,12 +69,14 @@ impl Client {
 pub(super) struct Progress {
     /// The drivers that reached the store and succeeded.
     pub(super) successes: u64,
+    /// Whether a command has failed, other than through a known bug.
     pub(super) has_any_failed: bool,
     pub(super) was_any_killed: bool,
 }
 
 pub(super) struct Executor {
     pub(super) files: CommandFiles,
+    known: Vec<KnownBug>,
     processes: Arc<Processes>,
     events: Arc<EventLog>,
     pool: Arc<ClientPool>,
@@ -100,6 +102,7 @@ impl Executor {
         }
 
         Ok(Executor {
+            known: run.plan.known.clone(),
             files: CommandFiles::new(run.cluster.assertions()),
             processes,
             events: run.events.clone(),
@@ -224,9 +227,12 @@ impl Executor {
 
         *client.shared.running.lock() = None;
         self.events.emit_own(Event::Executed(execution.clone()));
+        let symptom = Symptom::Check(CheckName::Command(execution.name.clone()));
+        let is_known = self.known.iter().any(|bug| bug.symptoms.contains(&symptom));
         self.progress.send_modify(|progress| {
             progress.successes += u64::from(execution.drove_store());
-            progress.has_any_failed |= matches!(end, ExecutionEnd::Exited(code) if code != 0);
+            progress.has_any_failed |=
+                matches!(end, ExecutionEnd::Exited(code) if code != 0) && !is_known;
             progress.was_any_killed |= !matches!(end, ExecutionEnd::Exited(_));
         });
         execution

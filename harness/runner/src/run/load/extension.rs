@@ -3,9 +3,9 @@
 use std::time::Duration;
 
 use splitbrain_history::{History, Operations, Timestamp};
-use splitbrain_judge::lacks_load;
 use splitbrain_judge::measure::serving::{self, Service};
-use splitbrain_record::{Event, EventRecord};
+use splitbrain_judge::ongoing::lacks_load;
+use splitbrain_record::{Event, EventRecord, Symptom};
 use tokio::time::{Instant, sleep};
 
 use crate::run::ActiveRun;
@@ -61,7 +61,7 @@ impl ActiveRun<'_> {
         let proof_limit =
             2 * self.settle_timeout().max(liveness) + 10 * self.plan.timeout.duration();
 
-        while self.may_write() && self.cluster.exited_nodes().await.is_empty() {
+        while self.may_write() && self.missing_nodes().await.is_empty() {
             let look = Instant::now();
             let events = self.events.records();
             let evidence =
@@ -88,7 +88,9 @@ impl ActiveRun<'_> {
 
     /// Returns whether the live check has found a violation that cannot be a known bug.
     fn has_new_violation(&self) -> bool {
-        self.plan.known.is_empty()
-            && self.events.any(|event| matches!(event, Event::ViolationFound(_)))
+        self.events.any(|event| match event {
+            Event::ViolationFound(found) => !self.plan.is_known(&Symptom::Anomaly(found.kind)),
+            _ => false,
+        })
     }
 }

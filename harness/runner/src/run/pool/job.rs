@@ -47,6 +47,10 @@ impl Job {
             self;
 
         let path = directory.path().display();
+        // A repetition replaces the earlier run, and a killed campaign leaves the runs that it had not logged.
+        if directory.path().exists() {
+            directory.remove()?;
+        }
         // No subdirectories for nodes yet: the run creates them when it starts.
         directory.create(0).with_context(|| format!("cannot create {path}"))?;
         write(&directory.plan(), suite::write(&plan.to_suite(&plan.name), &header))?;

@@ -9,11 +9,12 @@
 //!
 //! ```text
 //! let mut queue = pool.queue();
-//! while let Some(finished) = queue.next(&mut || plans.next().map(job))? { ... }
+//! while let Some(finished) = queue.next(&mut parallelism, &mut || plans.next().map(job))? { ... }
 //! ```
 
 pub mod job;
 pub mod panics;
+pub mod parallelism;
 pub mod signals;
 
 use std::sync::Arc;
@@ -30,8 +31,12 @@ use tokio::sync::watch;
 use tokio::task::JoinSet;
 
 use self::job::Job;
+use self::parallelism::Parallelism;
 use self::signals::Signals;
 use crate::suite::plan::PlannedRun;
+
+/// How often a waiting queue checks whether the machine has room for another job.
+pub const TICK: Duration = Duration::from_millis(250);
 
 /// The error with which work ends after a second signal.
 #[derive(Debug, thiserror::Error)]
@@ -141,19 +146,31 @@ pub struct FinishedJob {
 }
 
 impl Queue<'_> {
-    /// Gives each idle worker a job from `source`, then waits until one job ends.
+    /// Starts as many jobs from `source` as `parallelism` allows, until one job ends.
     ///
     /// Returns `None` when no job is left. After a signal no job is started, and the running ones
     /// end early; they are still judged and returned.
     pub fn next(
         &mut self,
+        parallelism: &mut Parallelism,
         source: &mut dyn FnMut() -> Option<Job>,
     ) -> anyhow::Result<Option<FinishedJob>> {
-        while !self.idle.is_empty() && !self.pool.signals.is_interrupted() {
-            let Some(job) = source() else { break };
-            self.start(job);
+        loop {
+            while !self.pool.signals.is_interrupted()
+                && parallelism.allows_another(self.running.len())
+                && let Some(job) = source()
+            {
+                self.start(job);
+            }
+            if self.running.is_empty() {
+                return Ok(None);
+            }
+
+            if let Some(job) = self.wait(TICK)? {
+                job.record.iter().for_each(|record| parallelism.learn(record));
+                return Ok(Some(job));
+            }
         }
-        self.wait(Duration::MAX)
     }
 
     /// Waits until one job ends. Returns `None` after `limit`, or if no job is running.

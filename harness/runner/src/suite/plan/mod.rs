@@ -74,10 +74,10 @@ pub struct PlannedRun {
     pub faults: Vec<PlannedFault>,
     /// Whether a fault waits until all earlier ones have begun or were skipped.
     pub in_order: bool,
+    /// Whether one fault with a proven effect is enough.
+    pub optional_faults: bool,
     /// Whether all files are synced before the load.
     pub sync_before_load: bool,
-    /// Whether the audit leaves out a final restart that would only kill the nodes. No suite sets this.
-    pub skips_final_kill: bool,
     /// The system calls on a node's files that become events. No suite sets this.
     pub traced_calls: BTreeSet<FileCall>,
     /// Whether the functions that the nodes enter under load become events, after which the load ends. No suite
@@ -117,6 +117,23 @@ impl PlannedRun {
             || !self.gates.is_empty()
             || self.faults.iter().any(PlannedFault::ends_on_role);
         if needs_times { Polling::Normal } else { Polling::Slow }
+    }
+
+    /// Returns whether a known bug has this symptom, whatever its other conditions are.
+    pub fn is_known(&self, symptom: &Symptom) -> bool {
+        self.known.iter().any(|bug| bug.symptoms.contains(symptom))
+    }
+
+    /// Describes the faults that the suite lists, such as `kill for 2s`, without what the seed has chosen.
+    pub fn listed_faults(&self) -> Vec<String> {
+        let describe = |planned: &PlannedFault| match &planned.end {
+            End::After(time) => format!("{} for {time}", planned.fault.kind()),
+            End::Until { at_most, .. } => format!("{} for at most {at_most}", planned.fault.kind()),
+        };
+        let mut faults =
+            Vec::from_iter(self.faults.iter().filter(|fault| !fault.drawn).map(describe));
+        faults.sort();
+        faults
     }
 
     /// Returns the parts of the plan that the testbed needs.
@@ -293,8 +310,8 @@ fn plan(
         },
         faults: plan_faults(run, target.nodes, duration, &mut seed.stream("plan")),
         in_order: run.in_order,
+        optional_faults: run.optional_faults,
         sync_before_load: run.sync_before_load.unwrap_or(true),
-        skips_final_kill: false,
         traced_calls: BTreeSet::new(),
         records_functions: false,
         target,
@@ -432,6 +449,7 @@ impl PlannedRun {
                 faults: self.faults.iter().map(PlannedFault::to_spec).collect(),
                 mix: None,
                 in_order: self.in_order,
+                optional_faults: self.optional_faults,
                 sync_before_load: if self.sync_before_load { None } else { Some(false) },
                 gates: self.gates.clone(),
                 checks: self.checks.clone(),

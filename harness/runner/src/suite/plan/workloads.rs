@@ -8,7 +8,7 @@ use crate::suite::gates::Gates;
 
 impl PlannedRun {
     /// Returns the part of this plan for each workload, with its share of the clients and of the rate. The
-    /// first is that of `workload`, and only it has the gates, checks, backup, requirements and known bugs.
+    /// first is that of `workload`, and only it has the gates, checks, backup and requirements.
     pub fn by_workload(&self) -> Vec<PlannedRun> {
         let count = 1 + self.alongside.len() as u16;
         let mut first = PlannedRun {
@@ -30,7 +30,6 @@ impl PlannedRun {
                 checks: Checks::new(),
                 backup: None,
                 require: Vec::new(),
-                known: Vec::new(),
                 ..first.clone()
             });
         }
@@ -41,8 +40,6 @@ impl PlannedRun {
         {
             next.gates = std::mem::take(&mut first.gates);
             next.backup = first.backup.take();
-            next.known =
-                first.known.extract_if(.., |bug| bug.anomaly.anomaly().is_some()).collect();
         }
         plans.insert(0, first);
         plans

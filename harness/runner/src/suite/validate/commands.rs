@@ -76,7 +76,6 @@ fn check_needs_no_history(problems: &mut Problems, path: &Path, run: &Run) {
     for (key, is_used, subject) in [
         ("liveness", run.liveness.is_some(), "`liveness`"),
         ("backup", run.backup.is_some(), "`backup`"),
-        ("known", run.known.iter().any(|bug| bug.anomaly.anomaly().is_some()), "a known anomaly"),
         ("faults", lacks_proof, "a `command` fault without `proof`"),
     ] {
         if is_used {

@@ -1,12 +1,11 @@
 //! The key `explore` of a description: what the store promises with which settings, and its known bugs.
 
 use std::collections::BTreeMap;
-use std::fmt;
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use splitbrain_history::level::Level;
-use splitbrain_record::Day;
+use splitbrain_record::KnownBug;
 
 use crate::config::units::Percent;
 
@@ -23,8 +22,8 @@ pub struct Exploration {
     /// guarantee. Without it, only wall clocks are skewed.
     #[serde(rename = "max-drift")]
     pub max_drift: Option<Percent>,
-    /// The bugs that are reported, but do not fail a search.
-    pub known: Vec<KnownFinding>,
+    /// The known bugs, which the search adds to the `known` of each plan.
+    pub known: Vec<KnownBug>,
 }
 
 /// What a store guarantees in one configuration.
@@ -46,52 +45,4 @@ pub struct Promise {
     pub except: BTreeMap<String, String>,
     /// The shapes and parts of plans that do not apply to the store, each with the reason.
     pub except_parts: BTreeMap<String, String>,
-}
-
-/// A bug of the store that a search may find again.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
-#[serde(deny_unknown_fields)]
-pub struct KnownFinding {
-    /// The names of the anomalies and broken gates that it causes.
-    #[serde(default)]
-    pub symptoms: Vec<String>,
-    /// The fault classes that are needed to reproduce it.
-    #[serde(default)]
-    pub under: Vec<Harm>,
-    /// Text that a node logs when the bug occurs. For a crash, it must be in the fatal line.
-    pub log: Option<String>,
-    /// A reference to the bug report.
-    pub issue: String,
-    /// The last day, in UTC, on which it is tolerated.
-    pub until: Option<Day>,
-}
-
-/// A class of faults that exercise the same code of a store.
-#[derive(
-    Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, JsonSchema,
-)]
-#[serde(rename_all = "kebab-case")]
-pub enum Harm {
-    /// Messages are lost or late, because of the network or because a node is paused.
-    Network,
-    /// A node exits and restarts.
-    Restart,
-    /// A node loses what it has not synced.
-    PowerCut,
-    /// File operations fail or are slow.
-    DiskError,
-    /// Synced data is changed or lost.
-    Damage,
-    /// A clock is wrong.
-    Clock,
-    /// One thread of a node is late.
-    Stall,
-    /// An operator runs a task, or changes the leader or the members.
-    Operator,
-}
-
-impl fmt::Display for Harm {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        self.serialize(f)
-    }
 }

@@ -60,8 +60,9 @@ pub struct Launch {
     #[serde(deserialize_with = "request::steps")]
     #[schemars(with = "Vec<Either<String, Request>>")]
     pub after_each: Vec<Request>,
-    /// Whether a node's first start waits until the previous node is ready.
-    pub one_by_one: bool,
+    /// Whether a node's start waits until the previous node is ready. With `first-start`, restarts do not wait,
+    /// because a restarted node may need the others to become ready.
+    pub one_by_one: OneByOne,
     /// A fixed listen address, such as `127.0.0.1` for a program that can listen only there. By default
     /// each run has its own loopback address.
     pub host: Option<Ipv4Addr>,
@@ -108,4 +109,40 @@ pub struct Service {
     pub run: String,
     /// The request that succeeds when the service is ready.
     pub ready: Option<Request>,
+}
+
+/// When nodes start one after the other.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(untagged, expecting = "`true`, `false` or `first-start`")]
+pub enum OneByOne {
+    /// At every start, or never.
+    Always(bool),
+    /// Only at the first start.
+    Only(FirstStart),
+}
+
+/// The value `first-start`.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "kebab-case")]
+pub enum FirstStart {
+    /// Only the first start forms the cluster one node at a time.
+    FirstStart,
+}
+
+impl Default for OneByOne {
+    fn default() -> OneByOne {
+        OneByOne::Always(false)
+    }
+}
+
+impl OneByOne {
+    /// Returns whether the first start is one by one.
+    pub fn at_first_start(self) -> bool {
+        self != OneByOne::Always(false)
+    }
+
+    /// Returns whether restarts are one by one too.
+    pub fn at_restarts(self) -> bool {
+        self == OneByOne::Always(true)
+    }
 }

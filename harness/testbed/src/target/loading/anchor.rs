@@ -60,7 +60,7 @@ impl Meaning {
         let extension = file.extension().and_then(|extension| extension.to_str()).unwrap_or("");
         let is_outside = word.starts_with('/') || word.starts_with("../");
 
-        if is_outside || CODE.contains(&extension) || is_program(file) {
+        if is_outside || is_code(file) {
             Meaning::Original
         } else if word.starts_with("./") || CONFIGURATION.contains(&extension) {
             Meaning::Input
@@ -68,6 +68,12 @@ impl Meaning {
             Meaning::Output
         }
     }
+}
+
+/// Returns whether `file` is a script, a program or a library.
+pub fn is_code(file: &Path) -> bool {
+    let extension = file.extension().and_then(|extension| extension.to_str()).unwrap_or("");
+    CODE.contains(&extension) || is_program(file)
 }
 
 fn is_program(file: &Path) -> bool {

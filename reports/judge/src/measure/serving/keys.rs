@@ -1,13 +1,18 @@
-//! Whether single keys stay unwritable or unreadable in the final audit, before its restart can repair them.
+//! Whether single keys stay unwritable or unreadable in the final audit.
+//!
+//! The audit reads and then writes twice: after the faults, and after its own restart. We judge each round
+//! separately, because the restart can both repair a key and break it.
 
 use std::collections::BTreeMap;
+use std::ops::Range;
 
 use splitbrain_history::operation::Reply;
-use splitbrain_history::{History, Operation};
+use splitbrain_history::{History, Micros, Operation};
 use splitbrain_record::{EventRecord, Phase};
 use splitbrain_workloads::rewrite;
 
 use super::{Deadline, Service, describe, time_of, worst};
+use crate::measure::END;
 
 /// Judges the final reads and the rewrites.
 pub fn of_keys(events: &[EventRecord], history: &History) -> Service {
@@ -16,10 +21,42 @@ pub fn of_keys(events: &[EventRecord], history: &History) -> Service {
     else {
         return Service::Unproven("the audit ended before it rewrote any key".to_string());
     };
-    let (earlier, later): (Vec<_>, Vec<_>) =
-        history.operations.iter().partition(|operation| operation.invoked.at < rewriting);
+    let restart = time_of(events, Phase::Restart).unwrap_or(END);
+    let reads = invoked_in(history, Micros(0)..rewriting);
+    let rewrites = invoked_in(history, rewriting..restart);
+    let after_faults =
+        [of_rewrites(&rewrites, &deadline), of_reads(&reads, &deadline), of_watches(&rewrites)];
 
-    worst([of_rewrites(&later, &deadline), of_reads(&earlier, &deadline), of_watches(&later)])
+    worst(after_faults.into_iter().chain([after_restart(events, history)]))
+}
+
+fn after_restart(events: &[EventRecord], history: &History) -> Service {
+    let Some(deadline) = Deadline::after_restart(events) else { return Service::Restored };
+    let operations = invoked_in(history, deadline.healed..END);
+    let (reads, rewrites) = operations.split_at(
+        operations.iter().position(|write| !write.op.is_read()).unwrap_or(operations.len()),
+    );
+
+    let context = |what| format!("after the final restart of all nodes, {what}");
+    match worst([of_last_reads(reads, &deadline), of_rewrites(rewrites, &deadline)]) {
+        Service::Restored => Service::Restored,
+        Service::Unproven(what) => Service::Unproven(context(what)),
+        Service::Failed(what) => Service::Failed(context(what)),
+    }
+}
+
+fn invoked_in(history: &History, period: Range<Micros>) -> Vec<&Operation> {
+    history.operations.iter().filter(|operation| period.contains(&operation.invoked.at)).collect()
+}
+
+/// The audit repeats a final read until it succeeds, so the last ones must not be a long series of failures.
+fn of_last_reads(operations: &[&Operation], deadline: &Deadline) -> Service {
+    let reads = operations.iter().filter(|read| read.is_final && !read.op.is_local());
+    let failures = Vec::from_iter(reads.rev().take_while(|read| read.reply().is_none()));
+    match failures.last().zip(failures.first()) {
+        Some((first, last)) => deadline.judge("reads failed", first, last),
+        None => Service::Restored,
+    }
 }
 
 /// Each key must accept its rewrite in the end.

@@ -47,16 +47,26 @@ impl Deadline {
         setup.settle_bound.max(setup.liveness.unwrap_or_default())
     }
 
-    /// Returns `None` if the load never began.
+    /// Returns the deadline after the faults, or `None` if the load never began.
     pub fn from_events(events: &[EventRecord]) -> Option<Deadline> {
         let Event::Setup(setup) = &events.first()?.event else { return None };
         let load = time_of(events, Phase::Load)?;
-        let healed = faults(events).filter_map(|fault| fault.healed).fold(load, Micros::max);
+        let healed = faults(events)
+            .filter_map(|fault| fault.healed.or(fault.failed))
+            .fold(load, Micros::max);
 
         // The store cannot make TCP send earlier.
         let backoff = faults(events).filter_map(|fault| fault.backoff).max().unwrap_or_default();
         let limit = Deadline::limit(setup) + backoff;
         Some(Deadline { healed, limit, starvation: Starvation::from_events(events, healed) })
+    }
+
+    /// Returns the deadline after the audit's restart, or `None` if the nodes have not come back from it.
+    pub fn after_restart(events: &[EventRecord]) -> Option<Deadline> {
+        let Event::Setup(setup) = &events.first()?.event else { return None };
+        let healed = time_of(events, Phase::Restarted)?;
+        let starvation = Starvation::from_events(events, healed);
+        Some(Deadline { healed, limit: Deadline::limit(setup), starvation })
     }
 
     /// Returns whether it proves a failure that `op` was `failing` throughout a period. The period must end

@@ -7,10 +7,7 @@
 use std::time::{Duration, Instant};
 
 use procfs::{Current as _, Meminfo};
-use splitbrain_history::Micros;
-use splitbrain_judge::measure::Window;
-use splitbrain_judge::measure::starvation::Starvation;
-use splitbrain_record::EventRecord;
+use splitbrain_record::RunRecord;
 use splitbrain_testbed::local::cpu_time::CpuTime;
 use splitbrain_testbed::local::limits;
 
@@ -27,6 +24,9 @@ const INTERVAL: Duration = Duration::from_secs(1);
 /// The shares of processor time below which the limit grows, and above which it falls.
 const BUSY_LOW: f64 = 0.8;
 const BUSY_HIGH: f64 = 0.95;
+
+/// The limit also falls if a run was starved for more than this share of its load.
+const STARVED_MAX: f64 = 0.25;
 
 /// The number of clusters at a time.
 pub struct Parallelism {
@@ -76,7 +76,7 @@ impl Parallelism {
     }
 
     /// Returns whether a cluster may start beside those that are running.
-    pub(super) fn allows_another(&mut self, running: usize) -> bool {
+    pub fn allows_another(&mut self, running: usize) -> bool {
         if let Some(meter) = &mut self.meter
             && meter.measured.elapsed() >= INTERVAL
         {
@@ -89,11 +89,14 @@ impl Parallelism {
     }
 
     /// Backs off if the nodes of a finished run were starved.
-    pub(super) fn learn(&mut self, events: &[EventRecord]) {
+    pub fn learn(&mut self, run: &RunRecord) {
+        self.adapt(run.starved.as_secs_f64() > STARVED_MAX * run.load.as_secs_f64());
+    }
+
+    fn adapt(&mut self, was_starved: bool) {
         let Some(meter) = &mut self.meter else { return };
 
-        let run = Window { from: Micros(0), to: events.last().map_or(Micros(0), |last| last.us) };
-        if Starvation::from_events(events, run.from).explains(run).is_some() {
+        if was_starved {
             self.limit = (self.limit * 3 / 4).max(1);
             meter.limit_min = 1;
         } else {
@@ -147,8 +150,6 @@ fn memory_limit() -> Option<u64> {
 
 #[cfg(test)]
 mod tests {
-    use splitbrain_record::Event;
-
     use super::*;
 
     #[test]
@@ -161,27 +162,25 @@ mod tests {
 
     #[test]
     fn starvation_lowers_a_measured_limit_but_no_fixed_one() {
-        let starved = [EventRecord { us: Micros(1_000), event: Event::Starved(Micros(900)) }];
         let mut measured = Parallelism { limit: 8, ..Parallelism::measured(8) };
         let mut fixed = Parallelism::fixed(8);
 
-        measured.learn(&starved);
-        fixed.learn(&starved);
+        measured.adapt(true);
+        fixed.adapt(true);
 
         assert_eq!((measured.limit, fixed.limit), (6, 8));
     }
 
     #[test]
     fn a_busy_machine_gets_several_clusters_only_after_a_run_that_was_not_starved() {
-        let starved = [EventRecord { us: Micros(1_000), event: Event::Starved(Micros(900)) }];
         let limit_min = |parallelism: &Parallelism| parallelism.meter.as_ref().unwrap().limit_min;
         let mut parallelism = Parallelism::measured(8);
         assert_eq!(limit_min(&parallelism), 1);
 
-        parallelism.learn(&[]);
+        parallelism.adapt(false);
         assert_eq!(limit_min(&parallelism), processors() as usize);
 
-        parallelism.learn(&starved);
+        parallelism.adapt(true);
         assert_eq!(limit_min(&parallelism), 1);
     }
 }

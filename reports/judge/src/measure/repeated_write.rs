@@ -1,4 +1,4 @@
-//! Recognizes a register write that was applied twice.
+//! Explains lost register updates by a write that may have been applied twice.
 //!
 //! Its second application undoes the updates in between, so the checkers report those as lost. A rolled-back log
 //! leaves the same value behind, but it also loses the other keys' writes from that period:
@@ -7,22 +7,19 @@
 //! x:  write 1   write 2             write 3   final read: 1
 //! y:                      write 9             final read: 9
 //! ```
+//!
+//! A store that drops single writes can leave the same history, so this is only a hint. The anomaly keeps its
+//! name, because the lost update is all that the history proves.
 
 use std::collections::BTreeSet;
 
 use splitbrain_history::operation::{Key, Op, Reply, Value};
+use splitbrain_history::verdict::{AnomalyKind, Judgement};
 use splitbrain_history::{History, Micros, Operation, OperationId};
 use splitbrain_record::units;
 
 /// How close two writes must be to suggest that no failover lies between them.
 const SOON: Micros = Micros(1_000_000);
-
-/// A write whose value came back after it was overwritten.
-pub(super) struct RepeatedWrite {
-    pub description: String,
-    /// Whether a write survived between two undone updates. If it only follows one, that update may just be lost.
-    pub is_evident: bool,
-}
 
 /// One key's return to an overwritten value.
 struct Reversal<'h> {
@@ -32,13 +29,30 @@ struct Reversal<'h> {
     survivors: Vec<&'h Operation>,
 }
 
-/// Returns the repeated write that undid the most updates, if the key of each of the `culprits` has one. The store
+/// Describes a repeated write, if such writes explain all lost writes, lost updates and stale reads. The store
 /// must have a single log.
-pub(super) fn find(history: &History, culprits: &[OperationId]) -> Option<RepeatedWrite> {
+pub(crate) fn explain(history: &History, judgements: &[Judgement]) -> Option<String> {
+    let culprits_of = |kind| {
+        let lists = judgements.iter().filter_map(move |judgement| judgement.culprits.get(&kind));
+        lists.flatten().copied()
+    };
+    let mut culprits = Vec::from_iter(culprits_of(AnomalyKind::LostWrite));
+    culprits.extend(culprits_of(AnomalyKind::LostUpdate));
+    if culprits.is_empty() {
+        return None;
+    }
+
+    culprits.extend(culprits_of(AnomalyKind::StaleRead));
+    find(history, &culprits)
+}
+
+/// Describes the repeated write that undid the most updates, if the key of each of the `culprits` has one.
+fn find(history: &History, culprits: &[OperationId]) -> Option<String> {
     let keys = BTreeSet::from_iter(culprits.iter().map(|id| history.operation(*id).op.key()));
     let reversals: Vec<Reversal<'_>> =
         keys.into_iter().map(|key| of_key(history, key, culprits)).collect::<Option<_>>()?;
 
+    // A survivor that only follows an undone update fits a rolled-back log too. It must lie between two.
     let is_evident = reversals.iter().flat_map(|reversal| &reversal.survivors).any(|survivor| {
         let mut undone = reversals.iter().flat_map(|reversal| &reversal.undone);
         undone.any(|update| is_soon_after(survivor, update))
@@ -46,14 +60,14 @@ pub(super) fn find(history: &History, culprits: &[OperationId]) -> Option<Repeat
 
     let Reversal { write, undone, .. } =
         reversals.iter().max_by_key(|reversal| reversal.undone.len())?;
-    let description = format!(
-        "\"{}\" was sent once, at {}, but {} applied twice: its value came back after {}, while writes to other keys from the same period survived",
-        write.op,
-        units::moment(write.invoked.at),
-        if is_evident { "was apparently" } else { "may have been" },
-        units::counted(undone.len() as u64, "acknowledged update"),
-    );
-    Some(RepeatedWrite { description, is_evident })
+    is_evident.then(|| {
+        format!(
+            "\"{}\" was sent once, at {}, but may have been applied twice: its value came back after {}, while writes to other keys from the same period survived",
+            write.op,
+            units::moment(write.invoked.at),
+            units::counted(undone.len() as u64, "acknowledged update"),
+        )
+    })
 }
 
 fn of_key<'h>(history: &'h History, key: &Key, culprits: &[OperationId]) -> Option<Reversal<'h>> {
@@ -147,8 +161,7 @@ mod tests {
                 c1 n1 90-100 final read x=1
                 c1 n1 110-120 final read y={last}"
             );
-            find(&history("register", &lines), &[OperationId(2)])
-                .is_some_and(|found| found.is_evident)
+            find(&history("register", &lines), &[OperationId(2)]).is_some()
         };
 
         assert!(is_repeated("n1", 9));
@@ -170,7 +183,7 @@ mod tests {
             c1 n1 150-160 final read w=7";
         let history = history("register", lines);
 
-        assert!(find(&history, &[OperationId(2), OperationId(4)]).unwrap().is_evident);
-        assert!(!find(&history, &[OperationId(2)]).unwrap().is_evident);
+        assert!(find(&history, &[OperationId(2), OperationId(4)]).is_some());
+        assert!(find(&history, &[OperationId(2)]).is_none());
     }
 }

@@ -1,0 +1,66 @@
+//! Keeps a run going after a crash that does not fail it, such as a known bug.
+//!
+//! The judge says which crashes those are. We restart such a node once, as a service manager would. If it
+//! crashes again, the rest of the cluster must carry on without it.
+
+use std::collections::BTreeSet;
+
+use splitbrain_history::operation::NodeId;
+use splitbrain_judge::ongoing;
+use splitbrain_record::{Event, TargetFailure};
+use splitbrain_testbed::host::log_tail;
+use splitbrain_testbed::{NodeChange, Testbed as _};
+
+use super::ActiveRun;
+
+impl ActiveRun<'_> {
+    /// Records which nodes have logged the `log` of a known bug.
+    pub(super) async fn record_known_bugs(&self) -> anyhow::Result<()> {
+        let texts = BTreeSet::from_iter(self.plan.known.iter().filter_map(|bug| bug.log.as_ref()));
+        if texts.is_empty() {
+            return Ok(());
+        }
+
+        self.cluster.fetch_logs().await?;
+        for node in NodeId::first(self.target.processes()) {
+            for text in &texts {
+                let event = Event::KnownBugLogged { node, text: text.to_string() };
+                if !self.events.contains(&event)
+                    && log_tail::contains(&self.directory.node(node), text)
+                {
+                    self.events.emit(event);
+                }
+            }
+        }
+        Ok(())
+    }
+
+    /// Restarts the nodes that are down after a tolerated crash.
+    pub(super) async fn restart_tolerated_nodes(&self) -> anyhow::Result<()> {
+        self.record_known_bugs().await?;
+        for node in ongoing::tolerably_down(&self.events.records()) {
+            // If the node crashes again, that is an event like any other crash.
+            if let Err(error) = self.cluster.change(node, NodeChange::Restart).await
+                && !error.is::<TargetFailure>()
+            {
+                return Err(error);
+            }
+        }
+        Ok(())
+    }
+
+    /// Returns the nodes that the rest of the run goes on without.
+    pub(super) fn retired_nodes(&self) -> BTreeSet<NodeId> {
+        ongoing::retired_nodes(&self.events.records())
+    }
+
+    /// Returns the members that are down, although the run needs them.
+    pub(super) async fn missing_nodes(&self) -> Vec<NodeId> {
+        let mut exited = self.cluster.exited_nodes().await;
+        if !exited.is_empty() {
+            let retired = self.retired_nodes();
+            exited.retain(|node| !retired.contains(node));
+        }
+        exited
+    }
+}

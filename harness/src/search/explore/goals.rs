@@ -1,0 +1,152 @@
+//! What a search must show in order to pass. The judge decides whether it has.
+//!
+//! A search chooses its plans as it goes, so its goals are whatever it has begun: once it has tried a pause, some
+//! complete plan with a pause must be decided. Twenty passing plans with other faults say nothing about that.
+
+use splitbrain_record::{Cause, Goal, RunResult, SuitePlan};
+use splitbrain_reports::text::{Obstacle, Offer, OfferedPart};
+
+use super::catalog::{CRASH_POINT, Dimension, NO_FAULTS, RECORDING};
+use super::is_preparation;
+use crate::search::campaign::log::Log;
+use crate::search::campaign::trial::Trial;
+
+/// Returns the plan of the search in `log`.
+pub(super) fn plan(log: &Log) -> SuitePlan {
+    let offer = offer_with_observed_obstacles(log);
+    let mut plan = log.empty_plan();
+
+    for trial in &log.trials {
+        for name in begun_by(trial, &offer) {
+            plan.add_goal(goal(name, [trial]));
+        }
+    }
+
+    let tests = log.trials.iter().filter(|trial| tests_selected_faults(trial, &offer));
+    let mut any_test = goal("the store".to_string(), tests);
+    any_test.why_untested.get_or_insert_with(|| why_nothing_was_tested(log).to_string());
+    plan.add_goal(any_test);
+
+    for promise in offer.parts.iter().filter(|part| is_in(part, Dimension::Promise)) {
+        if !matches!(promise.obstacle, Some(Obstacle::Machine(_))) {
+            let name = describe(promise);
+            let why = format!("{name} was not tested; `--shape NAME` selects guarantees");
+            if plan.goals.iter().all(|goal| goal.name != name) {
+                plan.add_goal(Goal { name, runs: Vec::new(), why_untested: Some(why) });
+            }
+        }
+    }
+
+    // If this machine or the failover kept a part from being tried, the user must accept that.
+    for waiver in offer.parts.iter().filter_map(|part| part.obstacle.as_ref()?.waiver()) {
+        if !offer.waived.contains(&waiver) {
+            plan.add_gap(Cause::FaultMissed, waiver.request());
+        }
+    }
+    plan
+}
+
+/// Returns whether `trial` began something that no conclusive run has tested yet.
+pub(super) fn has_open_goal(trial: &Trial, log: &Log) -> bool {
+    let offer = &log.header.offer;
+    let conclusive = log.trials.iter().filter(|other| other.is_conclusive());
+    let met = Vec::from_iter(conclusive.flat_map(|other| begun_by(other, offer)));
+    begun_by(trial, offer).iter().any(|goal| !met.contains(goal))
+}
+
+/// Returns a goal that these runs test. A run that passed without doing what its plan says tests nothing.
+fn goal<'a>(name: String, trials: impl IntoIterator<Item = &'a Trial>) -> Goal {
+    let mut goal = Goal { name, runs: Vec::new(), why_untested: None };
+    for trial in trials {
+        if trial.result == RunResult::Pass && !trial.is_complete {
+            let (name, run, why) = (&goal.name, &trial.name, trial.reason());
+            goal.why_untested = Some(format!("{name} was not tested, because in {run}, {why}"));
+        } else {
+            goal.runs.push(trial.name.clone());
+        }
+    }
+    goal
+}
+
+/// Names the goals that a run has begun: its faults, its workload, its guarantee, and the state in which it
+/// looks for crash points.
+fn begun_by(trial: &Trial, offer: &Offer) -> Vec<String> {
+    if trial.result == RunResult::Environment && trial.faults.is_empty() {
+        return Vec::new();
+    }
+
+    let parts = offer.parts.iter().filter(|part| trial.has_part(&part.name));
+    let mut goals = Vec::from_iter(trial.faults.iter().map(|kind| format!("the fault `{kind}`")));
+    for part in parts.filter(|part| part.obstacle.is_none()) {
+        let name = &part.name;
+        let is_state = is_in(part, Dimension::State);
+        if is_state && trial.has_part(RECORDING) {
+            goals.push(format!("the recording of the state `{name}`"));
+        } else if is_state && has_only_shape(offer, CRASH_POINT) {
+            goals.push(format!("a crash in the state `{name}`"));
+        } else if is_preparation(&trial.parts) {
+            continue;
+        } else if part.is_promised || is_in(part, Dimension::Harm) || is_in(part, Dimension::Load) {
+            goals.push(describe(part));
+        }
+    }
+    goals
+}
+
+fn describe(part: &OfferedPart) -> String {
+    let noun = match part {
+        _ if is_in(part, Dimension::Harm) => "fault",
+        _ if is_in(part, Dimension::Load) => "workload",
+        _ if is_in(part, Dimension::Size) => "cluster size",
+        _ => "guarantee",
+    };
+    format!("the {noun} `{}`", part.name)
+}
+
+fn is_in(part: &OfferedPart, dimension: Dimension) -> bool {
+    part.dimension == dimension.to_string()
+}
+
+fn has_only_shape(offer: &Offer, name: &str) -> bool {
+    offer.parts.iter().all(|part| !is_in(part, Dimension::Shape) || part.name == name)
+}
+
+/// A plan that prepares others is not a test. One without faults is a test only if no other shape is selected.
+fn tests_selected_faults(trial: &Trial, offer: &Offer) -> bool {
+    let lacks_faults = trial.has_part(NO_FAULTS) && !has_only_shape(offer, NO_FAULTS);
+    trial.result == RunResult::Environment || !(is_preparation(&trial.parts) || lacks_faults)
+}
+
+fn why_nothing_was_tested(log: &Log) -> &'static str {
+    let mut recordings = log.trials.iter().filter_map(|trial| trial.recording.as_ref()).peekable();
+    if log.trials.is_empty() {
+        "no plan was possible"
+    } else if recordings.peek().is_some() && recordings.all(|found| found.operations.is_empty()) {
+        "no crash point was tested, because the nodes changed no file in `{data}` in the recorded states"
+    } else {
+        "no fault was tested yet, apart from the initial measurements; raise --budget"
+    }
+}
+
+/// Returns what the search can try. A part is out of reach if several runs with it failed to start, and none
+/// succeeded.
+pub(super) fn offer_with_observed_obstacles(log: &Log) -> Offer {
+    let mut offer = log.header.offer.clone();
+    let mut plans: Vec<&Trial> = log.plans().collect();
+
+    // Sizes and promises come last, and explain the errors of the parts that were combined with them.
+    for part in offer.parts.iter_mut().rev() {
+        let own: Vec<&Trial> =
+            plans.iter().copied().filter(|trial| trial.has_part(&part.name)).collect();
+        if own.len() < 2 || own.iter().any(|trial| trial.result != RunResult::Environment) {
+            continue;
+        }
+
+        let why = format!("no such run started: {}", own[0].why.lines().next().unwrap_or_default());
+        let is_optional = part.dimension == Dimension::Size.to_string() && !part.is_promised;
+        part.obstacle =
+            Some(if is_optional { Obstacle::Target(why) } else { Obstacle::Machine(why) });
+        plans.retain(|trial| !trial.has_part(&part.name));
+    }
+    offer
+}

@@ -1,0 +1,174 @@
+//! Runs every `splitbrain` command in the README, and checks the result that the README claims for it.
+
+use std::io::{Read as _, Write as _};
+use std::net::TcpListener;
+use std::path::Path;
+use std::process::Command;
+use std::{fs, thread};
+
+use crate::broken_stores::{FAIL, PASS};
+
+/// The start of a command in the README, its exit code, and a text that it prints.
+type Claim = (&'static str, i32, &'static str);
+
+const HISTORIES: &[Claim] = &[
+    ("check write-skew", FAIL, "g2"),
+    ("check write-skew --consistency snapshot-isolation", PASS, "snapshot-isolation"),
+];
+
+const BY_HAND: &[Claim] = &[("cluster up --set profile=async", FAIL, "lost")];
+
+const OWN_STORE: &[Claim] = &[
+    ("init my-store.yaml", PASS, "my-store.yaml"),
+    ("run my-store.yaml", PASS, "no lost writes"),
+    ("explore my-store.yaml", PASS, "no plan violated a guarantee"),
+];
+
+const OWN_WORKLOAD: &[Claim] = &[
+    ("init --example order-numbers", PASS, "order-numbers"),
+    ("run order-numbers/suite.yaml", FAIL, "given out twice"),
+    ("explore store --set profile=async --commands", FAIL, "command:finally_unique.sh"),
+];
+
+const REDIS: &[Claim] = &[
+    ("install redis", PASS, "redis"),
+    ("run redis --set wait=0 --only master-killed", FAIL, "acknowledged writes lost"),
+];
+
+const PUBLISHED_BUGS: &[Claim] = &[
+    ("run etcd-stale-read", FAIL, "stale read"),
+    ("run pysyncobj --only all-restarted", FAIL, "leader"),
+    ("run hashicorp-raft-bugs", FAIL, "FAIL"),
+];
+
+fn root() -> &'static Path {
+    Path::new(env!("CARGO_MANIFEST_DIR"))
+}
+
+/// Returns the commands in the README's shell blocks and tables, each with its here-document.
+fn commands() -> Vec<String> {
+    let readme = fs::read_to_string(root().join("README.md")).unwrap().replace("\\\n", "");
+    let mut commands = Vec::new();
+
+    let mut lines = readme.lines();
+    while let Some(line) = lines.next() {
+        let in_table = line.strip_suffix("` |").and_then(|row| row.rsplit('`').next());
+        let mut command = in_table.unwrap_or(line).split("  #").next().unwrap().trim().to_string();
+        if command.ends_with("<<END") {
+            command.extend(
+                lines.by_ref().take_while(|line| *line != "END").map(|line| format!("\n{line}")),
+            );
+            command += "\nEND";
+        }
+        commands.extend(command.strip_prefix("splitbrain ").map(String::from));
+    }
+    commands
+}
+
+/// Runs the README's command for each claim, one after the other in the same directory.
+fn verify(claims: &[Claim]) -> tempfile::TempDir {
+    let directory = tempfile::tempdir().unwrap();
+    for (start, code, text) in claims {
+        let command = commands().into_iter().find(|command| command.starts_with(start));
+        run(directory.path(), &command.expect("the README has this command"), *code, text);
+    }
+    directory
+}
+
+#[track_caller]
+fn run(directory: &Path, arguments: &str, code: i32, text: &str) {
+    let programs = Path::new(env!("CARGO_BIN_EXE_splitbrain")).parent().unwrap();
+    let path = format!("{}:{}", programs.display(), std::env::var("PATH").unwrap());
+
+    let mut shell = Command::new("sh");
+    shell.args(["-c", &format!("splitbrain {arguments}")]).current_dir(directory).env("PATH", path);
+    let output = shell.output().unwrap();
+
+    let screen = String::from_utf8([output.stdout, output.stderr].concat()).unwrap();
+    assert_eq!(output.status.code(), Some(code), "splitbrain {arguments}\n{screen}");
+    let unwrapped = Vec::from_iter(screen.split_whitespace()).join(" ");
+    assert!(unwrapped.contains(text), "splitbrain {arguments}: no {text:?} in\n{screen}");
+}
+
+/// `docs.rs` runs the release gate, which the README starts with `cargo run`.
+#[test]
+fn every_command_has_a_claim() {
+    let claims = [HISTORIES, BY_HAND, OWN_STORE, OWN_WORKLOAD, REDIS, PUBLISHED_BUGS].concat();
+    for command in commands() {
+        assert!(claims.iter().any(|(start, ..)| command.starts_with(start)), "{command}");
+    }
+    assert_eq!(commands().len(), claims.len());
+}
+
+#[test]
+fn snapshot_isolation_allows_the_write_skew() {
+    verify(HISTORIES);
+}
+
+#[test]
+#[cfg_attr(not(long_tests), ignore = "long")]
+fn the_cluster_that_is_broken_by_hand_loses_a_write() {
+    verify(BY_HAND);
+}
+
+#[test]
+#[ignore = "it searches for five minutes"]
+fn the_described_store_passes() {
+    verify(OWN_STORE);
+}
+
+#[test]
+#[ignore = "it searches for four minutes"]
+fn only_asynchronous_replication_repeats_an_order_number() {
+    let directory = verify(OWN_WORKLOAD);
+    let with_raft = "explore store --commands order-numbers --budget 2m";
+    run(directory.path(), with_raft, PASS, "no plan violated a guarantee");
+}
+
+#[test]
+#[ignore = "it downloads Redis"]
+fn redis_loses_writes() {
+    let directory = verify(REDIS);
+    run(directory.path(), "logs runs/latest", PASS, "+switch-master");
+    run(directory.path(), "replay runs/latest", FAIL, "lost");
+}
+
+#[test]
+#[ignore = "it downloads three stores"]
+fn the_published_bugs_reproduce() {
+    run(root(), "install etcd@3.4.23 pysyncobj hashicorp-raft", PASS, "");
+    verify(PUBLISHED_BUGS);
+}
+
+/// The example once recorded the first node's number again, and so blamed a correct store.
+#[test]
+fn the_order_script_records_no_number_after_a_connection_reset() {
+    let [answering, resetting] = [(); 2].map(|()| TcpListener::bind("127.0.0.1:0").unwrap());
+    let nodes = format!("{},{}", answering.local_addr().unwrap(), resetting.local_addr().unwrap());
+
+    let server = thread::spawn(move || {
+        let (mut connection, _) = answering.accept().unwrap();
+        let mut request = Vec::new();
+        while !request.ends_with(b"}") {
+            let mut byte = [0];
+            connection.read_exact(&mut byte).unwrap();
+            request.extend(byte);
+        }
+        connection.write_all(br#"{"value":"27"}"#).unwrap();
+        drop(connection);
+
+        // Closing a socket with unread data resets the connection.
+        let (connection, _) = resetting.accept().unwrap();
+        while connection.peek(&mut [0; 256]).unwrap() < request.len() {}
+    });
+
+    let scratch = tempfile::tempdir().unwrap();
+    let script = root().join("workloads/examples/order-numbers/parallel_driver_order.sh");
+    let mut command = Command::new(script);
+    command.env("SPLITBRAIN_NODES", nodes).env("SPLITBRAIN_SCRATCH", scratch.path());
+    command.output().unwrap();
+    server.join().unwrap();
+
+    let orders = fs::read_to_string(scratch.path().join("orders")).unwrap_or_default();
+    assert!(orders.lines().count() <= 1, "{orders}");
+}

@@ -1,0 +1,87 @@
+//! The questions that the runner asks about a run in progress.
+//!
+//! The runner must know when to stop the load or the audit. It asks here, so that it uses the same
+//! definitions as the final judgement.
+
+use std::collections::BTreeSet;
+
+use consistency_checker::check::check_run;
+use splitbrain_history::operation::NodeId;
+use splitbrain_history::{Header, History, Kind, Operations};
+use splitbrain_record::{Cause, Check, CheckName, EventRecord, Metric, Settling, Symptom};
+
+use crate::checks::{built_in, evidence};
+use crate::facts::Facts;
+use crate::measure::serving::{self, Service};
+use crate::{measure, measured_faults, tolerated};
+
+/// Returns whether more load could decide a check, now that all faults have ended. It runs no checker.
+pub fn lacks_load(events: &[EventRecord], history: &History) -> bool {
+    let Some(run) = Facts::collect(events, history) else { return false };
+    let is_short = |check: &Check| check.outcome.cause() == Some(Cause::TooLittleLoad);
+    if evidence::of_load(&run).iter().any(is_short) {
+        return true;
+    }
+
+    let faults = measured_faults(&run, &[]);
+    run.setup.gates.iter().any(|gate| {
+        let longest = match gate.metric {
+            Metric::Recovery => measure::longest_recovery(&faults),
+            Metric::Unavailability => measure::longest_outage(&faults),
+            _ => None,
+        };
+        longest.is_some_and(|interval| interval.at_most.is_none())
+    })
+}
+
+/// Returns whether the store has an anomaly, has not settled or does not serve, other than through a known
+/// bug. The audit must then stop, because its writes and its restart could repair the damage.
+pub fn has_new_damage(events: &[EventRecord], history: History) -> bool {
+    let history = History { complete: true, ..history };
+    let Some(run) = Facts::collect(events, &history) else { return false };
+
+    if run.restart_failure.is_some() {
+        return true;
+    }
+
+    let mut symptoms = Vec::new();
+    if matches!(run.settling, Some(Settling::Never { .. })) {
+        symptoms.push(Symptom::Check(CheckName::Settled));
+    }
+    let must_serve = !run.setup.needs_operator && !run.setup.by_hand;
+    if must_serve && matches!(serving::of_nodes(events, &history), Service::Failed(_)) {
+        symptoms.push(Symptom::Check(CheckName::Serving));
+    }
+    for judgement in check_run(&history).judgements {
+        symptoms.extend(judgement.found.into_keys().map(Symptom::Anomaly));
+    }
+
+    let tolerated = tolerated::expectation(&run);
+    symptoms.iter().any(|symptom| !tolerated.allows(symptom))
+}
+
+/// Returns whether the store has failed to recover from a fault, other than through a tolerated crash or a
+/// known bug. More load would then prove nothing.
+pub fn has_failed_to_recover(events: &[EventRecord]) -> bool {
+    with_facts(events, |run| {
+        let tolerated = tolerated::expectation(run);
+        built_in::came_back(run).iter().any(|check| !tolerated.accepts(check))
+    })
+}
+
+/// Returns the nodes that are down after a tolerated crash.
+pub fn tolerably_down(events: &[EventRecord]) -> BTreeSet<NodeId> {
+    with_facts(events, |run| run.tolerably_down())
+}
+
+/// Returns those of them that the rest of the cluster can be judged without.
+pub fn retired_nodes(events: &[EventRecord]) -> BTreeSet<NodeId> {
+    with_facts(events, |run| run.retired())
+}
+
+/// Answers a question that does not depend on the history.
+fn with_facts<T: Default>(events: &[EventRecord], question: impl Fn(&Facts<'_>) -> T) -> T {
+    let header = Header::new(Kind::Register, 0);
+    let history = History { header, operations: Operations::in_order(Vec::new()), complete: false };
+    Facts::collect(events, &history).map(|run| question(&run)).unwrap_or_default()
+}

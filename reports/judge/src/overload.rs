@@ -1,0 +1,20 @@
+//! Recognizes a run that an overloaded machine left undecided, and that is therefore worth repeating.
+
+use splitbrain_record::{Cause, RunRecord, RunResult};
+
+/// The share of the load that must have been starved before we blame the machine.
+const STARVED_MIN: f64 = 0.02;
+
+/// Returns whether `run` is undecided, and a lack of CPU time can explain each check that it lacks.
+pub fn was_overloaded(run: &RunRecord) -> bool {
+    let may_be_overload =
+        |cause| matches!(cause, Cause::Imprecise | Cause::TooLittleLoad | Cause::FaultMissed);
+    let mut causes = run.workloads().flat_map(|workload| {
+        let required = workload.checks.iter().filter(|check| !workload.expectation.accepts(check));
+        required.filter_map(|check| check.outcome.cause())
+    });
+
+    run.result == RunResult::Undecided
+        && run.starved.as_secs_f64() > STARVED_MIN * run.load.as_secs_f64()
+        && causes.all(may_be_overload)
+}

@@ -1,0 +1,82 @@
+//! Facts that a user should know, although they do not change the result.
+//!
+//! A test named `leader-killed` can pass without any failover, for example if the other nodes are not voters.
+//! The checkers are right to find nothing, but the user would draw the wrong conclusion from a bare PASS.
+
+use splitbrain_history::operation::NodeId;
+use splitbrain_history::verdict::Judgement;
+use splitbrain_history::{Micros, Operation};
+use splitbrain_record::{FaultRecord, Link, OnLinks, units};
+
+use crate::facts::Facts;
+use crate::measure::{Window, leaders, repeated_write};
+use crate::{tolerated, wording};
+
+/// Returns the remarks on a run, each a sentence without a full stop.
+pub(crate) fn all(run: &Facts<'_>, judgements: &[Judgement]) -> Vec<String> {
+    let mut remarks = Vec::new();
+    if run.setup.leaders.is_one() && run.setup.target.nodes > 1 {
+        remarks.extend(missing_failover(run));
+        remarks.extend(run.faults.iter().find_map(|fault| writes_in_isolation(fault, run)));
+    }
+    if run.setup.leaders.is_one() && !run.groups.is_sharded() {
+        remarks.extend(repeated_write::explain(run.history, judgements));
+    }
+
+    for node in tolerated::stopped_by_damage(run) {
+        let end = if run.down.contains(&node) { ", and stayed down" } else { "" };
+        remarks.push(format!("{node} refused to run on damaged data{end}"));
+    }
+    remarks
+}
+
+/// Describes the longest fault that took the leader away from its peers, if the leader never changed.
+fn missing_failover(run: &Facts<'_>) -> Option<String> {
+    let removes_leader = |fault: &&FaultRecord| {
+        let is_removed = |leader: &NodeId| fault.links.is_empty() || isolates(fault, *leader, run);
+        let has_successor = fault.victims.len() < usize::from(run.setup.target.nodes);
+        fault.is_blocking() && has_successor && fault.leaders.iter().any(is_removed)
+    };
+    let faults = run.faults.iter().filter(|fault| fault.took_effect()).filter(removes_leader);
+    let (length, fault) = faults
+        .filter_map(|fault| Some((active_period(fault)?.length(), fault)))
+        .max_by_key(|(length, _)| *length)?;
+
+    (leaders::changes(run.events, run.load()) == Some(0)).then(|| {
+        let (fault, length) = (wording::fault(fault), units::duration(length));
+        format!("no other node took over during {fault}, which lasted {length}")
+    })
+}
+
+/// Describes the writes that a leader accepted and acknowledged while `fault` kept it from reaching any peer.
+fn writes_in_isolation(fault: &FaultRecord, run: &Facts<'_>) -> Option<String> {
+    let leader = fault.leaders.iter().copied().find(|leader| isolates(fault, *leader, run))?;
+    let cut = active_period(fault)?;
+
+    let acknowledged_at = |write: &Operation| -> Option<Micros> {
+        let at = write.completed?.at;
+        let is_during_cut = write.invoked.at > cut.from && at < cut.to;
+        let is_acknowledged = write.op.is_acknowledged_write(&write.outcome);
+        (is_during_cut && is_acknowledged && write.node == Some(leader)).then_some(at)
+    };
+    let times = Vec::from_iter(run.history.operations.iter().filter_map(acknowledged_at));
+    let last = times.iter().max()?;
+
+    Some(format!(
+        "the isolated leader {leader} acknowledged {} in the first {} of fault {}, although it could reach no other node",
+        units::counted(times.len() as u64, "write"),
+        units::duration(*last - cut.from),
+        fault.id.0
+    ))
+}
+
+/// Returns whether `fault` cuts all links from `node` to the other nodes.
+fn isolates(fault: &FaultRecord, node: NodeId, run: &Facts<'_>) -> bool {
+    let is_cut = |other: NodeId| fault.links.contains(&Link::peers(node, other));
+    let mut others = NodeId::first(run.setup.target.nodes).filter(|other| *other != node);
+    fault.on_links == OnLinks::Cut && others.all(is_cut)
+}
+
+fn active_period(fault: &FaultRecord) -> Option<Window> {
+    Some(Window { from: fault.in_force?, to: fault.heal_requested? })
+}

@@ -1,0 +1,199 @@
+//! The one function that turns a command's plan and its recorded runs into a result.
+//!
+//! `run`, `check`, `merge`, `explore` and `compare` differ only in the goals that they list. The rule is:
+//!
+//! 1. Any run that failed fails the suite, whatever other runs showed.
+//! 2. Each goal needs a run that passed. Other runs of that goal may be undecided.
+//! 3. Each required assertion must have held in some run.
+//! 4. Whatever could not be evaluated is unknown, and rules out a pass.
+
+use std::collections::BTreeMap;
+
+use splitbrain_history::verdict::Verdict;
+use splitbrain_record::{
+    AssertionCoverage, Expect, Goal, RunOutcome, RunRecord, RunResult, SuitePlan, SuiteRecord,
+    units,
+};
+
+use crate::{ExitCode, wording};
+
+/// The most tests that a reason names.
+const NAMED_MAX: usize = 8;
+
+/// One reason why a suite does not pass.
+struct Objection {
+    result: RunResult,
+    why: String,
+}
+
+/// Returns `suite` with the result, the exit code and the reason that follow from its plan and its runs.
+pub fn conclude(suite: SuiteRecord) -> SuiteRecord {
+    let runs = outcomes(&suite);
+
+    let mut objections = failures(&suite, &runs);
+    for gap in &suite.plan.gaps {
+        objections.push(Objection { result: gap.cause.result(), why: gap.why.clone() });
+    }
+    objections.extend(unmet_goals(&suite.plan, &runs));
+    objections.extend(tests_not_started(&suite));
+
+    // A run that ended early, or never took place, might have reached a required assertion.
+    if objections.is_empty() {
+        objections.extend(missing_assertions(&suite.plan, &runs));
+    }
+
+    decided(suite, &objections)
+}
+
+/// Returns a suite reduced to the run `name`. The run also answers for the assertions that the suite requires,
+/// because no single run is to blame if one never held.
+pub fn conclude_run(whole: SuiteRecord, name: &str) -> SuiteRecord {
+    let is_fully_evaluated = whole.plan.gaps.is_empty()
+        && whole.not_started().is_empty()
+        && whole.runs.iter().all(|run| run.result == RunResult::Pass);
+    let all = outcomes(&whole);
+    let held = AssertionCoverage::sum(all.iter().map(|run| &run.assertions)).held;
+
+    let mut single = SuiteRecord {
+        plan: SuitePlan {
+            goals: vec![Goal::test(name)],
+            gaps: Vec::new(),
+            is_part: whole.plan.is_part || !is_fully_evaluated,
+        },
+        discarded: Vec::new(),
+        ..whole
+    };
+    single.runs.retain(|run| run.name == name);
+    single.runs.iter_mut().for_each(|run| run.assertions.held.extend(held.iter().cloned()));
+    conclude(single)
+}
+
+/// Returns the most severe result. Without any result, nothing is decided.
+pub fn worst(results: impl Iterator<Item = RunResult>) -> RunResult {
+    results.max().unwrap_or(RunResult::Undecided)
+}
+
+fn outcomes(suite: &SuiteRecord) -> Vec<RunOutcome> {
+    suite.runs.iter().map(RunOutcome::from).chain(suite.discarded.iter().cloned()).collect()
+}
+
+fn decided(suite: SuiteRecord, objections: &[Objection]) -> SuiteRecord {
+    let result = objections.iter().map(|objection| objection.result).max();
+    let result = result.unwrap_or(RunResult::Pass);
+    let code = ExitCode::from_result(result);
+
+    // The meaning of the exit code is the reason only if there is no better one.
+    let mut reasons: Vec<&str> = Vec::new();
+    for Objection { why, .. } in objections.iter().filter(|objection| objection.result == result) {
+        if why != code.meaning() && !reasons.contains(&why.as_str()) {
+            reasons.push(why);
+        }
+    }
+    let mut exit_reason =
+        if reasons.is_empty() { code.meaning().to_string() } else { reasons.join("; ") };
+
+    match &suite.part {
+        Some(part) if suite.is_empty_part() => {
+            exit_reason = format!(
+                "part {}/{} is empty: the other parts have all of the suite's tests",
+                part.number, part.of
+            );
+        }
+        Some(part) => {
+            exit_reason += &format!("; this is only part {}/{} of the suite", part.number, part.of);
+        }
+        None => {}
+    }
+    SuiteRecord { result, exit_code: code as u8, exit_reason, ..suite }
+}
+
+/// Objects to each run that failed or hit a bug in Splitbrain. No other run can make up for those.
+fn failures(suite: &SuiteRecord, runs: &[RunOutcome]) -> Vec<Objection> {
+    let mut objections = Vec::new();
+    for run in runs.iter().filter(|run| run.result >= RunResult::HarnessBug) {
+        let record = suite.runs.iter().find(|record| record.name == run.name);
+        let why = match record {
+            Some(record) if run.result == RunResult::Fail => describe_failure(record),
+            _ => ExitCode::from_result(run.result).meaning(),
+        };
+        objections.push(Objection { result: run.result, why: why.to_string() });
+    }
+    objections
+}
+
+fn describe_failure(run: &RunRecord) -> &'static str {
+    if run.expect != Expect::Pass {
+        "a canary did not fail as predicted, or broke a gate"
+    } else if run.verdict == Verdict::Fail || run.main_incident().is_some() {
+        "a violation was proven"
+    } else {
+        "a gate failed"
+    }
+}
+
+/// Objects to the goals that no run has decided.
+fn unmet_goals(plan: &SuitePlan, runs: &[RunOutcome]) -> Vec<Objection> {
+    if plan.goals.is_empty() && !plan.is_part {
+        let why = "nothing was tested".to_string();
+        return vec![Objection { result: RunResult::Undecided, why }];
+    }
+
+    let by_name = BTreeMap::from_iter(runs.iter().map(|run| (&run.name, run)));
+    let mut objections = Vec::new();
+    for goal in &plan.goals {
+        let own = goal.runs.iter().filter_map(|name| by_name.get(name));
+        let best = own.min_by_key(|run| run.result);
+
+        let result = best.map_or(RunResult::Undecided, |run| run.result);
+        let why = match best {
+            Some(_) if result == RunResult::Pass || result >= RunResult::HarnessBug => continue,
+            Some(_) if goal.is_test() => ExitCode::from_result(result).meaning().to_string(),
+            None if goal.is_test() => continue,
+            // One example is enough for the last line.
+            _ if objections.iter().any(|other: &Objection| other.result >= result) => continue,
+            Some(run) => format!("{} was not tested, because {}", goal.name, describe_run(run)),
+            None => goal.why_untested.clone().unwrap_or(format!("{} was not tested", goal.name)),
+        };
+        objections.push(Objection { result, why });
+    }
+    objections
+}
+
+fn describe_run(run: &RunOutcome) -> String {
+    let verb = if run.result == RunResult::Undecided { "was undecided" } else { "could not run" };
+    format!("{} {verb}: {}", run.name, run.why.lines().next().unwrap_or_default())
+}
+
+fn tests_not_started(suite: &SuiteRecord) -> Option<Objection> {
+    let missing = suite.not_started();
+    if missing.is_empty() {
+        return None;
+    }
+
+    let planned = units::counted((suite.runs.len() + missing.len()) as u64, "run");
+    let (named, more) = missing.split_at(missing.len().min(NAMED_MAX));
+    let mut why = format!("{} of {planned} did not start: {}", missing.len(), named.join(", "));
+    if !more.is_empty() {
+        why += &format!(" and {} more", more.len());
+    }
+    Some(Objection { result: RunResult::Undecided, why })
+}
+
+/// Objects to required assertions that never held. In one part of a suite, that is not yet a failure.
+fn missing_assertions(plan: &SuitePlan, runs: &[RunOutcome]) -> Option<Objection> {
+    let missing = AssertionCoverage::sum(runs.iter().map(|run| &run.assertions)).missing();
+    if missing.is_empty() {
+        return None;
+    }
+
+    let messages = wording::messages(&missing);
+    Some(if plan.is_part {
+        let why = format!(
+            "a required assertion did not hold in these tests, but may hold in others: {messages}"
+        );
+        Objection { result: RunResult::Undecided, why }
+    } else {
+        let why = format!("a required assertion never held: {messages}");
+        Objection { result: RunResult::Fail, why }
+    })
+}

@@ -1,0 +1,113 @@
+//! Known bugs and damaged nodes: each removes only the observations that match it.
+
+use splitbrain_record::RunResult::{Fail, Pass, Undecided};
+
+use super::*;
+
+/// A crash of n2. The case `crash` has one of n3.
+const OTHER_CRASH: &str = r#"{"crash-logged":{"node":"n2","line":"panic: bad snapshot"}}"#;
+const NEVER_SETTLED: &str = r#"{"settling":{"never":{"behind":["n1"],"why":"n1 has no leader"}}}"#;
+
+/// Gives a run one known bug with these keys.
+fn known(keys: &str) -> Edit {
+    let new = format!(r##""known":[{{"issue":"#7",{keys}}}],"expectation""##);
+    (r#""expectation""#, new.leak())
+}
+
+fn logged(node: &str, text: &str) -> String {
+    format!(r#"{{"known-bug-logged":{{"node":"{node}","text":"{text}"}}}}"#)
+}
+
+#[test]
+fn a_known_bug_hides_no_other_symptom_and_no_doubt() {
+    let loss = known(r#""symptoms":"lost-write""#);
+    let result = |edits: &[Edit], added: &[&str]| judge_case("lost-write", edits, added).result;
+
+    assert_eq!(decision("lost-write", &[loss], &[]), "pass: only known bugs: #7");
+    assert_eq!(result(&[known(r#""symptoms":["stale-read"]"#)], &[]), Fail);
+    assert_eq!(result(&[loss], &[OTHER_CRASH]), Fail);
+    assert_eq!(result(&[loss], &[r#"{"stop-overdue":{"node":"n1"}}"#]), Undecided);
+    assert_eq!(result(&[loss, NO_EFFECT], &[]), Undecided);
+}
+
+#[test]
+fn a_known_bug_need_not_appear_but_must_not_outlive_its_date() {
+    let absent =
+        judge_case("pass", &[known(r#""symptoms":"stale-read","until":"2020-01-01""#)], &[]);
+    assert_eq!((absent.result, absent.known_bugs["#7"]), (Pass, false));
+
+    let next_day = (r#""day":"2026-11-21""#, r#""day":"2026-11-22""#);
+    insta::assert_snapshot!(decision("known-bug", &[next_day], &[]), @"fail: gate known-bugs: required none has expired, measured #7 was to be fixed by 2026-11-21");
+}
+
+#[test]
+fn a_known_bug_needs_its_fault_classes() {
+    let under_power_cut = known(r#""symptoms":"lost-write","under":["power-cut"]"#);
+    let power_cut = (r#""kind":"kill""#, r#""kind":"kill","classes":["restart","power-cut"]"#);
+
+    assert_eq!(judge_case("lost-write", &[under_power_cut], &[]).result, Fail);
+    assert_eq!(judge_case("lost-write", &[under_power_cut, power_cut], &[]).result, Pass);
+}
+
+#[test]
+fn a_known_crash_covers_only_the_nodes_that_logged_its_text() {
+    let bug = [known(r#""symptoms":"no-crash","log":"no entry""#)];
+    let result = |added: &[&str]| judge_case("crash", &bug, added).result;
+
+    assert_eq!(result(&[]), Fail);
+    assert_eq!(result(&[&logged("n1", "no entry")]), Fail);
+    assert_eq!(result(&[&logged("n3", "no entry")]), Pass);
+    insta::assert_snapshot!(decision("crash", &bug, &[&logged("n3", "no entry"), OTHER_CRASH]), @"fail: gate no-crash: required no node crashes, measured n2 logged: panic: bad snapshot");
+}
+
+#[test]
+fn a_damaged_node_may_crash_but_the_majority_must_go_on() {
+    let damage = |how| [(r#""victims":["n2"],"leaders""#, how)];
+    let flipped = damage(r#""victims":["n3"],"on_data":"corrupted","leaders""#);
+    let truncated = damage(r#""victims":["n3"],"on_data":"damaged","leaders""#);
+
+    let refused = judge_case("crash", &flipped, &[]);
+    assert_eq!(refused.result, Pass, "{}", refused.why);
+    assert_eq!(refused.remarks, ["n3 refused to run on damaged data, and stayed down"]);
+
+    assert_eq!(judge_case("crash", &truncated, &[]).result, Fail, "n3 had already started");
+    assert_eq!(judge_case("crash", &flipped, &[OTHER_CRASH]).result, Fail);
+    assert_eq!(judge_case("crash", &flipped, &[NEVER_SETTLED]).result, Fail);
+
+    let no_promise = (r#""promises_progress":true"#, r#""promises_progress":false"#);
+    assert_eq!(judge_case("crash", &[flipped[0], no_promise], &[NEVER_SETTLED]).result, Undecided);
+}
+
+#[test]
+fn a_known_failure_of_a_command_does_not_hide_its_hang() {
+    let (mut events, history) = load_case("commands", &[]);
+    let mut drivers = events.iter_mut().filter_map(|record| match &mut record.event {
+        Event::Executed(execution) if execution.kind.is_driver() => Some(execution),
+        _ => None,
+    });
+    let failed = drivers.next().unwrap();
+    failed.end = ExecutionEnd::Exited(1);
+    let bug = format!(r##"{{"issue":"#7","symptoms":"command:{}"}}"##, failed.name);
+    let mut hung = failed.clone();
+    hung.end = ExecutionEnd::TimedOut;
+
+    let Event::Setup(setup) = &mut events[0].event else { panic!("no setup") };
+    setup.known = vec![serde_json::from_str(&bug).unwrap()];
+    assert_eq!(evaluate(&events, &history).unwrap().record.result, Pass);
+
+    let last = events.len() - 1;
+    events.insert(last, EventRecord { us: events[last].us, event: Event::Executed(hung) });
+    assert_eq!(evaluate(&events, &history).unwrap().record.result, Undecided);
+}
+
+#[test]
+fn only_an_undecided_run_on_a_starved_machine_is_worth_repeating() {
+    let starved = r#"{"starved":5000000}"#;
+    let is_repeated =
+        |case, edits: &[Edit], added: &[&str]| was_overloaded(&judge_case(case, edits, added));
+
+    assert!(is_repeated("pass", &[NO_EFFECT], &[starved]));
+    assert!(!is_repeated("pass", &[NO_EFFECT], &[]));
+    assert!(!is_repeated("pass", &[NO_EFFECT], &[starved, r#""interrupted""#]));
+    assert!(!is_repeated("lost-write", &[], &[starved]));
+}

@@ -1,0 +1,133 @@
+//! What a command set out to test. Together with the recorded runs, it decides the command's result.
+//!
+//! Every command describes its work as *goals*, and each goal needs one run that passes. In `splitbrain run`
+//! a goal is a test, with exactly one run. In a search it is, for example, the fault `pause`, and any complete
+//! plan with a pause can meet it.
+
+use serde::{Deserialize, Serialize};
+use serde_with::skip_serializing_none;
+
+use super::{AssertionCoverage, Cause, RunRecord, RunResult};
+
+/// Everything that a suite or a search must show in order to pass.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct SuitePlan {
+    /// The goals, in the order of the plan.
+    pub goals: Vec<Goal>,
+    /// What could not be evaluated, apart from the goals.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub gaps: Vec<Gap>,
+    /// Whether other machines run the rest of the plan.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_part: bool,
+}
+
+impl SuitePlan {
+    /// Returns a plan in which each of these tests must pass.
+    pub fn for_tests<'a>(names: impl IntoIterator<Item = &'a String>) -> SuitePlan {
+        let goals = names.into_iter().map(|name| Goal::test(name)).collect();
+        SuitePlan { goals, ..SuitePlan::default() }
+    }
+
+    /// Adds a goal. If the plan has it already, it gains the new runs.
+    pub fn add_goal(&mut self, goal: Goal) {
+        let Some(known) = self.goals.iter_mut().find(|known| known.name == goal.name) else {
+            return self.goals.push(goal);
+        };
+        for run in goal.runs {
+            if !known.runs.contains(&run) {
+                known.runs.push(run);
+            }
+        }
+        known.why_untested = goal.why_untested.or(known.why_untested.take());
+    }
+
+    /// Records that something could not be evaluated, which rules out a pass.
+    pub fn add_gap(&mut self, cause: Cause, why: impl Into<String>) {
+        let gap = Gap { cause, why: why.into() };
+        if !self.gaps.contains(&gap) {
+            self.gaps.push(gap);
+        }
+    }
+
+    /// Joins the plans of the numbered `parts` of a command that was split `of` ways. Each missing part
+    /// becomes a gap.
+    pub fn join<'a>(parts: impl IntoIterator<Item = (u64, &'a SuitePlan)>, of: u64) -> SuitePlan {
+        let mut whole = SuitePlan::default();
+        let mut missing = Vec::from_iter(1..=of);
+        for (number, part) in parts {
+            missing.retain(|other| *other != number);
+            part.goals.iter().for_each(|goal| whole.add_goal(goal.clone()));
+            part.gaps.iter().for_each(|gap| whole.add_gap(gap.cause, &gap.why));
+        }
+
+        if !missing.is_empty() {
+            let names = Vec::from_iter(missing.iter().map(|number| format!("part {number}/{of}")));
+            whole.add_gap(Cause::Interrupted, format!("missing: {}", names.join(", ")));
+            whole.is_part = true;
+        }
+        whole
+    }
+}
+
+/// Something that one passing run must show.
+#[skip_serializing_none]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct Goal {
+    /// The name of a test, or a phrase such as "the fault `pause`".
+    pub name: String,
+    /// The names of the runs that test it.
+    pub runs: Vec<String>,
+    /// What to tell the user if there is no such run.
+    pub why_untested: Option<String>,
+}
+
+impl Goal {
+    /// Returns the goal that the test with this name passes.
+    pub fn test(name: &str) -> Goal {
+        Goal { name: name.to_string(), runs: vec![name.to_string()], why_untested: None }
+    }
+
+    /// Returns whether the goal is a single test.
+    pub fn is_test(&self) -> bool {
+        self.runs == std::slice::from_ref(&self.name)
+    }
+}
+
+/// Something that could not be evaluated, such as a part that is missing from a merge.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct Gap {
+    /// Why not.
+    pub cause: Cause,
+    /// The explanation for the user.
+    pub why: String,
+}
+
+/// All that a suite's result needs to know about a run.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct RunOutcome {
+    /// The run's name.
+    pub name: String,
+    /// Its result.
+    pub result: RunResult,
+    /// The reason for the result.
+    pub why: String,
+    /// The assertions that held in any of its workloads, and those that should.
+    #[serde(default, skip_serializing_if = "AssertionCoverage::is_empty")]
+    pub assertions: AssertionCoverage,
+}
+
+impl From<&RunRecord> for RunOutcome {
+    fn from(run: &RunRecord) -> RunOutcome {
+        RunOutcome {
+            name: run.name.clone(),
+            result: run.result,
+            why: run.why.clone(),
+            assertions: AssertionCoverage::sum(run.workloads().map(|own| &own.assertions)),
+        }
+    }
+}
