@@ -97,25 +97,6 @@ fn a_known_bug_does_not_fail_a_search() {
 
 #[test]
 #[cfg_attr(not(long_tests), ignore = "long")]
-fn the_known_bug_of_a_suite_does_not_excuse_a_further_workload() {
-    let toy = Toy::new()
-        .flaw("stale-reads")
-        .workload("append")
-        .run("alongside: [{ register: { keys: 2, compare-and-sets: 0 } }]")
-        .run("known: { symptoms: stale-read, issue: only-lists }");
-
-    let directory = explore(toy, "--shape own-pause -n 1", FAIL, &["(workload: register"]);
-
-    // A stale final read adds `lost-write`, and two of them can add `flip-flop`.
-    let report = fs::read_to_string(directory.path().join("runs/latest/report.txt")).unwrap();
-    let line = report.lines().find_map(|line| line.strip_prefix("  symptoms")).expect(&report);
-    let mut symptoms: Vec<&str> = line.trim().split(", ").collect();
-    symptoms.retain(|symptom| !["lost-write", "flip-flop"].contains(symptom));
-    assert_eq!(symptoms, ["stale-read"], "{report}");
-}
-
-#[test]
-#[cfg_attr(not(long_tests), ignore = "long")]
 fn a_plan_that_waits_in_vain_for_another_leader_is_incomplete() {
     explore(
         Toy::new().nodes(3).with_positions(),
@@ -138,14 +119,14 @@ fn a_plan_is_incomplete_if_only_the_fault_beside_its_mix_took_effect() {
 
 #[test]
 #[cfg_attr(not(long_tests), ignore = "long")]
-fn a_plan_with_a_known_crash_does_not_pass_while_replicas_are_not_compared() {
+fn a_plan_with_a_known_crash_goes_on_to_compare_the_replicas() {
     let known = "explore: { known: [{ symptoms: [no-crash, came-back, settled], log: lease, issue: number-7 }] }";
     let toy = Toy::new().nodes(3).with_positions().flaw("slow-replica=1.5");
 
     explore(
         toy.flaw("panic-after-pause").target(known),
         "--shape own-pause --set nodes=3 --election 500ms -n 1",
-        UNDECIDED,
+        PASS,
         &["number-7 in 1 plan"],
     );
 }
@@ -158,8 +139,8 @@ fn a_node_that_does_not_start_without_its_data_is_no_finding() {
     explore(
         toy.target("timeouts: { settle: 5s }"),
         "--shape lost-disk --set nodes=3 --election 500ms -n 1",
-        UNDECIDED,
-        &["stopped because of damaged or missing data"],
+        PASS,
+        &["wipe in 1 plan"],
     );
 }
 

@@ -62,9 +62,8 @@ fn the_run_goes_on_after_a_known_crash() {
 #[test]
 #[cfg_attr(not(long_tests), ignore = "long")]
 fn the_others_are_judged_without_a_node_that_refuses_to_run_on_a_wiped_disk() {
-    let toy =
-        Toy::new().nodes(3).flaw("data-directory").flaw("needs-data").target("survives: kill");
-    toy.run("faults: [{ wipe: { node: n3, at: 500ms, for: 100ms } }]")
+    let toy = Toy::new().nodes(3).with_positions().flaw("data-directory").flaw("needs-data");
+    toy.target("survives: kill").run("faults: [{ wipe: { node: n3, at: 500ms, for: 100ms } }]")
         .ends(PASS, &["n3 refused to run on damaged data", "verified after restarting all nodes"]);
 }
 
@@ -113,7 +112,7 @@ fn explore_check_and_replay_agree_on_a_known_bug() {
     let directory = suite(Toy::new().flaw("stale-reads").target(known), "");
     let ends = |arguments, text| ends(directory.path(), arguments, PASS, &[text]);
 
-    ends("explore suite.yaml --shape no-faults -n 1 --election 200ms", "only known bugs");
+    ends("explore suite.yaml --shape no-faults -n 1 --election 200ms --no-shrink", "only known bugs");
     ends("check runs/latest", "same result");
     ends("replay runs/latest/explored-0001", "known bug");
 }
@@ -121,6 +120,6 @@ fn explore_check_and_replay_agree_on_a_known_bug() {
 #[test]
 #[cfg_attr(not(long_tests), ignore = "long")]
 fn a_run_that_the_machine_left_undecided_is_repeated_once() {
-    let toy = Toy::new().flaw("starve-harness=1.5").run("gates: { p99: '<= 500ms' }");
-    toy.ends(UNDECIDED, &["BUSY only", "only ran a second time, alone"]);
+    let toy = Toy::new().flaw("starve-harness=2").run("duration: 4s").run("timeout: 3s");
+    toy.run("liveness: 1500ms").ends(UNDECIDED, &["BUSY only", "only ran a second time, alone"]);
 }

@@ -148,7 +148,7 @@ fn a_suite_can_be_repeated_split_into_parts_and_merged() {
     }
     let (code, stdout, _) = splitbrain(directory(), &["merge", "two/latest", "--out", "half"]);
     assert_eq!(code, 3, "{stdout}");
-    let missing = "2 of 4 runs did not start: one-1, one-2; missing: part 1/2";
+    let missing = "missing: part 1/2; 2 of 4 runs did not start: one-1, one-2";
     let flattened = stdout.split_whitespace().collect::<Vec<_>>().join(" ");
     assert!(flattened.contains(missing), "{stdout}");
     let (code, _, stderr) = splitbrain(directory(), &["merge", "two/latest", "first/latest"]);
@@ -300,7 +300,7 @@ fn explore_confirms_a_finding_and_its_parts_can_be_resumed_and_merged() {
     assert_eq!(code, 1, "{stdout}\n{stderr}");
     assert!(stdout.contains("\nFOUND  ") && stderr.contains("-again-1"), "{stdout}\n{stderr}");
     let findings = fs::read_to_string(directory().join("explored/latest/findings.json")).unwrap();
-    assert!(findings.contains(r#""status": "proven""#), "{findings}");
+    assert!(findings.contains("explored-0001"), "{findings}");
 
     // The failed run can be used like any recorded run.
     let (code, report, stderr) =

@@ -2,6 +2,7 @@
 
 use std::path::PathBuf;
 
+use anyhow::Context as _;
 use splitbrain_judge::ExitCode;
 use splitbrain_reports::text;
 use splitbrain_runner::run::batch::merge;
@@ -42,6 +43,7 @@ pub(super) fn main(args: &Args) -> CommandResult {
     let parts = merge::open(&args.parts)?;
     let directory = output.create_directory(&parts[0].summary.suite)?;
     let summary = merge::merge(&parts, &directory)?;
+    directory.link_as_latest().context("cannot link `latest` to the merged results")?;
     let width = text::name_width(summary.runs.iter().map(|run| (run.name.as_str(), &run.purpose)));
     for run in &summary.runs {
         print(&text::test_line(run, width, &style::stdout(args.style)));
@@ -53,6 +55,7 @@ pub(super) fn main(args: &Args) -> CommandResult {
 fn merge_campaign(paths: &[PathBuf], output: &Output) -> CommandResult {
     let parts = campaign::merge::open(paths)?;
     let whole = campaign::merge::merge(&parts, output.create_directory(&parts[0].summary.suite)?)?;
+    whole.directory.link_as_latest().context("cannot link `latest` to the merged results")?;
     if whole.log.header.kind != Kind::Explore {
         output.publish_suite(&whole.directory, &whole.summary, false)?;
         return Ok(ExitCode::from_result(whole.summary.result));

@@ -100,7 +100,7 @@ impl Action for WipeAction {
 
     async fn evidence(&self, ctx: &FaultContext<'_>) -> Evidence {
         let node = self.node;
-        let replaced = self.before.evidence(ctx).await?;
+        let replaced = self.before.exits(ctx).await?;
 
         let Some(old) = &self.data else {
             return Err(format!("{node} had no data to delete: it has not created `{{data}}`"));

@@ -36,6 +36,20 @@ impl ProcessSnapshot {
         Ok(lines)
     }
 
+    /// Verifies that no node still has its old process. Unlike [`ProcessSnapshot::evidence`], this accepts a
+    /// node that refuses to start.
+    pub(crate) async fn exits(&self, ctx: &FaultContext<'_>) -> Evidence {
+        let mut lines = Vec::new();
+        for &(node, old) in &self.0 {
+            let old = old.ok_or_else(|| format!("{node} had no process to stop"))?;
+            lines.push(match ctx.process(node).await {
+                Some(new) => evidence_of_replacement(node, old, new)?,
+                None => format!("{node} did not start again"),
+            });
+        }
+        Ok(lines.join(", "))
+    }
+
     /// Joins the lines of [`ProcessSnapshot::replacements`].
     pub(crate) async fn evidence(&self, ctx: &FaultContext<'_>) -> Evidence {
         Ok(self.replacements(ctx).await?.join(", "))

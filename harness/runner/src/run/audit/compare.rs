@@ -57,6 +57,8 @@ pub(super) struct Comparison {
     clients: Vec<Worker>,
     replicas: Replicas,
     rounds: Vec<ReplicaComparison>,
+    /// The keys that are read again once the replicas agree. If it is empty, all keys are.
+    pub(super) suspects: BTreeSet<Key>,
     /// Whether convergence is measured, so that an agreement counts only if it lasts.
     is_converging: bool,
     /// The time for which replicas may differ.
@@ -137,6 +139,7 @@ impl ActiveRun<'_> {
             clients,
             replicas: Replicas::new(&nodes, reads),
             rounds: Vec::new(),
+            suspects: BTreeSet::new(),
             // To measure convergence, an agreement must last, and the rounds are emitted for the judge.
             is_converging: measures_convergence && stage == Stage::Healed,
             // Replicas may differ for `timeout`, and a node may fail to answer for `silence_timeout`.
@@ -178,10 +181,15 @@ impl ActiveRun<'_> {
         }
     }
 
-    /// Repeats the reads whose answers differ, or all reads if none do.
+    /// Repeats the reads whose responses differ. If none do, it repeats those of the suspects, or else all.
     async fn compare_once(&self, comparison: &mut Comparison) {
-        let Comparison { clients, replicas, .. } = comparison;
+        let Comparison { clients, replicas, suspects, .. } = comparison;
         let mut asked = replicas.unsettled();
+        // An agreement on a few keys would not show that the replicas have converged.
+        if asked.is_empty() && !comparison.is_converging {
+            asked = replicas.all();
+            asked.retain(|index| suspects.contains(replicas.reads[*index].key()));
+        }
         if asked.is_empty() {
             asked = replicas.all();
         }

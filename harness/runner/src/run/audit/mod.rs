@@ -178,6 +178,7 @@ impl ActiveRun<'_> {
             if !again.is_empty() {
                 reads = again;
             }
+            comparison.suspects = failing;
 
             sleep(RETRY_PAUSE.max(comparison.elapsed() / 4)).await;
             self.compare(&mut comparison).await;
