@@ -70,6 +70,15 @@ try_ticket_shop() {
   ! "${run[@]}" asynchronous && grep -q 'assertion failed: no ticket is sold twice' "$out/shop/latest/report.txt"
 }
 
+try_job_queue() {
+  local queue=workloads/examples/job-queue
+  "$out/python/bin/pip" install -q -r $queue/requirements.txt || return
+
+  local run=(env "PATH=$out/python/bin:$PATH" "$SPLITBRAIN" run "$queue/suite.yaml" --out "$out/queue" --only)
+  "${run[@]}" acks-late || return
+  ! "${run[@]}" acks-early && grep -q 'jobs were never done' "$out/queue/latest/report.txt"
+}
+
 try_kubernetes() {
   local tests=$PWD/harness/tests/kubernetes
   mkdir "$out/pods"
@@ -106,6 +115,7 @@ suites_step "stores" 3 "${suites[@]}"
 suites_step "stores that run alone" 1 "${alone[@]}"
 step "commands in the README" cargo test --workspace --locked --test harness -- --ignored --test-threads 1 readme::
 step "ticket shop" try_ticket_shop
+step "job queue" try_job_queue
 step "mutation matrix" scripts/dev/matrix.sh --covering --out "$out/matrix"
 
 collect "other lints"

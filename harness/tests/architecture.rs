@@ -108,7 +108,10 @@ fn only_the_command_prints() {
     // The node's library prints its own description; its log is a log.
     let sources = sources(&HARNESS);
     let bad = offenders(&sources, |source| {
-        let may = source.path.starts_with("harness/src/cli") || source.path.ends_with("/tests.rs");
+        // The parent of the user's commands is a program of its own, whose output is a log.
+        let may = source.path.starts_with("harness/src/cli")
+            || source.path.ends_with("/tests.rs")
+            || source.path.ends_with("/command_host.rs");
         let prints = ["println!(", "print!(", "eprintln!(", "eprint!(", "io::stdout()"];
         let code = source.text.split("#[cfg(test)]").next().unwrap_or_default();
         !may && prints.iter().any(|print| code.contains(print))

@@ -31,7 +31,7 @@ runs: [{ name: a, workload: set, rate: 100, duration: 5s, faults: [{ partition: 
     ),
     (
         "target: store
-runs: [{ name: a, workload: register, duration: 1s, checks: { unsure: sh -c 'exit 2' } }]",
+runs: [{ name: a, workload: register, duration: 1s, checks: { slow: { command: sleep 9, timeout: 100ms } } }]",
         3,
     ),
     (

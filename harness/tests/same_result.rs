@@ -63,7 +63,8 @@ fn the_run_goes_on_after_a_known_crash() {
 #[cfg_attr(not(long_tests), ignore = "long")]
 fn the_others_are_judged_without_a_node_that_refuses_to_run_on_a_wiped_disk() {
     let toy = Toy::new().nodes(3).with_positions().flaw("data-directory").flaw("needs-data");
-    toy.target("survives: kill").run("faults: [{ wipe: { node: n3, at: 500ms, for: 100ms } }]")
+    toy.target("survives: kill")
+        .run("faults: [{ wipe: { node: n3, at: 500ms, for: 100ms } }]")
         .ends(PASS, &["n3 refused to run on damaged data", "verified after restarting all nodes"]);
 }
 
@@ -112,7 +113,10 @@ fn explore_check_and_replay_agree_on_a_known_bug() {
     let directory = suite(Toy::new().flaw("stale-reads").target(known), "");
     let ends = |arguments, text| ends(directory.path(), arguments, PASS, &[text]);
 
-    ends("explore suite.yaml --shape no-faults -n 1 --election 200ms --no-shrink", "only known bugs");
+    ends(
+        "explore suite.yaml --shape no-faults -n 1 --election 200ms --no-shrink",
+        "only known bugs",
+    );
     ends("check runs/latest", "same result");
     ends("replay runs/latest/explored-0001", "known bug");
 }

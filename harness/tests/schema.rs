@@ -120,7 +120,7 @@ fn a_misspelled_word_and_a_wrong_unit_are_refused() {
     let schema = schema();
     let text = include_str!("../runner/src/suite/tests/everything.yaml");
     for (right, wrong) in [
-        ("node: leader", "node: leadr"),
+        ("node: leader", "node: the leader"),
         ("for: 1s", "for: 1sec"),
         ("profile: raft", "profile: rafd"),
         ("fail: lost-write", "fail: lost-writes"),

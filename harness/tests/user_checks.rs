@@ -4,7 +4,7 @@ use std::fs;
 use std::path::Path;
 use std::process::Command;
 
-use crate::broken_stores::{FAIL, PASS, Toy, UNDECIDED, USAGE};
+use crate::broken_stores::{ENVIRONMENT, FAIL, PASS, Toy, UNDECIDED, USAGE};
 
 #[test]
 fn a_check_gets_the_whole_history_and_a_running_cluster() {
@@ -25,11 +25,11 @@ shutil.copy(f'{run}/history.jsonl', copy)";
 
 #[test]
 #[cfg_attr(not(long_tests), ignore = "long")]
-fn only_exit_code_1_fails_the_run() {
+fn any_nonzero_exit_code_fails_the_run() {
     for (command, code, expected) in [
         (r#"sh -c "echo two rows differ >&2; exit 1""#, FAIL, "| two rows differ"),
-        (r#"sh -c "kill -SEGV $$""#, UNDECIDED, "exit code 139"),
-        ("no-such-program", UNDECIDED, "exit code 127"),
+        (r#"sh -c "kill -SEGV $$""#, FAIL, "139"),
+        ("no-such-program", ENVIRONMENT, "exit code 127"),
         ("echo {rum}", USAGE, "{rum}"),
     ] {
         Toy::new().run(&format!("checks: {{ mine: '{command}' }}")).ends(code, &[expected]);

@@ -17,18 +17,21 @@ use crate::{Generator, Workload};
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields, default)]
 pub struct CommandsSpec {
-    /// The commands' working directory, relative to the suite. Without `run`, it holds executables with
-    /// names such as `parallel_driver_buy.py`.
+    /// The commands' working directory, relative to the suite. It can hold executables with names such as
+    /// `parallel_driver_buy.py`. With Compose it can also be `/opt/antithesis/test/v1`, or `service:NAME`.
     #[serde(rename = "in")]
     pub directory: PathBuf,
-    /// A single command line, such as `pytest tests/`. It runs repeatedly during the load, and once more on
-    /// the healed cluster.
+    /// A single command line, such as `pytest tests/`. It runs once, and the test lasts until it ends.
     pub run: Option<String>,
+    /// Whether `run` starts again and again during the load, and once more on the healed cluster.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub repeat: bool,
     /// Environment variables, with placeholders such as `{all.client}` and `{scratch}`.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     pub env: BTreeMap<String, String>,
-    /// How long a command may run before or after the load. It is then killed, and the run is undecided.
-    pub timeout: String,
+    /// How long a command may run before or after the load; 60s by default. Without this key, `run` may take
+    /// longer as long as it keeps using the store.
+    pub timeout: Option<String>,
 }
 
 impl Default for CommandsSpec {
@@ -37,8 +40,24 @@ impl Default for CommandsSpec {
             directory: ".".into(),
             run: None,
             env: BTreeMap::new(),
-            timeout: "60s".into(),
+            repeat: false,
+            timeout: None,
         }
+    }
+}
+
+impl CommandsSpec {
+    /// The directory in which the containers of an Antithesis project keep their test templates.
+    pub const TEMPLATES: &str = "/opt/antithesis/test";
+
+    /// Returns the Compose service that `in: service:NAME` names.
+    pub fn service(&self) -> Option<&str> {
+        self.directory.to_str()?.strip_prefix("service:")
+    }
+
+    /// Returns whether the commands are in containers, given whether the target has any.
+    pub fn is_in_containers(&self, has_containers: bool) -> bool {
+        self.service().is_some() || (has_containers && self.directory.starts_with(Self::TEMPLATES))
     }
 }
 

@@ -34,6 +34,14 @@ pub fn is_done(outcome: &Outcome) -> bool {
     }
 }
 
+/// Returns what a rewrite of `key` shows to be writable: the key itself, or the prefix of its set.
+pub fn subject<'k>(kind: &Kind, key: &'k Key) -> &'k str {
+    match kind {
+        Kind::Set => key.as_str().trim_end_matches(|c: char| c.is_ascii_digit()),
+        _ => key.as_str(),
+    }
+}
+
 /// Chooses up to `count` keys that the `faults` are most likely to have left locked.
 ///
 /// Of the keys last written during a fault, every second one is left alone. Such a write may exist only in
@@ -173,12 +181,12 @@ fn keys_under_test(write: &Operation) -> Vec<&Key> {
 }
 
 impl LastWrite {
-    /// Returns `None` if the workload must not write the key again: it adds an element or does a job once.
+    /// Returns `None` if the workload must not write the key again, because it does a job only once.
     fn new(history: &History, key: &Key, write: &Operation) -> Option<LastWrite> {
         let kind = &history.header.kind;
         let Operation { mut op, outcome, node, .. } = write.clone();
         let is_done_job = *kind == Kind::Jobs && outcome == Outcome::Ok(Reply::Appended);
-        if *kind == Kind::Set || is_done_job {
+        if is_done_job {
             return None;
         }
 
@@ -194,6 +202,12 @@ impl LastWrite {
     /// Returns a write of the same key that should take effect, if possible of the same kind. `value` must
     /// be new.
     pub fn successor(&self, client: ClientId, value: Value) -> Option<Op> {
+        // Each element of a set is added only once, so every attempt adds a new one.
+        if self.kind == Kind::Set {
+            let key = Key::new(format!("{}{:010}", subject(&self.kind, &self.key), value.0));
+            return Some(Op::Write { key, value });
+        }
+
         let key = self.key.clone();
         let reply = if let Outcome::Ok(reply) = &self.outcome { Some(reply) } else { None };
         let was_refused = self.outcome.is_refusal() && !self.outcome.is_unmet_condition();

@@ -1,4 +1,4 @@
-//! `splitbrain logs`: merges the logs of a run's nodes and services, with its faults and anomalies in between.
+//! `splitbrain logs`: merges the logs of a run's nodes, services and commands, with its faults and anomalies in between.
 
 use std::collections::BTreeMap;
 use std::io::{self, BufWriter, Write};
@@ -28,7 +28,7 @@ pub(super) struct Args {
     /// Directory of a run, or of a suite to take its first failed run
     #[arg(default_value = report::LATEST)]
     run: PathBuf,
-    /// Show only these nodes or services, such as n1, sentinel-2, or sentinel for all of them
+    /// Show only these processes, such as n1, commands, sentinel-2, or sentinel for all of them
     #[arg(long, value_name = "NAME", value_delimiter = ',')]
     node: Vec<String>,
     /// Show only the 2s before and after the first anomaly or crash; --anomaly=10s shows more
@@ -80,7 +80,7 @@ fn selected(
     let matches = |filter: &str, node: &NodeId, name: &str| {
         filter == name
             || filter == node.to_string()
-            || name.rsplit_once('-').is_some_and(|(kind, _)| filter == kind)
+            || name.rsplit_once(['-', '.']).is_some_and(|(kind, _)| filter == kind)
     };
 
     if let Some(unknown) =
@@ -164,7 +164,19 @@ impl Listing {
     }
 }
 
-/// Removes escape sequences, with which a log could control the terminal.
+/// Removes colors, and replaces all other control characters, with which a log could control the terminal.
 fn printable(line: &[u8]) -> String {
-    anstream::adapter::strip_str(&String::from_utf8_lossy(line)).to_string().replace('\r', " ")
+    let text = String::from_utf8_lossy(line);
+    let mut pieces = text.split('\x1b');
+    let mut shown = pieces.next().unwrap_or_default().to_string();
+    for piece in pieces {
+        // Only `ESC [ ... LETTER` is removed. Other sequences have no reliable end, and may be raw data.
+        let is_parameter = |c: char| c.is_ascii_digit() || ";:?".contains(c);
+        let rest = piece.strip_prefix('[').map(|rest| rest.trim_start_matches(is_parameter));
+        match rest.and_then(|rest| rest.strip_prefix(|c: char| c.is_ascii_alphabetic())) {
+            Some(rest) => shown += rest,
+            None => shown += &format!("\\x1b{piece}"),
+        }
+    }
+    shown.replace(|c: char| c.is_control() && c != '\t', " ")
 }

@@ -61,7 +61,9 @@ impl Subject {
     ///
     /// If the key `explore` of the description is wrong.
     pub fn new(plan: PlannedRun, given: Given, kinds: &KnownTargets) -> anyhow::Result<Subject> {
-        let exploration = describe(&plan.target, kinds)?.general.explore;
+        let description = describe(&plan.target, kinds)?;
+        let has_no_target = description.runs_commands();
+        let exploration = description.general.explore;
         check(&exploration).map_err(|problem| {
             let message = format!("`explore` in the target: {problem}");
             usage(Diagnostic::new(message, "see docs/reference/search.md"))
@@ -73,7 +75,7 @@ impl Subject {
         base.known.extend(exploration.known);
 
         let mut promises = Vec::new();
-        if !subject.given.is_suite {
+        if !subject.given.is_suite || has_no_target {
             base.target = subject.with_settings(&base.target, &exploration.set);
             promises = exploration.promises;
         }

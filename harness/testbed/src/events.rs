@@ -46,6 +46,11 @@ impl EventLog {
         Ok(EventLog { clock, state: Mutex::new(state) })
     }
 
+    /// Returns a log with the same clock, whose events are not part of the run.
+    pub(crate) fn detached(&self, path: &Path) -> io::Result<EventLog> {
+        EventLog::create(path, self.clock)
+    }
+
     /// Makes [`EventLog::emit`] append to `other` too.
     pub fn copy_to(&self, other: Arc<EventLog>) {
         self.state.lock().others.push(other);

@@ -3,20 +3,21 @@
 //! A fault proves its effect only with the observing methods. The result of a change proves nothing: the
 //! tests also run every fault on a testbed that ignores all changes, where it must report "no effect".
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use async_trait::async_trait;
 use splitbrain_history::operation::NodeId;
 use splitbrain_record::Leaders;
 use splitbrain_tracer::{ClocksRead, FunctionPattern, Skew, Stall};
+use tokio::sync::watch;
 
 use super::host::breakpoints::Breakpoints;
 use super::host::files::{DataChange, DataDir, FileName, Listing, LogPosition};
 use super::host::{ExitStatus, ProcessInfo, ProcessSample, Program, Replacement};
 use super::network::Links;
 use super::status::ClusterStatus;
-use crate::command_client::CommandClient;
 use crate::target::description::files::{FilePattern, FileRole};
 use crate::target::description::request::Request;
 use crate::target::description::task::Task;
@@ -189,9 +190,29 @@ pub trait Testbed: Send + Sync {
         Vec::new()
     }
 
-    /// Returns the clients that run the user's commands.
-    fn command_clients(&self) -> Vec<Arc<CommandClient>> {
+    /// Returns a service that is a cluster of its own, with its status. The user's commands are one.
+    fn service(&self, _name: &str) -> Option<(Arc<dyn Testbed>, watch::Receiver<ClusterStatus>)> {
+        None
+    }
+
+    /// Returns the processes that each name stands for, such as a service or a kind of node.
+    fn named_processes(&self) -> BTreeMap<String, Vec<NodeId>> {
+        BTreeMap::new()
+    }
+
+    /// Returns every process that has a log.
+    fn all_processes(&self) -> Vec<NodeId> {
         Vec::new()
+    }
+
+    /// For a service, returns the processes outside it with which it communicates.
+    fn neighbors(&self) -> Vec<NodeId> {
+        Vec::new()
+    }
+
+    /// Returns the time until which the workload has asked for no faults, if it can ask.
+    fn quiet_until(&self) -> Option<watch::Receiver<Instant>> {
+        None
     }
 
     /// Returns the node of a sidecar, and any other process itself.

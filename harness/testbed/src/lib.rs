@@ -14,7 +14,6 @@
 pub mod assertions;
 pub mod clock;
 pub mod cluster;
-pub mod command_client;
 pub mod compose;
 pub mod config;
 mod container;

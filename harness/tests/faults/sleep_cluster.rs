@@ -334,7 +334,8 @@ pub(crate) fn start_plan(
     let injector = Injector {
         testbed: cluster.clone(),
         status,
-        acknowledged: Box::new(|_| 0),
+        parent: None,
+        acknowledged: Arc::new(|_| 0),
         acknowledgements: Arc::default(),
         events: events.clone(),
         clock,

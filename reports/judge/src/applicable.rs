@@ -22,6 +22,9 @@ pub fn not_applicable(setup: &RunSetup) -> Vec<Check> {
     }
 
     if setup.workload.is_commands() {
+        if !setup.needs_operator {
+            rule_out(CheckName::Serving, "only your commands know whether a request succeeded");
+        }
         return checks;
     }
     if setup.restart == Restart::Nothing {

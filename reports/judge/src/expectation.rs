@@ -41,7 +41,7 @@ pub(crate) fn for_run(run: &Facts<'_>) -> Expectation {
     }
 
     if setup.workload.is_commands() && setup.expectation != Expect::Pass {
-        expectation.optional.extend([Drivers, Assertions]);
+        expectation.optional.insert(Assertions);
     }
     if let Expect::FailWithoutFaults(_) = setup.expectation {
         expectation.optional.extend([FaultsTookEffect, AnyFault]);

@@ -1,13 +1,13 @@
 //! Collects what the events of a run say about each subject that the judge needs.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use splitbrain_history::operation::NodeId;
 use splitbrain_history::{History, Micros};
 use splitbrain_record::{
-    Assertion, Backup, Cause, CommandKind, Convergence, Event, EventRecord, Execution, ExitCause,
-    FaultClass, FaultRecord, LiveCheckRecord, Outcome, Phase, ProcessChange, RegionsRecord,
-    RunSetup, Settling, UserCheckRecord, WorkerExit,
+    Activity, Assertion, Backup, Cause, CommandKind, Convergence, Event, EventRecord, Execution,
+    ExitCause, FaultClass, FaultRecord, LiveCheckRecord, Outcome, Phase, ProcessChange,
+    RegionsRecord, RunSetup, Settling, UserCheckRecord, WorkerExit,
 };
 
 use crate::checks::network::Network;
@@ -21,6 +21,8 @@ pub(crate) struct Crash {
     pub node: NodeId,
     /// `None` if only the node's log shows it.
     pub at: Option<Micros>,
+    /// The number of times that the node had been started, or `None` if only its log shows the crash.
+    pub start: Option<usize>,
     /// A description, such as "n1 exit code 2".
     pub what: String,
 }
@@ -53,6 +55,8 @@ pub(crate) struct Facts<'a> {
     pub user_checks: Vec<UserCheckRecord>,
     pub commands: &'a [(String, CommandKind)],
     pub executions: Vec<&'a Execution>,
+    /// The commands' work, each with the end of its period.
+    pub activity: Vec<(Micros, Activity)>,
     /// Each report with the time at which it was read.
     pub assertions: Vec<(Micros, &'a Assertion)>,
     pub malformed_assertion: Option<&'a str>,
@@ -66,6 +70,8 @@ pub(crate) struct Facts<'a> {
     pub panic: Option<&'a str>,
     pub is_interrupted: bool,
     is_restarted: bool,
+    /// How often each node has been started.
+    starts: BTreeMap<NodeId, usize>,
     /// Whether the events reach the end of the run. They do not if the harness was killed.
     pub is_complete: bool,
 }
@@ -111,6 +117,7 @@ impl<'a> Facts<'a> {
             user_checks: Vec::new(),
             commands: &[],
             executions: Vec::new(),
+            activity: Vec::new(),
             assertions: Vec::new(),
             malformed_assertion: None,
             backup: None,
@@ -121,6 +128,7 @@ impl<'a> Facts<'a> {
             panic: None,
             is_interrupted: false,
             is_restarted: false,
+            starts: BTreeMap::new(),
             is_complete: false,
         }
     }
@@ -144,6 +152,7 @@ impl<'a> Facts<'a> {
             }
             Event::Process { node, change: ProcessChange::Started, .. } => {
                 self.down.remove(node);
+                *self.starts.entry(*node).or_default() += 1;
             }
             Event::WorkerExited { node, exit, .. } => self.note_worker(*node, record.us, exit),
             Event::StopOverdue { node } => _ = self.overdue_stop.get_or_insert(*node),
@@ -162,6 +171,7 @@ impl<'a> Facts<'a> {
 
             Event::Commands(commands) => self.commands = commands,
             Event::Executed(execution) => self.executions.push(execution),
+            Event::Activity(activity) => self.activity.push((record.us, *activity)),
             Event::Assertion(report) => self.assertions.push((record.us, report)),
             Event::MalformedAssertion(why) => self.malformed_assertion = Some(why),
 
@@ -205,7 +215,8 @@ impl<'a> Facts<'a> {
     /// Once the machine has disrupted a run, a crash may be a consequence of that.
     fn note_crash(&mut self, node: NodeId, at: Option<Micros>, what: String) {
         if self.error.is_none() {
-            self.crashes.push(Crash { node, at, what });
+            let start = at.and(self.starts.get(&node).copied());
+            self.crashes.push(Crash { node, at, start, what });
         }
     }
 

@@ -10,7 +10,7 @@ use splitbrain_record::{
     Check, CheckName, Event, Expectation, FaultRecord, KnownBug, OnData, Outcome, Symptom,
 };
 
-use crate::facts::Facts;
+use crate::facts::{Crash, Facts};
 use crate::measure::END;
 
 const CRASH: Symptom = Symptom::Check(CheckName::NoCrash);
@@ -19,10 +19,14 @@ const CRASH: Symptom = Symptom::Check(CheckName::NoCrash);
 pub(crate) fn expectation(run: &Facts<'_>) -> Expectation {
     let mut tolerated = Expectation::default();
     for bug in &run.setup.known {
-        let of_bug = allowed_by(bug, run);
-        tolerated.may_break.extend(of_bug.may_break);
-        tolerated.may_crash.extend(of_bug.may_crash);
+        tolerated.may_break.extend(allowed_by(bug, run).may_break);
     }
+
+    // A known crash does not excuse a different crash of the same node.
+    let is_known = |crash: &&Crash| run.setup.known.iter().any(|bug| explains(bug, crash, run));
+    let (known, new): (Vec<&Crash>, Vec<&Crash>) = run.crashes.iter().partition(is_known);
+    tolerated.may_crash.extend(known.iter().map(|crash| crash.node));
+    tolerated.may_crash.retain(|node| new.iter().all(|crash| crash.node != *node));
 
     tolerated.may_crash.extend(stopped_by_damage(run));
     tolerated
@@ -66,36 +70,36 @@ pub(crate) fn expiry(run: &Facts<'_>, checks: &[Check]) -> Option<Check> {
 
 fn has_appeared(bug: &KnownBug, run: &Facts<'_>, checks: &[Check]) -> bool {
     let allowed = allowed_by(bug, run);
-    let explains = |check: &Check| allowed.unexpected(check).len() < check.symptoms().len();
-    !allowed.may_crash.is_empty() || checks.iter().any(explains)
+    let shows = |check: &Check| allowed.unexpected(check).len() < check.symptoms().len();
+    checks.iter().any(shows) || run.crashes.iter().any(|crash| explains(bug, crash, run))
 }
 
-/// Returns what one known bug allows in this run: nothing, unless the run meets its conditions.
+/// Returns the symptoms other than crashes that a known bug allows in this run.
 fn allowed_by(bug: &KnownBug, run: &Facts<'_>) -> Expectation {
-    let loggers = bug.log.as_deref().map(|text| nodes_that_logged(text, run));
-    if !bug.under.is_subset(&run.fault_classes())
-        || loggers.as_ref().is_some_and(BTreeSet::is_empty)
-    {
-        return Expectation::default();
-    }
-
     let mut allowed = Expectation::default();
-    allowed.may_break.extend(bug.symptoms.iter().filter(|symptom| **symptom != CRASH).cloned());
-    if bug.symptoms.contains(&CRASH) {
-        // Another node may have crashed for another reason.
-        let crashed = run.crashes.iter().map(|crash| crash.node);
-        let has_logged = |node: &NodeId| loggers.as_ref().is_none_or(|nodes| nodes.contains(node));
-        allowed.may_crash.extend(crashed.filter(has_logged));
+    if matches(bug, run, |_, _| true) {
+        allowed.may_break.extend(bug.symptoms.iter().filter(|symptom| **symptom != CRASH).cloned());
     }
     allowed
 }
 
-fn nodes_that_logged(wanted: &str, run: &Facts<'_>) -> BTreeSet<NodeId> {
-    let nodes = run.events.iter().filter_map(|record| match &record.event {
-        Event::KnownBugLogged { node, text } if text == wanted => Some(*node),
-        _ => None,
-    });
-    nodes.collect()
+/// Returns whether a crash is this known bug. The process that crashed must have logged the bug's text.
+fn explains(bug: &KnownBug, crash: &Crash, run: &Facts<'_>) -> bool {
+    let has_crashed =
+        |node, start| node == crash.node && crash.start.is_none_or(|own| own == start);
+    bug.symptoms.contains(&CRASH) && matches(bug, run, has_crashed)
+}
+
+/// Returns whether the run meets the conditions of a known bug. `may_log` gets a node and the number of its
+/// start, and says whether that process's log counts.
+fn matches(bug: &KnownBug, run: &Facts<'_>, may_log: impl Fn(NodeId, usize) -> bool) -> bool {
+    let is_logged = |wanted: &String| {
+        run.events.iter().any(|record| match &record.event {
+            Event::KnownBugLogged { node, start, text } => text == wanted && may_log(*node, *start),
+            _ => false,
+        })
+    };
+    bug.under.is_subset(&run.fault_classes()) && bug.log.as_ref().is_none_or(is_logged)
 }
 
 /// Returns whether `fault` damaged a node's data, and the node has crashed only because of that.

@@ -156,7 +156,6 @@ pub fn fault(fault: &FaultRecord) -> String {
 pub(crate) fn fault_with_victims(fault: &FaultRecord) -> String {
     let name = fault_name(&fault.kind);
     match fault.kind.as_str() {
-        "client" => format!("{} of a client", fault.form),
         "command" => "your command".to_string(),
         _ if fault.victims.is_empty() => name,
         "kill" | "stop" | "pause" | "partition" | "promote" | "upgrade" | "wipe" => {

@@ -63,8 +63,10 @@ pub struct Incident {
     pub process: String,
     /// [`Assertion::location`].
     pub location: Option<String>,
-    /// [`Assertion::details`].
+    /// [`Assertion::details`], or the names of a command's failed tests.
     pub details: Option<String>,
+    /// The exit code of a command that failed.
+    pub exit_code: Option<u16>,
     /// The directory with the process's output, relative to the run directory.
     pub directory: String,
     /// The last lines of a command's output.
@@ -110,8 +112,12 @@ impl AssertionCoverage {
             .collect()
     }
 
-    /// Returns the required assertions that never held.
+    /// Returns the required assertions that never held. If none was reported at all, that includes `*`.
     pub fn missing(&self) -> Vec<String> {
+        if self.awaited.is_empty() && self.held.is_empty() {
+            return Vec::from_iter(self.required.iter().cloned());
+        }
+
         let mut missing = self.never_held();
         missing
             .retain(|message| self.required.contains(Self::ALL) || self.required.contains(message));

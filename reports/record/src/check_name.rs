@@ -79,8 +79,6 @@ check_names! {
         Network "network",
         /// Every assertion line could be read.
         AssertionLines "assertion-lines",
-        /// A driver command reached the store and succeeded.
-        Drivers "drivers",
         /// An assertion or a final command was evaluated.
         Assertions "assertions",
         /// Each kind of operation succeeded.

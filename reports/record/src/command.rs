@@ -3,7 +3,7 @@
 use serde::{Deserialize, Serialize};
 use splitbrain_history::Micros;
 
-/// When a command runs. These are the seven kinds of command in an Antithesis test template.
+/// When a command runs. All but `Line` are the kinds of command in an Antithesis test template.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum CommandKind {
@@ -15,6 +15,8 @@ pub enum CommandKind {
     SerialDriver,
     /// Once, as the run's only driver.
     SingletonDriver,
+    /// Once, as the run's only driver, and the run waits for its end. This is the command line in `run`.
+    Line,
     /// Repeatedly, beside any driver.
     Anytime,
     /// On the healed cluster, unless a command was killed.
@@ -37,7 +39,17 @@ impl CommandKind {
 
     /// Returns whether such commands generate the load.
     pub fn is_driver(self) -> bool {
-        matches!(self, Self::ParallelDriver | Self::SerialDriver | Self::SingletonDriver)
+        matches!(self, Self::ParallelDriver | Self::SerialDriver) || self.is_only_driver()
+    }
+
+    /// Returns whether such a command is the only driver of its run, and runs once.
+    pub fn is_only_driver(self) -> bool {
+        matches!(self, Self::SingletonDriver | Self::Line)
+    }
+
+    /// Returns whether such commands run under faults.
+    pub fn is_in_load(self) -> bool {
+        self.is_driver() || self == Self::Anytime
     }
 
     /// Returns whether such commands examine the healed cluster.
@@ -62,8 +74,12 @@ pub struct Execution {
     pub ended: Micros,
     /// How it ended.
     pub end: ExecutionEnd,
-    /// The bytes that it delivered to the store; `None` if the store is not behind our network.
-    pub sent: Option<u64>,
+    /// The tests that failed, if it failed and left a JUnit file.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub failed_tests: Vec<String>,
+    /// The tests that this file reports as errors, which in pytest means that a fixture failed.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub broken_tests: Vec<String>,
     /// The last lines of its output, unless it succeeded and failed no assertion.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub output: Vec<String>,
@@ -83,9 +99,9 @@ impl Execution {
         self.end == ExecutionEnd::Exited(0)
     }
 
-    /// Returns whether it is a driver that reached the store and succeeded.
-    pub fn drove_store(&self) -> bool {
-        self.kind.is_driver() && self.succeeded() && self.sent != Some(0)
+    /// Returns whether it exited with a code other than 0, and no signal of ours explains that.
+    pub fn failed(&self) -> bool {
+        matches!(self.end, ExecutionEnd::Exited(code) if code != 0)
     }
 }
 
@@ -97,8 +113,54 @@ pub enum ExecutionEnd {
     Exited(u16),
     /// A fault killed it, or the run ended early.
     Killed,
-    /// It exceeded the workload's `timeout`, and was killed.
+    /// It was still working when the load ended, and we stopped it.
+    Stopped,
+    /// It had gone silent or was overdue when the load ended, so it may have been stuck on the store.
+    Stuck,
+    /// It had to run to its end, but exceeded the workload's `timeout`.
     TimedOut,
+}
+
+impl ExecutionEnd {
+    /// Returns whether we ended the command, although nothing was wrong with it.
+    pub fn is_cut_short(self) -> bool {
+        matches!(self, ExecutionEnd::Killed | ExecutionEnd::Stopped)
+    }
+}
+
+/// Work that the commands did between `since` and the time of this event.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct Activity {
+    /// The start of the period, from the start of the run.
+    pub since: Micros,
+    /// What was counted.
+    pub unit: ActivityUnit,
+    /// How many there were; at least one.
+    pub count: u64,
+}
+
+/// What counts as the work of commands.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum ActivityUnit {
+    /// A message that reached a node or a service.
+    Request,
+    /// A change to a file of an embedded database.
+    FileOperation,
+    /// A sample in which a command was running. This is all that we know if its traffic is out of our sight.
+    Sample,
+}
+
+impl ActivityUnit {
+    /// Returns the singular noun for reports.
+    pub fn noun(self) -> &'static str {
+        match self {
+            ActivityUnit::Request => "request",
+            ActivityUnit::FileOperation => "file operation",
+            ActivityUnit::Sample => "sample",
+        }
+    }
 }
 
 /// How often a command ran.
@@ -111,7 +173,7 @@ pub struct CommandStats {
     pub executions: u64,
     /// The number that exited with code 0.
     pub ok: u64,
-    /// The number that ended as [`ExecutionEnd::Killed`].
+    /// The number that a fault or the end of the load cut short.
     pub killed: u64,
     /// The duration of the longest one.
     pub longest: Option<Micros>,

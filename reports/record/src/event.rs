@@ -195,6 +195,8 @@ pub enum Event {
     Commands(Vec<(String, CommandKind)>),
     /// One of them ended.
     Executed(Execution),
+    /// The commands of the user's workload have used the store.
+    Activity(crate::Activity),
     /// A process reported an assertion. Repeated reports of the same state are left out.
     Assertion(Assertion),
     /// The first assertion line that could not be read, with its file and the reason.
@@ -218,6 +220,8 @@ pub enum Event {
     KnownBugLogged {
         /// The node.
         node: NodeId,
+        /// The start of the node after which it logged the text. The first start is 1.
+        start: usize,
         /// The text that the known bug names.
         text: String,
     },

@@ -117,9 +117,7 @@ impl FaultRecord {
     /// clock, may be harmless, so they cast doubt on an outage but never account for it.
     pub fn is_blocking(&self) -> bool {
         if self.links.is_empty() {
-            return !self.kind.starts_with("clock-")
-                && !self.kind.ends_with("slow")
-                && self.kind != "client";
+            return !self.kind.starts_with("clock-") && !self.kind.ends_with("slow");
         }
         matches!(self.on_links, OnLinks::Cut | OnLinks::CutByTurns)
     }

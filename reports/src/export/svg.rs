@@ -106,7 +106,10 @@ fn points(detail: &RunDetail, violation: Option<&Violation<'_>>) -> Vec<Point> {
         let class = match execution.end {
             ExecutionEnd::Exited(0) => Class::Ok,
             ExecutionEnd::Exited(_) => Class::Failed,
-            ExecutionEnd::Killed | ExecutionEnd::TimedOut => Class::Unknown,
+            ExecutionEnd::Killed
+            | ExecutionEnd::Stopped
+            | ExecutionEnd::Stuck
+            | ExecutionEnd::TimedOut => Class::Unknown,
         };
         points.push(Point {
             sent: execution.began,

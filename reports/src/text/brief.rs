@@ -43,16 +43,22 @@ pub fn name_width<'r>(runs: impl Iterator<Item = (&'r str, &'r Purpose)>) -> usi
     listed.map(|(name, _)| name.len()).max().unwrap_or(0).min(26)
 }
 
+/// Counts the successful operations, or all commands. An endless driver does its work without ever exiting.
+fn work_done(run: &RunRecord) -> u64 {
+    if run.commands.is_empty() { words::successes(run) } else { words::operations(run) }
+}
+
 fn effort(run: &RunRecord) -> String {
     let (faults, _) = words::faults_seen(run);
     let mut text = format!(
         "{}, {}",
-        units::counted(words::successes(run), words::unit_of_load(&[run])),
+        units::counted(work_done(run), words::unit_of_load(&[run])),
         units::counted(faults, "fault")
     );
 
-    if !run.known_bugs_seen().is_empty() {
-        text.push_str(", a known bug");
+    let known = run.known_bugs_seen();
+    if !known.is_empty() {
+        text.push_str(&format!(", known bug {}", Vec::from_iter(known).join(" and ")));
     } else if let Some(longest) = run.unavailability.and_then(|outage| outage.at_most) {
         let rounded_up = Micros((longest.0 / 100_000 + 1) * 100_000);
         text.push_str(&format!(", max downtime < {}", words::seconds(rounded_up)));
@@ -88,7 +94,7 @@ fn passed(suite: &SuiteRecord, detail: &dyn Fn(&RunRecord) -> Option<RunDetail>)
     let mut lines = Vec::new();
     if !tests.is_empty() {
         let operations = units::counted(
-            tests.iter().map(|run| words::successes(run)).sum(),
+            tests.iter().map(|run| work_done(run)).sum(),
             words::unit_of_load(&tests),
         );
         let faults =

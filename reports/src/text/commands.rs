@@ -56,8 +56,8 @@ pub(super) fn timeline_row(name: &str, events: &[EventRecord], timeline: &Timeli
                 _ if !window.touches(execution.began, execution.ended) => continue,
                 _ if !window.contains(execution.ended) => '=',
                 ExecutionEnd::Exited(0) => 'o',
-                ExecutionEnd::Killed => 'k',
-                ExecutionEnd::Exited(_) | ExecutionEnd::TimedOut => '!',
+                ExecutionEnd::Killed | ExecutionEnd::Stopped => 'k',
+                ExecutionEnd::Exited(_) | ExecutionEnd::Stuck | ExecutionEnd::TimedOut => '!',
             };
             *shown = std::cmp::max_by_key(*shown, glyph, |glyph| GLYPHS.find(*glyph));
         }

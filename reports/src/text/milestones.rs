@@ -70,9 +70,13 @@ pub fn milestones(run: &RunRecord, detail: &RunDetail) -> Vec<Milestone> {
 
     all.extend(violation.iter().flat_map(of_violation));
     if let Some(incident) = run.workloads().find_map(RunRecord::main_incident) {
-        all.push(
-            Subject::Symptom.at(incident.at, format!("a check failed in {}", incident.process)),
-        );
+        all.push(Subject::Symptom.at(
+            incident.at,
+            match incident.exit_code {
+                Some(_) => format!("{} failed", incident.process),
+                None => format!("an assertion failed in {}", incident.process),
+            },
+        ));
     }
 
     all.sort_by_key(|milestone| milestone.at);
@@ -91,7 +95,6 @@ pub(crate) fn action(fault: &FaultRecord) -> String {
         "reset" => format!("reset the connections of {victims}"),
         "syscall" if fault.description.starts_with("failing") => format!("I/O error on {victims}"),
         "command" => "ran your command".to_string(),
-        "client" => format!("{} of a client", fault.form),
         "partition" if fault.form == "isolate" => format!("partition cut off {victims}"),
         "partition" => "network partition".to_string(),
         kind if victims.is_empty() => wording::fault_name(kind),
@@ -103,7 +106,7 @@ pub(crate) fn action(fault: &FaultRecord) -> String {
 /// and the schedule, separated by commas.
 pub(super) fn parameters(fault: &FaultRecord) -> Option<String> {
     let has_plain_selector = match fault.kind.as_str() {
-        "promote" | "command" | "client" | "disk-loss" | "disk-torn" => return None,
+        "promote" | "command" | "disk-loss" | "disk-torn" => return None,
         "task" | "membership" | "clock-drift" => false,
         "partition" => fault.form == "isolate",
         _ => true,

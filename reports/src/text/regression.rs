@@ -132,6 +132,8 @@ fn row(compared: &MeasureChange) -> Vec<String> {
 fn factor(times: f64) -> String {
     if !times.is_finite() {
         "-".to_string()
+    } else if times > 1_000.0 {
+        "over 1000 times".to_string()
     } else if times >= 3.0 {
         // Beyond that, percents are hard to read.
         format!("{times:.1} times")

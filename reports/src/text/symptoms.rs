@@ -75,7 +75,7 @@ fn of_user(run: &RunRecord) -> Vec<Symptom> {
 }
 
 fn of_incident(run: &RunRecord, incident: &Incident) -> Symptom {
-    let Incident { check, at, process, location, details, output, .. } = incident;
+    let Incident { check, at, process, location, details, exit_code, output, .. } = incident;
     let when = wording::faults_at(*at, &run.faults);
 
     let mut symptom = match check {
@@ -84,7 +84,10 @@ fn of_incident(run: &RunRecord, incident: &Incident) -> Symptom {
                 location.as_ref().map(|location| format!(" at {location}")).unwrap_or_default();
             vec![format!("assertion failed: {message}"), format!("In {process}{source}, {when}.")]
         }
-        _ => vec![format!("{process} exited with code 1, {when}")],
+        _ => match exit_code {
+            Some(code) => vec![format!("{process} exited with code {code}, {when}")],
+            None => vec![format!("{process} failed {when}")],
+        },
     };
     symptom.extend(details.clone());
     symptom.extend(quote(output));

@@ -27,6 +27,7 @@ spare: >-
   --initial-cluster-token {cluster} --initial-cluster-state existing --logger zap [{options}...]
 version: "{program} --version"
 package: etcd
+client-port: 2379
 progress: true
 on-disk: { log: "member/wal/*.wal", data: member/snap/db, snapshot: "member/snap/*.snap" }
 # A leader keeps the 5000 entries before its snapshot in memory, but not across a restart.

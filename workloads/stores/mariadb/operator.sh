@@ -85,7 +85,8 @@ promote)
     trap rejoin EXIT
     # In parallel, because a replica with an unreachable primary takes seconds to stop.
     replicas=$(
-        for node in n*; do
+        for script in n*/operator.sh; do
+            node=${script%/*}
             [ -e "$node/leads" ] ||
                 { received=$(sh "$PWD/$node/operator.sh" leave) || received=none; echo "$received $node"; } &
         done

@@ -24,6 +24,7 @@ on-disk: { log: "ib_logfile*", data: "splitbrain/*.ibd", metadata: ibdata1 }
 version: mariadbd --version
 console: env MYSQL_PWD={cluster.password} mariadb -h {client.host} -P {client.port} -u splitbrain splitbrain
 package: mariadb
+client-port: 3306
 
 status: { driver: status }
 role: /role

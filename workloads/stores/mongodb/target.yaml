@@ -41,6 +41,7 @@ exits: [0]
 on-disk: { log: "journal/WiredTigerLog.*", data: "collection-*.wt", metadata: WiredTiger.wt }
 version: "{program} --version"
 package: mongodb
+client-port: 27017
 
 # A server has no status before it is a member.
 ready: { log: "aiting for connections" }

@@ -31,6 +31,7 @@ on-disk: { log: "#innodb_redo/#ib_redo*" }
 version: "{program} --version"
 console: env MYSQL_PWD={cluster.password} mysql -h {client.host} -P {client.port} -u splitbrain splitbrain
 package: mysql
+client-port: 3306
 
 committed: /applied
 backup: null

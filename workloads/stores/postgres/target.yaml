@@ -53,6 +53,7 @@ on-disk: { log: "pg_wal/0*", data: "base/5/*", metadata: global/pg_control }
 version: sh {folder}/version.sh
 console: env PGPASSWORD={cluster.password} psql -h {client.host} -p {client.port} -U postgres
 package: postgres
+client-port: 5432
 
 status: { driver: status }
 role: /role

@@ -26,6 +26,7 @@ snapshots: { set: { rewrite-size: 2kb } }
 version: "{program}-server --version"
 console: "env REDISCLI_AUTH={cluster.password} {program}-cli -h {client.host} -p {client.port}"
 package: redis
+client-port: 6379
 
 backup: sh {folder}/backup.sh
 refuses:

@@ -1,4 +1,4 @@
-//! The user's own workload: against flawed stores, with flawed commands, and under faults on its clients.
+//! The user's own workload: against flawed stores, with flawed commands, and under faults on the commands.
 
 use std::path::Path;
 
@@ -11,6 +11,7 @@ use crate::store::{Flaw, Model, name};
 const PASS: i32 = 0;
 const FAIL: i32 = 1;
 const UNDECIDED: i32 = 3;
+const SETUP_ERROR: i32 = 4;
 
 /// The directory with the scripts. They read the name of their row from `ROW`.
 const TEMPLATE: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/template");
@@ -23,9 +24,9 @@ pub fn cells(program: &Path) -> Vec<Cell> {
     for (row, exit_code) in [
         ("correct", PASS),
         ("driver-never-runs", UNDECIDED),
-        ("driver-never-connects", UNDECIDED),
+        ("driver-never-connects", SETUP_ERROR),
         ("driver-hangs", UNDECIDED),
-        ("driver-crashes", UNDECIDED),
+        ("driver-crashes", FAIL),
         ("malformed-assertion", UNDECIDED),
         ("assertion-then-hang", FAIL),
         ("assertion-in-daemon", FAIL),
@@ -41,9 +42,9 @@ pub fn cells(program: &Path) -> Vec<Cell> {
         cells.push(cell(program, &name(flaw), Some(flaw), on_all(fault), FAIL));
     }
 
-    for action in ["kill", "pause", "cut-off"] {
-        let fault = json!({ "client": { "action": action, "at": "1s", "for": "1s" } });
-        cells.push(cell(program, &format!("client-{action}"), None, fault, PASS));
+    for (kind, key) in [("kill", "node"), ("pause", "node"), ("partition", "isolate")] {
+        let fault = json!({ kind: { key: "commands", "at": "1s", "for": "1s" } });
+        cells.push(cell(program, &format!("{kind}-of-commands"), None, fault, PASS));
     }
 
     cells.push(assertion_before_kill(program));

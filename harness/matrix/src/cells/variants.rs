@@ -79,7 +79,6 @@ fn parameters() -> [(&'static str, Result<Json, Exclusion>); KINDS.len()] {
         ("pause", on("leader")),
         ("slow", Ok(json!({ "node": "leader", "stopped": "40ms", "running": "20ms" }))),
         ("stall", Ok(json!({ "node": "leader", "function": "store::replica::" }))),
-        ("client", Err("it hits no node; the rows `commands` have it")),
         ("promote", Err(FIXED)),
         ("membership", Err(FIXED)),
         ("partition", Ok(json!({ "isolate": "leader" }))),

@@ -48,6 +48,7 @@ pub use needs::{
 pub use network::bandwidth::BytesPerSecond;
 pub use registry::{AnyFault, KINDS, Kind};
 pub use reservations::Resource;
+pub(crate) use selector::KEYWORDS;
 pub use selector::Selector;
 use splitbrain_history::seed::Stream;
 use splitbrain_testbed::config::Problem;

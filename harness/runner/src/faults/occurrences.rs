@@ -84,6 +84,8 @@ pub(super) struct Occurrences<'a> {
 /// Counts the events at the nodes that a trigger names, and lets the first `nth - 1` of them pass.
 struct Counter {
     node: Option<Selector>,
+    /// The processes that `node` names, unless it only gives a role.
+    among: Option<Vec<NodeId>>,
     /// The node of the previous event.
     source: Option<NodeId>,
     status: watch::Receiver<ClusterStatus>,
@@ -93,8 +95,24 @@ struct Counter {
 
 impl Counter {
     fn new(injector: &Injector, awaited: &Awaited, source: Option<NodeId>) -> Arc<Counter> {
+        let injector = injector.observing(awaited);
+        let names = injector.names();
+        let named = |name: &String| names.get(name).cloned().unwrap_or_default();
+        let among = match &awaited.node {
+            Some(Selector::Named(name)) => Some(named(name)),
+            Some(Selector::Within(service, inner)) => Some(match &**inner {
+                Selector::Node(own) => {
+                    Vec::from_iter(named(service).get(usize::from(own.0) - 1).copied())
+                }
+                _ => named(service),
+            }),
+            Some(Selector::Node(node)) => Some(vec![*node]),
+            _ => None,
+        };
+
         Arc::new(Counter {
-            node: awaited.node.clone(),
+            among,
+            node: awaited.node.as_ref().map(|node| node.unqualified().clone()),
             source,
             status: injector.status.clone(),
             nth: awaited.nth.unwrap_or(1).into(),
@@ -107,12 +125,12 @@ impl Counter {
         let leads = || !self.status.borrow().led_by(node).is_empty();
         let counts = match &self.node {
             Some(Selector::Source) => Some(node) == self.source,
-            Some(Selector::Node(named)) => node == *named,
             Some(Selector::Leader) => leads(),
-            Some(_) => !leads() && self.status.borrow().answers(node),
-            None => true,
+            Some(Selector::Follower) => !leads() && self.status.borrow().answers(node),
+            _ => true,
         };
-        counts && self.count.fetch_add(1, Ordering::Relaxed) + 1 >= self.nth
+        let is_named = self.among.as_ref().is_none_or(|named| named.contains(&node));
+        counts && is_named && self.count.fetch_add(1, Ordering::Relaxed) + 1 >= self.nth
     }
 }
 
@@ -134,6 +152,7 @@ impl Observer {
         awaited: &Awaited,
         counter: Arc<Counter>,
     ) -> Option<Observer> {
+        let injector = &injector.observing(awaited);
         if let Some(call) = awaited.event.call() {
             let files = awaited.files().expect("the suite was validated");
             let condition = move |node| counter.is_reached(node);
@@ -161,9 +180,12 @@ impl Observer {
     }
 }
 
-/// Returns the position at which the log of each node ends now.
+/// Returns the position at which the log of each process ends now.
 async fn ends_of_logs(injector: &Injector) -> BTreeMap<NodeId, LogPosition> {
-    let nodes: Vec<NodeId> = injector.status.borrow().nodes().collect();
+    let injector = injector.root();
+    let mut nodes = injector.testbed.all_processes();
+    nodes.extend(injector.status.borrow().nodes());
+
     let mut positions = BTreeMap::new();
     for node in nodes {
         let position = positions.entry(node).or_default();
@@ -181,7 +203,7 @@ async fn matching_log_lines(
 ) -> Vec<Occurrence> {
     let mut found = Vec::new();
     for (node, position) in positions {
-        let text = injector.testbed.new_log_lines(*node, position).await;
+        let text = injector.root().testbed.new_log_lines(*node, position).await;
         for line in text.lines().filter(|line| pattern.is_some_and(|part| line.contains(part))) {
             let quoted: String = line.trim().chars().take(QUOTED_MAX).collect();
             found.push(Occurrence::new(*node, format!("printed {quoted:?}"), injector.clock));

@@ -67,16 +67,8 @@ mod tests {
                 }
                 _ => "{ store: { spares: 1 } }",
             };
-            let workload = match kind.name {
-                "client" => concat!(
-                    "{ commands: { in: ",
-                    env!("CARGO_MANIFEST_DIR"),
-                    "/../../workloads/examples/order-numbers } }"
-                ),
-                _ => "set",
-            };
             let text = format!(
-                "suite: s\ntarget: {target}\nruns:\n- name: a\n  workload: {workload}\n  faults:{}",
+                "suite: s\ntarget: {target}\nruns:\n- name: a\n  workload: set\n  faults:{}",
                 examples.replace('\n', "\n  ")
             );
             let suite = suite::parse("suite.yaml", &text, &suite::testing::kinds())

@@ -6,6 +6,7 @@ use schemars::{JsonSchema, Schema, SchemaGenerator};
 use serde::{Deserialize, Deserializer, Serialize};
 use splitbrain_history::seed::Stream;
 
+use super::trigger::Trigger;
 use super::{
     Fault, Feature, HasSelector, Prerequisite, Problem, Selector, admin, clock, disk, network,
     process,
@@ -108,8 +109,6 @@ registry! {
         "slow nodes down: stop and resume them many times a second",
     process::stall::Stall.node = "stall":
         "stop a thread at a function and freeze its process; that thread returns late",
-    process::client::Client = "client":
-        "kill, pause or cut off one running command of your own workload",
     admin::promote::Promote.node = "promote":
         "tell a node to become the leader, as an operator would",
     admin::membership::Membership.node = "membership":
@@ -183,6 +182,14 @@ impl AnyFault {
         match self {
             AnyFault::Partition(partition) => partition.role(),
             other => other.selector(),
+        }
+    }
+
+    /// Returns the name by which the fault selects its victims. For `source`, that is the name in its `trigger`.
+    pub fn named(&self, trigger: Option<&Trigger>) -> Option<String> {
+        match self.role()? {
+            Selector::Source => trigger?.node.as_ref()?.name().map(String::from),
+            selector => selector.name().map(String::from),
         }
     }
 

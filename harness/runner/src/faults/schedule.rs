@@ -10,9 +10,11 @@ use splitbrain_history::operation::NodeId;
 use splitbrain_history::seed::{Seed, Stream};
 use splitbrain_record::FaultId;
 use splitbrain_testbed::FileCall;
+use splitbrain_testbed::Instrument;
 use splitbrain_testbed::config::units::Time;
 
 use super::AnyFault;
+use super::Selector;
 use super::trigger::{During, Trigger};
 
 /// The keys that say when a fault starts and ends. They share one map with the fault's own keys.
@@ -223,6 +225,33 @@ pub enum End {
 }
 
 impl PlannedFault {
+    /// Returns the name by which the fault selects its victims, such as `db` for `db.leader`.
+    pub fn named(&self) -> Option<String> {
+        self.fault.named(self.start_trigger())
+    }
+
+    fn start_trigger(&self) -> Option<&Trigger> {
+        match &self.start {
+            Start::When { condition, .. } => condition.trigger.as_ref(),
+            Start::At(_) => None,
+        }
+    }
+
+    /// Returns the instruments that the fault and its trigger need, each with the name of the processes that need
+    /// it; `None` stands for the target's nodes.
+    pub fn instruments(&self) -> Vec<(Option<String>, Instrument)> {
+        let mut needed =
+            Vec::from_iter(self.fault.needs().instrument().map(|own| (self.named(), own)));
+        for awaited in self.start_trigger().into_iter().flat_map(Trigger::sequence) {
+            let name = match &awaited.node {
+                None | Some(Selector::Source) => self.named(),
+                Some(node) => node.name().map(String::from),
+            };
+            needed.extend(awaited.event.call().map(|call| (name, Instrument::Calls(call))));
+        }
+        needed
+    }
+
     /// Returns a fault that starts at a time and `lasts` for a time, without further rules.
     pub fn at(id: FaultId, fault: AnyFault, at: Time, lasts: Time) -> PlannedFault {
         PlannedFault {

@@ -12,10 +12,11 @@ use splitbrain_testbed::config::as_text;
 use super::{ClusterView, Problem, Skip};
 
 /// The selectors other than names, for error messages.
-const KEYWORDS: &str = "`leader`, `follower`, `random`, `minority`, `majority`, `all`";
+pub(crate) const KEYWORDS: &str = "`leader`, `follower`, `random`, `minority`, `majority`, `all`";
 
 /// The victims of a fault: `leader`, `follower`, `random`, `minority`, `majority`, `all`, a node
-/// such as `n2`, or `region eu`. In a sharded store also `leader of KEY`, `follower of KEY`,
+/// such as `n2`, or `region eu`. A name selects a service, a kind of node, or your `commands`, and
+/// `db.leader` selects within a service. In a sharded store also `leader of KEY`, `follower of KEY`,
 /// `group of KEY` and `leaders`; `leader` and `follower` then refer to a random group.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Selector {
@@ -47,15 +48,32 @@ pub enum Selector {
     Node(NodeId),
     /// All nodes of a region.
     Region(String),
+    /// All processes with a name, such as a service or a kind of node.
+    Named(String),
+    /// A selection among the nodes of a service that is a target.
+    Within(String, Box<Selector>),
 }
 
 impl Selector {
     /// The two selectors that choose a node by its role.
     pub(super) const ROLES: [Selector; 2] = [Selector::Leader, Selector::Follower];
 
+    /// Returns the name that the selector begins with, if any.
+    pub fn name(&self) -> Option<&str> {
+        match self {
+            Selector::Named(name) | Selector::Within(name, _) => Some(name),
+            _ => None,
+        }
+    }
+
+    /// Returns the selector without its service: `leader` for `db.leader`.
+    pub fn unqualified(&self) -> &Selector {
+        if let Selector::Within(_, inner) = self { inner } else { self }
+    }
+
     /// Returns the key whose owner decides the victims.
     pub fn key(&self) -> Option<&Key> {
-        match self {
+        match self.unqualified() {
             Selector::LeaderOf(key) | Selector::FollowerOf(key) | Selector::GroupOf(key) => {
                 Some(key)
             }
@@ -65,14 +83,14 @@ impl Selector {
 
     /// Returns whether this selects the leader of one group.
     pub fn is_leader(&self) -> bool {
-        matches!(self, Selector::Leader | Selector::LeaderOf(_))
+        matches!(self.unqualified(), Selector::Leader | Selector::LeaderOf(_))
     }
 
     /// Returns whether this selects the leader or a follower of one group.
     pub fn is_role(&self) -> bool {
         self.is_leader()
             || matches!(
-                self,
+                self.unqualified(),
                 Selector::Follower | Selector::OtherFollower | Selector::FollowerOf(_)
             )
     }
@@ -92,7 +110,8 @@ impl Selector {
 
     /// Returns the selected nodes: at least one, and all free, which means that no other fault has reserved
     /// them. If the selector names a key, as in `leader of KEY`, `view` must show the roles in the group
-    /// that owns it. `view.source` is the node at which the fault's trigger fired.
+    /// that owns it. If it names a service, `view` must be that service's. `view.source` is the node at
+    /// which the fault's trigger fired.
     ///
     /// # Errors
     ///
@@ -139,6 +158,21 @@ impl Selector {
                 Some(nodes) => view.all_free(nodes.iter().copied()),
                 None => Err(Skip::now(format!("there is no region {region}"))),
             },
+            Selector::Named(name) => match view.names.get(name) {
+                Some(processes) => view.all_free(processes.iter().copied()),
+                None => Err(Skip::now(format!("no process is named {name}"))),
+            },
+            Selector::Within(service, inner) => match **inner {
+                Selector::Node(own) => match view
+                    .names
+                    .get(service)
+                    .and_then(|nodes| nodes.get(usize::from(own.0) - 1))
+                {
+                    Some(node) => view.all_free([*node]),
+                    None => Err(Skip::now(format!("there is no node {self}"))),
+                },
+                _ => inner.pick(view, rng),
+            },
         }
     }
 
@@ -150,7 +184,7 @@ impl Selector {
     /// Returns whether this selector can select several nodes.
     pub fn is_many(&self) -> bool {
         matches!(
-            self,
+            self.unqualified(),
             Selector::Minority
                 | Selector::Majority
                 | Selector::All
@@ -162,6 +196,9 @@ impl Selector {
 
     /// Validates the selector for a cluster of `nodes` nodes. `keys` is its path within the fault.
     pub fn problems(&self, nodes: u16, keys: &[&'static str]) -> Vec<Problem> {
+        if let Selector::Within(_, inner) = self {
+            return inner.problems(nodes, keys);
+        }
         if let Selector::Node(node) = self {
             return unknown_node(*node, nodes, keys, &format!("or name a role: {KEYWORDS}"));
         }
@@ -255,6 +292,8 @@ impl fmt::Display for Selector {
             Selector::Source => f.write_str("source"),
             Selector::Node(node) => node.fmt(f),
             Selector::Region(region) => write!(f, "region {region}"),
+            Selector::Named(name) => f.write_str(name),
+            Selector::Within(service, inner) => write!(f, "{service}.{inner}"),
         }
     }
 }
@@ -263,6 +302,11 @@ impl FromStr for Selector {
     type Err = String;
 
     fn from_str(text: &str) -> Result<Self, String> {
+        if let Some((service, inner)) = text.split_once('.')
+            && is_name(service)
+        {
+            return Ok(Selector::Within(service.to_string(), Box::new(inner.parse()?)));
+        }
         if let Some((role, key)) = text.split_once(" of ") {
             let is_key = !key.is_empty() && !key.contains(char::is_whitespace);
             return match role {
@@ -288,6 +332,7 @@ impl FromStr for Selector {
             "majority" => Ok(Selector::Majority),
             "all" => Ok(Selector::All),
             "source" => Ok(Selector::Source),
+            _ if is_name(text) => Ok(Selector::Named(text.to_string())),
             _ => text
                 .parse()
                 .map(Selector::Node)
@@ -296,9 +341,19 @@ impl FromStr for Selector {
     }
 }
 
+/// Returns whether a word can name a service or a kind of node. `n0` is a mistake, not a name.
+fn is_name(word: &str) -> bool {
+    let is_node = word
+        .strip_prefix('n')
+        .is_some_and(|number| number.bytes().all(|byte| byte.is_ascii_digit()));
+    word.starts_with(|first: char| first.is_ascii_alphabetic())
+        && word.chars().all(|c| c.is_ascii_alphanumeric() || "-_".contains(c))
+        && !is_node
+}
+
 as_text!(Selector, {
     "anyOf": [
         { "enum": ["leader", "follower", "random", "minority", "majority", "all", "leaders", "source", "other-follower"] },
-        { "type": "string", "pattern": "^(n[1-9][0-9]*|region .+|(leader|follower|group) of [^ ]+)$" },
+        { "type": "string", "pattern": "^([A-Za-z][A-Za-z0-9_-]*(\\..+)?|region .+|(leader|follower|group) of [^ ]+)$" },
     ],
 });

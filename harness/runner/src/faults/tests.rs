@@ -15,6 +15,8 @@ use super::*;
 fn view(nodes: u16, leader: Option<u16>) -> ClusterView {
     let leader = leader.map(NodeId);
     ClusterView {
+        neighbors: Vec::new(),
+        names: Default::default(),
         nodes: NodeId::first(nodes).collect(),
         leaders: splitbrain_record::Leaders::One,
         groups: BTreeMap::new(),

@@ -30,7 +30,7 @@ pub struct Trigger {
     /// With `fault-active` and `fault-healed`: only the fault with this label counts, even if its
     /// event came before the wait. If that fault is skipped, the wait ends at once.
     pub label: Option<String>,
-    /// Only events at this node count: `leader`, `follower`, or a name such as `n2`. With `after` it
+    /// Only events at this node count: `leader`, `follower`, or a name such as `n2` or `commands`. With `after` it
     /// can be `source`, the node of the previous event.
     pub node: Option<Selector>,
     /// Which occurrence of the event fires the trigger, counted across all nodes. Default: 1.
@@ -90,7 +90,7 @@ pub enum EventKind {
     BecameCandidate,
     /// A node reports a higher epoch than any node has before.
     NewEpoch,
-    /// A node prints a line.
+    /// A node, a service or one of your commands prints a line.
     LogLine,
     /// Another fault has become active.
     FaultActive,
@@ -200,7 +200,11 @@ impl Awaited {
     fn features(&self) -> Vec<Feature> {
         let names_role = self.node.as_ref().is_some_and(|node| Selector::ROLES.contains(node));
 
+        // The target's features say nothing about a service or the commands.
         let mut features = Vec::new();
+        if self.node.as_ref().is_some_and(|node| node.name().is_some()) {
+            return features;
+        }
         if self.event.is_about_roles() || names_role {
             features.push(Feature::Leader);
         }
@@ -241,6 +245,10 @@ impl Awaited {
         let is_about_faults = matches!(event, EventKind::FaultActive | EventKind::FaultHealed);
         let is_node_valid = match &self.node {
             None | Some(Selector::Node(_) | Selector::Leader | Selector::Follower) => true,
+            Some(Selector::Named(_)) => true,
+            Some(Selector::Within(_, inner)) => {
+                matches!(**inner, Selector::Node(_) | Selector::Leader | Selector::Follower)
+            }
             Some(Selector::Source) => has_previous,
             Some(_) => false,
         };
@@ -274,7 +282,7 @@ impl Awaited {
             problems.push(Problem::at(&["delay"], message).with_help("make it shorter"));
         }
 
-        if let Some(node) = &self.node {
+        if let Some(node) = self.node.as_ref().filter(|node| node.name().is_none()) {
             problems.extend(node.problems(nodes, &["node"]));
         }
         problems

@@ -30,6 +30,10 @@ pub struct ClusterView {
     pub spares: Vec<NodeId>,
     /// The processes that all nodes share, such as a lock service.
     pub services: Vec<NodeId>,
+    /// In the view of a service, the processes outside it with which it communicates.
+    pub neighbors: Vec<NodeId>,
+    /// The processes that each name stands for.
+    pub names: BTreeMap<String, Vec<NodeId>>,
     /// The nodes that an active fault has reserved.
     pub faulted: BTreeSet<NodeId>,
     /// The nodes of each region, if there are any.
@@ -78,6 +82,8 @@ impl ClusterView {
             source: nodes.first().copied(),
             faulted: BTreeSet::new(),
             regions: BTreeMap::new(),
+            neighbors: Vec::new(),
+            names: BTreeMap::new(),
             nodes,
         }
     }

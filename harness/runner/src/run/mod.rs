@@ -132,8 +132,7 @@ async fn begin<'a>(
     }
 
     recording.events.emit(Event::Phase(Phase::Start));
-    let starting =
-        start_cluster(plan, &target, processes.clone(), &recording, &interrupt, is_observed);
+    let starting = start_cluster(plan, &target, processes, &recording, &interrupt, is_observed);
     let (cluster, ports) = match starting.await {
         Ok(started) => started,
         Err(error) => return Ok((recording, Err(error))),
@@ -148,7 +147,7 @@ async fn begin<'a>(
     let mut run = ActiveRun { alongside, by_hand: prompt.map(ByHand::new), _ports: ports, ..first };
 
     if let WorkloadSpec::Commands(spec) = &plan.workload {
-        match CommandLoad::new(spec, &run, processes) {
+        match CommandLoad::new(spec, &run) {
             Ok(commands) => run.commands = Some(commands),
             Err(error) => return Ok((recording, cluster.stop().await.and(Err(error)))),
         }
@@ -165,9 +164,11 @@ fn prepare_directory(
     space::require_for_start(directory.path(), target.nodes())?;
 
     let cannot_create = || format!("cannot create {}", directory.path().display());
-    directory.create(target.processes()).with_context(cannot_create)?;
-    for (process, sidecar) in target.sidecars() {
-        directory.link_name(process, &sidecar.to_string()).with_context(cannot_create)?;
+    let names = setup::process_names(plan, target);
+    let processes = names.keys().fold(target.processes(), |count, process| count.max(process.0));
+    directory.create(processes).with_context(cannot_create)?;
+    for (process, name) in names {
+        directory.link_name(process, &name).with_context(cannot_create)?;
     }
 
     if plan.faults.iter().any(|planned| planned.fault.needs().program == Some(Replacement::Copy)) {

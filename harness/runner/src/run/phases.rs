@@ -1,7 +1,6 @@
 //! The sequence of phases of a run, from a started cluster to a stopped one.
 
 use std::collections::BTreeSet;
-use std::convert::Infallible;
 use std::pin::pin;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -51,7 +50,8 @@ impl ActiveRun<'_> {
             result = self.run_phases(&mut unfinished) => result,
             never = starvation::watch(&self.events) => match never {},
             never = self.watch_data() => match never {},
-            never = self.watch_assertions() => match never {},
+            never = self.cluster.watch_assertions() => match never {},
+            error = self.supervise_commands() => Err(error),
             full = self.cluster.runs_out_of_space() => Err(full),
             error = self.cluster.supervise() => Err(error),
             error = self.cluster.fails() => Err(error),
@@ -74,29 +74,40 @@ impl ActiveRun<'_> {
         stopped.and(fetched).and(result).and(finished).and(monitored)
     }
 
-    async fn watch_assertions(&self) -> Infallible {
-        let of_nodes = self.cluster.watch_assertions();
+    async fn supervise_commands(&self) -> anyhow::Error {
         match &self.commands {
-            Some(commands) => tokio::join!(of_nodes, commands.watch()).0,
-            None => of_nodes.await,
+            Some(commands) => commands.supervise().await,
+            None => std::future::pending().await,
         }
     }
 
     /// Runs the `first_` command of the user's workload. Returns `false` if there can be no load.
     async fn run_first_command(&self) -> anyhow::Result<bool> {
         let Some(commands) = &self.commands else { return Ok(true) };
-
-        let mut succeeded = false;
-        self.unless_interrupted(async {
-            commands.run_first().await.map(|is_ok| succeeded = is_ok)
-        })
-        .await?;
-        if !succeeded {
-            self.record_ended_faults(self.pending_faults());
-        }
+        let succeeded = self.step_before_load(commands.prepare(self)).await?;
 
         self.cluster.read_assertions(false).await;
         self.cluster.assertions().begin_load();
+        Ok(succeeded)
+    }
+
+    /// Starts the user's drivers, and waits for their first request, from which the faults count their time.
+    /// Returns `false` if there can be no load.
+    async fn start_drivers(&self) -> anyhow::Result<bool> {
+        let Some(commands) = &self.commands else { return Ok(true) };
+        self.step_before_load(commands.begin()).await
+    }
+
+    /// Awaits a step that returns whether the load can begin. If it cannot, the faults are recorded as skipped.
+    async fn step_before_load(
+        &self,
+        step: impl Future<Output = anyhow::Result<bool>>,
+    ) -> anyhow::Result<bool> {
+        let mut succeeded = false;
+        self.unless_interrupted(async { step.await.map(|is_ok| succeeded = is_ok) }).await?;
+        if !succeeded {
+            self.record_ended_faults(self.pending_faults());
+        }
         Ok(succeeded)
     }
 
@@ -121,6 +132,10 @@ impl ActiveRun<'_> {
         // that.
         if self.plan.faults.iter().any(|planned| planned.fault.needs().has(Feature::Stalls)) {
             self.cluster.read_functions().await?;
+        }
+
+        if !self.start_drivers().await? {
+            return Ok(());
         }
 
         // If the run is to stop at an anomaly, the live check looks for it in the growing history.
@@ -160,9 +175,6 @@ impl ActiveRun<'_> {
     pub(super) async fn close_connections(&self) -> anyhow::Result<()> {
         for workload in self.workloads() {
             workload.clients.close_connections().await?;
-        }
-        if let Some(commands) = &self.commands {
-            commands.close_connections().await?;
         }
         Ok(())
     }
@@ -211,17 +223,16 @@ impl ActiveRun<'_> {
         }
 
         self.restart_tolerated_nodes().await?;
+        self.cluster.settle_services().await;
         self.audit(before_load, load).await?;
         self.run_checks().await
     }
 
     /// Makes the files of all nodes durable. Only a file layer keeps track of unsynced data.
     async fn sync_disks(&self) -> anyhow::Result<()> {
-        if self.cluster.has_file_layer() {
-            for node in NodeId::first(self.plan.target.nodes) {
-                let orders = DiskControl { sync_all: true, ..DiskControl::default() };
-                self.cluster.change(node, NodeChange::Disk(orders)).await?;
-            }
+        for node in self.cluster.nodes_with_file_layer() {
+            let orders = DiskControl { sync_all: true, ..DiskControl::default() };
+            self.cluster.change(node, NodeChange::Disk(orders)).await?;
         }
         Ok(())
     }
@@ -353,13 +364,18 @@ impl ActiveRun<'_> {
     }
 
     /// Runs this workload until `stop` becomes true. Returns the number of shed arrivals.
-    async fn drive(&self, load: Load, stop: watch::Receiver<bool>) -> anyhow::Result<u64> {
+    async fn drive(&self, load: Load, mut stop: watch::Receiver<bool>) -> anyhow::Result<u64> {
         let Some(commands) = &self.commands else {
             return load.drive(self.plan.duration.duration(), stop).await;
         };
+        let ends = async {
+            stop.wait_for(|stop| *stop).await.ok();
+            commands.end().await;
+        };
         tokio::select! {
-            driven = commands.drive(&stop) => driven?,
-            () = self.interrupted() => {}
+            biased;
+            () = self.interrupted() => commands.abandon(),
+            () = ends => {}
         }
         Ok(0)
     }
@@ -543,7 +559,8 @@ impl ActiveRun<'_> {
         let injector = Injector {
             testbed: self.cluster.clone(),
             status: self.cluster.status(),
-            acknowledged: Box::new(move |node| recorder.acknowledged(node)),
+            parent: None,
+            acknowledged: Arc::new(move |node| recorder.acknowledged(node)),
             acknowledgements: clients.acknowledgements.clone(),
             events: self.events.clone(),
             clock: self.clock,

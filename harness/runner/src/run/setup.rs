@@ -1,13 +1,15 @@
 //! Builds the first event of a run from its plan and its target.
 
+use std::collections::BTreeMap;
+
 use chrono::{SecondsFormat, Utc};
-use splitbrain_history::operation::Capability;
+use splitbrain_history::operation::{Capability, NodeId};
 use splitbrain_judge as judge;
 use splitbrain_record::{Check, Day, RunSetup, TargetRecord};
 use splitbrain_testbed::Placement;
 use splitbrain_testbed::clock::micros;
-use splitbrain_testbed::target::Target;
 use splitbrain_testbed::target::description::Description;
+use splitbrain_testbed::target::{COMMANDS, Target};
 use splitbrain_workloads::WorkloadSpec;
 
 use super::audit;
@@ -21,12 +23,25 @@ pub(super) fn subdirectory(workload: &WorkloadSpec) -> String {
 /// Returns the content of the first event of a run that begins now: what is tested, and by which criteria.
 /// If the run has several workloads, the clients and the rate are the share of the first.
 pub fn setup(plan: &PlannedRun, target: &Target, record: TargetRecord) -> RunSetup {
+    let mut record = record;
+    record.sidecars.extend(process_names(plan, target));
     RunSetup {
         spares: target.spares(),
         promises_progress: target.promises_progress(),
         invariants: target.invariants(),
         ..described_setup(plan, target.description(), record)
     }
+}
+
+/// Returns the name of each process that is not one of the target's nodes. The user's commands come last.
+pub(super) fn process_names(plan: &PlannedRun, target: &Target) -> BTreeMap<NodeId, String> {
+    let mut names = target.process_names();
+    if target.description().runs_commands() {
+        names.insert(NodeId(1), COMMANDS.to_string());
+    } else if plan.workload.is_commands() {
+        names.insert(NodeId(target.processes() + 1), COMMANDS.to_string());
+    }
+    names
 }
 
 /// Returns the checks that a plan and a description rule out. The store need not be installed.

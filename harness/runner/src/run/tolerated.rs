@@ -8,7 +8,6 @@ use std::collections::BTreeSet;
 use splitbrain_history::operation::NodeId;
 use splitbrain_judge::ongoing;
 use splitbrain_record::{Event, TargetFailure};
-use splitbrain_testbed::host::log_tail;
 use splitbrain_testbed::{NodeChange, Testbed as _};
 
 use super::ActiveRun;
@@ -22,13 +21,13 @@ impl ActiveRun<'_> {
         }
 
         self.cluster.fetch_logs().await?;
-        for node in NodeId::first(self.target.processes()) {
+        for node in self.cluster.all_processes() {
             for text in &texts {
-                let event = Event::KnownBugLogged { node, text: text.to_string() };
-                if !self.events.contains(&event)
-                    && log_tail::contains(&self.directory.node(node), text)
-                {
-                    self.events.emit(event);
+                for start in self.cluster.starts_that_logged(node, text).await {
+                    let event = Event::KnownBugLogged { node, start, text: text.to_string() };
+                    if !self.events.contains(&event) {
+                        self.events.emit(event);
+                    }
                 }
             }
         }

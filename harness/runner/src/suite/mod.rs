@@ -81,7 +81,8 @@ pub struct Suite {
     /// The seed of all random choices, such as `42` or `0x5eed`; random by default. `--seed` overrides
     /// it.
     pub seed: Option<Seed>,
-    /// The store to test in every test that names no target of its own.
+    /// The store to test in every test that names no target of its own. Without a target, your `commands` test
+    /// an embedded database in their data directory.
     pub target: Option<TargetSpec>,
     /// The consistency level that the target guarantees, unless a test says otherwise. By default the
     /// strongest.
@@ -348,7 +349,9 @@ pub fn parse(file: &str, text: &str, kinds: &KnownTargets) -> Result<Suite, Docu
 fn anchor_commands(suite: &mut Suite, file: &str) {
     let parent = std::path::Path::new(file).parent().filter(|parent| parent.is_dir());
     for run in &mut suite.runs {
-        if let WorkloadSpec::Commands(spec) = &mut run.workload {
+        if let WorkloadSpec::Commands(spec) = &mut run.workload
+            && spec.service().is_none()
+        {
             let directory = parent.unwrap_or(".".as_ref()).join(&spec.directory);
             spec.directory = directory.canonicalize().unwrap_or(directory);
         }
@@ -413,6 +416,9 @@ fn complete_targets(
             None => target,
         };
         run.target = run.target.take().map(|target| over(target, suite.target.as_ref()));
+        if run.workload.is_commands() && suite.target.is_none() {
+            run.target.get_or_insert_with(TargetSpec::embedded);
+        }
         let base = run.target.as_ref().or(suite.target.as_ref());
         run.control = run.control.take().map(|control| over(control, base));
     }

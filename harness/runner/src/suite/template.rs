@@ -9,6 +9,7 @@ use std::path::{Path, PathBuf};
 
 use splitbrain_record::page::quoted;
 use splitbrain_record::{CommandKind, Diagnostic};
+use splitbrain_testbed::cluster::Place;
 use splitbrain_testbed::config::one_of;
 use splitbrain_testbed::target::template::names as placeholders;
 use splitbrain_workloads::CommandsSpec;
@@ -20,9 +21,13 @@ pub struct Command {
     pub name: String,
     /// When it runs.
     pub kind: CommandKind,
+    /// Its executable file; `None` for the command line in `run`.
+    pub file: Option<PathBuf>,
+    /// Where it runs.
+    pub place: Place,
 }
 
-/// Returns the commands, sorted by kind and name.
+/// Returns the commands in a directory of this machine, sorted by kind and name.
 ///
 /// # Errors
 ///
@@ -35,31 +40,64 @@ pub fn commands(spec: &CommandsSpec) -> Result<Vec<Command>, Diagnostic> {
             "`in` is relative to the suite's file; for a single script, write `run: ./SCRIPT`",
         )
     })?;
-    if let Some(line) = &spec.run {
-        return of_line(line, spec);
-    }
 
     let mut commands = Vec::new();
-    for entry in entries.flatten().filter(|entry| !entry.path().is_dir()) {
-        let name = entry.file_name().to_string_lossy().into_owned();
-        if let Some(kind) = kind_of(&name, &entry.path())? {
-            check_executable(&entry.path(), spec)?;
-            commands.push(Command { name, kind });
+    for path in entries.flatten().map(|entry| entry.path()).filter(|path| !path.is_dir()) {
+        if let Some(command) = in_file(&path, Place::Local) {
+            check_executable(&path, spec)?;
+            commands.push(command);
+        } else if spec.run.is_none() {
+            check_prefix(&path)?;
         }
     }
-    commands.sort_by_key(|command| (command.kind, command.name.clone()));
 
-    if !commands.iter().any(|command| command.kind.is_driver()) {
+    if let Some(line) = &spec.run {
+        check_line(line, spec, &commands)?;
+        commands.extend(in_line(line, spec, Place::Local));
+    }
+    if !commands.iter().any(|command| command.kind.is_in_load()) {
         return Err(Diagnostic::new(
             format!("{} has no command that generates load", spec.directory.display()),
             "name an executable `parallel_driver_NAME`, `serial_driver_NAME` or `singleton_driver_NAME`, or give a command line in `run`",
         ));
     }
+
+    commands.sort_by_key(|command| (command.kind, command.name.clone()));
     Ok(commands)
 }
 
-/// A command line is the load, and also its own final check.
-fn of_line(line: &str, spec: &CommandsSpec) -> Result<Vec<Command>, Diagnostic> {
+/// Returns the command in a file, if its name has one of the prefixes.
+pub fn in_file(file: &Path, place: Place) -> Option<Command> {
+    let name = file.file_name()?.to_string_lossy().into_owned();
+    let (_, kind) = CommandKind::PREFIXES.iter().find(|(prefix, _)| name.starts_with(prefix))?;
+    (!name.ends_with('~')).then(|| Command { name, kind: *kind, file: Some(file.into()), place })
+}
+
+/// Returns the commands for a command line. A repeated one is the load, and also its own final check.
+pub fn in_line(line: &str, spec: &CommandsSpec, place: Place) -> Vec<Command> {
+    // `python3 orders.py` is better known by its script.
+    let words = shlex::split(line).unwrap_or_default();
+    let script = words.iter().take(2).find(|word| spec.directory.join(word).is_file());
+    let name =
+        script.or(words.first()).and_then(|word| word.rsplit('/').next()).unwrap_or_default();
+
+    let kinds: &[CommandKind] = if spec.repeat {
+        &[CommandKind::SerialDriver, CommandKind::Eventually]
+    } else {
+        &[CommandKind::Line]
+    };
+    kinds.iter().map(|kind| Command { name: name.into(), kind: *kind, file: None, place }).collect()
+}
+
+/// Checks that a command line can run, and that it would not displace one of the `others`.
+fn check_line(line: &str, spec: &CommandsSpec, others: &[Command]) -> Result<(), Diagnostic> {
+    if let Some(driver) = others.iter().find(|command| command.kind.is_driver()) {
+        return Err(Diagnostic::new(
+            format!("`run` is the test's only driver, so {} would never run", driver.name),
+            "remove `run`, or set `in` to a directory without drivers",
+        ));
+    }
+
     let words = shlex::split(line).unwrap_or_default();
     let Some(program) = words.first() else {
         return Err(Diagnostic::new(
@@ -67,34 +105,16 @@ fn of_line(line: &str, spec: &CommandsSpec) -> Result<Vec<Command>, Diagnostic> 
             "give a program and its arguments, and close every quote",
         ));
     };
-    if let Some(path) = locate(program, spec, "`run`")? {
-        check_executable(&path, spec)?;
-    }
-
-    // `python3 orders.py` is better known by its script.
-    let script = words.iter().take(2).find(|word| spec.directory.join(word).is_file());
-    let name = script.unwrap_or(program).rsplit('/').next().unwrap_or_default();
-    Ok([CommandKind::SerialDriver, CommandKind::Eventually]
-        .map(|kind| Command { name: name.into(), kind })
-        .into())
+    locate(program, spec, "`run`")?.map_or(Ok(()), |path| check_executable(&path, spec))
 }
 
-/// Returns the kind that a file's prefix names. A misspelled prefix is an error, because it would silently
-/// drop a check.
-fn kind_of(name: &str, path: &Path) -> Result<Option<CommandKind>, Diagnostic> {
-    let is_backup = name.ends_with('~') || name.starts_with(['.', '#']);
-    if is_backup {
-        return Ok(None);
-    }
-    if let Some((_, kind)) =
-        CommandKind::PREFIXES.iter().find(|(prefix, _)| name.starts_with(prefix))
-    {
-        return Ok(Some(*kind));
-    }
-
+/// Refuses an executable whose prefix looks misspelled, because that would silently drop a check.
+fn check_prefix(path: &Path) -> Result<(), Diagnostic> {
+    let name = path.file_name().unwrap_or_default().to_string_lossy();
     let prefixes = CommandKind::PREFIXES.map(|(prefix, _)| prefix);
     let resembles = |prefix: &&str| name.to_lowercase().starts_with(&prefix[..5]);
-    if prefixes.iter().any(resembles) && is_executable(path) {
+
+    if prefixes.iter().any(resembles) && is_executable(path) && !name.ends_with('~') {
         let help =
             format!("{}; start its name with `helper_` if it is not a command", one_of(&prefixes));
         return Err(Diagnostic::new(
@@ -102,7 +122,7 @@ fn kind_of(name: &str, path: &Path) -> Result<Option<CommandKind>, Diagnostic> {
             help,
         ));
     }
-    Ok(None)
+    Ok(())
 }
 
 fn is_executable(path: &Path) -> bool {

@@ -101,9 +101,8 @@ mod tests {
     fn every_kind_of_fault_has_examples() {
         // The user defines these.
         let names = KINDS.iter().filter(|kind| (kind.examples)().is_empty()).map(|kind| kind.name);
-        let missing: Vec<&str> = names
-            .filter(|name| !["client", "command", "task", "syscall", "stall"].contains(name))
-            .collect();
+        let missing: Vec<&str> =
+            names.filter(|name| !["command", "task", "syscall", "stall"].contains(name)).collect();
         assert_eq!(missing, Vec::<&str>::new());
     }
 

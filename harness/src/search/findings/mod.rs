@@ -164,7 +164,7 @@ fn describe(
         remarks: trial.remarks.clone(),
         fatal_line: observation.fatal_line.clone(),
         log_lines: telling_lines(group, shown, log),
-        tried: log.runs_of(&trial.plan).count(),
+        tried: log.runs_of(&trial.plan).filter(|run| !run.is_cut_short).count(),
         failed: group.failures_of(&trial.plan),
         other_runs: other_runs(&kept, shown),
         directory: directory.run(&trial.name).path().display().to_string(),

@@ -72,7 +72,9 @@ fn as_recorded(fault: &PlannedFault, began: Micros, victims: &[NodeId]) -> Plann
 /// Returns the node to hit if no node has the fault's role.
 fn fallback(fault: &PlannedFault, victims: &[NodeId]) -> Option<NodeId> {
     match (fault.fault.selector(), victims) {
-        (Some(selector), [victim]) if selector.is_role() => Some(*victim),
+        (Some(selector), [victim]) if selector.is_role() && selector.name().is_none() => {
+            Some(*victim)
+        }
         _ => None,
     }
 }

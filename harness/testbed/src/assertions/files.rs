@@ -1,12 +1,15 @@
 //! The files to which processes write their assertions.
 //!
 //! Older SDKs truncate their file when they start. Each process start therefore has its own, so that a
-//! restart cannot erase the failure before it. A node's files are `assertions/1/sdk.jsonl` and so on.
+//! restart cannot erase the failure before it. A node's directories are `assertions/1` and so on, and
+//! every `.jsonl` file below them counts.
 
 use std::fs::Permissions;
 use std::io::{self, Write as _};
 use std::os::unix::fs::{FileExt as _, PermissionsExt as _};
 use std::path::{Path, PathBuf};
+
+use serde::{Deserialize, Serialize};
 
 use crate::results::logs;
 use crate::results::nofollow::{self, Access, Dir};
@@ -16,6 +19,29 @@ pub const FILE: &str = "sdk.jsonl";
 
 /// The subdirectory for the assertion files in a node's directory.
 pub(crate) const OF_NODE: &str = "assertions";
+
+/// The program for `ANTITHESIS_STOP_FAULTS`. It sleeps so that we have read its request when it returns.
+const STOP_FAULTS: &str = r#"#!/bin/sh
+# Asks Splitbrain to heal all faults, and to inject none for $1 seconds.
+echo "{\"splitbrain_stop_faults\": ${1:?usage: stop-faults SECONDS}}" >>"$ANTITHESIS_OUTPUT_DIR/stop-faults.jsonl"
+sleep 0.3
+"#;
+
+/// The limits on the search for files in a process's directory.
+const DEPTH_MAX: usize = 4;
+const FILES_MAX: usize = 1_000;
+
+/// Writes the program for `ANTITHESIS_STOP_FAULTS` into a directory.
+pub fn write_stop_faults(directory: &Path) -> io::Result<()> {
+    let (_, path) = stop_faults_variable(directory);
+    std::fs::write(&path, STOP_FAULTS)?;
+    std::fs::set_permissions(&path, Permissions::from_mode(0o755))
+}
+
+/// Returns the variable that names the program which [`write_stop_faults`] writes into a directory.
+pub fn stop_faults_variable(directory: &Path) -> (String, String) {
+    ("ANTITHESIS_STOP_FAULTS".to_string(), directory.join("stop-faults").display().to_string())
+}
 
 /// Returns the variables that make SDKs and scripts write to the file in an absolute `directory`.
 pub fn environment(directory: &Path) -> [(String, String); 2] {
@@ -36,23 +62,43 @@ pub(crate) fn create_for_start(node: &Dir) -> io::Result<PathBuf> {
     // Under root, a node may switch to any other user.
     if nix::unistd::geteuid().is_root() {
         file.set_permissions(Permissions::from_mode(0o666))?;
+        let entry = node.create_dir_all(Path::new(OF_NODE))?.entry(&(starts + 1).to_string())?;
+        std::fs::set_permissions(entry.path(), Permissions::from_mode(0o1777))?;
     }
     Ok(directory)
 }
 
-/// Appends lines from another machine or a container to the copy of their file.
-pub(crate) fn append(node: &Dir, start: usize, lines: &[u8]) -> io::Result<()> {
-    // `NodeTails` stops at the first missing directory.
-    for earlier in 1..start {
-        node.create_dir_all(&directory_of(earlier))?;
+/// Identifies a file on another machine or in a container.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct RemoteFile {
+    /// The number of the node's start.
+    start: usize,
+    /// The position of the file among those of that start. Its name is not trusted.
+    file: usize,
+}
+
+/// New bytes of such a file.
+pub(crate) type Chunk = (RemoteFile, Vec<u8>);
+
+impl RemoteFile {
+    /// Appends bytes to our copy of the file.
+    pub(crate) fn append(self, node: &Dir, bytes: &[u8]) -> io::Result<()> {
+        // `NodeTails` stops at the first missing directory.
+        for earlier in 1..self.start {
+            node.create_dir_all(&directory_of(earlier))?;
+        }
+
+        let name = if self.file == 0 { FILE.to_string() } else { format!("{}.jsonl", self.file) };
+        node.create_dir_all(&directory_of(self.start))?
+            .file(&name, Access::Append)?
+            .write_all(bytes)
     }
-    node.create_dir_all(&directory_of(start))?.file(FILE, Access::Append)?.write_all(lines)
 }
 
 /// Follows the files of all starts of one node.
 pub(crate) struct NodeTails {
     node: PathBuf,
-    tails: Vec<Tail>,
+    tails: Vec<Tails>,
 }
 
 impl NodeTails {
@@ -61,15 +107,59 @@ impl NodeTails {
     }
 
     /// Returns each start so far with its number.
-    pub(crate) fn all(&mut self) -> impl Iterator<Item = (usize, &mut Tail)> {
+    pub(crate) fn all(&mut self) -> impl Iterator<Item = (usize, &mut Tails)> {
         let next = (self.tails.len() + 1..).map(|start| self.node.join(directory_of(start)));
-        self.tails.extend(next.take_while(|path| path.is_dir()).map(|path| Tail::new(&path)));
+        self.tails.extend(next.take_while(|path| path.is_dir()).map(|path| Tails::new(&path)));
         (1..).zip(&mut self.tails)
+    }
+
+    /// Returns the next new bytes of any file, for a copy on the harness's machine.
+    pub(crate) fn next_chunk(&mut self) -> Option<Chunk> {
+        self.all().find_map(|(start, tails)| {
+            let mut files = tails.all().iter_mut().enumerate();
+            files.find_map(|(file, tail)| {
+                Some((RemoteFile { start, file }, tail.chunks(true).next()?))
+            })
+        })
+    }
+}
+
+/// Follows all `.jsonl` files below a directory.
+pub struct Tails {
+    directory: PathBuf,
+    /// The first is [`FILE`], and the others are in the order of their discovery.
+    files: Vec<Tail>,
+}
+
+impl Tails {
+    /// Follows a directory, which need not exist yet.
+    pub fn new(directory: &Path) -> Tails {
+        Tails { directory: directory.into(), files: vec![Tail::new(directory.join(FILE))] }
+    }
+
+    pub(super) fn all(&mut self) -> &mut [Tail] {
+        self.discover(&self.directory.clone(), 0);
+        &mut self.files
+    }
+
+    fn discover(&mut self, directory: &Path, depth: usize) {
+        for entry in directory.read_dir().into_iter().flatten().flatten() {
+            let (path, Ok(kind)) = (entry.path(), entry.file_type()) else { continue };
+            if kind.is_dir() && depth < DEPTH_MAX {
+                self.discover(&path, depth + 1);
+            } else if kind.is_file()
+                && path.extension().is_some_and(|extension| extension == "jsonl")
+                && self.files.len() < FILES_MAX
+                && self.files.iter().all(|known| known.path != path)
+            {
+                self.files.push(Tail::new(path));
+            }
+        }
     }
 }
 
 /// Follows one file, like `tail -F`.
-pub struct Tail {
+pub(super) struct Tail {
     path: PathBuf,
     offset: u64,
     /// The last bytes before `offset`. If they change, a child process has truncated the file.
@@ -79,9 +169,8 @@ pub struct Tail {
 impl Tail {
     const LAST_MAX: usize = 4096;
 
-    /// Follows the file in `directory`, which need not exist yet.
-    pub fn new(directory: &Path) -> Tail {
-        Tail { path: directory.join(FILE), offset: 0, last: Vec::new() }
+    fn new(path: PathBuf) -> Tail {
+        Tail { path, offset: 0, last: Vec::new() }
     }
 
     pub(super) fn path(&self) -> &Path {
@@ -90,7 +179,7 @@ impl Tail {
 
     /// Returns the new lines in chunks of bounded size. It stops at the file's present length, however fast
     /// the file grows. With `is_complete`, the last line needs no newline.
-    pub(crate) fn chunks(&mut self, is_complete: bool) -> impl Iterator<Item = Vec<u8>> {
+    pub(super) fn chunks(&mut self, is_complete: bool) -> impl Iterator<Item = Vec<u8>> {
         let length = self.path.metadata().map_or(0, |file| file.len());
         if self.offset > 0
             && self.read(self.offset - self.last.len() as u64, self.offset) != self.last
@@ -133,7 +222,7 @@ mod tests {
     #[test]
     fn a_tail_waits_for_whole_lines_and_rereads_a_truncated_file() {
         let directory = tempfile::tempdir().unwrap();
-        let mut tail = Tail::new(directory.path());
+        let mut tail = Tail::new(directory.path().join("sdk.jsonl"));
 
         for (contents, is_complete, expected) in [
             ("a\nb", false, "a\n"),
@@ -141,7 +230,7 @@ mod tests {
             ("longer\n", false, "longer\n"),
             ("c\nd", true, "c\nd"),
         ] {
-            std::fs::write(tail.path(), contents).unwrap();
+            std::fs::write(&tail.path, contents).unwrap();
             assert_eq!(Vec::from_iter(tail.chunks(is_complete)).concat(), expected.as_bytes());
         }
     }

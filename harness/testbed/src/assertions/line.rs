@@ -1,6 +1,9 @@
 //! Parses one line of SDK output. The format is "Assert (Fallback SDK)" in the Antithesis documentation.
 
-use serde::Deserialize;
+use std::time::Duration;
+
+use serde::{Deserialize, Deserializer};
+use serde_json::Value as Json;
 use serde_json::value::RawValue;
 use splitbrain_record::{Assertion, AssertionState, Reporter};
 
@@ -9,17 +12,31 @@ use crate::results::logs::printable;
 /// The characters that are kept of a message, a location or the details.
 const TEXT_MAX: usize = 600;
 
-/// Lines with other keys hold lifecycle events and guidance, which we have no use for.
+/// What a line tells us.
+#[derive(Debug, PartialEq)]
+pub(super) enum Message {
+    Assertion(Assertion),
+    /// The system is ready for its test.
+    SetupComplete,
+    /// The workload asks for this long without faults.
+    StopFaults(Duration),
+}
+
+/// Lines with other keys hold custom events and guidance, which we have no use for.
 #[derive(Deserialize)]
 struct Line<'a> {
     #[serde(borrow)]
     antithesis_assert: Option<Fields<'a>>,
+    antithesis_setup: Option<Json>,
+    /// Seconds, from our script for `ANTITHESIS_STOP_FAULTS`.
+    splitbrain_stop_faults: Option<f32>,
 }
 
 #[derive(Deserialize)]
 struct Fields<'a> {
     message: String,
     assert_type: AssertType,
+    #[serde(deserialize_with = "truthy")]
     condition: bool,
     /// False in a declaration. SDKs always write it, but a script need not.
     hit: Option<bool>,
@@ -45,14 +62,35 @@ struct Location {
     begin_line: Option<u64>,
 }
 
-/// Returns the report in a line, or `None` if the line has no bearing on a result.
-pub(super) fn parse(line: &str, reporter: Reporter) -> serde_json::Result<Option<Assertion>> {
+/// The Python SDK writes the condition as it got it, so `None` and an empty list are false.
+fn truthy<'de, D: Deserializer<'de>>(deserializer: D) -> Result<bool, D::Error> {
+    Ok(match Json::deserialize(deserializer)? {
+        Json::Null => false,
+        Json::Bool(condition) => condition,
+        Json::Number(number) => number.as_f64() != Some(0.0),
+        // A shell script that quotes its condition does not mean that it is true.
+        Json::String(text) => !text.is_empty() && text != "false",
+        Json::Array(items) => !items.is_empty(),
+        Json::Object(entries) => !entries.is_empty(),
+    })
+}
+
+/// Returns the message in a line, or `None` if the line has no bearing on a run.
+pub(super) fn parse(line: &str, reporter: Reporter) -> serde_json::Result<Option<Message>> {
     if line.trim().is_empty() {
         return Ok(None);
     }
-    let Some(fields) = serde_json::from_str::<Line<'_>>(line)?.antithesis_assert else {
-        return Ok(None);
-    };
+    let line: Line<'_> = serde_json::from_str(line)?;
+    if line.antithesis_setup.is_some_and(|setup| setup["status"] == "complete") {
+        return Ok(Some(Message::SetupComplete));
+    }
+    if let Some(seconds) = line.splitbrain_stop_faults {
+        return Ok(Some(Message::StopFaults(Duration::from_secs_f32(
+            seconds.clamp(0.0, 86_400.0),
+        ))));
+    }
+
+    let Some(fields) = line.antithesis_assert else { return Ok(None) };
     let Some(state) = fields.state() else { return Ok(None) };
 
     let message = printable(&fields.message, TEXT_MAX);
@@ -62,7 +100,7 @@ pub(super) fn parse(line: &str, reporter: Reporter) -> serde_json::Result<Option
         let details = fields.details.map(RawValue::get).filter(|json| *json != "{}");
         report.details = details.map(|json| printable(json, TEXT_MAX));
     }
-    Ok(Some(report))
+    Ok(Some(Message::Assertion(report)))
 }
 
 impl Fields<'_> {
@@ -113,7 +151,10 @@ mod tests {
                     "message": "m", "assert_type": kind, "must_hit": must_hit, "hit": hit,
                     "condition": condition, "location": 7,
                 } });
-                parse(&line.to_string(), Reporter::Execution(1)).unwrap().map(|report| report.state)
+                match parse(&line.to_string(), Reporter::Execution(1)).unwrap()? {
+                    Message::Assertion(report) => Some(report.state),
+                    other => panic!("{other:?}"),
+                }
             });
             assert_eq!(states, expected, "{kind}, must_hit {must_hit}");
         }
@@ -122,7 +163,9 @@ mod tests {
     #[test]
     fn other_events_are_ignored_and_incomplete_assertions_are_errors() {
         let parse = |line| parse(line, Reporter::Execution(1));
-        assert_eq!(parse(r#"{"antithesis_setup": {"status": "complete"}}"#).unwrap(), None);
+        let setup = parse(r#"{"antithesis_setup": {"status": "complete"}}"#);
+        assert_eq!(setup.unwrap(), Some(Message::SetupComplete));
+        assert_eq!(parse(r#"{"rebalanced": {}}"#).unwrap(), None);
         for line in
             ["oops", "{", r#"{"antithesis_assert": {"message": "m", "assert_type": "always"}}"#]
         {

@@ -1,6 +1,6 @@
 //! Reads the assertions that nodes and commands write in the format of the Antithesis SDKs.
 //!
-//! [`files`] gives each process start its own file, `line` parses one line, and [`Assertions`] turns the
+//! [`files`] gives each process start its own directory, `line` parses one line, and [`Assertions`] turns the
 //! lines into events. The format has no timestamps, so the files are read while they grow.
 
 pub mod files;
@@ -9,11 +9,14 @@ mod line;
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 use std::sync::Arc;
+use std::time::Instant;
 
 use parking_lot::Mutex;
 use splitbrain_record::{Assertion, AssertionState, Event, Reporter};
+use tokio::sync::watch;
 
-use self::files::Tail;
+use self::files::Tails;
+use self::line::Message;
 use crate::events::EventLog;
 use crate::results::logs::printable;
 
@@ -26,6 +29,21 @@ const EXTRA_FAILURES: usize = 100;
 pub struct Assertions {
     events: Arc<EventLog>,
     recorded: Mutex<Recorded>,
+    /// The messages that are recorded even beyond [`MESSAGES_MAX`].
+    required: BTreeSet<String>,
+    is_setup_complete: watch::Sender<bool>,
+    quiet_until: watch::Sender<Instant>,
+}
+
+/// The state of the process that writes some files.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub enum Writer {
+    /// A line counts only once it has its newline.
+    Running,
+    /// The last line needs no newline.
+    Exited,
+    /// Like `Exited`, but our signal may have cut off the last line.
+    Killed,
 }
 
 #[derive(Default)]
@@ -38,22 +56,51 @@ struct Recorded {
 
 impl Assertions {
     /// Creates a reader that emits to `events`.
-    pub fn new(events: Arc<EventLog>) -> Assertions {
-        Assertions { events, recorded: Mutex::default() }
+    pub fn new(events: Arc<EventLog>, required: BTreeSet<String>) -> Assertions {
+        Assertions {
+            events,
+            recorded: Mutex::default(),
+            required,
+            is_setup_complete: watch::Sender::new(false),
+            quiet_until: watch::Sender::new(Instant::now()),
+        }
     }
 
-    /// Records the new lines of a file. With `is_complete`, the last line needs no newline. This blocks.
-    pub fn read(&self, file: &mut Tail, reporter: Reporter, is_complete: bool) {
-        let path = file.path().to_path_buf();
-        for chunk in file.chunks(is_complete) {
-            for text in String::from_utf8_lossy(&chunk).lines() {
-                match line::parse(text, reporter) {
-                    Ok(Some(report)) => self.record(report),
-                    Ok(None) => {}
-                    Err(error) => self.record_malformed(&path, text, &error),
+    /// Records the new lines in the files of one process. This blocks.
+    pub fn read(&self, files: &mut Tails, reporter: Reporter, writer: Writer) {
+        for file in files.all() {
+            let path = file.path().to_path_buf();
+            for chunk in file.chunks(writer != Writer::Running) {
+                for line in String::from_utf8_lossy(&chunk).split_inclusive('\n') {
+                    self.read_line(line, &path, reporter, writer);
                 }
             }
         }
+    }
+
+    fn read_line(&self, line: &str, file: &Path, reporter: Reporter, writer: Writer) {
+        match line::parse(line, reporter) {
+            Ok(Some(Message::Assertion(report))) => self.record(report),
+            Ok(Some(Message::SetupComplete)) => _ = self.is_setup_complete.send_replace(true),
+            Ok(Some(Message::StopFaults(time))) => {
+                self.quiet_until.send_modify(|until| *until = (Instant::now() + time).max(*until));
+            }
+            Ok(None) => {}
+            Err(_) if writer == Writer::Killed && !line.ends_with('\n') => {}
+            // Programs also keep logs of their own in the output directory.
+            Err(_) if !file.ends_with(files::FILE) && !line.contains("antithesis_assert") => {}
+            Err(error) => self.record_malformed(file, line.trim_end(), &error),
+        }
+    }
+
+    /// Waits until some process has sent the SDK's message that the setup is complete.
+    pub async fn await_setup(&self) {
+        self.is_setup_complete.subscribe().wait_for(|is_complete| *is_complete).await.ok();
+    }
+
+    /// Returns the time until which the workload has asked for no faults.
+    pub fn quiet_until(&self) -> watch::Receiver<Instant> {
+        self.quiet_until.subscribe()
     }
 
     /// Records assertions again when they next hold, so that the judge can tell the load from its setup.
@@ -73,7 +120,9 @@ impl Assertions {
         let limit = MESSAGES_MAX + if is_failure { EXTRA_FAILURES } else { 0 };
 
         let mut recorded = self.recorded.lock();
-        if recorded.states.len() >= limit && !recorded.states.contains_key(&report.message) {
+        let is_kept = recorded.states.contains_key(&report.message)
+            || self.required.contains(&report.message);
+        if recorded.states.len() >= limit && !is_kept {
             return;
         }
 

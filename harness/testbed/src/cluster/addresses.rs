@@ -4,14 +4,15 @@
 
 use std::collections::BTreeMap;
 use std::fs::Permissions;
-use std::net::SocketAddr;
+use std::net::{Ipv4Addr, SocketAddr, TcpListener};
 use std::os::unix::fs::{PermissionsExt as _, symlink};
 use std::path::{Path, PathBuf};
 
-use anyhow::Context as _;
+use anyhow::{Context as _, bail};
 use rand::TryRng as _;
 use rand::rngs::SysRng;
 use splitbrain_history::operation::NodeId;
+use splitbrain_record::Diagnostic;
 use tempfile::TempDir;
 use tokio::task::spawn_blocking;
 
@@ -21,36 +22,74 @@ use crate::placement::{Kind, Placement};
 use crate::results::directory::RunDirectory;
 use crate::target::{Endpoints, Port, Target, Topology, template};
 
-/// Allocates the ports of every process, and opens the proxies between them. Returns the topology, which
-/// has the addresses and the folder of each process. `token` is the unique name of this cluster.
+/// What the clusters of one run share: the target's, and those of its services.
+pub(super) struct Site<'a> {
+    pub(super) proxies: &'a Proxies,
+    pub(super) placement: &'a Placement,
+    /// The unique name of the run.
+    token: String,
+    password: Option<String>,
+    /// Leads to the run directory, and needs no quoting. It may be a link in `link_directory`.
+    pub(super) root: PathBuf,
+    pub(super) link_directory: Option<TempDir>,
+    /// Whether nodes listen on their `client-port`, because some program may expect them there.
+    pub(super) keeps_usual_ports: bool,
+}
+
+impl<'a> Site<'a> {
+    pub(super) fn new(
+        target: &Target,
+        proxies: &'a Proxies,
+        placement: &'a Placement,
+        directory: &RunDirectory,
+        token: String,
+    ) -> anyhow::Result<Site<'a>> {
+        let (root, link_directory) = plain_path(std::path::absolute(directory.path())?)?;
+        let uses_password =
+            |target: &Target| target.description().mentions(|name| name == "cluster.password");
+        let has_password = uses_password(target)
+            || target.services().values().any(|service| uses_password(service));
+        Ok(Site {
+            proxies,
+            placement,
+            token,
+            password: has_password.then(password).transpose()?,
+            root,
+            link_directory,
+            keeps_usual_ports: !target.services().is_empty(),
+        })
+    }
+}
+
+/// Allocates the ports of a target's own processes, and opens the proxies between them. Returns the topology,
+/// which has the addresses of each process, and its folder below `directory`.
 pub(super) async fn assign(
     target: &Target,
-    proxies: &Proxies,
-    directory: &RunDirectory,
-    token: String,
-    placement: &Placement,
+    site: &Site<'_>,
+    directory: &Path,
 ) -> anyhow::Result<Topology> {
-    // `root` leads to the run directory and needs no quoting. It may be a link in `link_directory`.
-    let (root, link_directory) = plain_path(std::path::absolute(directory.path())?)?;
-    let has_password = target.description().mentions(|name| name == "cluster.password");
-    let password = if has_password { Some(password()?) } else { None };
-    let sidecars = target.sidecars();
-    let kinds = target.kinds().map(|(node, kind)| (node, kind.name.clone())).collect();
-    let mut topology =
-        Topology { token, password, link_directory, sidecars, kinds, ..Topology::default() };
+    let Site { proxies, placement, .. } = *site;
+    let mut topology = Topology {
+        token: site.token.clone(),
+        password: site.password.clone(),
+        offset: target.offset(),
+        sidecars: target.sidecars(),
+        kinds: target.kinds().map(|(node, kind)| (node, kind.name.clone())).collect(),
+        ..Topology::default()
+    };
 
     if placement.0 == Kind::Namespaces {
         make_namespaces(target, &topology, proxies).await?;
     }
 
     let mut nodes = BTreeMap::new();
-    for node in NodeId::first(target.processes()) {
-        nodes.insert(node, allocate_endpoints(target, &topology, proxies, node)?);
+    for node in target.own_processes() {
+        nodes.insert(node, allocate_endpoints(target, &topology, site, node)?);
     }
 
     let mut peer_ports = BTreeMap::new();
     for (&node, endpoints) in &mut nodes {
-        endpoints.folder = root.join(directory.node(node).strip_prefix(directory.path())?);
+        endpoints.folder = directory.join("nodes").join(topology.own_name(node).to_string());
         peer_ports.insert(node, open_ports(target, &topology, proxies, node, endpoints)?);
     }
 
@@ -75,7 +114,7 @@ async fn make_namespaces(
     proxies: &Proxies,
 ) -> anyhow::Result<()> {
     let mut pending = Vec::new();
-    for node in NodeId::first(target.processes()) {
+    for node in target.own_processes() {
         if topology.parent(node) == node {
             pending.push((node, spawn_blocking(Namespace::make)));
         }
@@ -92,22 +131,23 @@ async fn make_namespaces(
 fn allocate_endpoints(
     target: &Target,
     topology: &Topology,
-    proxies: &Proxies,
+    site: &Site<'_>,
     node: NodeId,
 ) -> anyhow::Result<Endpoints> {
+    let proxies = site.proxies;
     let description = target.description();
     let parent = topology.parent(node);
     let namespaces = proxies.namespaces();
     let allocator = namespaces.get(&parent).map_or(proxies.address(), Namespace::address);
 
     // The nodes of an external cluster have given addresses, of which the first is that of `n1`.
-    let client = match description.external.addresses.get(usize::from(node.0) - 1) {
-        Some(given) => *given,
+    let given = description.external.addresses.get(usize::from(node.0) - 1).copied();
+    let client = match given.or(usual_address(target, site, node)?) {
+        Some(given) => given,
         None => allocator.port_at(description.launch.host, format!("{node} client"))?,
     };
     // Sidecars and services are numbered after the nodes and spares. They have no separate peer port.
-    let is_member = node.0 <= target.nodes() + target.spares();
-    let peer = if is_member && description.has_peer_port() {
+    let peer = if target.is_node(node) && description.has_peer_port() {
         allocator.port_at(description.launch.host, format!("{node} peer"))?
     } else {
         client
@@ -118,6 +158,44 @@ fn allocate_endpoints(
         proxies.add_node(node, peer, client);
     }
     Ok(Endpoints::at(client, peer))
+}
+
+/// Returns the address of a local node at its `client-port`, or `None` if it gets a free port instead.
+fn usual_address(
+    target: &Target,
+    site: &Site<'_>,
+    node: NodeId,
+) -> anyhow::Result<Option<SocketAddr>> {
+    let description = target.description();
+    let is_local_node = description.has_own_processes() && target.is_node(node);
+    let Some(port) = description.containers.client_port.filter(|_| is_local_node) else {
+        return Ok(None);
+    };
+
+    // A node that is never told its address can only listen on its usual port.
+    let is_fixed = !description.mentions(|name| ["client", "client.port"].contains(&name));
+    let ip = match site.proxies.namespaces().get(&node) {
+        Some(namespace) if is_fixed || site.keeps_usual_ports => namespace.address().ip(),
+        None if is_fixed && target.nodes() == 1 => Ipv4Addr::LOCALHOST,
+        None if is_fixed => {
+            site.placement.require_switch(&format!("`client-port: {port}` for several nodes"))?;
+            return Ok(None);
+        }
+        _ => return Ok(None),
+    };
+
+    // Our own requests reach a node at the same address on this machine, so that must be free too.
+    let address = SocketAddr::from((ip, port));
+    let Err(error) = TcpListener::bind(address) else { return Ok(Some(address)) };
+    let why = format!(
+        "{} cannot keep its port {port}, which this machine refuses: {error}",
+        target.name()
+    );
+    if is_fixed {
+        bail!(Diagnostic::new(why, "free that port, or pass `{client}` to the node"));
+    }
+    tracing::warn!("{why}");
+    Ok(None)
 }
 
 /// Opens the proxies in front of the process `node`, allocates the further ports that the description
@@ -133,7 +211,8 @@ fn open_ports(
     // A sidecar shares the links of its parent, and any other process is its own parent. So only processes
     // with another parent call over a link. Each is listed with its parent.
     let parent = topology.parent(node);
-    let callers: Vec<(NodeId, NodeId)> = NodeId::first(target.processes())
+    let callers: Vec<(NodeId, NodeId)> = target
+        .own_processes()
         .map(|caller| (caller, topology.parent(caller)))
         .filter(|(_, callers_parent)| *callers_parent != parent)
         .collect();

@@ -8,7 +8,7 @@ use splitbrain_record::Reporter;
 use tokio::task::spawn_blocking;
 
 use super::Cluster;
-use crate::assertions::Assertions;
+use crate::assertions::{Assertions, Writer};
 
 /// The time between two reads, and so the error in the time of a node's assertion.
 const INTERVAL: Duration = Duration::from_millis(100);
@@ -34,7 +34,8 @@ impl Cluster {
         let read = move || {
             for (node, tails) in files.lock().iter_mut() {
                 for (_, tail) in tails.all() {
-                    assertions.read(tail, Reporter::Node(*node), have_exited);
+                    let state = if have_exited { Writer::Killed } else { Writer::Running };
+                    assertions.read(tail, Reporter::Node(*node), state);
                 }
             }
         };

@@ -1,5 +1,6 @@
 //! The cluster's implementation of [`Testbed`].
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
@@ -9,11 +10,11 @@ use futures_util::future::join_all;
 use splitbrain_history::operation::NodeId;
 use splitbrain_record::{Diagnostic, Event, Leaders, TargetFailure};
 use splitbrain_tracer::{ClocksRead, Stall, TraceCall};
+use tokio::sync::watch;
 
 use super::Cluster;
 use super::launch::append;
 use super::replication::ReplicationWait;
-use crate::command_client::CommandClient;
 use crate::host::breakpoints::Breakpoints;
 use crate::host::files::{DataChange, DataDir, FileName, Listing, LogPosition, NodeFile};
 use crate::host::{ExitStatus, ProcessInfo, Program, Replacement, Signal, run_line, with_pid};
@@ -33,7 +34,7 @@ pub(super) const EXIT_GRACE: Duration = Duration::from_millis(200);
 #[async_trait]
 impl Testbed for Cluster {
     async fn change(&self, node: NodeId, change: NodeChange) -> anyhow::Result<()> {
-        let result = self.apply(node, change).await;
+        let result = self.owner(node).apply(node, change).await;
         // A node that cannot start on our full disk is not a failure of the store.
         result.map_err(|error| self.exits.space.check().err().unwrap_or(error))
     }
@@ -43,11 +44,12 @@ impl Testbed for Cluster {
     }
 
     fn begin_fault(&self) {
-        self.exits.expected().begin_fault();
+        self.with_services().for_each(|cluster| cluster.exits.expected().begin_fault());
     }
 
     fn end_fault(&self, backoff: Duration) {
-        self.exits.expected().end_fault(Instant::now() + backoff);
+        let until = Instant::now() + backoff;
+        self.with_services().for_each(|cluster| cluster.exits.expected().end_fault(until));
     }
 
     async fn promote(&self, node: NodeId) -> anyhow::Result<Option<String>> {
@@ -101,7 +103,7 @@ impl Testbed for Cluster {
             Err(why) => format!("failed: {}", String::from(why.clone())),
         };
         let line = format!("`{}` for {node} {result}", request.title());
-        append(&self.directory.path().join("tasks.log"), &line)
+        append(&self.topology.run_directory().join("tasks.log"), &line)
             .map_err(|error| RequestError::Permanent(format!("{error:#}")))?;
 
         answer.map(|text| secret::masked(&text))
@@ -150,37 +152,39 @@ impl Testbed for Cluster {
     }
 
     async fn is_ready(&self, node: NodeId) -> bool {
-        self.target.ready(&self.topology, node, self.timeouts().status).await.is_ok()
+        let owner = self.owner(node);
+        owner.target.ready(&owner.topology, node, owner.timeouts().status).await.is_ok()
     }
 
     async fn clocks_read(&self, node: NodeId) -> anyhow::Result<ClocksRead> {
-        self.trace(node, TraceCall::ClocksRead).await
+        self.owner(node).trace(node, TraceCall::ClocksRead).await
     }
 
     async fn stall(&self, node: NodeId) -> anyhow::Result<Option<Stall>> {
-        self.trace(node, TraceCall::CurrentStall).await
+        self.owner(node).trace(node, TraceCall::CurrentStall).await
     }
 
     async fn process(&self, node: NodeId) -> Option<ProcessInfo> {
-        self.host.main_process(node).await
+        self.owner(node).host.main_process(node).await
     }
 
     async fn processes(&self, node: NodeId) -> Vec<ProcessInfo> {
-        join_all(self.with_sidecars(node).into_iter().map(|id| self.host.processes(id)))
+        let owner = self.owner(node);
+        join_all(owner.with_sidecars(node).into_iter().map(|id| owner.host.processes(id)))
             .await
             .concat()
     }
 
     async fn exit(&self, node: NodeId) -> Option<ExitStatus> {
-        self.host.exit_status(node, Duration::ZERO).await
+        self.owner(node).host.exit_status(node, Duration::ZERO).await
     }
 
     async fn program(&self, node: NodeId) -> Option<Program> {
-        self.host.program(node).await
+        self.owner(node).host.program(node).await
     }
 
     async fn list_data(&self, node: NodeId, dir: DataDir) -> anyhow::Result<Option<Listing>> {
-        self.host.files().list_data(node, dir).await
+        self.owner(node).host.files().list_data(node, dir).await
     }
 
     async fn read_data(
@@ -189,11 +193,11 @@ impl Testbed for Cluster {
         dir: DataDir,
         file: &FileName,
     ) -> anyhow::Result<Option<Vec<u8>>> {
-        self.host.files().read(node, NodeFile::Data(dir, file)).await
+        self.owner(node).host.files().read(node, NodeFile::Data(dir, file)).await
     }
 
     async fn disk_report(&self, node: NodeId) -> Option<DiskReport> {
-        if !self.host.has_file_layer() {
+        if !self.owner(node).host.has_file_layer() {
             return None;
         }
         // The layer writes its first report only when it has something to count.
@@ -202,7 +206,7 @@ impl Testbed for Cluster {
     }
 
     async fn new_log_lines(&self, node: NodeId, position: &mut LogPosition) -> String {
-        self.host.files().new_log_lines(node, position).await
+        self.owner(node).host.files().new_log_lines(node, position).await
     }
 
     fn breakpoints(&self) -> Option<&Breakpoints> {
@@ -218,22 +222,43 @@ impl Testbed for Cluster {
     }
 
     fn spares(&self) -> Vec<NodeId> {
-        let all = NodeId::first(self.target.nodes() + self.target.spares());
-        all.skip(usize::from(self.target.nodes())).collect()
+        self.target.spare_nodes().collect()
     }
 
     fn services(&self) -> Vec<NodeId> {
         let shared =
             self.target.sidecars().into_iter().filter(|(_, process)| process.parent.is_none());
-        shared.map(|(service, _)| service).collect()
+        let of_targets = self.servers().flat_map(|(_, service)| service.target.initial_nodes());
+        shared.map(|(service, _)| service).chain(of_targets).collect()
     }
 
-    fn command_clients(&self) -> Vec<Arc<CommandClient>> {
-        self.command_clients.lock().clone()
+    fn service(&self, name: &str) -> Option<(Arc<dyn Testbed>, watch::Receiver<ClusterStatus>)> {
+        let service = self.services.get(name)?;
+        Some((service.clone(), service.status()))
+    }
+
+    fn named_processes(&self) -> BTreeMap<String, Vec<NodeId>> {
+        let mut named = self.target.named_processes();
+        for (name, service) in &self.services {
+            named.insert(name.clone(), service.target.initial_nodes().collect());
+        }
+        named
+    }
+
+    fn all_processes(&self) -> Vec<NodeId> {
+        self.with_services().flat_map(|cluster| cluster.topology.nodes.keys()).copied().collect()
+    }
+
+    fn neighbors(&self) -> Vec<NodeId> {
+        self.neighbors.clone()
+    }
+
+    fn quiet_until(&self) -> Option<watch::Receiver<Instant>> {
+        Some(self.assertions.quiet_until())
     }
 
     fn parent(&self, process: NodeId) -> NodeId {
-        self.topology.parent(process)
+        self.owner(process).topology.parent(process)
     }
 
     fn task(&self, name: &str) -> Option<Task> {
@@ -327,7 +352,7 @@ impl Cluster {
     }
 
     /// Signals a node and its sidecars concurrently.
-    async fn signal(&self, node: NodeId, signal: Signal) -> anyhow::Result<()> {
+    pub(super) async fn signal(&self, node: NodeId, signal: Signal) -> anyhow::Result<()> {
         // Wait for a start that is in progress.
         drop(self.starting.lock().await);
 
@@ -337,7 +362,7 @@ impl Cluster {
 
         let _shutdown = self.exits.begin_shutdown();
         for process in self.with_sidecars(node) {
-            self.exits.expected().keep_down(process);
+            self.exits.keep_down(process);
         }
         self.send_signal(node, signal).await?;
         self.proxies.refresh(self.parent(node)).await?;

@@ -1,6 +1,6 @@
 //! Sets up the network and the host that a placement asks for. This is the only code that knows all kinds.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use anyhow::Context as _;
@@ -9,47 +9,62 @@ use splitbrain_history::operation::NodeId;
 use splitbrain_record::Event;
 use tokio::sync::RwLock;
 
+use super::addresses::{self, Site};
 use super::exits::ExitLog;
-use super::{Cluster, ClusterSpec, addresses};
+use super::services::{self, Service};
+use super::{Cluster, ClusterSpec, fixed_addresses};
 use crate::assertions::Assertions;
 use crate::assertions::files::NodeTails;
 use crate::compose::ComposeHost;
 use crate::events::EventLog;
 use crate::external::ExternalHost;
 use crate::host::{Host, Instrument};
+use crate::interface::Testbed as _;
 use crate::kubernetes::PodHost;
 use crate::local::command::Commands;
 use crate::local::files::LocalFiles;
-use crate::local::process::Processes;
+use crate::local::process::{Processes, Purpose};
 use crate::local::{LocalHost, OnFork, RunAddress};
 use crate::network::proxies::check_peer_identification;
 use crate::network::switch::NamespaceSwitch;
-use crate::network::{AllLinks, LinkChange, Links as _, Proxies, UnknownPeer};
+use crate::network::{AllLinks, LinkChange, Links, Proxies, UnknownPeer};
 use crate::placement::{Kind, Placement};
 use crate::results::directory::RunDirectory;
 use crate::results::log_index::Indexer;
 use crate::ssh::{Callbacks, HostName, Hosts, HostsSpec, SshHost};
-use crate::status::StatusPoller;
+use crate::status::{Polling, StatusPoller};
 use crate::target::client::driver::Driver;
-use crate::target::{Target, Topology};
+use crate::target::loading::catalog;
+use crate::target::loading::spec::TargetSpec;
+use crate::target::{COMMANDS, Target, Topology};
 
-/// What every kind of host is built from. Each adds its carriers of traffic to `links`.
-struct Parts {
-    target: Arc<Target>,
+/// What the clusters of one run share.
+#[derive(Clone)]
+struct Shared {
     directory: RunDirectory,
     events: Arc<EventLog>,
+    assertions: Arc<Assertions>,
+    reaper: Arc<Processes>,
+    proxies: Proxies,
+    /// The carriers of traffic. Each kind of host adds its own.
+    links: AllLinks,
+}
+
+/// What every kind of host is built from.
+struct Parts {
+    target: Arc<Target>,
+    shared: Shared,
     exits: Arc<ExitLog>,
     instruments: BTreeSet<Instrument>,
+    instrumented_services: BTreeSet<NodeId>,
     commands: Commands,
-    proxies: Proxies,
-    links: AllLinks,
 }
 
 /// A host, and the topology once that is complete.
 type Placed = (Box<dyn Host>, Arc<Topology>);
 
 impl Cluster {
-    /// Sets up the network, the driver and the host, without starting a node.
+    /// Sets up the network, the drivers and the hosts, without starting a node.
     pub async fn create(
         target: Arc<Target>,
         spec: ClusterSpec,
@@ -60,76 +75,141 @@ impl Cluster {
     ) -> anyhow::Result<Cluster> {
         let placement = Placement::choose(target.description(), &spec.hosts);
         let proxies = open_proxies(events.clone())?;
-        let mut topology =
-            addresses::assign(&target, &proxies, &directory, token, &placement).await?;
+        let site = Site::new(&target, &proxies, &placement, &directory, token)?;
+        let (mut topology, services) = assign_addresses(&target, &spec, site).await?;
 
-        let commands = Commands::new(
-            reaper.clone(),
-            directory.path().into(),
-            target.command_environment(&topology),
-        );
-        proxies.set_commands(commands.clone());
-        topology.commands = Some(Arc::new(commands.clone()));
+        let assertions =
+            Arc::new(Assertions::new(events.clone(), spec.required_assertions.clone()));
+        let links = local_links(&proxies)?;
+        let shared = Shared { directory, events, assertions, reaper, proxies, links };
+        let services = create_services(services, &topology, &spec, &shared, &placement).await?;
+        for (name, service) in &services {
+            topology.services.insert(name.clone(), service.topology.clone());
+        }
 
-        let exits_by_design = target.description().launch.exits_by_design.clone();
-        let exits = Arc::new(ExitLog::new(events.clone(), exits_by_design, directory.path()));
-        topology.exits = Some(exits.clone());
-        let links = AllLinks(vec![Arc::new(proxies.clone())]);
-        let mut parts = Parts {
-            target,
-            directory,
-            events,
-            exits,
-            instruments: spec.instruments,
-            commands,
-            proxies,
-            links,
-        };
-        let (host, topology) = match placement.0 {
-            Kind::Namespaces | Kind::Loopback(_) => parts.place_locally(topology, reaper).await?,
+        let mut parts = Parts::new(target, &mut topology, spec.instruments.clone(), shared);
+        parts.instrument_named(&spec);
+        parts.shared.proxies.set_commands(parts.commands.clone());
+        parts
+            .shared
+            .links
+            .callers
+            .extend(services.get(COMMANDS).map(|commands| commands.topology.first()));
+        parts.record_local_exits(&services);
+
+        let placed = match placement.0 {
+            Kind::Namespaces | Kind::Loopback(_) => parts.place_locally(topology, true).await?,
             Kind::Hosts(hosts) => parts.place_on_hosts(topology, hosts).await?,
             Kind::Containers => parts.place_in_containers(topology).await?,
             Kind::Pods => parts.attach_to_pods(topology).await?,
             Kind::External => parts.attach_to_external(topology).await?,
         };
+        let cluster = Cluster { services, ..parts.into_cluster(placed, spec.polling) };
 
-        let Parts { target, directory, events, exits, instruments, proxies, links, .. } = parts;
         for (link, distance) in spec.distances {
-            links.change(&[link], LinkChange::SetDistance(distance)).await?;
+            cluster.links.change(&[link], LinkChange::SetDistance(distance)).await?;
         }
+        cluster.follow_files()?;
+        Ok(cluster)
+    }
 
-        let clock = events.clone();
-        let nodes = Vec::from_iter(topology.nodes.keys().copied());
-        let indexer = Indexer::start(&directory, &nodes, move || clock.now())
-            .context("cannot create the log index")?;
+    /// Begins to follow the logs and the assertions of all processes.
+    fn follow_files(&self) -> anyhow::Result<()> {
+        let processes = self.all_processes();
+        let clock = self.events.clone();
+        let indexer = Indexer::start(&self.directory, &processes, move || clock.now());
+        *self.log_indexer.lock() = Some(indexer.context("cannot create the log index")?);
 
         let tails =
-            topology.nodes.keys().map(|node| (*node, NodeTails::new(directory.node(*node))));
-        Ok(Cluster {
-            assertions: Arc::new(Assertions::new(events.clone())),
-            assertion_files: Arc::new(Mutex::new(tails.collect())),
-            log_indexer: Mutex::new(Some(indexer)),
-            command_clients: Mutex::default(),
-            poller: StatusPoller::new(spec.polling, target.description().timeouts().status),
-            target,
-            topology,
-            host,
-            proxies,
-            links,
-            directory,
-            events,
-            exits,
-            is_traced: instruments.contains(&Instrument::Tracer),
-            own_tables: Default::default(),
-            replacements: Mutex::default(),
-            disk_orders: Mutex::default(),
-            watchdog: Default::default(),
-            activity: RwLock::default(),
-            starting: Default::default(),
-            restart_turn: Default::default(),
-            restarting: Default::default(),
-        })
+            processes.iter().map(|node| (*node, NodeTails::new(self.directory.node(*node))));
+        *self.assertion_files.lock() = tails.collect();
+        Ok(())
     }
+}
+
+/// Assigns the addresses of the target, its services and the user's commands, and lets them reach each other.
+async fn assign_addresses(
+    target: &Target,
+    spec: &ClusterSpec,
+    mut site: Site<'_>,
+) -> anyhow::Result<(Topology, Vec<Service>)> {
+    let mut targets = Vec::from_iter(target.services().clone());
+    if spec.has_commands && !target.description().runs_commands() {
+        let commands = catalog::open_after(&TargetSpec::commands(), target.processes())?;
+        targets.push((COMMANDS.to_string(), commands));
+        site.keeps_usual_ports = true;
+    }
+
+    let mut topology = addresses::assign(target, &site, &site.root).await?;
+    let mut services = Vec::new();
+    for (name, service) in targets {
+        services.push(Service::assign(&name, service, &site).await?);
+    }
+
+    // A database at `urls` is not behind our network.
+    let has_proxies = target.description().external.urls.is_empty();
+    services::connect(&site, &mut topology, &mut services, has_proxies)?;
+
+    if site.placement.0 == Kind::Namespaces && !services.is_empty() {
+        let file = site.root.join("hosts");
+        fixed_addresses::write_hosts(&file, target, &topology, &services)?;
+        for commands in services.iter_mut().filter(|service| service.name == COMMANDS) {
+            commands.topology.hosts_file = Some(file.clone());
+        }
+        topology.hosts_file = Some(file);
+    }
+    topology.link_directory = site.link_directory;
+    Ok((topology, services))
+}
+
+/// Returns the proxies, and a packet switch if the processes have network namespaces.
+fn local_links(proxies: &Proxies) -> anyhow::Result<AllLinks> {
+    let mut carriers: Vec<Arc<dyn Links>> = vec![Arc::new(proxies.clone())];
+    let namespaces = proxies.namespaces();
+    if !namespaces.is_empty() {
+        let switch =
+            NamespaceSwitch::start(&namespaces).context("cannot start the packet switch")?;
+        carriers.push(Arc::new(switch));
+    }
+    Ok(AllLinks::new(carriers))
+}
+
+/// Creates a cluster on this machine for each service. `main` is the topology of the target.
+async fn create_services(
+    services: Vec<Service>,
+    main: &Topology,
+    spec: &ClusterSpec,
+    shared: &Shared,
+    placement: &Placement,
+) -> anyhow::Result<BTreeMap<String, Arc<Cluster>>> {
+    // The commands use everything. Any other service is used by the target's processes and by the commands.
+    let (commands, servers): (Vec<_>, Vec<_>) =
+        services.iter().partition(|service| service.name == COMMANDS);
+    let with_main = |others: Vec<&Service>| -> Vec<NodeId> {
+        let topologies =
+            std::iter::once(main).chain(others.iter().map(|service| &service.topology));
+        topologies.flat_map(Topology::link_ends).collect()
+    };
+    let (used_by_commands, users) = (with_main(servers), with_main(commands));
+
+    let is_local = matches!(placement.0, Kind::Namespaces | Kind::Loopback(_));
+    let mut clusters = BTreeMap::new();
+    for Service { name, target, mut topology } in services {
+        let neighbors = if name == COMMANDS { &used_by_commands } else { &users };
+        let instruments = spec.named_instruments.get(&name).cloned().unwrap_or_default();
+        let role_events = shared.events.detached(&topology.run_directory().join("events.jsonl"))?;
+
+        let mut parts = Parts::new(target, &mut topology, instruments, shared.clone());
+        parts.shared.links.callers = neighbors.clone();
+        let placed = parts.place_locally(topology, is_local).await?;
+
+        let cluster =
+            parts.into_cluster(placed, if name == COMMANDS { Polling::Slow } else { spec.polling });
+        let cluster =
+            Cluster { neighbors: neighbors.clone(), role_events: Arc::new(role_events), ..cluster };
+        clusters.insert(name, Arc::new(cluster));
+    }
+    Ok(clusters)
 }
 
 fn open_proxies(events: Arc<EventLog>) -> anyhow::Result<Proxies> {
@@ -145,14 +225,103 @@ fn open_proxies(events: Arc<EventLog>) -> anyhow::Result<Proxies> {
 }
 
 impl Parts {
+    /// Gives a topology the means to run the description's commands, and to learn of exits.
+    fn new(
+        target: Arc<Target>,
+        topology: &mut Topology,
+        instruments: BTreeSet<Instrument>,
+        shared: Shared,
+    ) -> Parts {
+        let environment = target.command_environment(topology);
+        let commands =
+            Commands::new(shared.reaper.clone(), topology.run_directory().into(), environment);
+        topology.commands = Some(Arc::new(commands.clone()));
+
+        let by_design = target.description().launch.exits_by_design.clone();
+        let exits =
+            Arc::new(ExitLog::new(shared.events.clone(), by_design, shared.directory.path()));
+        topology.exits = Some(exits.clone());
+        Parts {
+            target,
+            shared,
+            exits,
+            instruments,
+            instrumented_services: BTreeSet::new(),
+            commands,
+        }
+    }
+
+    /// Adds the instruments for the faults that name our own processes.
+    fn instrument_named(&mut self, spec: &ClusterSpec) {
+        let mut named = self.target.named_processes();
+        named.retain(|name, _| !self.target.services().contains_key(name));
+        let sidecars = self.target.sidecars();
+
+        for (name, instruments) in &spec.named_instruments {
+            let Some(processes) = named.get(name) else { continue };
+            let is_service =
+                |id: &&NodeId| sidecars.get(id).is_some_and(|process| process.parent.is_none());
+            self.instrumented_services.extend(processes.iter().filter(is_service));
+            self.instruments.extend(instruments);
+        }
+    }
+
+    /// Passes the exit of each process on this machine to its cluster.
+    fn record_local_exits(&self, services: &BTreeMap<String, Arc<Cluster>>) {
+        let mut of_services = BTreeMap::new();
+        for service in services.values() {
+            of_services
+                .extend(service.topology.nodes.keys().map(|node| (*node, service.exits.clone())));
+        }
+
+        let own = self.exits.clone();
+        self.shared.reaper.on_exit(move |exit| {
+            if let Purpose::Node(node) | Purpose::Worker(node) = exit.purpose {
+                of_services.get(&node).unwrap_or(&own).record(exit);
+            }
+        });
+    }
+
+    fn into_cluster(self, (host, topology): Placed, polling: Polling) -> Cluster {
+        let Shared { directory, events, assertions, reaper, proxies, links } = self.shared;
+        Cluster {
+            poller: StatusPoller::new(polling, self.target.description().timeouts().status),
+            target: self.target,
+            topology,
+            host,
+            proxies,
+            links,
+            directory,
+            role_events: events.clone(),
+            events,
+            exits: self.exits,
+            assertions,
+            reaper,
+            is_traced: self.instruments.contains(&Instrument::Tracer),
+            services: BTreeMap::new(),
+            neighbors: Vec::new(),
+            relays: Default::default(),
+            assertion_files: Arc::default(),
+            log_indexer: Mutex::default(),
+            own_tables: Default::default(),
+            replacements: Mutex::default(),
+            disk_orders: Mutex::default(),
+            watchdog: Default::default(),
+            activity: RwLock::default(),
+            starting: Default::default(),
+            restart_turn: Default::default(),
+            restarting: Default::default(),
+        }
+    }
+
     fn files(&self) -> LocalFiles {
-        LocalFiles(self.directory.clone())
+        LocalFiles(self.shared.directory.clone())
     }
 
     /// Starts the driver if the description has one, which completes the topology.
     async fn with_driver(&self, mut topology: Topology) -> anyhow::Result<Arc<Topology>> {
         if let Some(line) = &self.target.description().client.driver {
-            let mut argv = self.target.argv(line, NodeId(1), &topology)?;
+            let mut argv = self.target.argv(line, topology.first(), &topology)?;
             let mut urls = self.target.description().external.urls.clone();
             if let Some(url) = self.target.description().pod_url() {
                 urls = vec![url.clone(); self.target.nodes().into()];
@@ -162,8 +331,11 @@ impl Parts {
                 ]);
             }
 
-            let driver = Driver::start(&self.commands, self.directory.path(), &argv).await?;
-            self.proxies.set_client(driver.pid());
+            let driver = Driver::start(&self.commands, topology.run_directory(), &argv).await?;
+            // A service's driver only asks for its status.
+            if topology.offset == 0 {
+                self.shared.proxies.set_client(driver.pid());
+            }
             for (node, url) in (1..).map(NodeId).zip(&urls) {
                 let url = self.target.argv(url, node, &topology)?.join(" ");
                 driver.route(topology.nodes[&node].client, url);
@@ -173,52 +345,46 @@ impl Parts {
         Ok(Arc::new(topology))
     }
 
-    /// Creates the host for nodes on this machine, and a packet switch if they have network namespaces.
+    /// Creates the host for nodes on this machine. `has_local_peers` is false for the commands of a target
+    /// that runs elsewhere.
     async fn place_locally(
         &mut self,
         topology: Topology,
-        reaper: Arc<Processes>,
+        has_local_peers: bool,
     ) -> anyhow::Result<Placed> {
-        let namespaces = self.proxies.namespaces();
-        if !namespaces.is_empty() {
-            let switch =
-                NamespaceSwitch::start(&namespaces).context("cannot start the packet switch")?;
-            self.links.0.push(Arc::new(switch));
-        }
-
         let topology = self.with_driver(topology).await?;
         // A proxy must listen only while the port behind it is open, so that a dead node refuses
         // connections.
         let ports: Vec<_> =
             topology.nodes.keys().flat_map(|node| topology.ports_of(*node)).collect();
-        self.proxies.follow_ports(&ports)?;
-
-        let exits = self.exits.clone();
-        reaper.on_exit(move |exit| exits.record(exit));
+        self.shared.proxies.follow_ports(&ports)?;
 
         let host = LocalHost {
-            on_fork: self.on_local_fork(topology.clone()),
+            on_fork: self.on_local_fork(topology.clone(), has_local_peers),
             target: self.target.clone(),
             topology: topology.clone(),
             files: self.files(),
             commands: self.commands.clone(),
-            events: self.events.clone(),
+            events: self.shared.events.clone(),
             instruments: self.instruments.clone(),
             state: Default::default(),
-            namespaces,
-            reaper,
+            instrumented_services: self.instrumented_services.clone(),
+            namespaces: self.shared.proxies.namespaces(),
+            reaper: self.shared.reaper.clone(),
         };
         Ok((Box::new(host), topology))
     }
 
     /// Returns the callback that announces a new main process to the proxies and to the exit log.
-    fn on_local_fork(&self, topology: Arc<Topology>) -> OnFork {
+    fn on_local_fork(&self, topology: Arc<Topology>, has_local_peers: bool) -> OnFork {
         let exits = self.exits.clone();
-        let proxies = self.proxies.clone();
+        let proxies = self.shared.proxies.clone();
         Box::new(move |node, pid, roots| {
             // The proxies must recognize the node's very first connection.
-            proxies.set_processes(topology.parent(node), roots);
-            exits.expected().started(node, pid);
+            if has_local_peers {
+                proxies.set_processes(topology.parent(node), roots);
+            }
+            exits.started(node, pid);
         })
     }
 
@@ -232,8 +398,8 @@ impl Parts {
         let starts = self.exits.clone();
         let exits = self.exits.clone();
         let callbacks = Callbacks {
-            events: self.events.clone(),
-            on_fork: Arc::new(move |node, pid| starts.expected().started(node, pid)),
+            events: self.shared.events.clone(),
+            on_fork: Arc::new(move |node, pid| starts.started(node, pid)),
             on_exit: Arc::new(move |exit| exits.record(exit)),
         };
 
@@ -242,10 +408,16 @@ impl Parts {
             instruments: self.instruments.clone(),
             secret: addresses::password()?,
         };
-        let starting =
-            Hosts::start(spec, &self.target, &topology, &self.proxies, &self.directory, callbacks);
+        let starting = Hosts::start(
+            spec,
+            &self.target,
+            &topology,
+            &self.shared.proxies,
+            &self.shared.directory,
+            callbacks,
+        );
         let hosts = Arc::new(starting.await?);
-        self.links.0.extend(hosts.links());
+        self.shared.links.parts.extend(hosts.links());
         topology.remote = Some(hosts.clone());
 
         let topology = self.with_driver(topology).await?;
@@ -263,13 +435,13 @@ impl Parts {
             topology.clone(),
             self.files(),
             self.commands.clone(),
-            self.events.clone(),
-            move |node, pid| starts.expected().started(node, pid),
+            self.shared.events.clone(),
+            move |node, pid| starts.started(node, pid),
             move |exit| exits.record(exit),
         )
         .await?;
 
-        self.links.0.push(host.links());
+        self.shared.links.parts.push(host.links());
         Ok((Box::new(host), topology))
     }
 
@@ -282,12 +454,12 @@ impl Parts {
             topology.clone(),
             self.files(),
             self.commands.clone(),
-            self.events.clone(),
+            self.shared.events.clone(),
             move |exit| exits.record(exit),
         )
         .await?;
 
-        self.links.0.push(host.links());
+        self.shared.links.parts.push(host.links());
         Ok((Box::new(host), topology))
     }
 

@@ -1,5 +1,6 @@
 //! Records the exits of nodes as events, and notices unexpected ones.
 
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -34,6 +35,10 @@ pub(super) struct ExitLog {
     /// The first exit that neither a signal from the harness nor a fault explains.
     unexpected: watch::Sender<Option<(NodeId, ExitStatus)>>,
     shutdowns: Mutex<Shutdowns>,
+    /// When we last killed or stopped each process; `None` until it has been started again.
+    ended: Mutex<BTreeMap<NodeId, Option<Instant>>>,
+    /// The processes that are commands of the user's workload, and so may exit at any time.
+    may_exit: Mutex<BTreeSet<NodeId>>,
     pub(super) space: FreeSpace,
 }
 
@@ -83,6 +88,8 @@ impl ExitLog {
             expected,
             unexpected: watch::Sender::default(),
             shutdowns: Mutex::default(),
+            ended: Mutex::default(),
+            may_exit: Mutex::default(),
             space,
         }
     }
@@ -93,6 +100,34 @@ impl ExitLog {
         self.expected().begin_fault();
         self.shutdowns.lock().in_progress += 1;
         Shutdown(self)
+    }
+
+    /// Notes that we are about to kill or stop a process.
+    pub(super) fn keep_down(&self, process: NodeId) {
+        self.expected().keep_down(process);
+        self.ended.lock().insert(process, None);
+    }
+
+    /// Notes the start of a main process.
+    pub(super) fn started(&self, process: NodeId, pid: u32) {
+        self.expected().started(process, pid);
+        self.ended.lock().entry(process).and_modify(|until| *until = Some(Instant::now()));
+    }
+
+    pub(super) fn is_kept_down(&self, process: NodeId) -> bool {
+        self.ended.lock().get(&process) == Some(&None)
+    }
+
+    /// Returns whether we have kept a process down at any time after `since`.
+    pub(super) fn was_ended_since(&self, process: NodeId, since: Instant) -> bool {
+        self.ended
+            .lock()
+            .get(&process)
+            .is_some_and(|until| until.is_none_or(|until| until >= since))
+    }
+
+    pub(super) fn allow_exits(&self, process: NodeId) {
+        self.may_exit.lock().insert(process);
     }
 
     pub(super) fn expected(&self) -> MutexGuard<'_, ExpectedExits> {
@@ -109,6 +144,10 @@ impl ExitLog {
         let mut exit = self.expected().classify(exit);
         if exit.cause == ExitCause::Crash && self.space.check().is_err() {
             exit.cause = ExitCause::Environment;
+        }
+
+        if matches!(exit.purpose, Purpose::Node(node) if self.may_exit.lock().contains(&node)) {
+            exit.cause = ExitCause::Requested;
         }
 
         match exit.purpose {
@@ -147,7 +186,7 @@ impl Cluster {
     /// Returns the members that are known to be down. After the last heal, nothing starts them again.
     pub async fn exited_nodes(&self) -> Vec<NodeId> {
         let mut exited = Vec::new();
-        for node in NodeId::first(self.target.nodes()) {
+        for node in self.target.initial_nodes() {
             if self.host.owns_nodes()
                 && self.host.main_process(node).await.is_none()
                 && !self.restart_if_declared(node).await.unwrap_or(false)

@@ -12,7 +12,6 @@ use tokio::time::Instant;
 
 use super::Cluster;
 use super::preview::shell_line;
-use super::seed::SEED;
 use crate::host::POLL_INTERVAL;
 use crate::host::files::NodeFile;
 use crate::host::log_tail::log_tail;
@@ -46,6 +45,9 @@ pub struct BeforeFailed(NodeId);
 impl Cluster {
     /// Starts the services, then the members, and then runs the steps that join them.
     pub(super) async fn launch_all(&self) -> anyhow::Result<()> {
+        self.launch_services().await?;
+        self.forward_service_ports()?;
+
         if !self.target.description().external.urls.is_empty() {
             return self.prepare_database().await;
         }
@@ -53,10 +55,12 @@ impl Cluster {
             return self.await_pods().await;
         }
 
-        for service in self.services() {
+        for (&service, _) in
+            self.topology.sidecars.iter().filter(|(_, process)| process.parent.is_none())
+        {
             self.launch_service(service).await?;
         }
-        for node in NodeId::first(self.target.nodes()) {
+        for node in self.target.initial_nodes() {
             let runs_already = !self.host.owns_nodes() && self.is_ready(node).await;
             if !runs_already {
                 self.launch_member(node).await?;
@@ -76,7 +80,7 @@ impl Cluster {
 
     /// Waits until each pod has its agent and its port-forward.
     async fn await_pods(&self) -> anyhow::Result<()> {
-        for node in NodeId::first(self.target.nodes()) {
+        for node in self.target.initial_nodes() {
             self.start_node(node).await?;
         }
         if self.target.description().pod_url().is_some() {
@@ -112,7 +116,7 @@ impl Cluster {
             }
         }
 
-        if node == SEED {
+        if node == self.topology.first() {
             self.await_seed().await;
         }
         Ok(())
@@ -120,7 +124,7 @@ impl Cluster {
 
     /// Runs the steps one after the other. A step is repeated until it succeeds.
     async fn run_after_steps(&self) -> anyhow::Result<()> {
-        let mut unready: Vec<NodeId> = NodeId::first(self.target.nodes()).collect();
+        let mut unready: Vec<NodeId> = self.target.initial_nodes().collect();
         for step in self.after_steps() {
             self.repeat_step(&step, &mut unready).await?;
         }
@@ -134,10 +138,10 @@ impl Cluster {
 
         for (number, request) in (1..).zip(after) {
             let title = format!("step {number} of `after` (`{}`)", request.title());
-            steps.push(Step { title, request, node: NodeId(1) });
+            steps.push(Step { title, request, node: self.topology.first() });
         }
         for (number, request) in (1..).zip(after_each) {
-            for node in NodeId::first(self.target.nodes()) {
+            for node in self.target.initial_nodes() {
                 let title =
                     format!("step {number} of `after-each` for {node} (`{}`)", request.title());
                 steps.push(Step { title, request, node });
@@ -150,7 +154,7 @@ impl Cluster {
     /// Each new result goes to `after.log`. `unready` has the members that are not yet known to be ready.
     async fn repeat_step(&self, step: &Step<'_>, unready: &mut Vec<NodeId>) -> anyhow::Result<()> {
         let title = &step.title;
-        let log = self.directory.path().join("after.log");
+        let log = self.topology.run_directory().join("after.log");
         let help = format!("see {}", log.display());
         let timeout = self.timeouts().start.max(self.timeouts().command);
 
@@ -231,9 +235,13 @@ impl Cluster {
 
         let description = self.target.description();
         let names_address = description.mentions(|name| name.split('.').next() == Some("client"));
-        if description.has_own_processes() && !names_address {
+        if description.has_own_processes()
+            && !names_address
+            && description.containers.client_port.is_none()
+        {
             why.push_str(
-                "\n  = note: a node must listen at `{client}`, which the target never uses",
+                "\n  = note: a node must listen at `{client}`, which the target never uses; give its \
+                 port in `client-port`, or for a worker without a port, add `ready: { log: TEXT }`",
             );
         }
         why

@@ -1,9 +1,12 @@
 //! Searches the logs of a stopped cluster for crashes that no exit status has shown.
 
+use std::collections::BTreeSet;
+
 use splitbrain_history::operation::NodeId;
 use tokio::task::spawn_blocking;
 
 use super::Cluster;
+use crate::interface::Testbed as _;
 use crate::results::{logs, secret};
 
 impl Cluster {
@@ -11,12 +14,20 @@ impl Cluster {
     /// that a disk fault explains are skipped.
     pub async fn crashes_in_logs(&self) -> Vec<(NodeId, String)> {
         let mut crashes = Vec::new();
-        for &node in self.topology.nodes.keys() {
-            if let Some(line) = self.first_crash_line(node).await {
+        for node in self.all_processes() {
+            if let Some(line) = self.owner(node).first_crash_line(node).await {
                 crashes.push((node, secret::masked(line.trim_end())));
             }
         }
         crashes
+    }
+
+    /// Returns the starts of a process, numbered from 1, after which it has logged `text`.
+    pub async fn starts_that_logged(&self, node: NodeId, text: &str) -> BTreeSet<usize> {
+        let topology = self.owner(node).topology.clone();
+        let text = text.to_string();
+        let search = move || topology.nodes[&node].starts_that_logged(&text);
+        spawn_blocking(search).await.expect("the search does not panic")
     }
 
     async fn first_crash_line(&self, node: NodeId) -> Option<String> {

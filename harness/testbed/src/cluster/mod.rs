@@ -2,12 +2,13 @@
 
 mod addresses;
 mod assertions;
-mod command_clients;
 mod control;
 mod create;
 mod database;
+mod executions;
 mod exits;
 mod expected_exits;
+mod fixed_addresses;
 mod free_space;
 mod freeze;
 mod launch;
@@ -16,12 +17,14 @@ mod preview;
 mod replication;
 mod restarts;
 mod seed;
+mod services;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::{anyhow, bail, ensure};
+use futures_util::future::select_all;
 use parking_lot::Mutex;
 use serde::de::DeserializeOwned;
 use splitbrain_history::Micros;
@@ -29,6 +32,7 @@ use splitbrain_history::operation::NodeId;
 use splitbrain_record::{Event, Link};
 use tokio::sync::{RwLock, watch};
 
+pub use executions::{Place, RunningCommand};
 use exits::ExitLog;
 pub use freeze::Frozen;
 pub use launch::BeforeFailed;
@@ -47,7 +51,7 @@ use super::status::{ClusterStatus, StatusPoller};
 use super::watchdog::{self, Watchdog};
 use crate::assertions::Assertions;
 use crate::assertions::files::NodeTails;
-use crate::command_client::CommandClient;
+use crate::network::relays::Relays;
 use crate::results::directory::RunDirectory;
 use crate::results::log_index::Indexer;
 use crate::status::Polling;
@@ -59,6 +63,12 @@ use crate::target::{Target, Topology};
 pub struct ClusterSpec {
     /// The instrumentation that the planned faults need.
     pub instruments: BTreeSet<Instrument>,
+    /// The same for the faults that name their victims, by that name.
+    pub named_instruments: BTreeMap<String, BTreeSet<Instrument>>,
+    /// Whether the workload is the user's own commands.
+    pub has_commands: bool,
+    /// The messages of the assertions that must be recorded, however many others there are.
+    pub required_assertions: BTreeSet<String>,
     /// How often the nodes are asked for their status.
     pub polling: Polling,
     /// The permanent latency and bandwidth of the links between regions.
@@ -82,7 +92,14 @@ pub struct Cluster {
     assertions: Arc<Assertions>,
     assertion_files: Arc<Mutex<BTreeMap<NodeId, NodeTails>>>,
     log_indexer: Mutex<Option<Indexer>>,
-    command_clients: Mutex<Vec<Arc<CommandClient>>>,
+    /// The services that are targets, and the user's commands.
+    services: BTreeMap<String, Arc<Cluster>>,
+    /// See [`Testbed::neighbors`](crate::Testbed::neighbors).
+    neighbors: Vec<NodeId>,
+    relays: Relays,
+    reaper: Arc<Processes>,
+    /// The log of the changes of role. A service has its own, because the judge looks at one cluster's leaders.
+    role_events: Arc<EventLog>,
     /// Whether the nodes run under tracers.
     is_traced: bool,
     /// Whether the driver may have created tables or keys in a database at `urls`.
@@ -144,7 +161,7 @@ impl Cluster {
 
     /// Begins to ask the nodes for their status.
     pub async fn start_polling(&self) {
-        self.poller.start(&self.target, &self.topology, &self.events).await;
+        self.poller.start(&self.target, &self.topology, &self.role_events).await;
     }
 
     /// Returns a receiver of the latest status, to read or to wait on.
@@ -212,17 +229,22 @@ impl Cluster {
 
     /// Waits until a machine with nodes or an instrument is gone or unusable, and returns the error to report.
     pub async fn fails(&self) -> anyhow::Error {
-        tokio::select! {
-            error = self.host.fails() => error,
-            error = watchdog::poll(|| self.check_instruments()) => error,
-        }
+        let failures = self.with_services().map(|cluster| {
+            Box::pin(async move {
+                tokio::select! {
+                    error = cluster.host.fails() => error,
+                    error = watchdog::poll(|| cluster.check_instruments()) => error,
+                }
+            })
+        });
+        select_all(Vec::from_iter(failures)).await.0
     }
 
     /// Fails if the driver or the network has failed. The host checks its own instruments.
     fn check_instruments(&self) -> anyhow::Result<()> {
         self.watchdog.check(&self.events, || {
             if let Some(fault) = self.topology.driver.as_ref().and_then(|driver| driver.fault()) {
-                let tail = log_tail(&self.directory.path().join("driver.log"));
+                let tail = log_tail(&self.topology.run_directory().join("driver.log"));
                 bail!("the driver is broken: {fault}{tail}");
             }
             self.links.check()
@@ -240,14 +262,14 @@ impl Cluster {
     ///
     /// If the host, the driver or the proxies failed during the run, which then says nothing about the store.
     pub async fn stop(&self) -> anyhow::Result<()> {
-        self.poller.stop().await;
-        self.clean_database().await;
-
-        // Every step runs even after an error, and the first error is returned.
-        let mut result = self.host.shutdown().await.and(self.check_instruments());
-        if let Some(driver) = &self.topology.driver {
-            driver.stop().await;
+        // Every step runs even after an error, and the first error is returned. The services stop last, so that
+        // no node complains about their absence.
+        let mut result = Ok(());
+        for cluster in Vec::from_iter(self.with_services()) {
+            result = result.and(cluster.stop_processes().await);
         }
+        self.reaper.on_exit(|_| {});
+        self.relays.close();
         self.proxies.shutdown().await;
         self.host.disconnect().await;
         self.read_assertions(true).await;
@@ -260,6 +282,23 @@ impl Cluster {
             result = result.and(Err(anyhow!("a connection was not forwarded: {why}")));
         }
         result
+    }
+
+    async fn stop_processes(&self) -> anyhow::Result<()> {
+        self.poller.stop().await;
+        self.clean_database().await;
+
+        let result = self.host.shutdown().await.and(self.check_instruments());
+        if let Some(driver) = &self.topology.driver {
+            driver.stop().await;
+        }
+        result
+    }
+
+    /// Returns the members that run on a file layer, including those of services.
+    pub fn nodes_with_file_layer(&self) -> Vec<NodeId> {
+        let clusters = self.with_services().filter(|cluster| cluster.has_file_layer());
+        clusters.flat_map(|cluster| cluster.target.initial_nodes()).collect()
     }
 
     /// Runs the description's `logs` command for each node, and saves the output that is new since the last
@@ -280,8 +319,10 @@ impl Cluster {
 
     /// Reads the names of the functions of all members, so that no stall has to wait for that.
     pub async fn read_functions(&self) -> anyhow::Result<()> {
-        for node in NodeId::first(self.target.nodes()) {
-            self.trace::<()>(node, TraceCall::ReadFunctions).await?;
+        for cluster in Vec::from_iter(self.with_services().filter(|cluster| cluster.is_traced)) {
+            for node in cluster.target.initial_nodes() {
+                cluster.trace::<()>(node, TraceCall::ReadFunctions).await?;
+            }
         }
         Ok(())
     }

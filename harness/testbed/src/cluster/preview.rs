@@ -4,7 +4,8 @@ use std::sync::Arc;
 
 use splitbrain_history::operation::NodeId;
 
-use super::addresses;
+use super::addresses::{self, Site};
+use super::services;
 use crate::Placement;
 use crate::local::RunAddress;
 use crate::network::Proxies;
@@ -24,7 +25,8 @@ pub async fn preview(target: &Target, directory: &RunDirectory) -> anyhow::Resul
     let (proxies, _) = Proxies::new(address);
     let token = "splitbrain-preview".to_string();
     let placement = Placement::choose(target.description(), &[]);
-    let assigned = addresses::assign(target, &proxies, directory, token, &placement).await;
+    let site = Site::new(target, &proxies, &placement, directory, token)?;
+    let assigned = assign_with_services(target, &site).await;
     proxies.shutdown().await;
     let topology = assigned?;
 
@@ -36,11 +38,20 @@ pub async fn preview(target: &Target, directory: &RunDirectory) -> anyhow::Resul
     Ok(secret::masked(&text))
 }
 
+async fn assign_with_services(target: &Target, site: &Site<'_>) -> anyhow::Result<Topology> {
+    let mut topology = addresses::assign(target, site, &site.root).await?;
+    for (name, service) in target.services() {
+        let assigned = addresses::assign(service, site, &services::directory(site, name)).await?;
+        topology.services.insert(name.clone(), Arc::new(assigned));
+    }
+    Ok(topology)
+}
+
 /// Returns the section with the commands, variables and files of one process.
 fn describe_process(target: &Target, topology: &Topology, node: NodeId) -> anyhow::Result<String> {
     let description = target.description();
     // Members and spares have the lowest numbers. Sidecars and services have no `before` and no `files`.
-    let is_member = node.0 <= target.nodes() + target.spares();
+    let is_member = target.is_node(node);
     let sidecar = topology.sidecars.get(&node);
     let name = sidecar.map_or(String::new(), |sidecar| format!(" ({sidecar})"));
     let mut text = format!("==== {node}{name}\n");

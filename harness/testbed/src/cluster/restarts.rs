@@ -17,13 +17,16 @@ const RESTART_DELAY: Duration = Duration::from_millis(200);
 impl Cluster {
     /// Restarts nodes after their declared exits. Returns only if the environment prevents that.
     pub async fn supervise(&self) -> anyhow::Error {
-        if !self.has_declared_exits() {
+        let mut supervisors = Vec::new();
+        for cluster in self.with_services().filter(|cluster| cluster.has_declared_exits()) {
+            let nodes = cluster.topology.nodes.keys();
+            supervisors.extend(nodes.map(|node| Box::pin(cluster.supervise_node(*node))));
+        }
+        if supervisors.is_empty() {
             return std::future::pending().await;
         }
 
-        let supervisors =
-            self.topology.nodes.keys().map(|node| Box::pin(self.supervise_node(*node)));
-        let (error, ..) = select_all(supervisors.collect::<Vec<_>>()).await;
+        let (error, ..) = select_all(supervisors).await;
         error
     }
 

@@ -1,6 +1,5 @@
 //! Lets the first node become the leader before the others start and join it.
 
-use splitbrain_history::operation::NodeId;
 use splitbrain_record::Role;
 use tokio::time::{sleep, timeout};
 
@@ -8,9 +7,6 @@ use super::Cluster;
 use crate::host::POLL_INTERVAL;
 use crate::target::description::Description;
 use crate::target::template;
-
-/// The node that the others join.
-pub(super) const SEED: NodeId = NodeId(1);
 
 impl Cluster {
     /// Waits until the seed leads, if the other nodes join it. Many stores try to join only once.
@@ -24,7 +20,8 @@ impl Cluster {
 
         let timeouts = description.timeouts();
         let leads = async {
-            while let Some(status) = self.target.status(&self.topology, SEED, timeouts.status).await
+            while let Some(status) =
+                self.target.status(&self.topology, self.topology.first(), timeouts.status).await
                 && !status.replicas.iter().any(|replica| replica.role == Role::Leader)
             {
                 sleep(POLL_INTERVAL).await;

@@ -4,6 +4,8 @@
 //! closes, and the kernel then kills every other process of its PID namespace (pid_namespaces(7)).
 
 use std::io::{Read, Write};
+use std::os::unix::fs::PermissionsExt as _;
+use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 use std::time::Duration;
 
@@ -119,6 +121,7 @@ impl Agent {
             }
             ComposeCall::RotateAssertions => json!(self.assertions.rotate()?),
             ComposeCall::ReadAssertions => json!(self.assertions.next_chunk()),
+            ComposeCall::Programs(directory) => json!(self.programs(&directory)?),
             ComposeCall::Backoff => json!(own_backoff()?),
             ComposeCall::Processes(call) => json!(self.control_processes(call)?),
         })
@@ -152,6 +155,13 @@ impl Agent {
                     send_signal(main.pid, number)?;
                 }
             }
+            ProcessCall::SignalMarked(number, mark) => {
+                for process in
+                    processes.all.iter().filter(|process| has_variable(process.pid, &mark))
+                {
+                    send_signal(process.pid, number)?;
+                }
+            }
             ProcessCall::ForbidWrites(forbid) => {
                 if let Some(main) = processes.main {
                     forbid_writes_of_node(main.pid, &processes.all, forbid)?;
@@ -159,6 +169,25 @@ impl Agent {
             }
         }
         Ok(processes)
+    }
+
+    fn programs(&self, directory: &Path) -> anyhow::Result<Vec<PathBuf>> {
+        let main = self.main.context("the container is not running")?;
+        let root = PathBuf::from(format!("/proc/{}/root", main.pid));
+        root.read_dir().context("cannot read the files of the container, which may have exited")?;
+
+        let entries = |directory: &Path| {
+            let inside = root.join(directory.strip_prefix("/").unwrap_or(directory));
+            let entries = inside.read_dir().into_iter().flatten().flatten();
+            Vec::from_iter(entries.filter_map(|entry| {
+                Some((directory.join(entry.file_name()), entry.metadata().ok()?))
+            }))
+        };
+        let mut files = entries(directory);
+        files.extend(files.clone().iter().flat_map(|(path, _)| entries(path)));
+
+        files.retain(|(_, file)| !file.is_dir() && file.permissions().mode() & 0o111 != 0);
+        Ok(files.into_iter().map(|(path, _)| path).collect())
     }
 
     fn processes(&self, table: &ProcessTable) -> NodeProcesses {
@@ -170,6 +199,11 @@ impl Agent {
             all: of_node(table).into_iter().filter_map(ProcessStat::info).collect(),
         }
     }
+}
+
+fn has_variable(pid: u32, variable: &str) -> bool {
+    let environment = std::fs::read(format!("/proc/{pid}/environ")).unwrap_or_default();
+    environment.split(|byte| *byte == 0).any(|entry| entry == variable.as_bytes())
 }
 
 /// Returns the first process of the container that was just started.

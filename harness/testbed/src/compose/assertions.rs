@@ -14,7 +14,7 @@ use tokio::task::JoinHandle;
 use super::engine;
 use super::links::Agents;
 use super::message::ComposeCall;
-use crate::assertions::files::{self, NodeTails};
+use crate::assertions::files::{self, Chunk, NodeTails};
 use crate::results::directory::RunDirectory;
 use crate::results::nofollow::Dir;
 
@@ -22,9 +22,6 @@ use crate::results::nofollow::Dir;
 const MOUNT: &str = "/.splitbrain";
 const LINK: &str = "current";
 const INTERVAL: Duration = Duration::from_millis(100);
-
-/// New bytes of a file, with the number of its start.
-type Chunk = (usize, Vec<u8>);
 
 /// Adds the volume to a project, for a node's `service` and its `agent`.
 pub(super) fn add_volume(model: &mut Json, service: &str, agent: &str, creator: &str) {
@@ -36,9 +33,20 @@ pub(super) fn add_volume(model: &mut Json, service: &str, agent: &str, creator: 
         *volumes = mounts.into();
     }
 
-    for (name, value) in files::environment(&Path::new(MOUNT).join(LINK)) {
+    for (name, value) in environment() {
         model["services"][service]["environment"][name] = value.into();
     }
+}
+
+/// Returns the variables for the SDKs in a container.
+fn environment() -> impl Iterator<Item = (String, String)> {
+    let stop_faults = files::stop_faults_variable(Path::new(MOUNT));
+    files::environment(&Path::new(MOUNT).join(LINK)).into_iter().chain([stop_faults])
+}
+
+/// Returns the path in a container of the file for one execution of a command.
+pub(super) fn file_for(execution: u32) -> String {
+    format!("{MOUNT}/{LINK}/command-{execution}.jsonl")
 }
 
 /// The volume, as the agent sees it.
@@ -52,12 +60,13 @@ impl Volume {
     /// Gives the container's next start a new file.
     pub(super) fn rotate(&self) -> std::io::Result<()> {
         let volume = Dir::trusted(Path::new(MOUNT))?;
+        files::write_stop_faults(Path::new(MOUNT))?;
         volume.remove(LINK)?;
         symlink(files::create_for_start(&volume)?, volume.entry(LINK)?.path())
     }
 
     pub(super) fn next_chunk(&mut self) -> Option<Chunk> {
-        self.0.all().find_map(|(start, tail)| Some((start, tail.chunks(true).next()?)))
+        self.0.next_chunk()
     }
 }
 
@@ -88,10 +97,10 @@ impl Copier {
 
 async fn copy(agents: &Agents, directory: &RunDirectory) -> anyhow::Result<()> {
     for (node, agent) in &agents.of_nodes {
-        while let Some((start, bytes)) =
+        while let Some((file, bytes)) =
             agent.call::<Option<Chunk>>(ComposeCall::ReadAssertions).await?
         {
-            files::append(&directory.open_node(*node)?, start, &bytes)?;
+            file.append(&directory.open_node(*node)?, &bytes)?;
         }
     }
     Ok(())

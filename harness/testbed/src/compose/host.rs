@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::os::unix::fs::PermissionsExt as _;
+use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, OnceLock};
 use std::time::{Duration, Instant};
@@ -18,15 +19,16 @@ use tokio::sync::{OnceCell, watch};
 use tokio::task::spawn_blocking;
 use tokio::time::timeout;
 
-use super::assertions::Copier;
+use super::assertions::{self, Copier};
 use super::engine::Cleanup;
 use super::links::Agents;
 use super::message::{ComposeCall, NodeProcesses, ProcessCall};
 use super::startup::{ProjectPlan, StartedProject, compose_arguments};
 use crate::events::EventLog;
 use crate::host::files::NodeFiles;
-use crate::host::{ExitStatus, Host, ProcessInfo, Program, Replacement, Signal};
+use crate::host::{Containers, ExitStatus, Host, ProcessInfo, Program, Replacement, Signal};
 use crate::local::command::Commands;
+use crate::local::command_host::Invocation;
 use crate::local::files::LocalFiles;
 use crate::local::process::{Exit, Purpose, exit_cause};
 use crate::local::stopping::StopRequest;
@@ -42,6 +44,9 @@ const ENGINE_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// How long the kernel may take to confirm a signal that a process cannot handle.
 const SIGNAL_TIMEOUT: Duration = Duration::from_secs(10);
+
+/// The variable by which the processes of a command's execution are found in a container.
+const EXECUTION: &str = "SPLITBRAIN_EXECUTION";
 
 /// Longer than any run.
 const FOREVER: Duration = Duration::from_secs(365 * 86_400);
@@ -463,6 +468,10 @@ impl Host for ComposeHost {
         self.commands.set_cleanup(&self.target, &self.topology, node, line).await
     }
 
+    fn containers(&self) -> Option<&dyn Containers> {
+        Some(self)
+    }
+
     fn files(&self) -> &dyn NodeFiles {
         &self.files
     }
@@ -472,7 +481,8 @@ impl Host for ComposeHost {
 
         let processes: Vec<_> = self.latest.lock().values().cloned().collect();
         // An error of an agent is kept in `lost`.
-        join_all(processes.iter().map(|process| self.signal(process.node, Signal::Kill))).await;
+        join_all(processes.iter().map(|process| Host::signal(self, process.node, Signal::Kill)))
+            .await;
         join_all(processes.iter().map(|process| value_of(&process.finished, SIGNAL_TIMEOUT))).await;
 
         if processes.is_empty() {
@@ -490,6 +500,42 @@ impl Host for ComposeHost {
         let lost = self.lost.get().cloned();
         spawn_blocking(|| cleanup.finish()).await?;
         lost.map_or(Ok(()), |why| Err(anyhow!(why)))
+    }
+}
+
+#[async_trait]
+impl Containers for ComposeHost {
+    async fn programs(&self, process: NodeId, directory: &Path) -> anyhow::Result<Vec<PathBuf>> {
+        self.agents.of_nodes[&process].call(ComposeCall::Programs(directory.into())).await
+    }
+
+    fn wrap(&self, process: NodeId, number: u32, invocation: &mut Invocation) {
+        invocation.env.insert(EXECUTION.to_string(), number.to_string());
+        invocation
+            .env
+            .insert("ANTITHESIS_SDK_LOCAL_OUTPUT".to_string(), assertions::file_for(number));
+
+        // The values pass through the environment of `docker`, because they may be secret.
+        let mut argv = vec!["docker".to_string(), "exec".to_string()];
+        argv.extend(invocation.env.keys().map(|name| format!("--env={name}")));
+        argv.push(self.container(process));
+        invocation.argv.splice(..0, argv);
+    }
+
+    async fn signal(
+        &self,
+        process: NodeId,
+        execution: Option<u32>,
+        signal: UnixSignal,
+    ) -> anyhow::Result<()> {
+        // `docker exec` does not pass signals on.
+        let call = match execution {
+            Some(number) => {
+                ProcessCall::SignalMarked(signal as i32, format!("{EXECUTION}={number}"))
+            }
+            None => ProcessCall::SignalAll(signal as i32),
+        };
+        self.call(process, call).await.map(drop)
     }
 }
 

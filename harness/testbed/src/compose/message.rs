@@ -23,6 +23,8 @@ pub(super) enum ComposeCall {
     RotateAssertions,
     /// Returns the next new bytes of an assertion file, if there are any.
     ReadAssertions,
+    /// Returns the executable files in this directory of the node's container, and in its subdirectories.
+    Programs(std::path::PathBuf),
     /// A call to the switch.
     Links(LinksCall),
     /// Returns the longest time until a connection of the node retransmits.
@@ -48,6 +50,8 @@ pub(super) enum ProcessCall {
     SignalAll(i32),
     /// Send it to the main process only.
     SignalMain(i32),
+    /// Send it to the processes that have this `NAME=VALUE` in their environment.
+    SignalMarked(i32, String),
     /// Send SIGSTOP to some processes.
     PauseSome(ProcessSample),
     /// Forbid or allow file writes by the main process.

@@ -367,7 +367,8 @@ fn agent_service(run: &RunProject<'_>) -> Json {
         // `docker compose up` leaves it out.
         "profiles": ["splitbrain"],
         "init": false,
-        "cap_add": ["NET_ADMIN", "NET_RAW", "KILL"],
+        // SYS_PTRACE lets it read the files and the environment of another user's process.
+        "cap_add": ["NET_ADMIN", "NET_RAW", "KILL", "SYS_PTRACE"],
         // The default profile forbids signals to a container that has another one.
         "security_opt": ["apparmor=unconfined"],
         "logging": { "driver": "none" },

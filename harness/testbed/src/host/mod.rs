@@ -14,7 +14,7 @@ pub mod log_tail;
 mod sample;
 
 use std::fmt;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use async_trait::async_trait;
@@ -22,6 +22,7 @@ use serde::{Deserialize, Serialize};
 use splitbrain_history::operation::NodeId;
 use splitbrain_tracer::TraceCall;
 
+use crate::local::command_host::Invocation;
 use crate::results::secret;
 use crate::target::{Target, Topology};
 use files::NodeFiles;
@@ -91,6 +92,11 @@ pub trait Host: Send + Sync {
         None
     }
 
+    /// Returns the containers of the nodes, if commands can run in them.
+    fn containers(&self) -> Option<&dyn Containers> {
+        None
+    }
+
     /// Returns the files of the nodes.
     fn files(&self) -> &dyn NodeFiles;
 
@@ -113,6 +119,24 @@ pub trait Host: Send + Sync {
     async fn fails(&self) -> anyhow::Error {
         std::future::pending().await
     }
+}
+
+/// Containers that hold the user's commands.
+#[async_trait]
+pub trait Containers: Send + Sync {
+    /// Returns the executable files in a directory of a running container and in its subdirectories.
+    async fn programs(&self, process: NodeId, directory: &Path) -> anyhow::Result<Vec<PathBuf>>;
+
+    /// Changes execution `number` of a command so that it runs in a container.
+    fn wrap(&self, process: NodeId, number: u32, invocation: &mut Invocation);
+
+    /// Signals the processes of an execution, or all processes in the container for `None`.
+    async fn signal(
+        &self,
+        process: NodeId,
+        execution: Option<u32>,
+        signal: nix::sys::signal::Signal,
+    ) -> anyhow::Result<()>;
 }
 
 /// Expands the placeholders in a user's command line, including `{pid}`, and runs it. Secrets in the output

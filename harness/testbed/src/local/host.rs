@@ -44,6 +44,8 @@ pub(crate) struct LocalHost {
     pub(crate) reaper: Arc<Processes>,
     pub(crate) events: Arc<EventLog>,
     pub(crate) instruments: BTreeSet<Instrument>,
+    /// The services that get the instruments too, because a fault names them.
+    pub(crate) instrumented_services: BTreeSet<NodeId>,
     /// The network namespaces, if the nodes have any. A sidecar runs in that of its node.
     pub(crate) namespaces: BTreeMap<NodeId, Namespace>,
     pub(crate) on_fork: OnFork,
@@ -93,7 +95,10 @@ impl Host for LocalHost {
 
         let process = prepared.run().await?;
         self.emit_change(node, &process, ProcessChange::Started);
-        self.observer().watch(node, process.clone(), self.topology.nodes[&node].client.port());
+        // The exit of one of the user's commands is that command's result, not the crash of a worker.
+        if !self.target.description().runs_commands() {
+            self.observer().watch(node, process.clone(), self.topology.nodes[&node].client.port());
+        }
         self.state.latest.lock().insert(node, process);
         Ok(())
     }
@@ -148,6 +153,11 @@ impl Host for LocalHost {
 
     async fn trace(&self, node: NodeId, call: TraceCall) -> anyhow::Result<serde_json::Value> {
         let tracer = self.tracer(node)?.with_context(|| format!("{node} is not traced"))?;
+        let description = self.target.description();
+        if description.runs_commands() || description.is_worker() {
+            return tracer.execute(call, tracers::workers(self.latest(node))).await;
+        }
+
         let port = self.topology.nodes[&node].client.port();
         tracer.execute(call, tracers::server(self.latest(node), port)).await
     }
@@ -186,7 +196,6 @@ impl Host for LocalHost {
             }
         }
 
-        self.reaper.on_exit(|_| {});
         self.state.tracers.shutdown();
         result
     }
@@ -232,9 +241,9 @@ impl LocalHost {
         self.state.latest.lock().get(&node).cloned()
     }
 
-    /// Returns whether a process is a member or a spare, and not a sidecar or a service.
-    fn is_store(&self, node: NodeId) -> bool {
-        node.0 <= self.target.nodes() + self.target.spares()
+    /// Returns whether a process gets the instruments. Sidecars never do.
+    fn is_instrumented(&self, node: NodeId) -> bool {
+        self.target.is_node(node) || self.instrumented_services.contains(&node)
     }
 
     fn emit_change(&self, node: NodeId, process: &Process, change: ProcessChange) {
@@ -279,15 +288,16 @@ impl LocalHost {
         roots
     }
 
-    /// Returns the tracer of a process, if it is traced. Sidecars and services are not.
+    /// Returns the tracer of a process, if it is traced.
     fn tracer(&self, node: NodeId) -> anyhow::Result<Option<Arc<Tracer>>> {
-        let is_traced = self.is_store(node) && self.instruments.contains(&Instrument::Tracer);
+        let is_traced =
+            self.is_instrumented(node) && self.instruments.contains(&Instrument::Tracer);
         if is_traced { self.state.tracers.get_or_start(node).map(Some) } else { Ok(None) }
     }
 
-    /// Returns the system calls of a process that must be intercepted. Sidecars and services have none.
+    /// Returns the system calls of a process that must be intercepted.
     fn intercepted(&self, node: NodeId) -> Vec<FileCall> {
-        if !self.is_store(node) {
+        if !self.is_instrumented(node) {
             return Vec::new();
         }
         let is_needed = |call: &FileCall| self.instruments.contains(&Instrument::Calls(*call));
@@ -297,7 +307,7 @@ impl LocalHost {
     /// Returns whether a process runs on the FUSE layer, and can be given the calls that FUSE lacks.
     fn forwards_calls(&self, node: NodeId) -> bool {
         let uses_fuse = self.has_file_layer() && self.target.description().launch.disk.is_none();
-        self.is_store(node) && uses_fuse && intercept::unavailable().is_none()
+        self.is_instrumented(node) && uses_fuse && intercept::unavailable().is_none()
     }
 
     /// Gets ready to answer the system calls of the next start of a node, if any are intercepted.
@@ -367,13 +377,13 @@ impl LocalHost {
             argv = intercept::wrap(&absolute(run.node(node))?, &calls, argv)?;
         }
 
-        if self.instruments.contains(&Instrument::Disk) && self.is_store(node) {
+        if self.instruments.contains(&Instrument::Disk) && self.is_instrumented(node) {
             // The directory through which the harness tells the layer which faults to inject.
             let orders = absolute(run.disk(node))?;
             std::fs::create_dir_all(&orders)
                 .with_context(|| format!("cannot create {}", orders.display()))?;
             // A store with a fault layer of its own only needs more arguments. Others run on our file layer.
-            argv = match self.target.disk_layer(&orders) {
+            argv = match self.target.disk_layer(&orders).filter(|_| self.target.is_node(node)) {
                 Some(arguments) => [argv, arguments].concat(),
                 None => {
                     disk::wrap_command(&absolute(run.data(node))?, &orders, forwards_calls, argv)?
@@ -382,7 +392,10 @@ impl LocalHost {
         }
 
         if let Some(namespace) = self.namespaces.get(&self.topology.parent(node)) {
-            argv = namespace.wrap(argv);
+            argv = match &self.topology.hosts_file {
+                Some(hosts) => namespace.wrap_with_hosts(hosts, argv),
+                None => namespace.wrap(argv),
+            };
         }
         Ok(argv)
     }

@@ -7,7 +7,7 @@ use std::path::{Path, PathBuf};
 use serde::{Deserialize, Serialize};
 use splitbrain_history::operation::NodeId;
 
-use super::process_table::{DIRECTORY_VARIABLE, Root};
+use super::process_table::Root;
 use super::stopping::StopRequest;
 use crate::host::ExitStatus;
 
@@ -52,7 +52,7 @@ pub enum Purpose {
     Node(NodeId),
     /// A process that a node has started itself.
     Worker(NodeId),
-    /// A user's command or a driver.
+    /// A target's command, a check script or a driver.
     Command,
 }
 
@@ -87,19 +87,11 @@ pub struct ProcessSpec {
 }
 
 impl ProcessSpec {
-    /// Gives a command a directory of its own, by which its daemons are recognized.
-    pub fn with_directory(mut self, directory: &Path) -> ProcessSpec {
-        self.env.insert(DIRECTORY_VARIABLE.to_string(), directory.display().to_string());
-        self
-    }
-
     /// Returns the process's own directory, if it has one.
     pub(super) fn directory(&self) -> Option<&Path> {
         match self.purpose {
             Purpose::Node(_) => Some(&self.cwd),
-            Purpose::Worker(_) | Purpose::Command => {
-                self.env.get(DIRECTORY_VARIABLE).map(Path::new)
-            }
+            Purpose::Worker(_) | Purpose::Command => None,
         }
     }
 

@@ -5,6 +5,7 @@
 
 pub mod address;
 pub mod command;
+pub mod command_host;
 pub mod cpu_time;
 pub(super) mod descriptor;
 pub mod files;
@@ -20,6 +21,7 @@ mod message;
 pub mod namespace;
 pub(crate) mod netlink;
 mod observer;
+mod output;
 pub(crate) mod packet_socket;
 mod pidfd;
 pub mod process;

@@ -16,10 +16,12 @@ use std::net::{Ipv4Addr, TcpStream};
 use std::os::fd::{AsFd, OwnedFd};
 use std::os::unix::net::UnixStream;
 use std::os::unix::process::CommandExt;
+use std::path::Path;
 use std::process::{Child, Command, ExitCode, Stdio};
 use std::sync::{Arc, OnceLock};
 
 use anyhow::{Context as _, Result, bail, ensure};
+use nix::mount::{MsFlags, mount};
 use nix::sched::{CloneFlags, setns, unshare};
 use nix::sys::socket::{AddressFamily, SockFlag, SockProtocol, SockType, socket};
 use nix::unistd::{getegid, geteuid};
@@ -35,6 +37,9 @@ pub(crate) const COMMAND: &str = "__namespace";
 
 /// The hidden subcommand that starts a program in a helper's namespace.
 pub(crate) const ENTER: &str = "__enter";
+
+/// The option of [`ENTER`] that names a hosts file.
+const HOSTS_OPTION: &str = "--hosts";
 
 /// The advice to give if the kernel refuses to create a namespace.
 pub(crate) const HELP: &str = "run as root, or let users create namespaces, for example with \
@@ -206,6 +211,11 @@ impl Namespace {
         enter.into_iter().chain(argv).collect()
     }
 
+    /// Like [`Namespace::wrap`], and the program sees `hosts` as its `/etc/hosts`.
+    pub(crate) fn wrap_with_hosts(&self, hosts: &Path, argv: Vec<String>) -> Vec<String> {
+        self.wrap([vec![HOSTS_OPTION.to_string(), hosts.display().to_string()], argv].concat())
+    }
+
     /// Returns the Ethernet address of the namespace's node.
     pub(crate) fn mac(&self) -> Mac {
         mac_of(self.address().ip())
@@ -334,8 +344,12 @@ pub(crate) fn enter(args: Vec<OsString>) -> ExitCode {
 }
 
 fn exec_in_namespace(args: Vec<OsString>) -> Result<Infallible> {
-    let [process, program, rest @ ..] = &args[..] else {
-        bail!("expected a process and a program")
+    let (process, hosts, program, rest) = match &args[..] {
+        [process, option, hosts, program, rest @ ..] if option == HOSTS_OPTION => {
+            (process, Some(hosts), program, rest)
+        }
+        [process, program, rest @ ..] => (process, None, program, rest),
+        _ => bail!("expected a process and a program"),
     };
 
     let process = process.to_string_lossy();
@@ -351,6 +365,19 @@ fn exec_in_namespace(args: Vec<OsString>) -> Result<Infallible> {
     }
     setns(network, CloneFlags::CLONE_NEWNET).context("cannot enter a network namespace")?;
 
+    // Some containers forbid mounts. A program that uses addresses works all the same.
+    if let Some(Err(error)) = hosts.map(|hosts| replace_hosts(hosts.as_ref())) {
+        writeln!(io::stderr(), "splitbrain: host names such as n1 are unavailable: {error}")?;
+    }
+
     Err(Command::new(program).args(rest).exec())
         .with_context(|| format!("cannot run {}", program.display()))
+}
+
+/// Mounts a file over `/etc/hosts`, in a mount namespace that only this process and its children see.
+fn replace_hosts(hosts: &Path) -> nix::Result<()> {
+    const NONE: Option<&str> = None;
+    unshare(CloneFlags::CLONE_NEWNS)?;
+    mount(NONE, "/", NONE, MsFlags::MS_REC | MsFlags::MS_SLAVE, NONE)?;
+    mount(Some(hosts), "/etc/hosts", NONE, MsFlags::MS_BIND, NONE)
 }

@@ -160,23 +160,6 @@ impl Processes {
         self.prepare(spec).await?.run().await
     }
 
-    /// Kills whatever the commands with a [directory](ProcessSpec::with_directory) below this one have left
-    /// running.
-    pub async fn kill_leftovers(&self, directory: &Path) -> Result<(), ProcessError> {
-        let root = Root { directory: directory.into(), ..Root::alone(self.reaper_pid()) };
-        let deadline = Instant::now() + TIMEOUT;
-        while Instant::now() < deadline {
-            let mut left = ProcessTable::read().family(root.pid);
-            left.retain(|process| !process.is_dead() && root.includes_orphan(process.pid));
-            if left.is_empty() {
-                return Ok(());
-            }
-            left.iter().for_each(|process| process.signal(Signal::SIGKILL));
-            tokio::time::sleep(Duration::from_millis(5)).await;
-        }
-        Err(ProcessError::NotEmpty)
-    }
-
     /// Replaces the exit callback. It runs before any waiter is woken, so when [`Process::kill`]
     /// returns, the callback has seen the exit.
     pub fn on_exit(&self, listener: impl FnMut(Exit) + Send + 'static) {

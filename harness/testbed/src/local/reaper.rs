@@ -1,16 +1,15 @@
-//! The reaper: a small single-threaded process that supervises every process of a run.
+//! The reaper: a small process that supervises every process of a run.
 //!
 //! It is the parent of all nodes and, as a subreaper, inherits their orphans. When its socket to
 //! the harness closes, for whatever reason, it runs the deferred commands, kills and reaps all
 //! children, and exits. As the parent, it is also the only process to which the kernel reports stops
 //! and exits. It has no policy: it never restarts or retries.
 //!
-//! It must stay single-threaded, because a child's parent-death signal is tied to the thread that
-//! forked it (prctl(2), PR_SET_PDEATHSIG).
+//! Only its main thread may fork, because a child's parent-death signal is tied to the thread that
+//! forked it (prctl(2), PR_SET_PDEATHSIG). The other threads copy the children's output.
 
 use std::collections::BTreeMap;
-use std::fs::File;
-use std::io::{self, Read, Write};
+use std::io::{self, PipeWriter, Read, Write};
 use std::os::fd::AsFd;
 use std::os::unix::net::UnixStream;
 use std::os::unix::process::CommandExt;
@@ -30,9 +29,10 @@ use splitbrain_tracer::channel::{Message, NumberedCall, frame};
 
 use super::lifeline::Lifeline;
 use super::message::{ProcessSpec, ReaperCall, Report};
+use super::output::OutputPipe;
 use super::process_table::{DIRECTORY_VARIABLE, ProcessStat, ProcessTable, Root};
 use super::stopping::StopRequest;
-use super::{intercept, ipc_cleanup, launch, namespace};
+use super::{command_host, intercept, ipc_cleanup, launch, namespace};
 use crate::host::ExitStatus;
 use crate::host::exit_kind::ExitKind;
 use crate::results::nofollow::{self, Access};
@@ -55,6 +55,9 @@ pub fn main() -> Option<ExitCode> {
 
     if command == launch::COMMAND {
         return Some(launch::main(args.collect()));
+    }
+    if command == command_host::COMMAND {
+        return Some(command_host::main(args.collect()));
     }
     if command == intercept::COMMAND {
         return Some(intercept::main(args.collect()));
@@ -88,6 +91,7 @@ fn reap() -> io::Result<()> {
 
     supervisor.run_deferred();
     supervisor.kill_all();
+    supervisor.children.values().for_each(Child::drain_output);
     // The harness may already be gone.
     let _ = supervisor.report(&Report::Empty);
     Ok(())
@@ -119,6 +123,7 @@ struct Supervisor {
 /// A process that the harness requested. Processes forked by nodes are not tracked.
 struct Child {
     root: Root,
+    output: Vec<OutputPipe>,
     /// Kills the process group if the reaper is killed; `None` if the kernel does not support that.
     _lifeline: Option<Lifeline>,
     /// The socket that releases the prepared process; `None` once it runs.
@@ -136,7 +141,12 @@ struct Child {
 }
 
 impl Child {
-    /// Returns whether this is a command or a driver. A workload's commands are treated like nodes.
+    /// Completes its log. The harness reads that as soon as it learns of an exit.
+    fn drain_output(&self) {
+        self.output.iter().for_each(|pipe| _ = pipe.drain());
+    }
+
+    /// Returns whether this is a target's command or a driver, and not a node.
     fn is_command(&self) -> bool {
         self.root.reaper.is_none()
     }
@@ -203,10 +213,11 @@ impl Supervisor {
         let (release, theirs) =
             UnixStream::pair().map_err(|error| format!("make a socket: {error}"))?;
         let since = SystemTime::now();
-        let pid = spawn_launcher(spec, theirs)?;
+        let (pid, output) = spawn_launcher(spec, theirs)?;
 
         let child = Child {
             root: spec.root(pid, std::process::id()),
+            output,
             _lifeline: Lifeline::attach(pid).ok(),
             release: Some(release),
             is_deferred: false,
@@ -340,7 +351,7 @@ impl Supervisor {
 
         for pid in gone {
             ipc_cleanup::remove_segments(&[(pid, self.since(pid))]);
-            self.children.remove(&pid);
+            self.children.remove(&pid).iter().for_each(Child::drain_output);
             self.report(&Report::Gone { pid })?;
         }
         Ok(())
@@ -366,6 +377,7 @@ impl Supervisor {
 
         if let Some(child) = self.children.get_mut(&pid) {
             child.exit = Some(exit);
+            child.drain_output();
             let asked = child.was_asked(exit);
             return self.report(&Report::Exited { pid, status: exit, asked });
         }
@@ -426,8 +438,21 @@ impl Supervisor {
     }
 }
 
-/// Starts a launcher in a process group of its own, and returns its ID. It waits for a byte on `release`.
-fn spawn_launcher(spec: &ProcessSpec, release: UnixStream) -> Result<u32, String> {
+/// Starts a launcher in a process group of its own, and returns its ID and the pipes for its output. It waits
+/// for a byte on `release`.
+fn spawn_launcher(
+    spec: &ProcessSpec,
+    release: UnixStream,
+) -> Result<(u32, Vec<OutputPipe>), String> {
+    // With one log, both streams share a pipe, which keeps their lines in order.
+    let mut pipes = Vec::new();
+    let stdout = open_log(&spec.stdout, &mut pipes)?;
+    let stderr = if spec.stderr == spec.stdout {
+        stdout.try_clone().map_err(|error| format!("share a pipe: {error}"))?
+    } else {
+        open_log(&spec.stderr, &mut pipes)?
+    };
+
     // This is the running executable, even if its file has been replaced.
     let child = Command::new("/proc/self/exe")
         .arg0("splitbrain")
@@ -439,14 +464,14 @@ fn spawn_launcher(spec: &ProcessSpec, release: UnixStream) -> Result<u32, String
         .env(DIRECTORY_VARIABLE, spec.directory().unwrap_or(Path::new("")))
         .current_dir(&spec.cwd)
         .stdin(Stdio::from(std::os::fd::OwnedFd::from(release)))
-        .stdout(append(&spec.stdout)?)
-        .stderr(append(&spec.stderr)?)
+        .stdout(stdout)
+        .stderr(stderr)
         .process_group(0)
         .spawn()
         .map_err(|error| format!("fork in {}: {error}", spec.cwd.display()))?;
 
     // Dropping the standard library's handle neither kills nor waits.
-    Ok(child.id())
+    Ok((child.id(), pipes))
 }
 
 fn is_alive(pid: u32) -> bool {
@@ -494,7 +519,10 @@ fn group_is_empty(group: u32) -> bool {
     waitid(Id::PGid(Pid::from_raw(group as i32)), peek) == Err(Errno::ECHILD)
 }
 
-fn append(path: &Path) -> Result<File, String> {
-    nofollow::open(path, Access::Append)
-        .map_err(|error| format!("open {}: {error}", path.display()))
+/// Adds a pipe that leads to a log, and returns its end for the process.
+fn open_log(path: &Path, pipes: &mut Vec<OutputPipe>) -> Result<PipeWriter, String> {
+    let opened = nofollow::open(path, Access::Append).and_then(OutputPipe::open);
+    let (pipe, writer) = opened.map_err(|error| format!("open {}: {error}", path.display()))?;
+    pipes.push(pipe);
+    Ok(writer)
 }

@@ -95,6 +95,16 @@ pub(super) async fn server(main: Option<Process>, port: u16) -> anyhow::Result<V
     tokio::task::spawn_blocking(move || find_server(&main, port)).await?
 }
 
+/// Returns the user's processes in the family of `main`, for a worker or commands that are not a server.
+pub(super) async fn workers(main: Option<Process>) -> anyhow::Result<Vec<u32>> {
+    let Some(main) = main else { return Ok(Vec::new()) };
+    let ours = fs::read_link("/proc/self/exe")?;
+    let is_users =
+        move |pid: &u32| fs::read_link(format!("/proc/{pid}/exe")).is_ok_and(|exe| exe != ours);
+    let search = move || main.family().into_iter().map(|stat| stat.pid).filter(is_users).collect();
+    Ok(tokio::task::spawn_blocking(search).await?)
+}
+
 /// Returns the processes of the store's server, as opposed to the scripts and helpers of a node: those in
 /// the family of its `main` process that run the same program as one that listens on `port`.
 fn find_server(main: &Process, port: u16) -> anyhow::Result<Vec<u32>> {

@@ -15,6 +15,8 @@ use super::link_profile::DueTime;
 pub struct LinkEvidence {
     /// Bytes of payload that were forwarded to the receiver.
     pub passed: u64,
+    /// The packets with a payload, or the writes of a proxy, that carried those bytes.
+    pub messages: u64,
     /// Bytes that were held until a heal.
     pub held: u64,
     /// Packets that were dropped because the link was cut or their connection was half open.
@@ -38,6 +40,14 @@ pub struct LinkEvidence {
     pub far: u64,
     /// The total latency of those chunks in microseconds, without the delays of faults.
     pub far_took: u64,
+}
+
+impl LinkEvidence {
+    /// Counts a payload that was forwarded. An empty one, such as an acknowledgment, is not a message.
+    pub(super) fn count_passed(&mut self, bytes: usize) {
+        self.passed += bytes as u64;
+        self.messages += u64::from(bytes > 0);
+    }
 }
 
 /// Statistics of the chunks that a fault delayed. A chunk is the payload of a frame, or one read of a

@@ -6,7 +6,8 @@ use std::time::Duration;
 use async_trait::async_trait;
 use futures_util::future::{join_all, try_join_all};
 use serde::{Deserialize, Serialize};
-use splitbrain_record::{Bypass, Diagnostic, Link, NetworkFinding};
+use splitbrain_history::operation::NodeId;
+use splitbrain_record::{Bypass, Diagnostic, Link, NetworkFinding, Party};
 
 use super::{CutAction, LinkEvidence, LinkProfile, PacketProfile};
 
@@ -78,26 +79,60 @@ pub trait Links: Send + Sync {
 }
 
 /// All carriers of a run: the proxies of each machine, and the switch. Each gets every change.
-pub(crate) struct AllLinks(pub(crate) Vec<Arc<dyn Links>>);
+#[derive(Clone)]
+pub(crate) struct AllLinks {
+    /// The carriers on this machine, and then the others.
+    pub(crate) parts: Vec<Arc<dyn Links>>,
+    /// The processes that use the cluster, such as the user's commands. They run on this machine, and the link
+    /// `client->n1` includes their links to n1.
+    pub(crate) callers: Vec<NodeId>,
+    /// The number of carriers on this machine.
+    local: usize,
+}
+
+impl AllLinks {
+    /// Starts with the carriers on this machine.
+    pub(crate) fn new(local: Vec<Arc<dyn Links>>) -> AllLinks {
+        AllLinks { local: local.len(), parts: local, callers: Vec::new() }
+    }
+
+    /// Returns the links that the carrier at `index` must treat as `links`.
+    fn with_callers(&self, index: usize, links: &[Link]) -> Vec<Link> {
+        let mut all = links.to_vec();
+        for &caller in self.callers.iter().filter(|_| index < self.local) {
+            all.extend(links.iter().filter_map(|link| match (link.from, link.to) {
+                (Party::Clients, Party::Node(node)) => Some(Link::peers(caller, node)),
+                (Party::Node(node), Party::Clients) => Some(Link::peers(node, caller)),
+                _ => None,
+            }));
+        }
+        all
+    }
+}
 
 #[async_trait]
 impl Links for AllLinks {
     async fn change(&self, links: &[Link], change: LinkChange) -> anyhow::Result<()> {
-        let results = join_all(self.0.iter().map(|part| part.change(links, change))).await;
-        results.into_iter().collect()
+        let changes = self.parts.iter().enumerate().map(|(index, part)| {
+            let links = self.with_callers(index, links);
+            async move { part.change(&links, change).await }
+        });
+        join_all(Vec::from_iter(changes)).await.into_iter().collect()
     }
 
     fn traffic(&self, link: Link) -> Option<LinkEvidence> {
         let mut sum = LinkEvidence::default();
-        for part in &self.0 {
-            sum += part.traffic(link)?;
+        for (index, part) in self.parts.iter().enumerate() {
+            for link in self.with_callers(index, &[link]) {
+                sum += part.traffic(link)?;
+            }
         }
         Some(sum)
     }
 
     fn backoff(&self) -> anyhow::Result<Duration> {
         let mut longest = Duration::ZERO;
-        for part in &self.0 {
+        for part in &self.parts {
             longest = longest.max(part.backoff()?);
         }
         Ok(longest)
@@ -105,7 +140,7 @@ impl Links for AllLinks {
 
     fn findings(&self) -> anyhow::Result<Vec<NetworkFinding>> {
         let mut all = Vec::new();
-        for part in &self.0 {
+        for part in &self.parts {
             all.extend(part.findings()?);
         }
 
@@ -115,22 +150,22 @@ impl Links for AllLinks {
     }
 
     fn check(&self) -> anyhow::Result<()> {
-        self.0.iter().try_for_each(|part| part.check())
+        self.parts.iter().try_for_each(|part| part.check())
     }
 
     fn nodes_started(&self) -> anyhow::Result<()> {
-        self.0.iter().try_for_each(|part| part.nodes_started())
+        self.parts.iter().try_for_each(|part| part.nodes_started())
     }
 
     fn unreachable_socket(&self) -> Option<Diagnostic> {
-        self.0.iter().find_map(|part| part.unreachable_socket())
+        self.parts.iter().find_map(|part| part.unreachable_socket())
     }
 
     fn watch_bypasses(&self) -> anyhow::Result<()> {
-        self.0.iter().try_for_each(|part| part.watch_bypasses())
+        self.parts.iter().try_for_each(|part| part.watch_bypasses())
     }
 
     async fn bypasses(&self) -> anyhow::Result<Vec<Bypass>> {
-        Ok(try_join_all(self.0.iter().map(|part| part.bypasses())).await?.concat())
+        Ok(try_join_all(self.parts.iter().map(|part| part.bypasses())).await?.concat())
     }
 }

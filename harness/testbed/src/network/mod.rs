@@ -11,6 +11,7 @@ mod diag;
 mod link_profile;
 mod links;
 pub mod proxies;
+pub(crate) mod relays;
 pub(crate) mod remote;
 pub mod switch;
 

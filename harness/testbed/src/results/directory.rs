@@ -287,7 +287,15 @@ impl RunDirectory {
     pub(crate) fn erase_secrets(&self) -> io::Result<()> {
         secret::erase(
             self.path(),
-            &[NODES, Execution::PARENT, "scratch", "after.log", "tasks.log", "driver.log"],
+            &[
+                NODES,
+                Execution::PARENT,
+                "scratch",
+                "services",
+                "after.log",
+                "tasks.log",
+                "driver.log",
+            ],
         )
     }
 

@@ -1,6 +1,6 @@
 //! Times the nodes' log lines as they arrive, whatever their format, and merges the logs by those times.
 //!
-//! Nodes write directly to their log files, so that a slow harness never blocks them. A thread notes each file's
+//! The reaper writes the log files, so that a slow harness never blocks a node. A thread notes each file's
 //! growth in `log-index.txt`, with the time in microseconds and the new length:
 //!
 //! ```text

@@ -29,11 +29,16 @@ fn open_at(log: &Path, offset: u64) -> Option<File> {
 
 /// Returns the lines from `offset` on, including an unfinished last one.
 pub(crate) fn lines(log: &Path, offset: u64) -> impl Iterator<Item = String> + use<> {
+    byte_lines(log, offset).map(|line| String::from_utf8_lossy(&line).into_owned())
+}
+
+/// Like [`lines`], but leaves the bytes as they are.
+pub(crate) fn byte_lines(log: &Path, offset: u64) -> impl Iterator<Item = Vec<u8>> + use<> {
     let mut reader = open_at(log, offset).map(BufReader::new);
     std::iter::from_fn(move || {
         let mut line = Vec::new();
         reader.as_mut()?.take(CHUNK).read_until(b'\n', &mut line).ok()?;
-        (!line.is_empty()).then(|| String::from_utf8_lossy(&line).into_owned())
+        (!line.is_empty()).then_some(line)
     })
 }
 

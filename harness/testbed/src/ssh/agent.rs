@@ -409,6 +409,7 @@ impl Agent {
         self.reaper.on_exit(move |exit| agent.report(Report::Exited(exit)));
 
         Ok(LocalHost {
+            instrumented_services: Default::default(),
             on_fork: self.on_fork(topology.clone(), proxies.clone()),
             namespaces: Default::default(),
             state: Default::default(),

@@ -68,10 +68,9 @@ impl Copier {
 
     fn send_assertions(&self) -> io::Result<()> {
         for (node, tails) in self.assertions.lock().iter_mut() {
-            for (start, tail) in tails.all() {
-                // The copy's reader waits for the end of an unfinished line.
-                tail.chunks(true)
-                    .try_for_each(|lines| self.send(Report::Assertions(*node, start), &lines))?;
+            // The copy's reader waits for the end of an unfinished line.
+            while let Some((file, bytes)) = tails.next_chunk() {
+                self.send(Report::Assertions(*node, file), &bytes)?;
             }
         }
         Ok(())
@@ -131,7 +130,7 @@ pub(super) fn receive(directory: &RunDirectory, report: Report, bytes: &[u8]) ->
         Report::Log(node, name) => {
             directory.open_node(node)?.file(name, Access::Append)?.write_all(bytes)
         }
-        Report::Assertions(node, start) => files::append(&directory.open_node(node)?, start, bytes),
+        Report::Assertions(node, file) => file.append(&directory.open_node(node)?, bytes),
         Report::File { node, name, length, mode } => {
             let root = directory.open_node(node)?;
             root.create_dir_all(name.parent().unwrap_or(Path::new("")))?;

@@ -101,7 +101,7 @@ pub(super) enum Report {
     /// The bytes of the frame were appended to a log.
     Log(NodeId, PathBuf),
     /// More bytes of the assertion file that belongs to this start of a node.
-    Assertions(NodeId, usize),
+    Assertions(NodeId, crate::assertions::files::RemoteFile),
     /// A file exists. It has only zeros besides the blocks that follow.
     File {
         node: NodeId,

@@ -132,11 +132,11 @@ impl StatusPoller {
 }
 
 fn members_and_spares(target: &Target) -> impl Iterator<Item = NodeId> + use<> {
-    NodeId::first(target.nodes() + target.spares())
+    target.initial_nodes().chain(target.spare_nodes())
 }
 
 fn is_spare(target: &Target, node: NodeId) -> bool {
-    node.0 > target.nodes()
+    target.spare_nodes().any(|spare| spare == node)
 }
 
 /// Returns the status before the first poll, in which all nodes are silent.

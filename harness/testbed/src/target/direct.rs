@@ -54,7 +54,7 @@ impl Target {
             return Ok(Response::new(status, text));
         }
 
-        let names = Names { topology, node, spec: self.spec(), member };
+        let names = Names { topology, node, spec: self.spec(), member, routes: None };
         let endpoints = &topology.nodes[&node];
         // A `log` request sends nothing. It succeeds if its text is in the node's log.
         if let Some(text) = &request.log {

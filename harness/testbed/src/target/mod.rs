@@ -14,6 +14,7 @@
 //! - [`disk`] is the protocol of a node's disk fault layer.
 
 pub mod client;
+mod commands;
 pub mod description;
 mod direct;
 pub mod disk;
@@ -38,6 +39,7 @@ use splitbrain_history::operation::{NodeId, Op, Outcome};
 pub use splitbrain_record::GroupId;
 
 pub use client::prefix::KeyPrefix;
+pub use commands::COMMANDS;
 pub use description::exits::{AllowedExit, ExitsByDesign};
 pub use description::node_kinds::NodeKind;
 pub use description::services::Services;
@@ -49,7 +51,7 @@ pub use members::{MemberChange, Members};
 pub use remote::{Question, RemoteNodes};
 pub use resolved::Target;
 pub use status::{NodeStatus, Position, Replica};
-pub use topology::{Endpoints, LOGS, PASSWORD_VARIABLE, Port, Sidecar, Topology, ipv6_of};
+pub use topology::{Endpoints, LOGS, PASSWORD_VARIABLE, Port, Routes, Sidecar, Topology, ipv6_of};
 
 /// The failure of a probe or an administrative request.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]

@@ -21,7 +21,7 @@ use splitbrain_history::operation::NodeId;
 
 use super::loading::spec::TargetSpec;
 use super::template::{self, Placeholder, shell};
-use super::{PASSWORD_VARIABLE, Port, Topology, ipv6_of};
+use super::{PASSWORD_VARIABLE, Port, Routes, Topology, ipv6_of};
 use crate::results::secret;
 
 /// The values of placeholders, from the point of view of one node.
@@ -31,6 +31,8 @@ pub(super) struct Names<'a> {
     pub(super) spec: &'a TargetSpec,
     /// The node that joins or leaves.
     pub(super) member: Option<NodeId>,
+    /// The proxies that stand for real addresses; by default those of `node`.
+    pub(super) routes: Option<&'a Routes>,
 }
 
 /// The suffix of a word that expands to several arguments.
@@ -56,11 +58,33 @@ impl Names<'_> {
             "cluster" => Some(self.topology.token.clone()),
             "cluster.password" => self.topology.password.clone(),
             "nodes" => Some(self.spec.nodes.to_string()),
-            "member" => self.member.map(|node| node.to_string()),
+            "member" => self.member.map(|node| self.topology.own_name(node).to_string()),
             "user" => Some(user()),
             "splitbrain" => Some(std::env::current_exe().ok()?.display().to_string()),
-            _ => self.process_value(name),
+            _ => self.service_value(name).or_else(|| self.process_value(name)),
         }
+    }
+
+    /// Returns the value of a name such as `db.client` or `db.n2.client.port`, which begins with a service that
+    /// is a target. Without a node, it refers to the service's first one.
+    fn service_value(&self, name: &str) -> Option<String> {
+        let (service, rest) = name.split_once('.')?;
+        let topology = self.topology.services.get(service)?;
+
+        // Only its own nodes may use the service's peer port.
+        let words = rest.split('.').map(|word| if word == "dial" { "client" } else { word });
+        let names = Names { topology, node: topology.first(), routes: self.routes(), ..*self };
+        names.process_value(&Vec::from_iter(words).join("."))
+    }
+
+    fn routes(&self) -> Option<&Routes> {
+        self.routes.or_else(|| Some(&self.topology.nodes.get(&self.node)?.routes))
+    }
+
+    /// Formats a part of the address at which a real one is reached.
+    fn address(&self, real: SocketAddr, part: &str) -> String {
+        let proxy = self.routes().and_then(|routes| routes.get(&real));
+        format_address(proxy.copied().unwrap_or(real), part)
     }
 
     /// Returns the value of a name such as `n2.client.port`, which begins with a process, or of one such
@@ -80,16 +104,21 @@ impl Names<'_> {
     /// Returns the process that a word such as `n2`, `next` or the name of a sidecar refers to.
     fn process_named(&self, word: &str) -> Option<NodeId> {
         let nodes = self.spec.nodes;
-        match word {
-            "member" => self.member,
+        let NodeId(own) = self.topology.own_name(self.node);
+        let named = match word {
+            "member" => return self.member,
             // The node that the others join. It is empty for the first node itself.
-            "seed" if self.node == NodeId(1) => None,
-            "seed" => Some(NodeId(1)),
+            "seed" if own == 1 => return None,
+            "seed" => NodeId(1),
             // The neighbours in the ring n1, n2, ..., n1.
-            "previous" => Some(NodeId((self.node.0 + nodes - 2) % nodes + 1)),
-            "next" => Some(NodeId(self.node.0 % nodes + 1)),
-            _ => self.topology.sidecar(word, self.node).or(word.parse().ok()),
-        }
+            "previous" => NodeId((own + nodes - 2) % nodes + 1),
+            "next" => NodeId(own % nodes + 1),
+            _ => match self.topology.sidecar(word, self.node) {
+                Some(sidecar) => return Some(sidecar),
+                None => word.parse().ok()?,
+            },
+        };
+        Some(self.topology.in_run(named))
     }
 
     /// Returns a property of a process, such as `id`, `peer.host` or `agent.client`.
@@ -101,18 +130,18 @@ impl Names<'_> {
         }
 
         Some(match head {
-            "node" => process.to_string(),
-            "id" => process.0.to_string(),
+            "node" => self.topology.own_name(process).to_string(),
+            "id" => self.topology.own_name(process).0.to_string(),
             "kind" => self.topology.kinds.get(&process)?.clone(),
             "folder" => endpoints.folder.display().to_string(),
             "data" => endpoints.folder.join("data").display().to_string(),
             "log" => endpoints.folder.join("stderr.log").display().to_string(),
-            "client" => format_address(endpoints.client, rest),
+            "client" => self.address(endpoints.client, rest),
             "peer" => format_address(endpoints.peer, rest),
             "dial" => {
                 // A node connects to itself without a proxy.
                 let proxy = self.topology.nodes[&self.node].dial.get(&process).copied();
-                format_address(proxy.unwrap_or(endpoints.peer), rest)
+                self.address(proxy.unwrap_or(endpoints.peer), rest)
             }
             "advertised" => format_address(endpoints.advertised?, rest),
             _ => self.port_property(endpoints.ports.get(head)?, rest),
@@ -128,7 +157,7 @@ impl Names<'_> {
             "advertised" => port.advertised,
             _ => port.listen,
         };
-        format_address(address, part)
+        self.address(address, part)
     }
 
     fn setting(&self, name: &str) -> Option<String> {
@@ -143,18 +172,26 @@ impl Names<'_> {
             return Some(self.spec.set.keys().map(|switch| format!("set.{switch}")).collect());
         }
         let (group, property) = name.split_once('.')?;
+        if let Some(service) = self.topology.services.get(group) {
+            let property = property.strip_prefix("all.")?;
+            let mut nodes = Vec::from_iter(service.nodes.keys().copied());
+            nodes.retain(|node| !service.sidecars.contains_key(node));
+            let item = |node| format!("{group}.{}.{property}", service.own_name(node));
+            return Some(nodes.into_iter().map(item).collect());
+        }
+
         let is_kind = self.topology.kinds.values().any(|kind| kind == group);
         if !is_kind && !["all", "others", "spares"].contains(&group) {
             return None;
         }
 
         let nodes = self.topology.nodes.keys().filter(|node| self.is_in_list(**node, group));
-        Some(nodes.map(|node| format!("{node}.{property}")).collect())
+        Some(nodes.map(|node| format!("{}.{property}", self.topology.own_name(*node))).collect())
     }
 
     /// Returns whether a process belongs to `all`, `others`, `spares` or the nodes of a kind.
     fn is_in_list(&self, process: NodeId, list: &str) -> bool {
-        let is_member = process.0 <= self.spec.nodes;
+        let is_member = self.topology.own_name(process).0 <= self.spec.nodes;
         let is_spare = !is_member && !self.topology.sidecars.contains_key(&process);
         match list {
             "all" => is_member,
@@ -513,7 +550,13 @@ mod tests {
         let settings = settings.map(|(name, value)| (name.to_string(), value.to_string()));
         spec.settings = BTreeMap::from(settings);
         spec.set = BTreeMap::from([("a".to_string(), "1".to_string())]);
-        use_them(&Names { topology: &topology, node: NodeId(2), spec: &spec, member: None })
+        use_them(&Names {
+            topology: &topology,
+            node: NodeId(2),
+            spec: &spec,
+            member: None,
+            routes: None,
+        })
     }
 
     #[test]

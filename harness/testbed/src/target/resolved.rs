@@ -7,6 +7,7 @@
 use std::collections::BTreeMap;
 use std::io;
 use std::net::SocketAddr;
+use std::ops::RangeInclusive;
 use std::os::unix::fs::PermissionsExt as _;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -24,11 +25,12 @@ use super::client::prefix::{KeyPrefix, PrefixedClient};
 use super::description::node_kinds::{self, NodeKind};
 use super::description::request::{Request, Response, ResponseCheck};
 use super::description::{Description, Launch, Status, VARS_FILE, keys, to_json};
+use super::loading::catalog;
 use super::loading::spec::TargetSpec;
 use super::names::Names;
 use super::programs::Programs;
 use super::template::{self, shell};
-use super::{Client, MemberChange, Members, RequestError, Sidecar, Topology};
+use super::{Client, MemberChange, Members, RequestError, Routes, Sidecar, Topology};
 use crate::results::nofollow::Dir;
 use crate::results::secret;
 
@@ -42,14 +44,22 @@ pub struct Target {
     version: String,
     progress: bool,
     invariants: Vec<Invariant>,
+    /// See [`Topology::offset`].
+    offset: u16,
+    /// The services that are targets, by name. Their processes are numbered after ours.
+    services: BTreeMap<String, Arc<Target>>,
     /// The HTTP client for the harness's own requests, which go directly to the nodes.
     pub(super) direct_client: reqwest::Client,
 }
 
 impl Target {
     /// Makes a description ready for use: applies the settings of `spec`, finds the programs, and runs the
-    /// description's commands `version` and `check`.
-    pub(super) fn open(spec: &TargetSpec, description: &Description) -> Result<Target, Diagnostic> {
+    /// description's commands `version` and `check`. Its processes are numbered from `offset + 1`.
+    pub(super) fn open(
+        spec: &TargetSpec,
+        description: &Description,
+        offset: u16,
+    ) -> Result<Target, Diagnostic> {
         let settings = spec.all_settings();
         let patched = description.with(&settings).map_err(unusable)?;
         let programs = Programs::locate(spec, &patched)?;
@@ -77,7 +87,9 @@ impl Target {
 
         let direct_client = http::client(Duration::from_secs(1), &description)
             .map_err(|error| unusable(format!("{error:#}")))?;
-        Ok(Target {
+        let mut target = Target {
+            offset,
+            services: BTreeMap::new(),
             spec: spec.clone(),
             settings: Arc::new(settings),
             description: Arc::new(description),
@@ -87,11 +99,87 @@ impl Target {
             progress,
             invariants,
             direct_client,
-        })
+        };
+        target.open_services()?;
+        Ok(target)
+    }
+
+    fn open_services(&mut self) -> Result<(), Diagnostic> {
+        let kinds = catalog::embedded_targets();
+        for (name, spec) in
+            self.description.service_targets(&self.settings, kinds).map_err(unusable)?
+        {
+            let service = catalog::open_after(&spec, self.processes())?;
+            self.services.insert(name, service);
+        }
+        Ok(())
+    }
+
+    /// Returns the services that are targets, by name.
+    pub fn services(&self) -> &BTreeMap<String, Arc<Target>> {
+        &self.services
+    }
+
+    /// Returns the processes with these numbers in the cluster's own numbering.
+    fn numbered(&self, numbers: RangeInclusive<u16>) -> impl Iterator<Item = NodeId> + use<> {
+        let offset = self.offset;
+        numbers.map(move |number| NodeId(offset + number))
+    }
+
+    /// Returns the initial members.
+    pub fn initial_nodes(&self) -> impl Iterator<Item = NodeId> + use<> {
+        self.numbered(1..=self.nodes())
+    }
+
+    /// Returns the nodes that can join later.
+    pub fn spare_nodes(&self) -> impl Iterator<Item = NodeId> + use<> {
+        self.numbered(self.nodes() + 1..=self.nodes() + self.spares())
+    }
+
+    /// Returns whether a process is a member or a spare, and not a sidecar or a service.
+    pub fn is_node(&self, process: NodeId) -> bool {
+        self.initial_nodes().chain(self.spare_nodes()).any(|node| node == process)
+    }
+
+    /// Returns all processes, except those of the [`Target::services`].
+    pub fn own_processes(&self) -> impl Iterator<Item = NodeId> + use<> {
+        self.numbered(1..=self.nodes() + self.spares() + self.sidecars().len() as u16)
+    }
+
+    pub(crate) fn offset(&self) -> u16 {
+        self.offset
+    }
+
+    /// Returns the processes that each name stands for, except those of the [`Target::services`].
+    pub fn named_processes(&self) -> BTreeMap<String, Vec<NodeId>> {
+        let mut named = self.description.named_processes(&self.spec);
+        named.values_mut().flatten().for_each(|process| process.0 += self.offset);
+        named
+    }
+
+    /// Returns the name in reports of each process that is not one of this target's nodes.
+    pub fn process_names(&self) -> BTreeMap<NodeId, String> {
+        let sidecars = self.sidecars().into_iter().map(|(id, sidecar)| (id, sidecar.to_string()));
+        let mut names = BTreeMap::from_iter(sidecars);
+
+        for (name, service) in &self.services {
+            let mut within = service.process_names();
+            for (own, id) in NodeId::first(u16::MAX).zip(service.own_processes()) {
+                names.insert(
+                    id,
+                    match within.remove(&id) {
+                        Some(sidecar) => format!("{name}.{sidecar}"),
+                        None if service.nodes() + service.spares() == 1 => name.clone(),
+                        None => format!("{name}.{own}"),
+                    },
+                );
+            }
+        }
+        names
     }
 
     fn names<'a>(&'a self, topology: &'a Topology, node: NodeId) -> Names<'a> {
-        Names { topology, node, spec: &self.spec, member: None }
+        Names { topology, node, spec: &self.spec, member: None, routes: None }
     }
 
     /// Returns the name used in suites and reports.
@@ -111,7 +199,8 @@ impl Target {
 
     /// Returns the initial members with their kinds; none if the description has no `kinds`.
     pub fn kinds(&self) -> impl Iterator<Item = (NodeId, &NodeKind)> {
-        node_kinds::assign(&self.description.launch.kinds, self.spec.nodes)
+        let kinds = node_kinds::assign(&self.description.launch.kinds, self.spec.nodes);
+        self.initial_nodes().zip(kinds.map(|(_, kind)| kind))
     }
 
     fn kind(&self, node: NodeId) -> Option<&NodeKind> {
@@ -121,7 +210,7 @@ impl Target {
     /// Returns the initial members to which clients send operations. There is at least one.
     pub fn client_nodes(&self) -> Vec<NodeId> {
         let has_clients = |node: &NodeId| self.kind(*node).is_none_or(|kind| kind.clients);
-        NodeId::first(self.nodes()).filter(has_clients).collect()
+        self.initial_nodes().filter(has_clients).collect()
     }
 
     /// Returns whether a node holds replicas, unlike a router or a controller.
@@ -148,12 +237,18 @@ impl Target {
 
     /// Returns the number of all processes: members, spares, services and sidecars.
     pub fn processes(&self) -> u16 {
-        self.nodes() + self.spares() + self.sidecars().len() as u16
+        let of_services: u16 = self.services.values().map(|service| service.processes()).sum();
+        self.own_processes().count() as u16 + of_services
     }
 
-    /// Returns the services and sidecars. They are numbered after the members and spares.
+    /// Returns the sidecars, and the services that are single processes. They are numbered after the members and spares.
     pub fn sidecars(&self) -> BTreeMap<NodeId, Sidecar> {
-        self.description.numbered_sidecars(self.nodes() + self.spares())
+        let in_run = |process: NodeId| NodeId(self.offset + process.0);
+        let sidecars = self.description.numbered_sidecars(self.nodes() + self.spares());
+        let shifted = sidecars.into_iter().map(|(id, Sidecar { name, parent })| {
+            (in_run(id), Sidecar { name, parent: parent.map(in_run) })
+        });
+        shifted.collect()
     }
 
     /// Returns the settings that have a value, for the report.
@@ -206,7 +301,7 @@ impl Target {
             words.extend(names.words(line).map_err(anyhow::Error::msg)?);
         }
         if is_first_start
-            && node == NodeId(1)
+            && node == topology.first()
             && let Some(arguments) = &self.description.launch.first
         {
             words.extend(names.words(arguments).map_err(anyhow::Error::msg)?);
@@ -223,7 +318,8 @@ impl Target {
         match topology.sidecars.get(&process) {
             Some(Sidecar { name, parent: None }) => Some(&services[name].run),
             Some(Sidecar { name, .. }) => Some(&sidecars[name]),
-            None if process.0 > self.spec.nodes || topology.has_rejoined(process) => spare.as_ref(),
+            None if topology.own_name(process).0 > self.spec.nodes => spare.as_ref(),
+            None if topology.has_rejoined(process) => spare.as_ref(),
             None => self.kind(process).and_then(|kind| kind.run.as_ref()).or(run.as_ref()),
         }
     }
@@ -241,9 +337,21 @@ impl Target {
         self.programs.environment().clone().into_iter().chain(topology.environment()).collect()
     }
 
-    /// Expands the value of a command's environment variable. A word with a list is repeated with commas.
-    pub fn variable(&self, text: &str, topology: &Topology) -> String {
-        self.names(topology, NodeId(1)).variable(text)
+    /// Expands the value of an environment variable for the user's commands, which connect through `routes`. A
+    /// word with a list is repeated with commas.
+    pub fn variable(&self, text: &str, topology: &Topology, routes: &Routes) -> String {
+        Names { routes: Some(routes), ..self.names(topology, NodeId(1)) }.variable(text)
+    }
+
+    /// Like [`Target::variable`], for a command line.
+    pub fn command_line(
+        &self,
+        line: &str,
+        topology: &Topology,
+        routes: &Routes,
+    ) -> anyhow::Result<Vec<String>> {
+        let names = Names { routes: Some(routes), ..self.names(topology, NodeId(1)) };
+        names.words(line).map_err(anyhow::Error::msg)
     }
 
     /// Expands a command line template for a node.
@@ -546,7 +654,7 @@ fn run_early(
 /// Expands a command line before any node exists, when only settings have values.
 fn expand_early(line: &str, spec: &TargetSpec) -> Result<Vec<String>, String> {
     let topology = Topology::default();
-    let names = Names { topology: &topology, node: NodeId(1), spec, member: None };
+    let names = Names { topology: &topology, node: NodeId(1), spec, member: None, routes: None };
     names.words(line)
 }
 

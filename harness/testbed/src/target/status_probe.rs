@@ -98,7 +98,7 @@ impl Target {
     ) -> Option<String> {
         let mut answers = Vec::new();
         let mut last_error = None;
-        for node in NodeId::first(self.nodes()).filter(|node| self.holds_data(*node)) {
+        for node in self.initial_nodes().filter(|node| self.holds_data(*node)) {
             let request = self.status_request(node)?;
             match self.ask(request, topology, node, None, limit).await {
                 Ok(answer) => answers.push(answer),

@@ -5,7 +5,6 @@ use std::fmt;
 use std::net::{Ipv4Addr, Ipv6Addr, SocketAddr};
 use std::path::PathBuf;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, Ordering};
 
 use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
@@ -15,6 +14,9 @@ use super::client::driver::Driver;
 use super::{ExitWatch, Launcher, RemoteNodes};
 use crate::results::logs;
 pub use crate::results::logs::LOGS;
+
+/// The addresses of proxies, by the real addresses behind them.
+pub type Routes = BTreeMap<SocketAddr, SocketAddr>;
 
 /// The addresses and the directory of one process.
 #[derive(Debug, Serialize, Deserialize)]
@@ -29,11 +31,14 @@ pub struct Endpoints {
     pub advertised: Option<SocketAddr>,
     /// Its additional ports, by their names in the description.
     pub ports: BTreeMap<String, Port>,
+    /// The proxy through which it must connect to each address of another cluster in the run. It is empty on a
+    /// switch.
+    pub routes: Routes,
     /// The directory with its logs and its data.
     pub folder: PathBuf,
-    /// The length of each log at its last start.
+    /// The length of each log at each start of the process.
     #[serde(skip)]
-    pub(super) logged_before: [AtomicU64; LOGS.len()],
+    pub(super) logged_before: Mutex<Vec<[u64; LOGS.len()]>>,
 }
 
 /// The addresses of one port on which a process listens for other nodes.
@@ -61,6 +66,7 @@ impl Endpoints {
             dial: BTreeMap::new(),
             advertised: None,
             ports: BTreeMap::new(),
+            routes: Routes::new(),
             folder: PathBuf::new(),
             logged_before: Default::default(),
         }
@@ -68,15 +74,30 @@ impl Endpoints {
 
     /// Records the current ends of the logs, before the process is started.
     pub fn mark_log_start(&self) {
-        for (log, before) in LOGS.iter().zip(&self.logged_before) {
-            let length = std::fs::metadata(self.folder.join(log)).map_or(0, |file| file.len());
-            before.store(length, Ordering::Relaxed);
-        }
+        let length = |log| std::fs::metadata(self.folder.join(log)).map_or(0, |file| file.len());
+        self.logged_before.lock().push(LOGS.map(length));
     }
 
     /// Returns the lengths of the logs at the last start of the process.
     pub fn log_offsets(&self) -> [u64; 2] {
-        self.logged_before.each_ref().map(|before| before.load(Ordering::Relaxed))
+        self.logged_before.lock().last().copied().unwrap_or_default()
+    }
+
+    /// Returns the starts of the process, numbered from 1, after which it has logged `text`.
+    pub fn starts_that_logged(&self, text: &str) -> BTreeSet<usize> {
+        let starts = self.logged_before.lock().clone();
+
+        let mut found = BTreeSet::new();
+        for (index, log) in LOGS.iter().enumerate() {
+            let mut offset = 0;
+            for line in logs::byte_lines(&self.folder.join(log), 0) {
+                if memchr::memmem::find(&line, text.as_bytes()).is_some() {
+                    found.insert(starts.partition_point(|start| start[index] <= offset).max(1));
+                }
+                offset += line.len() as u64;
+            }
+        }
+        found
     }
 
     /// Returns whether the process has logged `text` since its last start.
@@ -100,6 +121,15 @@ pub struct Topology {
     pub link_directory: Option<tempfile::TempDir>,
     /// The endpoints of the members, spares, services and sidecars, numbered in this order.
     pub nodes: BTreeMap<NodeId, Endpoints>,
+    /// The number of processes that precede this cluster in its run. It is zero except for a service, whose
+    /// own `n1` is the process `offset + 1`.
+    pub offset: u16,
+    /// The services that are targets, by name.
+    #[serde(skip)]
+    pub services: BTreeMap<String, Arc<Topology>>,
+    /// The file that the processes see as `/etc/hosts`, if they have their own.
+    #[serde(skip)]
+    pub hosts_file: Option<PathBuf>,
     /// The services and sidecars among `nodes`.
     pub sidecars: BTreeMap<NodeId, Sidecar>,
     /// The name of each member's kind; empty if the description has no kinds.
@@ -152,9 +182,24 @@ impl Topology {
         self.password.iter().map(|password| (PASSWORD_VARIABLE.into(), password.clone())).collect()
     }
 
-    /// Returns an absolute path to the run directory that needs no quoting.
+    /// Returns the process that this cluster itself calls `node`.
+    pub fn in_run(&self, node: NodeId) -> NodeId {
+        NodeId(node.0.saturating_add(self.offset))
+    }
+
+    /// Returns the name by which this cluster itself knows a process.
+    pub fn own_name(&self, process: NodeId) -> NodeId {
+        NodeId(process.0 - self.offset)
+    }
+
+    /// Returns the first node.
+    pub fn first(&self) -> NodeId {
+        self.in_run(NodeId(1))
+    }
+
+    /// Returns an absolute path to the run directory that needs no quoting. A service has its own.
     pub fn run_directory(&self) -> &std::path::Path {
-        self.nodes[&NodeId(1)]
+        self.nodes[&self.first()]
             .folder
             .ancestors()
             .nth(2)
@@ -164,6 +209,11 @@ impl Topology {
     /// Returns the node that a sidecar belongs to. For any other process, returns that process.
     pub fn parent(&self, process: NodeId) -> NodeId {
         self.sidecars.get(&process).and_then(|sidecar| sidecar.parent).unwrap_or(process)
+    }
+
+    /// Returns the processes that have links of their own, which are all but the sidecars.
+    pub(crate) fn link_ends(&self) -> impl Iterator<Item = NodeId> {
+        self.nodes.keys().copied().filter(|process| self.parent(*process) == *process)
     }
 
     /// Returns the addresses at which a process listens, each with the node that it belongs to.
@@ -199,7 +249,7 @@ impl Topology {
 
         let by_name: Option<NodeId> = text.parse().ok();
         let by_number = text.parse().ok().map(NodeId);
-        if let Some(node) = by_name.or(by_number)
+        if let Some(node) = by_name.or(by_number).map(|node| self.in_run(node))
             && self.nodes.contains_key(&node)
         {
             return Some(node);

@@ -50,13 +50,29 @@ fn incident(at: Micros, report: &Assertion, run: &Facts<'_>) -> Incident {
         }
         Reporter::Execution(number) => {
             if let Some(execution) = run.executions.iter().find(|other| other.number == number) {
-                return Incident { check, at, location, details, ..commands::incident(execution) };
+                return Incident {
+                    check,
+                    at,
+                    location,
+                    details,
+                    exit_code: None,
+                    ..commands::incident(execution)
+                };
             }
             // The events are cut off before the command's end.
             (format!("command {number}"), Execution::PARENT.to_string())
         }
     };
-    Incident { check, at, process, location, details, directory, output: Vec::new() }
+    Incident {
+        check,
+        at,
+        process,
+        location,
+        details,
+        exit_code: None,
+        directory,
+        output: Vec::new(),
+    }
 }
 
 /// Returns which assertions held in this run, and which should.

@@ -1,119 +1,120 @@
 //! Decides whether the user's commands tested enough to pass.
 //!
-//! Drivers usually ignore errors, so exit code 0 alone shows little. An execution counts only if it also
-//! delivered bytes to the store.
+//! A running process proves nothing, so we count its requests to the store, with the thresholds of the built-in
+//! workloads. Only a command can know whether a request succeeded.
 
 use splitbrain_history::Micros;
-use splitbrain_record::{AssertionState, Cause, Check, CheckName, Execution, Outcome, units};
+use splitbrain_record::{
+    ActivityUnit, AssertionState, Cause, Check, CheckName, CommandKind, Execution, FaultRecord,
+    Outcome, units,
+};
 
+use super::evidence::{AROUND_EACH_FAULT, OF_EACH_KIND, window_around};
 use crate::facts::Facts;
 use crate::measure::{END, Window};
 use crate::wording;
 
-/// The longest pause between two executions that still counts as continuous load.
-const PAUSE_MAX: Micros = Micros(1_000_000);
-
 pub(crate) fn checks(run: &Facts<'_>) -> Vec<Check> {
-    let mut checks = vec![drivers(run), assertions(run)];
-    if !run.faults.is_empty() {
-        checks.extend([before_and_during_faults(run), after_faults(run)]);
-    }
-    checks
+    [requests(run), assertions(run)].into_iter().chain(around_faults(run)).collect()
 }
 
 fn check(name: CheckName, rule: &str, is_met: bool, observed: String) -> Check {
     Check::new(name, rule, Outcome::evidence(is_met, Cause::TooLittleLoad, observed))
 }
 
-fn all_drivers<'a>(run: &Facts<'a>) -> impl Iterator<Item = &'a Execution> {
-    run.executions.iter().copied().filter(|execution| execution.kind.is_driver())
+fn unit(run: &Facts<'_>) -> ActivityUnit {
+    run.activity.first().map_or(ActivityUnit::Request, |(_, activity)| activity.unit)
 }
 
-fn successes<'a>(run: &Facts<'a>) -> impl Iterator<Item = &'a Execution> {
-    all_drivers(run).filter(|execution| execution.drove_store())
+/// Counts the requests that the load certainly sent within a period.
+fn count(run: &Facts<'_>, period: Window) -> u64 {
+    // The load begins when we see its first request, so that request is a little older.
+    let in_load = run.executions.iter().filter(|execution| execution.kind.is_in_load());
+    let began = in_load.map(|execution| execution.began).min().unwrap_or(END);
+
+    let samples = run.activity.iter().filter(|(at, activity)| {
+        *at >= began && activity.since >= period.from && *at <= period.to.min(run.load().to)
+    });
+    samples.map(|(_, activity)| activity.count).sum()
 }
 
-fn drivers(run: &Facts<'_>) -> Check {
-    let count = successes(run).count();
-    let mut observed =
-        format!("{count} of {}", units::counted(all_drivers(run).count() as u64, "execution"));
-    if count == 0 && all_drivers(run).any(Execution::succeeded) {
-        observed +=
-            "; connect to the addresses in $SPLITBRAIN_NODES, or pass `{all.client}` in `env`";
+fn requests(run: &Facts<'_>) -> Check {
+    let noun = unit(run).noun();
+    let count = count(run, Window { from: Micros(0), to: END });
+
+    let mut observed = units::counted(count, noun);
+    if unit(run) == ActivityUnit::Sample {
+        observed += " in which a command was running; its requests do not pass through Splitbrain";
+    }
+    if count < OF_EACH_KIND && run.commands.iter().any(|(_, kind)| *kind == CommandKind::Line) {
+        observed += "; `run` starts its command once, unless you add `repeat: true`";
     }
     check(
-        CheckName::Drivers,
-        "a driver that reaches the store and exits with 0",
-        count > 0,
+        CheckName::Operations,
+        &format!("{noun}s >= {OF_EACH_KIND}"),
+        count >= OF_EACH_KIND,
         observed,
     )
 }
 
-/// Assertions from before the load say nothing about it.
+/// Requires that something examined the store. Assertions from before the load say nothing about it.
 fn assertions(run: &Facts<'_>) -> Check {
     let load_began = run.load.map_or(END, |load| load.from);
     let reports = run.assertions.iter().filter(|(at, _)| *at >= load_began);
     let evaluated = reports
         .filter(|(_, report)| matches!(report.state, AssertionState::Held | AssertionState::Failed))
         .count();
-    let finals = run.executions.iter().filter(|execution| execution.kind.is_final()).count();
+
+    // A test that outlasts the faults is its own final check.
+    let healed = run.faults.iter().filter_map(|fault| fault.healed).max().unwrap_or_default();
+    let is_final_check = |execution: &&&Execution| {
+        let is_test = execution.kind.is_only_driver() || execution.kind == CommandKind::Anytime;
+        let has_result = execution.succeeded() || execution.failed();
+        has_result && (execution.kind.is_final() || (is_test && execution.ended >= healed))
+    };
+    let finals = run.executions.iter().filter(is_final_check).count();
 
     let is_met = evaluated + finals > 0;
     let observed = if is_met {
         format!(
             "{}, {}",
             units::counted(evaluated as u64, "assertion"),
-            units::counted(finals as u64, "final command")
+            units::counted(finals as u64, "final check")
         )
     } else {
-        "none; add a `finally_` command that checks the store".to_string()
+        "none; add an `eventually_` command that checks the store".to_string()
     };
-    check(CheckName::Assertions, "an \"always\" assertion or a final command", is_met, observed)
+    check(CheckName::Assertions, "an \"always\" assertion or a final check", is_met, observed)
 }
 
-fn before_and_during_faults(run: &Facts<'_>) -> Check {
-    let result = |is_met, observed| {
-        check(
-            CheckName::ServedAroundFaults,
-            "drivers that work before each fault, and run during it",
-            is_met,
-            observed,
-        )
-    };
+/// Requires that the commands were active around every listed fault, and around one fault of a mix.
+fn around_faults(run: &Facts<'_>) -> Option<Check> {
+    // A fault during the first start is over before any command runs.
+    let in_load =
+        run.faults.iter().filter(|fault| fault.healed.is_none_or(|at| at >= run.load().from));
+    let (of_mix, listed): (Vec<_>, Vec<_>) = in_load.partition(|fault| fault.from_mix);
 
-    for fault in &run.faults {
-        // A fault during the first start is over before any command runs.
-        let Some(active) = Window::from_fault(fault).filter(|active| active.to >= run.load().from)
-        else {
-            continue;
-        };
+    let best_of_mix = of_mix.into_iter().filter_map(|fault| weaker_side(fault, run)).max();
+    let (count, mut observed) =
+        listed.into_iter().filter_map(|fault| weaker_side(fault, run)).chain(best_of_mix).min()?;
 
-        if !all_drivers(run).any(|driver| driver.sent != Some(0) && driver.began < active.to) {
-            return result(
-                false,
-                format!(
-                    "none that reached the store by the end of {}; start it later",
-                    wording::fault(fault)
-                ),
-            );
-        }
-        if !all_drivers(run).any(|driver| active.touches(driver.began, driver.ended + PAUSE_MAX)) {
-            return result(
-                false,
-                format!("none during {}; start it earlier", wording::fault(fault)),
-            );
-        }
+    let is_met = count >= AROUND_EACH_FAULT;
+    if !is_met {
+        observed += "; the commands must keep working from before each fault until after it";
     }
-    result(true, "they did".to_string())
+    let rule = format!("{}s before and after each heal >= {AROUND_EACH_FAULT}", unit(run).noun());
+    Some(check(CheckName::TrafficIntoFaults, &rule, is_met, observed))
 }
 
-fn after_faults(run: &Facts<'_>) -> Check {
-    let healed = run.faults.iter().filter_map(|fault| fault.healed).max().unwrap_or_default();
-    let count = successes(run).filter(|driver| driver.ended >= healed).count();
-    let observed = format!(
-        "{} after {}",
-        units::counted(count as u64, "successful execution"),
-        units::moment(healed)
-    );
-    check(CheckName::Serving, "a driver succeeds after the last heal", count > 0, observed)
+/// Counts the requests shortly before or during a fault, and those after its heal. Returns the lower number with
+/// a description, or `None` if the fault never began.
+fn weaker_side(fault: &FaultRecord, run: &Facts<'_>) -> Option<(u64, String)> {
+    let before = (count(run, window_around(fault, run)?), "just before or during");
+    let after = (count(run, Window { from: fault.healed.unwrap_or(END), to: END }), "after");
+
+    let (count, when) = before.min(after);
+    Some((
+        count,
+        format!("{} {when} {}", units::counted(count, unit(run).noun()), wording::fault(fault)),
+    ))
 }

@@ -1,13 +1,21 @@
-//! A check for each command of the user's workload. As for user checks, only exit code 1 breaks it.
+//! A check for each command of the user's workload. Any nonzero exit code breaks it, whatever the
+//! command printed.
 
 use splitbrain_record::{
-    Cause, Check, CheckName, CommandKind, CommandStats, Execution, ExecutionEnd, Incident, Outcome,
-    units,
+    AssertionState, Cause, Check, CheckName, CommandKind, CommandStats, Execution, ExecutionEnd,
+    Incident, Outcome, Reporter, units,
 };
 
-use super::check_crash::is_crash_report;
 use crate::facts::Facts;
 use crate::wording;
+
+/// The number of failed tests that a message names.
+const TESTS_MAX: usize = 3;
+
+/// Returns whether this is a shell's exit code for a program that it cannot execute or find.
+pub(super) fn could_not_run(code: u16) -> bool {
+    matches!(code, 126 | 127)
+}
 
 /// Returns a check for each command that ran or had to.
 pub(crate) fn checks(run: &Facts<'_>) -> Vec<Check> {
@@ -17,11 +25,10 @@ pub(crate) fn checks(run: &Facts<'_>) -> Vec<Check> {
         if outcomes.is_empty() && ok > 0 {
             let all = units::counted(executions, "execution");
             outcomes.push(Outcome::Held(format!("in {ok} of {all}")));
-        } else if outcomes.is_empty() && is_skipped(&name, run) {
-            outcomes.push(Outcome::NotApplicable("a command was killed".into()));
+        } else if outcomes.is_empty() && executions == 0 {
+            outcomes.extend(never_ran(&name, run));
         }
 
-        // The seed decides which commands run, so the report lists the others for the whole suite.
         for outcome in outcomes {
             checks.push(Check::new(CheckName::Command(name.clone()), "exit code 0", outcome));
         }
@@ -29,10 +36,50 @@ pub(crate) fn checks(run: &Facts<'_>) -> Vec<Check> {
     checks
 }
 
-/// A `finally_` command may assume that every command ran to its end.
-fn is_skipped(name: &str, run: &Facts<'_>) -> bool {
-    run.commands.contains(&(name.to_string(), CommandKind::Finally))
-        && run.executions.iter().any(|execution| execution.end == ExecutionEnd::Killed)
+/// Returns the outcome of a command that never ran, unless it is a driver or a `first_` command. The seed chooses
+/// among those, so the report lists them for the whole suite.
+fn never_ran(name: &str, run: &Facts<'_>) -> Option<Outcome> {
+    let (_, kind) = run.commands.iter().find(|(command, _)| command == name)?;
+    if kind.is_driver() || *kind == CommandKind::First || run.load.is_none() {
+        return None;
+    }
+
+    // A `finally_` command may assume that every other command ran to its end.
+    let unfinished =
+        run.executions.iter().filter(|other| !matches!(other.end, ExecutionEnd::Exited(_)));
+    let worst = unfinished.min_by_key(|other| other.end.is_cut_short());
+    Some(match worst.filter(|_| *kind == CommandKind::Finally && !run.is_cut_short()) {
+        Some(other) if other.end.is_cut_short() && has_eventually(run) => {
+            Outcome::NotApplicable(format!("{} was killed", other.name))
+        }
+        Some(other) => {
+            let help = "a check that must always run needs the prefix `eventually_`";
+            Outcome::Unknown(
+                Cause::TooLittleLoad,
+                format!("{name} did not run, because {} did not finish; {help}", other.name),
+            )
+        }
+        None if run.is_cut_short() => Facts::not_reached(),
+        None => Outcome::Unknown(Cause::TooLittleLoad, format!("{name} never ran")),
+    })
+}
+
+/// Returns whether an `eventually_` command has examined the healed store.
+fn has_eventually(run: &Facts<'_>) -> bool {
+    let has_finished = |execution: &&Execution| matches!(execution.end, ExecutionEnd::Exited(_));
+    run.executions
+        .iter()
+        .copied()
+        .filter(has_finished)
+        .any(|execution| execution.kind == CommandKind::Eventually)
+}
+
+/// Returns whether an execution has evaluated an "always" assertion.
+fn has_asserted(execution: &Execution, run: &Facts<'_>) -> bool {
+    run.assertions.iter().any(|(_, report)| {
+        report.reporter == Reporter::Execution(execution.number)
+            && report.state == AssertionState::Held
+    })
 }
 
 /// Returns a command's first failure, and then its first execution without a verdict. The second still counts
@@ -44,38 +91,73 @@ fn problems<'a>(name: &str, run: &Facts<'a>) -> impl Iterator<Item = (&'a Execut
     failed.into_iter().take(1).chain(undecided.into_iter().take(1))
 }
 
-/// Returns the outcome of an execution, unless it succeeded or we killed it.
+/// Returns the outcome of an execution, unless it succeeded or we cut it short.
 fn problem(execution: &Execution, run: &Facts<'_>) -> Option<Outcome> {
     let name = &execution.name;
-    let when = || wording::when(execution.ended, &run.faults);
+    let took = || units::duration(execution.ended - execution.began);
 
     Some(match execution.end {
-        ExecutionEnd::Exited(0) | ExecutionEnd::Killed => return None,
+        ExecutionEnd::Exited(0) | ExecutionEnd::Killed | ExecutionEnd::Stopped => return None,
+        ExecutionEnd::Stuck if has_eventually(run) => return None,
+        ExecutionEnd::Stuck => {
+            let help = "add an `eventually_` command that checks the store, or raise `timeout` in `commands`";
+            Outcome::Unknown(
+                Cause::NoResponse,
+                format!(
+                    "{name} did not exit within {}, and may be stuck on the store; {help}",
+                    took()
+                ),
+            )
+        }
+        // An endless command line reports through assertions, like an endless driver.
+        ExecutionEnd::TimedOut
+            if execution.kind == CommandKind::Line && has_asserted(execution, run) =>
+        {
+            return None;
+        }
         ExecutionEnd::TimedOut => {
-            let took = units::duration(execution.ended - execution.began);
             let help = "if it is only slow, raise `timeout` in `commands`";
             Outcome::Unknown(
-                Cause::Interrupted,
-                format!("{name} did not exit, and was killed after {took}; {help}"),
+                Cause::NoResponse,
+                format!("{name} did not finish within {}; {help}", took()),
             )
         }
-        ExecutionEnd::Exited(code) if execution.kind == CommandKind::First => Outcome::Unknown(
-            Cause::Setup,
-            format!("{name} exited with code {code}, so the load never began"),
-        ),
-        ExecutionEnd::Exited(1) if is_crash_report(&execution.output) => {
-            let help = "an uncaught exception says nothing about the store, so fix the command, or catch the error if a fault caused it";
-            Outcome::Unknown(Cause::CheckerLimit, format!("{name} crashed {}; {help}", when()))
-        }
-        ExecutionEnd::Exited(1) => Outcome::broken(format!("{name} exited with code 1 {}", when())),
-        ExecutionEnd::Exited(code) => {
-            let help = "expected 0, or 1 for a failed assertion";
-            Outcome::Unknown(
-                Cause::CheckerLimit,
-                format!("{name} exited with code {code} {}; {help}", when()),
-            )
-        }
+        ExecutionEnd::Exited(code) => failure(execution, code, run),
     })
+}
+
+/// Returns the outcome of a nonzero exit code. It fails the test, unless no test took place.
+fn failure(execution: &Execution, code: u16, run: &Facts<'_>) -> Outcome {
+    let exit = format!("{} exited with code {code}", execution.name);
+    let when = wording::when(execution.ended, &run.faults);
+    let setup_error = |why: &str| Outcome::Unknown(Cause::Setup, format!("{exit}{why}"));
+
+    if could_not_run(code) {
+        setup_error(", which means that a program could not be run")
+    } else if execution.kind == CommandKind::First {
+        setup_error(", so the load never began")
+    } else if run.activity.is_empty() {
+        setup_error(" before any command had reached the store")
+    } else if !execution.failed_tests.is_empty() {
+        Outcome::broken(format!("{exit} {when}: {} failed", listed(&execution.failed_tests)))
+    } else if !execution.broken_tests.is_empty() {
+        let tests = listed(&execution.broken_tests);
+        Outcome::Unknown(
+            Cause::CheckerLimit,
+            format!("{exit} {when}: no test failed, but the setup or teardown of {tests} did"),
+        )
+    } else {
+        Outcome::broken(format!("{exit} {when}"))
+    }
+}
+
+fn listed(tests: &[String]) -> String {
+    match tests.split_at_checked(TESTS_MAX) {
+        Some((shown, rest)) if !rest.is_empty() => {
+            format!("{} and {} more", shown.join(", "), rest.len())
+        }
+        _ => tests.join(", "),
+    }
 }
 
 /// Returns the execution that decided each check that did not hold.
@@ -85,12 +167,14 @@ pub(crate) fn incidents(run: &Facts<'_>) -> Vec<Incident> {
 }
 
 pub(super) fn incident(execution: &Execution) -> Incident {
+    let tests = Some(&execution.failed_tests).filter(|tests| !tests.is_empty());
     Incident {
         check: CheckName::Command(execution.name.clone()),
         at: execution.ended,
         process: execution.name.clone(),
         location: None,
-        details: None,
+        details: tests.map(|tests| format!("Failed: {}", listed(tests))),
+        exit_code: if let ExecutionEnd::Exited(code) = execution.end { Some(code) } else { None },
         directory: execution.directory(),
         output: execution.output.clone(),
     }
@@ -105,7 +189,7 @@ pub(crate) fn stats(run: &Facts<'_>) -> Vec<CommandStats> {
             name: name.to_string(),
             executions: own().count() as u64,
             ok: own().filter(|execution| execution.succeeded()).count() as u64,
-            killed: own().filter(|execution| execution.end == ExecutionEnd::Killed).count() as u64,
+            killed: own().filter(|execution| execution.end.is_cut_short()).count() as u64,
             longest: own().map(|execution| execution.ended - execution.began).max(),
         });
     }
@@ -114,7 +198,7 @@ pub(crate) fn stats(run: &Facts<'_>) -> Vec<CommandStats> {
 
 fn names<'a>(run: &Facts<'a>) -> Vec<&'a str> {
     let mut names = Vec::from_iter(run.commands.iter().map(|(name, _)| name.as_str()));
-    // A single command line is both a driver and a final command.
+    // A repeated command line is both a driver and a final command.
     names.dedup();
     names
 }

@@ -21,7 +21,7 @@ use crate::measure::groups::Groups;
 use crate::measure::{self, END, Window};
 
 /// The successes required of each kind of operation. Fewer could all stem from one client's start-up.
-const OF_EACH_KIND: u64 = 10;
+pub(super) const OF_EACH_KIND: u64 = 10;
 
 /// The successes required of list operations, which are rare because each returns the whole set. Two
 /// bound an interval in which an element can go missing. Watches are rare if they stay open for long.
@@ -39,7 +39,7 @@ const INTO_EACH_FAULT: u64 = 1;
 
 /// The successes required shortly before or during each fault. A fault
 /// tests little if the store is not serving.
-const AROUND_EACH_FAULT: u64 = 5;
+pub(super) const AROUND_EACH_FAULT: u64 = 5;
 
 /// The length of "shortly before", unless the rate is so low that it holds fewer than 20 arrivals.
 const MARGIN: Micros = Micros(2_000_000);
@@ -292,7 +292,9 @@ fn is_ended_by_kill(fault: &FaultRecord, node: NodeId, faults: &[FaultRecord]) -
 /// Requires that the store served shortly before or during every listed fault. A mix may inject a fault
 /// while the store is still down from the last one, so one of its faults is enough.
 fn served(run: &Facts<'_>) -> Option<Check> {
-    let count = |fault: &FaultRecord| Some((successes_around(fault, run)?, fault.id));
+    let count = |fault: &FaultRecord| {
+        Some((coverage::succeeded_in(run.history, window_around(fault, run)?), fault.id))
+    };
     let listed = run.faults.iter().filter(|fault| !fault.from_mix).filter_map(count);
     let best_of_mix = run.faults.iter().filter(|fault| fault.from_mix).filter_map(count).max();
     let (lowest, fault) = listed.chain(best_of_mix).min()?;
@@ -303,8 +305,8 @@ fn served(run: &Facts<'_>) -> Option<Check> {
     Some(Check::new(CheckName::ServedAroundFaults, rule, outcome))
 }
 
-/// Counts the successes from shortly before a fault until its heal; `None` if it never began.
-fn successes_around(fault: &FaultRecord, run: &Facts<'_>) -> Option<u64> {
+/// Returns the period from shortly before a fault until its heal; `None` if it never began.
+pub(super) fn window_around(fault: &FaultRecord, run: &Facts<'_>) -> Option<Window> {
     let twenty_arrivals = run.setup.rate.map_or(0, |rate| 20_000_000 / u64::from(rate.max(1)));
     let margin = Micros(twenty_arrivals).max(MARGIN);
 
@@ -317,7 +319,7 @@ fn successes_around(fault: &FaultRecord, run: &Facts<'_>) -> Option<u64> {
 
     // Nothing can succeed before a fault at the very start of the load.
     let to = fault.healed.unwrap_or(END).max(run.load().from + margin);
-    Some(coverage::succeeded_in(run.history, Window { from, to }))
+    Some(Window { from, to })
 }
 
 fn covered(required: &Requirement, hits: &[Hit]) -> Check {

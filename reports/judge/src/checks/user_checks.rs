@@ -1,9 +1,8 @@
-//! The user's checks. Exit code 0 holds, and 1 is broken. Any other end says nothing about the store, and
-//! neither does a crash of the check.
+//! The user's check scripts. As in any test runner, exit code 0 passes and any other fails.
 
 use splitbrain_record::{Cause, Check, CheckEnd, CheckName, Outcome, UserCheckRecord};
 
-use super::check_crash::is_crash_report;
+use super::commands::could_not_run;
 use crate::facts::Facts;
 
 /// Returns the planned check with this name.
@@ -13,17 +12,14 @@ pub(crate) fn check(name: &str, run: &Facts<'_>) -> Check {
     Check::new(CheckName::User(name.to_string()), "exit code 0", outcome)
 }
 
-fn outcome(UserCheckRecord { name, end, output }: &UserCheckRecord) -> Outcome {
-    let unknown = |why| Outcome::Unknown(Cause::CheckerLimit, why);
+fn outcome(UserCheckRecord { name, end, .. }: &UserCheckRecord) -> Outcome {
     match end {
         CheckEnd::Exited(0) => Outcome::Held("exit code 0".to_string()),
-        CheckEnd::Exited(1) if is_crash_report(output) => {
-            unknown(format!("the check script crashed; see check-{name}.log"))
-        }
-        CheckEnd::Exited(1) => Outcome::broken("exit code 1"),
-        CheckEnd::Exited(code) => {
-            unknown(format!("exit code {code}, which is neither 0 (passes) nor 1 (fails)"))
-        }
-        CheckEnd::Unfinished(why) => unknown(why.clone()),
+        CheckEnd::Exited(code) if could_not_run(*code) => Outcome::Unknown(
+            Cause::Setup,
+            format!("the check script could not run (exit code {code}); see check-{name}.log"),
+        ),
+        CheckEnd::Exited(code) => Outcome::broken(format!("exit code {code}")),
+        CheckEnd::Unfinished(why) => Outcome::Unknown(Cause::CheckerLimit, why.clone()),
     }
 }

@@ -63,12 +63,21 @@ pub fn find(requests: &[&Operation], since: Micros) -> Vec<Gap> {
     gaps
 }
 
+/// Returns the gaps among the writes that were sent before the end of `period`.
+pub fn in_writes<'h>(
+    operations: impl IntoIterator<Item = &'h Operation>,
+    period: Window,
+) -> Vec<Gap> {
+    let sent = operations.into_iter().filter(|operation| operation.invoked.at < period.to);
+    find(&writes(sent), period.from)
+}
+
 /// Returns the gaps in each group's writes. The load may leave a group alone for any time, so these gaps
 /// begin only with a write.
-pub fn by_group(history: &History, groups: &Groups, since: Micros) -> Vec<(GroupId, Vec<Gap>)> {
+pub fn by_group(history: &History, groups: &Groups, period: Window) -> Vec<(GroupId, Vec<Gap>)> {
     let mut by_group = Vec::new();
     for (group, operations) in groups.operations(history) {
-        let mut gaps = find(&writes(operations), since);
+        let mut gaps = in_writes(operations, period);
         gaps.retain(|gap| gap.waited.length() > Micros(0));
         for gap in &mut gaps {
             gap.possible.from = gap.waited.from;

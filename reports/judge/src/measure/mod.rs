@@ -34,7 +34,7 @@ pub mod timeline;
 
 use splitbrain_history::verdict::Judgement;
 use splitbrain_history::{History, Micros};
-use splitbrain_record::{EventRecord, FaultRecord, Interval};
+use splitbrain_record::{Event, EventRecord, FaultRecord, Interval, Phase};
 
 use self::cluster::ClusterHistory;
 use self::doubt::Doubt;
@@ -112,7 +112,9 @@ pub fn measured_faults(run: MeasureInput<'_>) -> Vec<FaultRecord> {
     let loss = lost.as_ref().and_then(|lost| loss::summarize(history, lost, faults, &cluster));
 
     let doubt = Doubt::new(events, faults);
-    let outages = Outages::new(history, &cluster.groups, load.from);
+    let restart = events.iter().find(|record| record.event == Event::Phase(Phase::Restart));
+    let until_restart = Window { from: load.from, to: restart.map_or(END, |record| record.us) };
+    let outages = Outages::new(history, &cluster.groups, until_restart);
     let recoveries = Recoveries::new(run, &outages);
 
     let mut measured = Vec::new();

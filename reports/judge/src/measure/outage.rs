@@ -19,10 +19,10 @@ pub(super) const STABLE: Micros = Micros(500_000);
 pub struct Outages(pub(super) Vec<(GroupId, Vec<Gap>)>);
 
 impl Outages {
-    /// Finds the gaps since the start of the load.
-    pub fn new(history: &History, groups: &Groups, load_began: Micros) -> Outages {
-        let mut all = gaps::by_group(history, groups, load_began);
-        all.push((GroupId::DEFAULT, gaps::find(&gaps::writes(&history.operations), load_began)));
+    /// Finds the gaps in `period`, which lasts from the start of the load to the final restart.
+    pub fn new(history: &History, groups: &Groups, period: Window) -> Outages {
+        let mut all = gaps::by_group(history, groups, period);
+        all.push((GroupId::DEFAULT, gaps::in_writes(&history.operations, period)));
         Outages(all)
     }
 

@@ -1,7 +1,7 @@
 //! Variations of a recorded run of the user's own workload, which passes under a partition.
 
 use splitbrain_history::Micros;
-use splitbrain_record::{CommandKind, Execution, SuitePlan, SuiteRecord};
+use splitbrain_record::{CommandKind, Execution, FaultRecord, SuitePlan, SuiteRecord};
 
 use super::*;
 
@@ -24,18 +24,21 @@ fn assertion(state: &str) -> String {
 }
 
 #[test]
-fn only_exit_code_1_of_a_command_fails_the_run() {
-    for (end, output, expected) in [
-        (ExecutionEnd::Exited(1), "", "fail"),
-        (ExecutionEnd::Exited(1), "  File \"buy.py\", line 3", "undecided"),
-        (ExecutionEnd::Exited(137), "", "undecided"),
-        (ExecutionEnd::TimedOut, "", "undecided"),
-        (ExecutionEnd::Killed, "", "pass"),
+fn any_nonzero_exit_code_fails_the_run_whatever_was_printed() {
+    for (end, expected) in [
+        (ExecutionEnd::Exited(1), "fail"),
+        (ExecutionEnd::Exited(101), "fail"),
+        (ExecutionEnd::Exited(134), "fail"),
+        (ExecutionEnd::Exited(127), "environment"),
+        (ExecutionEnd::TimedOut, "undecided"),
+        (ExecutionEnd::Stuck, "undecided"),
+        (ExecutionEnd::Stopped, "pass"),
+        (ExecutionEnd::Killed, "pass"),
     ] {
         let decision = with_executions(|execution| {
             if execution.number == 1 {
                 execution.end = end;
-                execution.output = vec![output.to_string()];
+                execution.output = vec!["  File \"buy.py\", line 3".to_string()];
             }
         });
         assert!(decision.starts_with(expected), "{end:?}: {decision}");
@@ -43,24 +46,67 @@ fn only_exit_code_1_of_a_command_fails_the_run() {
 }
 
 #[test]
-fn commands_that_tested_nothing_do_not_pass() {
-    let lacks = |check: &str, edit: fn(&mut Execution)| {
-        let decision = with_executions(edit);
-        assert!(
-            decision.starts_with(&format!("undecided: not enough evidence for {check}:")),
-            "{decision}"
-        );
+fn a_junit_file_tells_a_failed_test_from_a_failed_fixture() {
+    let decide = |failed: &[&str]| {
+        with_executions(|execution| {
+            execution.end = ExecutionEnd::Exited(1);
+            execution.failed_tests = failed.iter().map(|test| test.to_string()).collect();
+            execution.broken_tests = vec!["test_refund".to_string()];
+        })
     };
 
-    lacks("drivers", |execution| execution.kind = CommandKind::Finally);
-    lacks("drivers", |execution| execution.sent = Some(0));
-    lacks("assertions", |execution| execution.kind = CommandKind::ParallelDriver);
-    lacks("served-around-faults", |execution| {
-        (execution.began, execution.ended) = (Micros(0), Micros(0))
+    assert!(decide(&[]).starts_with("undecided"), "{}", decide(&[]));
+    assert!(
+        decide(&["test_sale"]).starts_with("fail")
+            && decide(&["test_sale"]).contains("test_sale failed")
+    );
+}
+
+#[test]
+fn a_stuck_driver_leaves_the_decision_to_an_eventually_command() {
+    let decision = with_executions(|execution| match execution.kind {
+        CommandKind::Finally => execution.kind = CommandKind::Eventually,
+        _ => execution.end = ExecutionEnd::Stuck,
     });
-    lacks("served-around-faults", |execution| {
-        (execution.began, execution.ended) = (Micros(60_000_000), Micros(60_000_000))
-    });
+    assert!(decision.starts_with("pass"), "{decision}");
+}
+
+#[test]
+fn commands_that_tested_nothing_do_not_pass() {
+    // Judges the case with only the requests at those times, relative to its fault, that `keeps` accepts.
+    let decide = |keeps: fn(Micros, &FaultRecord) -> bool| {
+        let (mut events, history) = load_case(CASE, &[]);
+        let fault = evaluate(&events, &history).unwrap().record.faults.remove(0);
+        events.retain(|record| {
+            !matches!(record.event, Event::Activity(_)) || keeps(record.us, &fault)
+        });
+        evaluate(&events, &history).unwrap().record.why
+    };
+    let lacks = |check: &str, why: String| {
+        assert!(why.contains(&format!("not enough evidence for {check}:")), "{why}");
+    };
+
+    lacks("operations", decide(|_, _| false));
+    lacks("traffic-into-faults", decide(|at, fault| Some(at) < fault.healed));
+    lacks("traffic-into-faults", decide(|at, fault| Some(at) > fault.healed));
+    lacks("assertions", with_executions(|execution| execution.kind = CommandKind::ParallelDriver));
+}
+
+#[test]
+fn a_check_that_never_ran_is_unknown() {
+    let (mut events, history) = load_case(CASE, &[]);
+    for record in &mut events {
+        if let Event::Commands(commands) = &mut record.event {
+            commands.push(("anytime_balance".to_string(), CommandKind::Anytime));
+        }
+    }
+
+    let record = evaluate(&events, &history).unwrap().record;
+    assert!(
+        record.result == RunResult::Undecided && record.why.contains("anytime_balance never ran"),
+        "{}",
+        record.why
+    );
 }
 
 #[test]

@@ -328,7 +328,7 @@ fn a_restart_may_lower_the_commit_index_but_must_not_bring_back_an_epoch() {
 }
 
 #[test]
-fn a_check_holds_only_with_exit_code_0_and_fails_only_with_1() {
+fn a_check_holds_with_exit_code_0_and_fails_with_any_other() {
     use RunResult::{Fail, Pass, Undecided};
     let planned = (r#""has_backup""#, r#""checks":["mine"],"has_backup""#);
     let results = |case, edits: &[Edit]| {
@@ -338,11 +338,11 @@ fn a_check_holds_only_with_exit_code_0_and_fails_only_with_1() {
         assert_ne!(judge_case(case, &edits, &[]).result, Pass, "the record is missing");
         ends.map(|end| judge_case(case, &edits, &[&event(end)]).result)
     };
-    assert_eq!(results("pass", &[]), [Pass, Fail, Undecided, Undecided]);
+    assert_eq!(results("pass", &[]), [Pass, Fail, Fail, Undecided]);
     assert_eq!(results("lost-write", &[]), [Fail; 4]);
-    assert_eq!(results("lost-write", &[CANARY_OF_LOSS]), [Pass, Pass, Undecided, Undecided]);
+    assert_eq!(results("lost-write", &[CANARY_OF_LOSS]), [Pass, Pass, Pass, Undecided]);
     let canary = (r#""expectation":"pass""#, r#""expectation":{"fail-check":"mine"}"#);
-    assert_eq!(results("pass", &[canary]), [Fail, Pass, Undecided, Undecided]);
+    assert_eq!(results("pass", &[canary]), [Fail, Pass, Pass, Undecided]);
     assert_eq!(results("pass", &[canary, NO_EFFECT]), [Undecided; 4]);
 }
 

@@ -15,7 +15,7 @@ fn known(keys: &str) -> Edit {
 }
 
 fn logged(node: &str, text: &str) -> String {
-    format!(r#"{{"known-bug-logged":{{"node":"{node}","text":"{text}"}}}}"#)
+    format!(r#"{{"known-bug-logged":{{"node":"{node}","start":1,"text":"{text}"}}}}"#)
 }
 
 #[test]
@@ -57,6 +57,7 @@ fn a_known_crash_covers_only_the_nodes_that_logged_its_text() {
     assert_eq!(result(&[]), Fail);
     assert_eq!(result(&[&logged("n1", "no entry")]), Fail);
     assert_eq!(result(&[&logged("n3", "no entry")]), Pass);
+    assert_eq!(result(&[&logged("n3", "no entry").replace(":1,", ":7,")]), Fail);
     insta::assert_snapshot!(decision("crash", &bug, &[&logged("n3", "no entry"), OTHER_CRASH]), @"fail: gate no-crash: required no node crashes, measured n2 logged: panic: bad snapshot");
 }
 

@@ -33,27 +33,31 @@ use tokio::time::Instant;
 
 use super::acknowledgements::{Acknowledgements, HeldClient};
 use super::reservations::{Reservation, Reservations};
+use super::trigger::Awaited;
 use super::wait::{Blocked, Scope, Wait, WriteCounts};
 use super::{
     Action, ActivePeriod, ClusterView, Evidence, FaultContext, GroupView, ResolvedFault, Resource,
-    catch_up,
+    Selector, catch_up,
 };
 use crate::faults::schedule::{End, FaultPlan, FollowRule, PlannedFault, Start};
 
 /// Starts the faults of a run.
+#[derive(Clone)]
 pub struct Injector {
     /// The cluster.
     pub testbed: Arc<dyn Testbed>,
     /// The latest status of all nodes.
     pub status: watch::Receiver<ClusterStatus>,
     /// Returns the number of writes acknowledged so far by one node, or by all for `None`.
-    pub acknowledged: Box<dyn Fn(Option<NodeId>) -> u64 + Send + Sync>,
+    pub acknowledged: Arc<dyn Fn(Option<NodeId>) -> u64 + Send + Sync>,
     /// Holds the client of a write that triggers a fault.
     pub acknowledgements: Arc<Acknowledgements>,
     /// The event log, which receives every step of every fault.
     pub events: Arc<EventLog>,
     /// The clock of the run.
     pub clock: Clock,
+    /// If `testbed` is a service, the injector for the whole run.
+    pub parent: Option<Arc<Injector>>,
 }
 
 /// A handle to the running fault tasks.
@@ -69,6 +73,39 @@ pub struct Injection {
 }
 
 impl Injector {
+    /// Returns the injector for the whole run.
+    pub(super) fn root(&self) -> &Injector {
+        self.parent.as_deref().unwrap_or(self)
+    }
+
+    /// Returns the injector for the service with this name, or for the whole run if there is no such service.
+    fn within(&self, name: &str) -> Injector {
+        let root = self.root().clone();
+        match root.testbed.service(name) {
+            Some((testbed, status)) => {
+                Injector { testbed, status, parent: Some(Arc::new(root.clone())), ..root }
+            }
+            None => root,
+        }
+    }
+
+    /// Returns the injector for the cluster in which an event happens: the one that it names, or else ours.
+    pub(super) fn observing(&self, awaited: &Awaited) -> Injector {
+        match &awaited.node {
+            None | Some(Selector::Source) => self.clone(),
+            Some(node) => self.within(node.name().unwrap_or_default()),
+        }
+    }
+
+    /// Returns the processes that each name stands for. A service has names for its own processes too.
+    pub(super) fn names(&self) -> BTreeMap<String, Vec<NodeId>> {
+        let mut names = self.root().testbed.named_processes();
+        for (name, processes) in self.testbed.named_processes() {
+            names.entry(name).or_insert(processes);
+        }
+        names
+    }
+
     /// Starts executing `plan`. Its times count from now.
     pub fn start(self, plan: &FaultPlan) -> Injection {
         let shared = Arc::new(SharedState {
@@ -110,8 +147,17 @@ impl Injection {
     }
 
     fn spawn(&mut self, fault: PlannedFault, rng: Stream, turn: Turn) {
+        // A fault on a service sees that service's nodes and roles.
+        let shared = match fault.named() {
+            Some(name) => {
+                let injector = self.shared.injector.within(&name);
+                Arc::new(SharedState { injector, ..SharedState::clone(&self.shared) })
+            }
+            None => self.shared.clone(),
+        };
+
         let task = FaultTask {
-            shared: self.shared.clone(),
+            shared,
             over: self.over.subscribe(),
             fault,
             rng,
@@ -166,6 +212,7 @@ impl Injection {
 }
 
 /// State shared by the fault tasks of a run.
+#[derive(Clone)]
 struct SharedState {
     injector: Injector,
     /// The time from which the times of the plan count.
@@ -205,6 +252,8 @@ impl SharedState {
             followers,
             services: self.injector.testbed.services(),
             spares: self.injector.testbed.spares(),
+            neighbors: self.injector.testbed.neighbors(),
+            names: self.injector.names(),
             faulted: BTreeSet::new(),
             regions: self.regions.clone(),
             source: None,
@@ -288,7 +337,7 @@ impl FaultTask {
             }
         };
 
-        let testbed = self.shared.injector.testbed.clone();
+        let testbed = self.shared.injector.root().testbed.clone();
         testbed.begin_fault();
         let executed = self.execute_with_timeout(fault, &mut record).await;
         testbed.end_fault(Duration::from_micros(record.backoff.map_or(0, |backoff| backoff.0)));
@@ -591,6 +640,7 @@ impl FaultTask {
             result = &mut sustain => (EndReason::Over, Some(result)),
             () = until_met(wait.as_mut()) => (EndReason::Over, None),
             () = self.time_up(deadline) => (EndReason::Over, None),
+            () = self.quiet_period_begins() => (EndReason::Over, None),
             // This fault had paused its victims, and other faults have now killed them all.
             () = ctx.await_kill_of_victims() => (EndReason::Over, None),
             () = self.await_other_leader(ctx.victims) => (EndReason::LeaderChanged, None),
@@ -604,6 +654,17 @@ impl FaultTask {
             None => sustain.await?,
         }
         Ok(reason)
+    }
+
+    /// Waits until the workload asks for a period without faults, with `ANTITHESIS_STOP_FAULTS`.
+    async fn quiet_period_begins(&self) {
+        if let Some(mut quiet) = self.shared.injector.testbed.quiet_until()
+            && quiet.wait_for(|until| *until > std::time::Instant::now()).await.is_ok()
+        {
+            return self
+                .note("ends early, because the workload asked for a quiet period".to_string());
+        }
+        std::future::pending().await
     }
 
     /// Waits until a node other than the victims leads. Never returns unless the fault has

@@ -116,6 +116,9 @@ impl FaultTask {
         if event.call.is_none() {
             return Ok(None);
         }
+        if self.quiet_period().is_some() {
+            return Err("the workload had asked for a quiet period".to_string());
+        }
         self.reserve().map(Some).map_err(|skip| skip.reason)
     }
 
@@ -129,6 +132,7 @@ impl FaultTask {
     /// Chooses the victims and reserves them. Waits up to [`MAX_WAIT`] if no node has the selected
     /// role, or if a victim is reserved by another fault.
     pub(super) async fn resolve(&mut self) -> Result<ResolvedFault, SkipReason> {
+        self.await_end_of_quiet_period().await?;
         let began = Instant::now();
         let deadline = began + MAX_WAIT;
         let mut first_reason = None;
@@ -162,6 +166,23 @@ impl FaultTask {
             let next_attempt = tokio::time::timeout(POLL_INTERVAL, status.changed());
             self.unless_load_ends(next_attempt).await.map(drop)?;
         }
+    }
+
+    /// Returns the rest of the period for which the workload has asked for no faults.
+    fn quiet_period(&self) -> Option<Duration> {
+        let until = *self.shared.injector.testbed.quiet_until()?.borrow();
+        until.checked_duration_since(std::time::Instant::now())
+    }
+
+    async fn await_end_of_quiet_period(&self) -> Result<(), SkipReason> {
+        while let Some(rest) = self.quiet_period() {
+            if self.unless_load_ends(tokio::time::sleep(rest)).await.is_err() {
+                return Err(SkipReason(
+                    "the workload asked for a quiet period until the load ended".into(),
+                ));
+            }
+        }
+        Ok(())
     }
 
     /// Skips the fault if its time `before` has come.

@@ -175,7 +175,8 @@ async fn each_injection_of_a_fault_that_follows_the_leader_must_pass_its_control
     let injector = Injector {
         testbed: testbed.clone(),
         status,
-        acknowledged: Box::new(|_| 0),
+        parent: None,
+        acknowledged: Arc::new(|_| 0),
         acknowledgements: Arc::default(),
         events: Arc::new(events),
         clock,

@@ -1,6 +1,5 @@
 //! Faults that end, pause or replace processes.
 
-pub(crate) mod client;
 pub(crate) mod kill;
 pub(crate) mod pause;
 pub(crate) mod rolling_restart;

@@ -57,7 +57,10 @@ impl Scope {
     /// Returns the processes whose links to the victims can be affected.
     pub(crate) fn peers(self, view: &ClusterView) -> Vec<NodeId> {
         let services = if self == Scope::PeersAndServices { &view.services[..] } else { &[] };
-        [&view.nodes, services].concat()
+        // A service of one node has no peers of its own, so its links are those to its users.
+        let neighbors =
+            if view.nodes.len() == 1 && !self.has_clients() { &view.neighbors[..] } else { &[] };
+        [&view.nodes, services, neighbors].concat()
     }
 
     /// Returns the suffix that this scope adds to the description of a fault.
@@ -134,7 +137,10 @@ impl<'a> LinkSelection<'a> {
             let help = "remove `scope`, and list links such as `client->n1`";
             problems.push(Problem::at(&["scope"], message).with_help(help));
         }
-        if has_node && nodes < 2 && !self.scope.has_clients() {
+        if self.node.is_some_and(|node| node.name().is_none())
+            && nodes < 2
+            && self.scope == Scope::Peers
+        {
             let message = "a cluster of one node has no links between nodes";
             problems.push(Problem::at(&[], message).with_help("add `scope: clients`"));
         }

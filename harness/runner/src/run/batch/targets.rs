@@ -11,7 +11,7 @@ use splitbrain_testbed::results::hash::hash;
 use splitbrain_testbed::target::installed::Package;
 use splitbrain_testbed::target::loading::spec::TargetSpec;
 use splitbrain_testbed::target::programs::not_installed;
-use splitbrain_testbed::target::{self, Target};
+use splitbrain_testbed::target::{self, COMMANDS, Target};
 
 use super::{hosts, inputs, machine};
 use crate::faults::schedule::Schedule;
@@ -121,8 +121,15 @@ fn check_programs_and_variables(fault: &AnyFault) -> Result<(), Diagnostic> {
 /// Refuses a run with a fault that the target does not support. The settings may have changed the
 /// description since the suite was validated.
 fn check_support(run: &PlannedRun, target: &Target) -> Result<(), Diagnostic> {
-    for fault in run.faults.iter().map(|planned| &planned.fault) {
-        let refusal = fault.refusal(&Schedule::default(), target.description());
+    for planned in &run.faults {
+        let fault = &planned.fault;
+        let service = planned.named().and_then(|name| target.services().get(&name));
+        if planned.named().as_deref() == Some(COMMANDS) {
+            continue;
+        }
+
+        let description = service.map_or(target, |service| service).description();
+        let refusal = fault.refusal(&Schedule::default(), description);
         if let Some(Refusal { reason: why, .. }) = refusal {
             return Err(Diagnostic {
                 message: format!(
@@ -167,7 +174,7 @@ fn open_files_of(run: &PlannedRun, target: &Target) -> u64 {
     const PER_RUN: u64 = 128;
 
     let nodes = u64::from(target.nodes() + target.spares());
-    let reaches_all = target.description().client.redirect.is_some() || run.workload.is_commands();
+    let reaches_all = target.description().client.redirect.is_some();
     let proxies = u64::from(run.clients) * if reaches_all { nodes } else { 1 };
     PER_RUN + proxies * PER_PROXY + nodes * nodes * PER_PAIR
 }
@@ -212,11 +219,7 @@ fn target_record(
         network: None,
         defaults: settings.keys().filter(|name| is_default(name)).cloned().collect(),
         settings,
-        sidecars: target
-            .sidecars()
-            .iter()
-            .map(|(node, entry)| (*node, entry.to_string()))
-            .collect(),
+        sidecars: target.process_names(),
         version: target.version().to_string(),
         binary,
         inputs: inputs::hash_for_target(target.description(), target.program()),

@@ -4,15 +4,15 @@ use std::collections::BTreeMap;
 use std::convert::Infallible;
 use std::path::PathBuf;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use anyhow::Context as _;
 use parking_lot::Mutex;
-use splitbrain_record::{Execution, Reporter};
-use splitbrain_testbed::assertions::Assertions;
-use splitbrain_testbed::assertions::files::{FILE, Tail};
+use splitbrain_record::{Execution, ExecutionEnd, Reporter};
+use splitbrain_testbed::assertions::files::{FILE, Tails};
+use splitbrain_testbed::assertions::{Assertions, Writer};
 use splitbrain_testbed::host::log_tail::tail;
-use splitbrain_testbed::local::process::Process;
 use splitbrain_testbed::results::logs;
 use tokio::task::spawn_blocking;
 
@@ -31,14 +31,16 @@ const INTERVAL: Duration = Duration::from_millis(20);
 pub(super) struct CommandFiles {
     assertions: Arc<Assertions>,
     all: Mutex<BTreeMap<u32, Arc<ExecutionFiles>>>,
-    /// Those whose process group may still be running.
-    live: Mutex<Vec<(Process, Arc<ExecutionFiles>)>>,
+    /// The running ones. The files of background processes that a command has left are read only at the end.
+    live: Mutex<BTreeMap<u32, Arc<ExecutionFiles>>>,
 }
 
 struct ExecutionFiles {
     reporter: Reporter,
     directory: PathBuf,
-    assertions: Mutex<Tail>,
+    assertions: Mutex<Tails>,
+    /// Whether the command exited by itself, so that no signal of ours can have torn its last line.
+    has_exited: AtomicBool,
 }
 
 impl CommandFiles {
@@ -46,35 +48,35 @@ impl CommandFiles {
         CommandFiles { assertions, all: Mutex::default(), live: Mutex::default() }
     }
 
-    pub(super) fn add(&self, number: u32, directory: PathBuf, process: Process) {
-        let assertions = Mutex::new(Tail::new(&directory));
+    pub(super) fn add(&self, number: u32, directory: PathBuf) {
+        let assertions = Mutex::new(Tails::new(&directory));
         let files = Arc::new(ExecutionFiles {
             reporter: Reporter::Execution(number),
             directory,
             assertions,
+            has_exited: AtomicBool::new(false),
         });
         self.all.lock().insert(number, files.clone());
-        self.live.lock().push((process, files));
+        self.live.lock().insert(number, files);
     }
 
-    pub(super) fn live_processes(&self) -> Vec<Process> {
-        self.live.lock().iter().map(|(process, _)| process.clone()).collect()
-    }
-
-    /// Follows the files of running commands and their background processes.
+    /// Follows the files of running commands.
     pub(super) async fn watch(&self) -> Infallible {
         loop {
             tokio::time::sleep(INTERVAL).await;
-            let live = self.live.lock().iter().map(|(_, files)| files.clone()).collect();
-            self.live.lock().retain(|(process, _)| !process.is_gone());
-            self.read(live, false).await;
+            let live = Vec::from_iter(self.live.lock().values().cloned());
+            if !live.is_empty() {
+                self.read(live, Writer::Running).await;
+            }
         }
     }
 
     /// Reads the assertions of a command that has exited. Returns the end of its output if a report may need it.
     pub(super) async fn collect(&self, execution: &Execution) -> Vec<String> {
         let files = self.all.lock()[&execution.number].clone();
-        self.read(vec![files.clone()], false).await;
+        self.live.lock().remove(&execution.number);
+        files.has_exited.store(matches!(execution.end, ExecutionEnd::Exited(_)), Ordering::Relaxed);
+        self.read(vec![files.clone()], Writer::Running).await;
 
         if execution.succeeded() && !self.assertions.failed().contains(&files.reporter) {
             return Vec::new();
@@ -85,7 +87,10 @@ impl CommandFiles {
     /// Reads all files to their ends, because daemons may have written to any of them, and trims them.
     pub(super) async fn close(&self) -> anyhow::Result<()> {
         let all = Vec::from_iter(self.all.lock().values().cloned());
-        self.read(all.clone(), true).await;
+        let (exited, killed) =
+            all.iter().cloned().partition(|files| files.has_exited.load(Ordering::Relaxed));
+        self.read(exited, Writer::Exited).await;
+        self.read(killed, Writer::Killed).await;
 
         let trim = |files: &Arc<ExecutionFiles>| {
             let trimmed = [OUTPUT, FILE]
@@ -97,11 +102,11 @@ impl CommandFiles {
         spawn_blocking(move || all.iter().try_for_each(trim)).await?
     }
 
-    async fn read(&self, executions: Vec<Arc<ExecutionFiles>>, are_complete: bool) {
+    async fn read(&self, executions: Vec<Arc<ExecutionFiles>>, writer: Writer) {
         let assertions = self.assertions.clone();
         let read = move || {
             for files in executions {
-                assertions.read(&mut files.assertions.lock(), files.reporter, are_complete);
+                assertions.read(&mut files.assertions.lock(), files.reporter, writer);
                 // If the file system cannot do this, the output is still trimmed at the end.
                 logs::free_start(&files.directory.join(OUTPUT), KEPT).ok();
             }

@@ -1,260 +1,348 @@
 //! Runs the user's own workload: commands in any language, scheduled as in an Antithesis test template.
 //!
 //! ```text
-//! first_ -> drivers and anytime_, under faults -> heal -> running commands end -> finally_ -> eventually_
+//! first_ -> drivers and anytime_ -> first request -> faults -> heal -> drivers end -> finally_ -> eventually_
 //! ```
 //!
-//! This file decides what runs when. [`executor`] runs one command and records its end, and [`files`]
-//! follows its output and assertions.
+//! This file decides what runs when. [`schedule`] chooses the commands, [`executor`] runs one and records its end,
+//! [`activity`] counts their requests, and [`files`] follows their assertions.
 
+mod activity;
+mod environment;
 mod executor;
 mod files;
+mod junit;
+mod schedule;
 
-use std::convert::Infallible;
-use std::sync::Arc;
+use std::sync::OnceLock;
 use std::time::Duration;
 
+use anyhow::bail;
 use futures_util::future::try_join_all;
-use parking_lot::Mutex;
-use rand::seq::{IndexedRandom as _, SliceRandom as _};
-use splitbrain_history::seed::Stream;
-use splitbrain_record::{CommandKind, Event};
+use splitbrain_history::seed::Seed;
+use splitbrain_record::{CommandKind, Diagnostic, Event, ExecutionEnd};
 use splitbrain_testbed::config::units::Time;
-use splitbrain_testbed::local::process::Processes;
 use splitbrain_workloads::CommandsSpec;
 use tokio::sync::{RwLock, watch};
-use tokio::time::sleep;
+use tokio::time::{Instant, sleep, timeout};
 
-use self::executor::{Client, Executor};
+use self::executor::Executor;
+use self::schedule::{Drivers, Rotation, Schedule};
 use super::ActiveRun;
-use crate::suite::template::{self, Command};
+use crate::suite::limits;
+use crate::suite::template::Command;
 
-/// The shortest time between the starts of two `anytime_` commands.
+/// The default of `timeout`.
+const TIMEOUT: Duration = Duration::from_secs(60);
+
+/// The shortest time between two starts of an `anytime_` command.
 const ANYTIME_INTERVAL: Duration = Duration::from_millis(200);
+
+/// How long a driver that may be endless gets to exit by itself when the load ends.
+const GRACE: Duration = Duration::from_secs(2);
+
+/// Commands that have sent no request for this long are no longer working.
+const SILENCE: Duration = Duration::from_secs(5);
 
 /// The user's workload in one run.
 pub(super) struct CommandLoad {
+    spec: CommandsSpec,
     executor: Executor,
-    /// One for each driver that can run at a time.
-    clients: Vec<Client>,
-    /// Runs all commands that are not drivers.
-    observer: Client,
-    schedule: Schedule,
+    /// The commands that the seed has chosen, once they are known.
+    schedule: OnceLock<Schedule>,
+    stage: watch::Sender<Stage>,
+    seed: Seed,
+    /// The number of drivers that can run at a time.
+    clients: u16,
     /// The shortest time between two starts by one client, which enforces the run's `rate`.
     interval: Duration,
+    duration: Duration,
     timeout: Duration,
 }
 
-/// The commands that the seed has chosen for a run.
-struct Schedule {
-    first: Option<Command>,
-    drivers: Drivers,
-    anytime: Rotation,
-    finals: Vec<Command>,
-}
-
-enum Drivers {
-    Singleton(Command),
-    Repeated(Rotation),
-}
-
-/// Repeats commands in rounds, each in a new random order, so that even a short run reaches all of them.
-struct Rotation(Mutex<Box<dyn Iterator<Item = Command> + Send>>);
-
-impl Rotation {
-    fn new(mut commands: Vec<Command>, mut random: Stream) -> Rotation {
-        let rounds = std::iter::from_fn(move || {
-            commands.shuffle(&mut random);
-            (!commands.is_empty()).then(|| commands.clone())
-        });
-        Rotation(Mutex::new(Box::new(rounds.flatten())))
-    }
-
-    fn next(&self) -> Option<Command> {
-        self.0.lock().next()
-    }
-}
-
-impl Schedule {
-    fn draw(commands: &[Command], mut random: Stream) -> Schedule {
-        use CommandKind::*;
-        let of = |kinds: &[CommandKind]| {
-            Vec::from_iter(commands.iter().filter(|command| kinds.contains(&command.kind)).cloned())
-        };
-
-        let drivers = match of(&[ParallelDriver, SerialDriver, SingletonDriver]).choose(&mut random)
-        {
-            Some(drawn) if drawn.kind == SingletonDriver => Drivers::Singleton(drawn.clone()),
-            _ => Drivers::Repeated(Rotation::new(
-                of(&[ParallelDriver, SerialDriver]),
-                random.clone(),
-            )),
-        };
-        Schedule {
-            first: of(&[First]).choose(&mut random).cloned(),
-            drivers,
-            anytime: Rotation::new(of(&[Anytime]), random),
-            finals: of(&[Finally, Eventually]),
-        }
-    }
+/// How far the drivers and the `anytime_` commands have got.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+enum Stage {
+    Waiting,
+    Running,
+    /// No command starts any more.
+    Ending,
+    /// None runs any more, or those that do no longer count.
+    Ended,
 }
 
 impl CommandLoad {
-    /// Finds the commands and connects their clients.
-    pub(super) fn new(
-        spec: &CommandsSpec,
-        run: &ActiveRun<'_>,
-        processes: Arc<Processes>,
-    ) -> anyhow::Result<CommandLoad> {
+    pub(super) fn new(spec: &CommandsSpec, run: &ActiveRun<'_>) -> anyhow::Result<CommandLoad> {
         let plan = run.plan;
-        let commands = template::commands(spec)?;
-        let listed = commands.iter().map(|command| (command.name.clone(), command.kind));
-        run.events.emit_own(Event::Commands(listed.collect()));
-
-        let executor = Executor::new(spec, run, processes)?;
-        let clients = (0..plan.clients).map(|_| Client::new(spec, run));
+        let timeout = spec.timeout.as_deref().map(str::parse::<Time>).transpose();
+        let interval = |rate| Duration::from_secs(plan.clients.into()) / rate;
         Ok(CommandLoad {
-            executor,
-            clients: clients.collect::<anyhow::Result<_>>()?,
-            observer: Client::new(spec, run)?,
-            schedule: Schedule::draw(&commands, plan.seed.stream("commands")),
-            interval: plan
-                .rate
-                .per_second()
-                .map_or(Duration::ZERO, |rate| Duration::from_secs(plan.clients.into()) / rate),
-            timeout: spec.timeout.parse::<Time>().map_err(anyhow::Error::msg)?.duration(),
+            spec: spec.clone(),
+            executor: Executor::new(spec, run)?,
+            schedule: OnceLock::new(),
+            stage: watch::Sender::new(Stage::Waiting),
+            seed: plan.seed,
+            clients: plan.clients,
+            interval: plan.rate.per_second().map_or(Duration::ZERO, interval),
+            duration: plan.duration.duration(),
+            timeout: timeout.map_err(anyhow::Error::msg)?.map_or(TIMEOUT, Time::duration),
         })
     }
 
-    /// Runs the `first_` command, if there is one. Returns whether the load can begin.
-    pub(super) async fn run_first(&self) -> anyhow::Result<bool> {
-        let Some(first) = &self.schedule.first else { return Ok(true) };
-        Ok(self.executor.execute(&self.observer, first, sleep(self.timeout)).await?.succeeded())
+    fn schedule(&self) -> &Schedule {
+        self.schedule.get().expect("`prepare` comes first")
     }
 
-    /// Starts commands until `stop` becomes true, and then waits for the running ones.
-    pub(super) async fn drive(&self, stop: &watch::Receiver<bool>) -> anyhow::Result<()> {
+    /// Finds the commands, and runs the `first_` one on the ready cluster. Returns whether the load can begin.
+    pub(super) async fn prepare(&self, run: &ActiveRun<'_>) -> anyhow::Result<bool> {
+        let commands = schedule::find(&self.spec, run).await?;
+        let listed = commands.iter().map(|command| (command.name.clone(), command.kind));
+        run.events.emit_own(Event::Commands(listed.collect()));
+
+        run.cluster.forward_ports_to_commands()?;
+        self.executor.activity.begin(run, &commands)?;
+
+        let schedule =
+            self.schedule.get_or_init(|| Schedule::draw(&commands, self.seed.stream("commands")));
+        let Some(first) = &schedule.first else { return Ok(true) };
+        Ok(self.execute_to_end(first).await? == ExecutionEnd::Exited(0))
+    }
+
+    /// Runs the drivers and the `anytime_` commands between [`CommandLoad::begin`] and [`CommandLoad::end`], and
+    /// observes all commands. Returns only after an error.
+    pub(super) async fn supervise(&self) -> anyhow::Error {
+        let load = async {
+            self.reaches(Stage::Running).await;
+            let result = tokio::select! {
+                biased;
+                () = self.reaches(Stage::Ended) => Ok(()),
+                result = self.drive() => result,
+            };
+            self.executor.activity.sample();
+            self.stage.send_replace(Stage::Ended);
+
+            match result {
+                Ok(()) => std::future::pending().await,
+                Err(error) => error,
+            }
+        };
+
+        tokio::select! {
+            error = load => error,
+            never = self.executor.files.watch() => match never {},
+            never = self.executor.activity.watch() => match never {},
+        }
+    }
+
+    /// Starts the drivers, and waits for their first request. Returns `false` if a command has failed before it.
+    ///
+    /// # Errors
+    ///
+    /// If the commands do not reach the store.
+    pub(super) async fn begin(&self) -> anyhow::Result<bool> {
+        let activity = &self.executor.activity;
+        let before = activity.sample();
+        self.stage.send_replace(Stage::Running);
+
+        // A driver may take long to start, but one that has exited has had its chance.
+        let began = Instant::now();
+        let has_failed = loop {
+            let progress = self.executor.progress();
+            if activity.sample() > before {
+                return Ok(true);
+            }
+
+            let limit = if progress.finished.is_empty() {
+                self.timeout.max(TIMEOUT)
+            } else {
+                self.duration
+            };
+            if progress.has_any_failed || progress.has_only_driver_ended || began.elapsed() >= limit
+            {
+                break progress.has_any_failed;
+            }
+            sleep(Duration::from_millis(5)).await;
+        };
+
+        self.abandon();
+        if has_failed && before > 0 {
+            return Ok(false);
+        }
+        let message =
+            if before > 0 { "no driver reached the store" } else { "no command reached the store" };
+        bail!(Diagnostic::new(message, self.executor.environment.advice()))
+    }
+
+    /// Starts no more commands, and waits for the running ones.
+    pub(super) async fn end(&self) {
+        self.stage.send_modify(|stage| *stage = Stage::Ending.max(*stage));
+        self.reaches(Stage::Ended).await;
+    }
+
+    /// Kills the running commands. Whatever our own teardown does to them must not count.
+    pub(super) fn abandon(&self) {
+        self.stage.send_replace(Stage::Ended);
+    }
+
+    async fn reaches(&self, wanted: Stage) {
+        self.stage.subscribe().wait_for(|stage| *stage >= wanted).await.ok();
+    }
+
+    /// Awaits `work`, unless the load ends first.
+    async fn during_load<T>(&self, work: impl Future<Output = T>) -> Option<T> {
+        tokio::select! {
+            biased;
+            () = self.reaches(Stage::Ending) => None,
+            result = work => Some(result),
+        }
+    }
+
+    async fn drive(&self) -> anyhow::Result<()> {
         let turns = RwLock::new(());
         let drivers = async {
-            match &self.schedule.drivers {
-                Drivers::Singleton(command) => {
-                    self.execute_under_load(&self.clients[0], command, stop).await
-                }
+            match &self.schedule().drivers {
+                Drivers::Only(command) => self.run_once(command).await,
                 Drivers::Repeated(rotation) => {
-                    let repeat = |client| self.repeat(client, rotation, &turns, stop);
-                    try_join_all(self.clients.iter().map(repeat)).await.map(drop)
+                    try_join_all((0..self.clients).map(|_| self.repeat(rotation, &turns)))
+                        .await
+                        .map(drop)
                 }
             }
         };
-        tokio::try_join!(
-            drivers,
-            self.repeat(&self.observer, &self.schedule.anytime, &turns, stop)
-        )?;
 
-        // The faults go on even if a singleton driver has ended.
-        stopped(stop).await;
+        // Each `anytime_` command has its own rotation, so that a long one starves no other.
+        let checks = self.schedule().anytime.iter().map(|rotation| self.repeat(rotation, &turns));
+        tokio::try_join!(drivers, try_join_all(checks))?;
+
+        // The faults go on even if the only driver has ended.
+        self.reaches(Stage::Ending).await;
         Ok(())
     }
 
-    /// Runs one command after the other on a client. Parallel drivers share `turns`, and a serial one holds it alone.
-    async fn repeat(
-        &self,
-        client: &Client,
-        rotation: &Rotation,
-        turns: &RwLock<()>,
-        stop: &watch::Receiver<bool>,
-    ) -> anyhow::Result<()> {
-        while let Some(command) = rotation.next() {
-            let interval = if command.kind.is_driver() { self.interval } else { ANYTIME_INTERVAL };
-            let next_start = sleep(interval);
-
-            let turn = match command.kind {
-                CommandKind::ParallelDriver => (Some(turns.read().await), None),
-                CommandKind::SerialDriver => (None, Some(turns.write().await)),
-                _ => (None, None),
-            };
-            if *stop.borrow() {
+    /// Runs the only driver. Like a node, it starts again after a fault has killed it.
+    async fn run_once(&self, command: &Command) -> anyhow::Result<()> {
+        while self.during_load(self.executor.await_place(command)).await.is_some() {
+            if self.executor.execute(command, self.overdue(command)).await? != ExecutionEnd::Killed
+            {
                 break;
             }
-            self.execute_under_load(client, &command, stop).await?;
-            drop(turn);
-
-            // A client starts nothing new until a fault on it is healed.
-            let is_free = async {
-                next_start.await;
-                drop(client.shared.fault.lock().await);
-            };
-            tokio::select! {
-                () = is_free => {}
-                () = stopped(stop) => break,
-            }
         }
         Ok(())
     }
 
-    /// A fault may block a command for any time, so its timeout begins only when the load ends.
-    async fn execute_under_load(
-        &self,
-        client: &Client,
-        command: &Command,
-        stop: &watch::Receiver<bool>,
-    ) -> anyhow::Result<()> {
-        let deadline = async {
-            stopped(stop).await;
-            sleep(self.timeout).await;
-        };
-        self.executor.execute(client, command, deadline).await.map(drop)
+    /// Runs one command after the other. Parallel drivers share `turns`, and a serial one holds it alone.
+    async fn repeat(&self, rotation: &Rotation, turns: &RwLock<()>) -> anyhow::Result<()> {
+        while let Some(command) = rotation.next() {
+            let next_start =
+                sleep(if command.kind.is_driver() { self.interval } else { ANYTIME_INTERVAL });
+            let take_turn = async {
+                let turn = match command.kind {
+                    CommandKind::ParallelDriver => (Some(turns.read().await), None),
+                    CommandKind::SerialDriver => (None, Some(turns.write().await)),
+                    _ => (None, None),
+                };
+                self.executor.await_place(&command).await;
+                turn
+            };
+            let Some(turn) = self.during_load(take_turn).await else { break };
+
+            self.executor.execute(&command, self.overdue(&command)).await?;
+            drop(turn);
+            self.during_load(next_start).await;
+        }
+        Ok(())
     }
 
-    /// Waits until drivers have succeeded `count` more times, or a failed command has ruled out a pass.
-    /// A singleton driver is not waited for.
-    pub(super) async fn await_successes(&self, count: u64) {
-        if let Drivers::Singleton(_) = self.schedule.drivers {
-            return;
+    /// Waits until a command of the load must be stopped, and returns what that means. A fault may block a
+    /// command for any time, so its time counts only from the end of the load.
+    async fn overdue(&self, command: &Command) -> ExecutionEnd {
+        self.reaches(Stage::Ending).await;
+        let silence = || self.executor.activity.silence();
+
+        if command.kind == CommandKind::Line {
+            self.await_line(command).await;
+            return if silence() < SILENCE { ExecutionEnd::TimedOut } else { ExecutionEnd::Stuck };
         }
 
-        let mut progress = self.executor.progress();
-        let enough = progress.borrow().successes + count;
-        progress
-            .wait_for(|progress| progress.successes >= enough || progress.has_any_failed)
-            .await
-            .ok();
+        // A command is meant to exit if it has done so before, or if a `finally_` command waits for that.
+        let grace = GRACE.min(self.timeout);
+        sleep(grace).await;
+        let is_finite = || self.executor.progress().finished.contains(&command.name);
+        if is_finite()
+            || self.schedule().finals.iter().any(|last| last.kind == CommandKind::Finally)
+        {
+            sleep(self.timeout - grace).await;
+        }
+        if is_finite() || silence() >= SILENCE {
+            ExecutionEnd::Stuck
+        } else {
+            ExecutionEnd::Stopped
+        }
+    }
+
+    /// Waits until the command line in `run` has had its time after the load.
+    async fn await_line(&self, command: &Command) {
+        if self.spec.timeout.is_some() {
+            return sleep(self.timeout).await;
+        }
+
+        sleep(SILENCE).await;
+        tracing::warn!(
+            "the faults are over, but {} is still running; if it never exits, set `timeout` in `commands`",
+            command.name
+        );
+        let goes_silent = async {
+            while self.executor.activity.silence() < TIMEOUT {
+                sleep(Duration::from_secs(1)).await;
+            }
+        };
+        timeout(limits::DURATION_MAX.duration(), goes_silent).await.ok();
+    }
+
+    /// Runs a command before or after the load.
+    async fn execute_to_end(&self, command: &Command) -> anyhow::Result<ExecutionEnd> {
+        // If its process has crashed, the command counts as killed.
+        timeout(self.timeout, self.executor.await_place(command)).await.ok();
+        let overdue = async {
+            sleep(self.timeout).await;
+            ExecutionEnd::TimedOut
+        };
+        self.executor.execute(command, overdue).await
+    }
+
+    /// Waits for `count` more requests, or until none can follow or a failed command has ruled out a pass.
+    pub(super) async fn await_requests(&self, count: u64) {
+        let enough = self.executor.activity.total() + count;
+        loop {
+            let progress = self.executor.progress();
+            if self.executor.activity.total() >= enough
+                || progress.has_any_failed
+                || progress.has_only_driver_ended
+            {
+                return;
+            }
+            sleep(Duration::from_millis(20)).await;
+        }
     }
 
     /// Returns the longest time that [`CommandLoad::run_finals`] can take.
     pub(super) fn time_for_finals(&self) -> Duration {
-        self.timeout * self.schedule.finals.len() as u32
+        self.timeout * self.schedule().finals.len() as u32
     }
 
     /// Runs the final commands on the healed cluster, one at a time.
     pub(super) async fn run_finals(&self) -> anyhow::Result<()> {
-        let was_any_killed = self.executor.progress().borrow().was_any_killed;
-        for command in &self.schedule.finals {
-            if command.kind == CommandKind::Eventually || !was_any_killed {
-                self.executor.execute(&self.observer, command, sleep(self.timeout)).await?;
+        let have_all_finished = !self.executor.progress().was_any_cut_off;
+        for command in &self.schedule().finals {
+            if command.kind == CommandKind::Eventually || have_all_finished {
+                self.execute_to_end(command).await?;
             }
         }
         Ok(())
     }
 
-    /// Resets the drivers' connections, so that no held request arrives during the final commands.
-    pub(super) async fn close_connections(&self) -> std::io::Result<()> {
-        try_join_all(self.clients.iter().map(|client| client.shared.close_connections()))
-            .await
-            .map(drop)
-    }
-
-    /// Reads assertions while the commands run.
-    pub(super) async fn watch(&self) -> Infallible {
-        self.executor.files.watch().await
-    }
-
     /// Kills whatever still runs, and reads the last assertions.
     pub(super) async fn finish(&self) -> anyhow::Result<()> {
-        self.executor.finish(self.clients.iter().chain([&self.observer])).await
+        self.executor.finish().await
     }
-}
-
-async fn stopped(stop: &watch::Receiver<bool>) {
-    stop.clone().wait_for(|stop| *stop).await.ok();
 }

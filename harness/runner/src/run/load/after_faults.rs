@@ -36,8 +36,7 @@ impl ActiveRun<'_> {
     async fn await_recovery(&self) {
         let served = async {
             match &self.commands {
-                // The first round of commands may have begun before the heal.
-                Some(commands) => commands.await_successes(2 * u64::from(self.plan.clients)).await,
+                Some(commands) => commands.await_requests(WRITES).await,
                 None => self.await_writes(WRITES).await,
             }
         };

@@ -5,7 +5,7 @@ use std::time::Duration;
 use splitbrain_history::{History, Operations, Timestamp};
 use splitbrain_judge::measure::serving::{self, Service};
 use splitbrain_judge::ongoing::lacks_load;
-use splitbrain_record::{Event, EventRecord, Symptom};
+use splitbrain_record::{Event, EventRecord, Phase, Symptom};
 use tokio::time::{Instant, sleep};
 
 use crate::run::ActiveRun;
@@ -15,6 +15,9 @@ const PAUSE: Duration = Duration::from_millis(250);
 
 /// The load goes on this long after a proven failure, because starvation is reported with a delay.
 const OVERTIME: Duration = Duration::from_secs(1);
+
+/// The requests that the user's commands should send after the last heal, as a built-in workload does.
+const AFTER_HEAL: u64 = 64;
 
 /// What the load has shown so far.
 struct Evidence {
@@ -46,11 +49,30 @@ pub(super) fn ended_now(history: History) -> History {
     History { operations: Operations::in_order(operations), ..history }
 }
 
+/// Counts the commands' requests since the last heal or, without faults, since the start of the load.
+fn requests_since_heal(events: &[EventRecord]) -> u64 {
+    let ends = events.iter().filter_map(|record| match &record.event {
+        Event::Phase(Phase::Load) => Some(record.us),
+        Event::FaultEnded(fault) => fault.healed,
+        _ => None,
+    });
+    let healed = ends.max().unwrap_or_default();
+
+    let counts = events.iter().filter_map(|record| match record.event {
+        Event::Activity(activity) if activity.since >= healed => Some(activity.count),
+        _ => None,
+    });
+    counts.sum()
+}
+
 impl ActiveRun<'_> {
     /// Waits until more load would not change the result, or the load has had its time.
     pub(in crate::run) async fn await_evidence(&self) -> anyhow::Result<()> {
         if let Some(commands) = &self.commands {
-            tokio::time::timeout(self.settle_timeout(), commands.await_successes(1)).await.ok();
+            let missing = AFTER_HEAL.saturating_sub(requests_since_heal(&self.events.records()));
+            tokio::time::timeout(self.settle_timeout(), commands.await_requests(missing))
+                .await
+                .ok();
             return Ok(());
         }
 

@@ -34,9 +34,11 @@ impl ActiveRun<'_> {
         }
 
         // The times are kept for each process, so that the writes of a restart do not count.
+        let mut nodes = self.cluster.nodes_with_file_layer();
+        nodes.extend(self.cluster.services());
         let mut modified = BTreeMap::new();
         loop {
-            for node in NodeId::first(self.target.nodes()) {
+            for &node in &nodes {
                 let Some((pid, latest)) = self.data_of_serving(node).await else { continue };
                 let previous = modified.insert((node, pid), latest);
                 if previous.is_some_and(|previous| previous != latest) {

@@ -10,7 +10,7 @@ mod mix;
 mod text;
 mod workloads;
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use glob::Pattern;
 use rand::RngExt;
@@ -138,14 +138,27 @@ impl PlannedRun {
 
     /// Returns the parts of the plan that the testbed needs.
     pub fn cluster_spec(&self) -> ClusterSpec {
-        let of_faults = self.faults.iter().filter_map(|planned| planned.fault.needs().instrument());
         let tracer = self.records_functions.then_some(Instrument::Tracer);
-        let awaited = self.faults.iter().flat_map(|planned| planned.start.calls());
-        let of_calls = awaited.chain(self.traced_calls.iter().copied()).map(Instrument::Calls);
+        let mut instruments = BTreeSet::from_iter(
+            self.traced_calls.iter().copied().map(Instrument::Calls).chain(tracer),
+        );
+
+        let mut named_instruments: BTreeMap<String, BTreeSet<Instrument>> = BTreeMap::new();
+        for planned in &self.faults {
+            for (name, instrument) in planned.instruments() {
+                match name {
+                    Some(name) => named_instruments.entry(name).or_default().insert(instrument),
+                    None => instruments.insert(instrument),
+                };
+            }
+        }
 
         ClusterSpec {
             polling: self.polling(),
-            instruments: of_faults.chain(tracer).chain(of_calls).collect(),
+            instruments,
+            named_instruments,
+            has_commands: self.workload.is_commands(),
+            required_assertions: self.required_assertions.clone(),
             distances: self.regions.iter().flat_map(Regions::distances).collect(),
             hosts: self.hosts.clone(),
         }

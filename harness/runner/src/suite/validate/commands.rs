@@ -1,14 +1,13 @@
 //! Validates the user's own workload, and the keys of a run that depend on having one.
 
-use splitbrain_record::{CheckName, CommandKind, Diagnostic};
+use splitbrain_record::{CheckName, Diagnostic};
 use splitbrain_testbed::config::units::Time;
 use splitbrain_testbed::config::{Path, Problems, one_of};
-use splitbrain_testbed::target::description::keys;
+use splitbrain_testbed::target::description::{Description, keys};
 use splitbrain_testbed::target::loading::problems::NameChecker;
 use splitbrain_testbed::target::template::operators;
 use splitbrain_workloads::{CommandsSpec, WorkloadSpec};
 
-use crate::faults::AnyFault;
 use crate::suite::template::{self, Command};
 use crate::suite::{Run, limits};
 
@@ -31,12 +30,43 @@ pub(super) fn check(problems: &mut Problems, path: &Path, run: &Run, names: &Nam
         check_needs_no_history(problems, path, run);
     }
 
+    // The commands in containers are known only once those have started.
+    let description = names.description;
+    if spec.is_in_containers(description.containers.compose.is_some()) {
+        return check_containers(problems, &spec_path, spec, description);
+    }
+
     match template::commands(spec) {
         Ok(commands) => check_references(problems, path, run, &commands),
         Err(Diagnostic { message, help }) => {
             let key = if spec.run.is_some() && spec.directory.is_dir() { "run" } else { "in" };
             problems.add(spec_path.key(key), message).help(help);
         }
+    }
+}
+
+fn check_containers(
+    problems: &mut Problems,
+    path: &Path,
+    spec: &CommandsSpec,
+    description: &Description,
+) {
+    let members =
+        description.launch.services.nodes().iter().chain(&description.containers.dependencies);
+    let members = Vec::from_iter(members.map(String::as_str));
+
+    match spec.service() {
+        Some(service) if !members.contains(&service) => {
+            problems
+                .add(path.key("in"), format!("the target has no Compose service `{service}`"))
+                .help("list it in the target's `dependencies`");
+        }
+        None if spec.run.is_some() => {
+            problems
+                .add(path.key("in"), "`run` needs one container")
+                .help("write `in: service:NAME`");
+        }
+        _ => {}
     }
 }
 
@@ -57,7 +87,14 @@ fn check_parameters(
         Vec::from_iter(spec.run.as_deref().and_then(operators::problem)),
     );
 
-    match spec.timeout.parse::<Time>() {
+    if spec.repeat && spec.run.is_none() {
+        problems
+            .add(path.name("repeat"), "`repeat` has no effect without `run`")
+            .help("remove it; the prefix of a file says whether it repeats");
+    }
+
+    let Some(timeout) = &spec.timeout else { return };
+    match timeout.parse::<Time>() {
         Ok(timeout) => {
             let message = format!("a timeout of {timeout} is out of range");
             problems.range(
@@ -85,9 +122,8 @@ fn check_needs_no_history(problems: &mut Problems, path: &Path, run: &Run) {
     }
 }
 
-/// Checks that faults and `expect` name commands that exist.
+/// Checks that `expect` names a command that exists.
 fn check_references(problems: &mut Problems, path: &Path, run: &Run, commands: &[Command]) {
-    let has = |kind| commands.iter().any(|command| command.kind == kind);
     let help = |names: &[&str]| {
         if names.is_empty() {
             "this needs the workload `commands`".to_string()
@@ -103,24 +139,5 @@ fn check_references(problems: &mut Problems, path: &Path, run: &Run, commands: &
         problems
             .add(path.key("expect"), format!("the workload has no command `{name}`"))
             .help(help(&all));
-    }
-
-    let drivers = commands.iter().filter(|command| command.kind.is_driver());
-    let drivers = Vec::from_iter(drivers.map(|command| command.name.as_str()));
-    for (index, spec) in run.possible_faults().enumerate() {
-        let AnyFault::Client(fault) = &spec.fault else { continue };
-        let path = if index < run.faults.len() {
-            path.key("faults").index(index)
-        } else {
-            path.key("mix")
-        };
-
-        if !drivers.iter().any(|name| fault.matches(name)) {
-            problems.add(path, "the fault `client` matches no driver command").help(help(&drivers));
-        } else if fault.kills() && has(CommandKind::Finally) && !has(CommandKind::Eventually) {
-            problems
-                .add(path, "`finally_` commands do not run after a command was killed")
-                .help("name the final check `eventually_NAME`, which always runs");
-        }
     }
 }

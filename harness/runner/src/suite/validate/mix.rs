@@ -3,6 +3,7 @@
 use splitbrain_testbed::config::units::Time;
 use splitbrain_testbed::config::{Path, Problems};
 
+use super::names::Clusters;
 use super::schedule;
 use crate::suite::fault::FaultSpec;
 use crate::suite::mix::{Mix, weight};
@@ -13,7 +14,7 @@ pub(super) fn check(
     problems: &mut Problems,
     run_path: &Path,
     run: &Run,
-    nodes: u16,
+    clusters: &Clusters,
     duration: Time,
 ) {
     let Some(mix) = &run.mix else { return };
@@ -35,6 +36,7 @@ pub(super) fn check(
 
     for (index, spec) in mix.faults.iter().enumerate() {
         let path = path.key("faults").index(index).key(spec.fault.kind());
+        let nodes = clusters.hit_by(spec).spec.nodes;
         schedule::check_parameters(problems, &path, spec, nodes);
         check_unscheduled(problems, &path, spec);
         let message = "`weight` is out of range";

@@ -3,6 +3,7 @@
 mod checks;
 mod commands;
 mod mix;
+mod names;
 mod overlap;
 mod regions;
 mod require;
@@ -179,12 +180,14 @@ fn check_run_on_target(
     let empty = Description::default();
     let description = configured.as_ref().unwrap_or(&empty);
 
+    let clusters = names::Clusters::new(run, spec, kinds);
     if let Some(as_written) = as_written {
+        clusters.check(problems, path, run);
         workload::check_needs(problems, &path.key("workload"), &run.workload, spec, description);
         workload::check_alongside(problems, path, run, spec, description, level);
-        target::check_faults(problems, path, run, description);
+        target::check_faults(problems, path, run, &clusters);
         target::check_spares(problems, path, run, spec);
-        target::check_files(problems, path, run, description);
+        target::check_files(problems, path, run, &clusters);
 
         let switches = as_written.general.switches.as_deref().unwrap_or_default();
         let placeholders = NameChecker { description, spec, switches };
@@ -194,8 +197,8 @@ fn check_run_on_target(
     }
 
     regions::check(problems, path, suite, run, spec, description);
-    schedule::check(problems, path, run, spec, description, duration);
-    mix::check(problems, path, run, spec.nodes, duration);
+    schedule::check(problems, path, run, spec, description, &clusters, duration);
+    mix::check(problems, path, run, &clusters, duration);
     require::check(problems, path, run, description.general.leaders, duration);
 
     check_liveness(problems, path, run, duration);

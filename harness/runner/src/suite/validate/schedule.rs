@@ -7,6 +7,7 @@ use splitbrain_testbed::config::{Path, Problems};
 use splitbrain_testbed::target::description::Description;
 use splitbrain_testbed::target::loading::spec::TargetSpec;
 
+use super::names::{Clusters, Configured};
 use crate::faults::schedule::{Condition, KeepRule, Schedule};
 use crate::faults::trigger::During;
 use crate::faults::{ClusterView, Selector, VictimKinds};
@@ -20,9 +21,11 @@ pub(super) fn check(
     run: &Run,
     target: &TargetSpec,
     description: &Description,
+    clusters: &Clusters,
     duration: Time,
 ) {
     for (index, spec) in run.faults.iter().enumerate() {
+        let Configured { spec: target, description } = clusters.hit_by(spec);
         let path = run_path.key("faults").index(index).key(spec.fault.kind());
         // Some faults may also name a sidecar or a service, whose numbers follow those of the nodes.
         check_parameters(problems, &path, spec, last_selectable(spec, target, description));

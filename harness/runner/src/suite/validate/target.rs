@@ -12,6 +12,7 @@ use splitbrain_testbed::target::loading::spec::{SPARES, TargetSpec};
 use splitbrain_testbed::target::template::operators;
 use splitbrain_testbed::target::{KnownTargets, resolved};
 
+use super::names::{self, Clusters};
 use crate::faults::Feature;
 use crate::suite::fault::FaultSpec;
 use crate::suite::{Run, limits};
@@ -52,6 +53,7 @@ pub(super) fn check(problems: &mut Problems, path: &Path, spec: &TargetSpec, kin
     }
     check_settings(problems, &keys_path, spec, description);
     check_switches(problems, &keys_path, spec, description);
+    names::check_services(problems, &keys_path, spec, kinds);
 
     // A description can name a `check` command that validates the settings. A suite may be untrusted, so
     // run only a command that ships with the program.
@@ -234,8 +236,9 @@ pub(super) fn all_faults<'r>(path: &Path, run: &'r Run) -> Vec<(Path, &'r FaultS
 }
 
 /// Checks that the target supports the faults of a run.
-pub(super) fn check_faults(problems: &mut Problems, path: &Path, run: &Run, kind: &Description) {
+pub(super) fn check_faults(problems: &mut Problems, path: &Path, run: &Run, clusters: &Clusters) {
     for (path, spec) in all_faults(path, run) {
+        let kind = &clusters.hit_by(spec).description;
         if let Some(refusal) = spec.fault.refusal(&spec.schedule, kind) {
             let message =
                 format!("the target `{}` does not support this {}", kind.name(), spec.fault.kind());
@@ -265,13 +268,9 @@ pub(super) fn check_commands(
 }
 
 /// Checks that the description names the files that faults damage by their role.
-pub(super) fn check_files(
-    problems: &mut Problems,
-    path: &Path,
-    run: &Run,
-    description: &Description,
-) {
+pub(super) fn check_files(problems: &mut Problems, path: &Path, run: &Run, clusters: &Clusters) {
     for (path, spec) in all_faults(path, run) {
+        let description = &clusters.hit_by(spec).description;
         let Some(role) = spec.fault.needs().files else { continue };
         if description.launch.on_disk.contains_key(&role) {
             continue;

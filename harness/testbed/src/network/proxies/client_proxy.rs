@@ -38,11 +38,6 @@ impl ClientProxy {
         self.forwarded.load(Ordering::SeqCst)
     }
 
-    /// Holds back the bytes of all its connections, or lets them flow again.
-    pub(crate) fn set_stalled(&self, is_stalled: bool) {
-        self.proxy.is_stalled.send_replace(is_stalled);
-    }
-
     /// Resets all connections, then returns the number of bytes forwarded since the count was
     /// `before`. Zero proves that the request never reached the node and never will.
     pub async fn settle(&self, before: u64) -> io::Result<u64> {

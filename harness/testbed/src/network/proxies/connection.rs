@@ -11,7 +11,6 @@ use futures_util::future::{Either, select};
 use splitbrain_history::operation::NodeId;
 use splitbrain_record::{Link, NetworkFinding, Party};
 use tokio::net::{TcpSocket, TcpStream};
-use tokio::sync::watch;
 use tokio::time::timeout;
 
 use super::SharedState;
@@ -72,24 +71,9 @@ pub(super) struct Upstream {
     pub(super) acceptor: NodeId,
     /// The real address of the acceptor.
     pub(super) address: SocketAddr,
-    pub(super) is_stalled: watch::Sender<bool>,
 }
 
 impl Upstream {
-    /// Drives `forwarding`, except while the proxy is stalled.
-    async fn unless_stalled<T>(&self, forwarding: impl Future<Output = T>) -> T {
-        let mut forwarding = pin!(forwarding);
-        let mut is_stalled = self.is_stalled.subscribe();
-        loop {
-            let is_open = !*is_stalled.borrow_and_update();
-            tokio::select! {
-                biased;
-                _ = is_stalled.changed() => {}
-                ended = &mut forwarding, if is_open => return ended,
-            }
-        }
-    }
-
     async fn connect(&self) -> io::Result<TcpStream> {
         let Some(namespace) = self.shared.namespace(self.acceptor) else {
             return self.shared.dial(self.dialler, self.address).await;
@@ -140,7 +124,7 @@ pub(super) async fn forward(
 
     let disconnect = tokio::select! {
         biased;
-        ended = upstream.unless_stalled(forwarding) => return ended,
+        ended = forwarding => return ended,
         _ = outbound_fault.changed() => outbound_fault.borrow().clone(),
         _ = inbound_fault.changed() => inbound_fault.borrow().clone(),
     };

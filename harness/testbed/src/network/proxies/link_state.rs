@@ -69,7 +69,7 @@ impl LinkState {
         if cuts.action().is_some() {
             return None;
         }
-        Some(write().inspect(|bytes| self.counters().passed += *bytes as u64))
+        Some(write().inspect(|bytes| self.counters().count_passed(*bytes)))
     }
 
     pub(super) fn action(&self) -> Option<CutAction> {

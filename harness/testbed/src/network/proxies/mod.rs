@@ -431,33 +431,26 @@ impl Proxies {
 
     /// Opens a proxy for one client of `node`. It uses the links `client->node` and `node->client`.
     pub fn client_proxy(&self, node: NodeId) -> Result<ClientProxy, NetworkError> {
-        self.open_client_proxy(node, self.ports(node)?.client, ListenerKind::Host)
-    }
-
-    /// Like [`Proxies::client_proxy`], for the user's commands and any address of `node`.
-    pub fn command_proxy(
-        &self,
-        node: NodeId,
-        upstream: SocketAddr,
-    ) -> Result<ClientProxy, NetworkError> {
-        self.open_client_proxy(node, upstream, ListenerKind::Commands)
-    }
-
-    fn open_client_proxy(
-        &self,
-        node: NodeId,
-        upstream: SocketAddr,
-        kind: ListenerKind,
-    ) -> Result<ClientProxy, NetworkError> {
         // The node may have become ready a moment ago. The next poll reports a lasting error.
         self.shared.upstreams.refresh().ok();
 
         let dialler = Some(Party::Clients);
-        let config = ListenerConfig { dialler, acceptor: node, upstream, kind };
+        let upstream = self.ports(node)?.client;
+        let config = ListenerConfig { dialler, acceptor: node, upstream, kind: ListenerKind::Host };
         let forwarded = Arc::new(AtomicU64::new(0));
         let proxy = self.listen(config, forwarded.clone())?;
         self.shared.routes().client_proxies.push(proxy.clone());
         Ok(ClientProxy { node, proxy, forwarded })
+    }
+
+    /// Like [`Proxies::port_to`], for the process `commands` and its children.
+    pub(crate) fn port_for_commands(
+        &self,
+        commands: NodeId,
+        acceptor: NodeId,
+        upstream: SocketAddr,
+    ) -> Result<SocketAddr, NetworkError> {
+        self.open_listener(Some(commands), acceptor, upstream, ListenerKind::Commands)
     }
 
     /// Lets any process on this host use the client proxies. The ports between nodes stay closed to

@@ -44,7 +44,7 @@ pub(crate) enum ListenerKind {
     /// On the host, where any process can connect, so the source must be identified.
     Host,
     /// On the host, for the user's commands. They are too short-lived to be looked up in the process
-    /// table, so any process of the same user counts as a client.
+    /// table, so any process of the same user counts as one of them.
     Commands,
     /// On the host, in front of a node with its own namespace, for status requests and commands.
     /// Faults do not affect it, and other users of the machine are not admitted.
@@ -80,8 +80,6 @@ pub(crate) struct Proxy {
     pub(crate) address: SocketAddr,
     pub(crate) acceptor: NodeId,
     commands: mpsc::Sender<Command>,
-    /// Whether its connections carry nothing for now, whatever their links allow.
-    pub(super) is_stalled: watch::Sender<bool>,
 }
 
 #[derive(Debug)]
@@ -103,15 +101,12 @@ impl Proxy {
         address: SocketAddr,
     ) -> io::Result<Proxy> {
         let (commands, inbox) = mpsc::channel(4);
-        let is_stalled = watch::Sender::new(false);
-        let proxy =
-            Proxy { address, acceptor: config.acceptor, commands, is_stalled: is_stalled.clone() };
+        let proxy = Proxy { address, acceptor: config.acceptor, commands };
 
         let socket = ListenSocket::bind(address)?;
         let node_listens = shared.upstreams.watch(config.upstream);
         let is_used_by_acceptor = AtomicBool::new(false);
-        let handler =
-            Arc::new(Handler { shared, config, forwarded, is_used_by_acceptor, is_stalled });
+        let handler = Arc::new(Handler { shared, config, forwarded, is_used_by_acceptor });
         let mut listener = Listener {
             socket,
             node_listens,
@@ -259,7 +254,6 @@ struct Handler {
     forwarded: Arc<AtomicU64>,
     /// Whether the acceptor connects to itself here, which no cut may prevent.
     is_used_by_acceptor: AtomicBool,
-    is_stalled: watch::Sender<bool>,
 }
 
 impl Handler {
@@ -320,12 +314,13 @@ impl Handler {
         }
 
         stream.set_nodelay(true).ok();
+        let is_for_commands = self.config.kind == ListenerKind::Commands;
         let upstream = Upstream {
             shared: self.shared.clone(),
-            dialler,
+            // Other machines do not know the commands as a process.
+            dialler: if is_for_commands { Some(Party::Clients) } else { dialler },
             acceptor,
             address: self.config.upstream,
-            is_stalled: self.is_stalled.clone(),
         };
         if let Err(error) = connection::forward(stream, &upstream, links, &self.forwarded).await {
             self.shared.note_failure(&self.config.name(), &error);
@@ -413,7 +408,10 @@ impl Handler {
         let may_be_client = is_private || likely == Some(Party::Clients);
         let is_client =
             || self.shared.peers.is_driver(caller, here) || is_own_socket(caller, here, accepted);
-        if kind == ListenerKind::Commands || (may_be_client && is_client()) {
+        if kind == ListenerKind::Commands {
+            return Ok(likely.map(PeerIdentity::Known));
+        }
+        if may_be_client && is_client() {
             return Ok(Some(PeerIdentity::Known(Party::Clients)));
         }
 

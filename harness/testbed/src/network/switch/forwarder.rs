@@ -60,7 +60,7 @@ impl Forwarder {
             let link = self.link(route);
             if has_arrived {
                 // A multicast between containers cannot be stopped, so it must disprove a cut.
-                link.counters.passed += packet.payload() as u64;
+                link.counters.count_passed(packet.payload());
             } else if let Kind::Discovery = packet.kind {
                 self.ports.send(route, frame);
             } else if link.can_skip_queue() || link.cuts.drops_packets() {
@@ -123,7 +123,7 @@ impl Forwarder {
         let counters = &mut self.link(route).counters;
         match outcome {
             Outcome::Forward => {
-                counters.passed += packet.payload() as u64;
+                counters.count_passed(packet.payload());
                 self.ports.send(route, packet.frame);
             }
             Outcome::Held(bytes) => counters.held += bytes as u64,
@@ -191,7 +191,7 @@ impl Forwarder {
                 let link = self.links.entry(self.ports.link(route)).or_default();
                 let is_open = link.cuts.action().is_none();
                 if is_open && let Some(bytes) = connection.along(route).release(&mut self.outbox) {
-                    link.counters.passed += bytes as u64;
+                    link.counters.count_passed(bytes);
                     self.next_retransmission = Some(Instant::now() + RETRANSMISSION_TIMEOUT);
                 }
             }

@@ -6,6 +6,8 @@
 use serde_json::Value as Json;
 use splitbrain_history::operation::OpKind;
 
+use super::services;
+
 /// The context in which a template is expanded.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Scope {
@@ -130,6 +132,13 @@ pub(crate) fn visit(description: &mut Json, visit: &mut dyn FnMut(&[&str], Scope
 }
 
 fn visit_at(path: &[&str], json: &mut Json, visit: &mut dyn FnMut(&[&str], Scope, &mut String)) {
+    // A service that is a target has placeholders of its own.
+    if matches!(path, ["services", name] if name.parse::<usize>().is_err())
+        && services::is_target(json)
+    {
+        return;
+    }
+
     match json {
         Json::String(text) => visit(path, scope(path), text),
         Json::Array(items) => {

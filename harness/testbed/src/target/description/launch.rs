@@ -32,9 +32,9 @@ pub struct Launch {
     /// The command lines of extra processes of each node, such as an agent, by name. A fault on the
     /// node also hits its sidecars.
     pub sidecars: BTreeMap<String, String>,
-    /// Processes that all nodes share, by name, such as a lock service. With `compose`, the list of
-    /// the services that are the nodes.
-    #[schemars(with = "Either<BTreeMap<String, Service>, Vec<String>>")]
+    /// What all nodes share, by name: a process, or any target, as in `db: postgres`. Services start
+    /// first. With `compose`, the list of the services that are the nodes.
+    #[schemars(with = "Either<BTreeMap<String, Either<Service, serde_json::Value>>, Vec<String>>")]
     pub services: Services,
     /// Environment variables of the nodes, sidecars and services, or of the Compose file.
     pub env: BTreeMap<String, String>,

@@ -208,7 +208,16 @@ impl Description {
 
     /// Returns whether any template has a placeholder whose name satisfies `is_wanted`.
     pub fn mentions(&self, is_wanted: impl Fn(&str) -> bool) -> bool {
-        template::names_in(&to_json(self)).into_iter().any(is_wanted)
+        template::names_in(&self.own_keys()).into_iter().any(is_wanted)
+    }
+
+    /// Returns the keys as JSON, without the services that are targets.
+    fn own_keys(&self) -> Json {
+        let mut keys = to_json(self);
+        if let Some(Json::Object(shared)) = keys.get_mut("services") {
+            shared.retain(|_, service| !services::is_target(service));
+        }
+        keys
     }
 
     /// Returns whether a template, a patch or the package depends on a setting.
@@ -216,7 +225,12 @@ impl Description {
         let selects_package = setting == installed::VERSION && self.general.package.is_some();
         selects_package
             || self.general.when.contains_key(setting)
-            || self.mentions(|name| name == setting)
+            || template::names_in(&to_json(self)).contains(&setting)
+    }
+
+    /// Returns whether the nodes are an application's workers, which need not listen on any port.
+    pub fn is_worker(&self) -> bool {
+        !self.has_client() && self.status.ready.as_ref().is_some_and(|ready| ready.log.is_some())
     }
 
     /// Returns whether a template gives this sidecar or service a listen address.

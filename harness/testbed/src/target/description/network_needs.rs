@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use super::{Description, Links, to_json};
+use super::{Description, Links};
 use crate::target::template;
 
 /// The names of the loopback interface, each followed by the colon before a port.
@@ -37,7 +37,8 @@ impl Description {
         if let Some(host) = self.launch.host {
             return Some(format!("the target has `host: {host}`"));
         }
-        if self.needs_own_networks().is_some() {
+        // The usual port of a service that is a target is forwarded from each node's localhost.
+        if self.needs_own_networks().is_some() || self.launch.services.targets().next().is_some() {
             return None;
         }
         self.localhost_with_port().map(|host| format!("the target names a port at {host}"))
@@ -64,7 +65,7 @@ impl Description {
     }
 
     fn text_without_prose(&self) -> String {
-        let mut keys = to_json(self);
+        let mut keys = self.own_keys();
         for prose in ["about", "install"] {
             keys[prose].take();
         }

@@ -70,11 +70,16 @@ pub fn embedded_targets() -> &'static KnownTargets {
 
 /// Prepares a suite's target for runs: finds its programs, and runs its `version` and `check`.
 pub fn open(spec: &TargetSpec) -> Result<Arc<Target>, Diagnostic> {
+    open_after(spec, 0)
+}
+
+/// Like [`open`], for a service whose processes follow `offset` others.
+pub(crate) fn open_after(spec: &TargetSpec, offset: u16) -> Result<Arc<Target>, Diagnostic> {
     let description = spec.kind_in(&EMBEDDED).ok_or_else(|| Diagnostic {
         message: format!("unknown target {}", spec.kind),
         help: "`splitbrain list targets` prints all targets".to_string(),
     })?;
-    Ok(Arc::new(Target::open(spec, description)?))
+    Ok(Arc::new(Target::open(spec, description, offset)?))
 }
 
 /// Returns the embedded descriptions, with the profiles, bugs and switches of the built-in store.

@@ -6,6 +6,7 @@ use serde_json::Value as Json;
 
 use super::anchor::anchor_files;
 use super::by_url;
+use super::spec::TargetSpec;
 use crate::config::{self, Document, DocumentError, Problem, from_json, similar};
 use crate::results::nofollow::{Access, Dir};
 use crate::target::description::merge::merge;
@@ -14,7 +15,7 @@ use crate::target::{KnownTargets, template};
 
 /// The keys that need local processes in addition to [`LOCAL_KEYS`], separated by spaces. Scripts, and
 /// requests that run them, expect the programs and the data on this machine.
-const MORE_LOCAL_KEYS: &str = "nodes kinds services env files vars before host version check package install console \
+const MORE_LOCAL_KEYS: &str = "nodes client-port kinds services env files vars before host version check package install console \
     backup on-disk snapshots members voters learners add promote-learner remove exits-when-removed rejoin-empty";
 
 /// The keys that would reconfigure a cluster that is not ours.
@@ -38,13 +39,45 @@ impl Source<'_> {
         kinds: &KnownTargets,
         including: &[PathBuf],
     ) -> Result<Description, DocumentError> {
-        let whole = match &self.own.general.like {
+        let mut whole = match &self.own.general.like {
             Some(like) => self.inherit(&self.base(like, kinds, including)?)?,
             None => self.resolve_files(to_json(self.own))?,
         };
+        for (name, written) in self.own.launch.services.targets() {
+            whole["services"][name] = self.resolve_service(name, written, kinds, including)?;
+        }
+
         from_json(&whole).map_err(|why| {
             self.error("like", why, "docs/reference/targets.md explains `like`".into())
         })
+    }
+
+    /// Resolves a service that the user has described, here or in a file, so that a saved plan needs no other
+    /// file. A shipped target keeps its name.
+    fn resolve_service(
+        &self,
+        name: &str,
+        written: &Json,
+        kinds: &KnownTargets,
+        including: &[PathBuf],
+    ) -> Result<Json, DocumentError> {
+        let source = Source { at: self.at.key("services"), ..*self };
+        let help = "write a target from `splitbrain list targets`, or `run` and `ready` for a single process";
+        let mut spec: TargetSpec =
+            from_json(written).map_err(|why| source.error(name, why, help.into()))?;
+
+        let mut description = match &spec.own {
+            Some(own) => {
+                Source { at: source.at.key(name), own, ..*self }.resolve(kinds, including)?
+            }
+            None if is_yaml(spec.kind.as_ref()) => source.base(&spec.kind, kinds, including)?,
+            None => return Ok(written.clone()),
+        };
+        description.general.name.get_or_insert(name.to_string());
+        if spec.nodes == 0 {
+            spec.nodes = description.size().unwrap_or(1);
+        }
+        Ok(serde_json::to_value(spec.with_description(description, kinds)).expect("plain data"))
     }
 
     /// Returns `base`, patched with the keys that are written here.

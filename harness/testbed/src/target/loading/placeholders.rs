@@ -175,6 +175,13 @@ impl NameChecker<'_> {
         let Launch { services, sidecars, .. } = &self.description.launch;
         let words: Vec<&str> = name.split('.').collect();
 
+        // The processes of a service that is a target are not known here.
+        if let [service, ref rest @ ..] = words[..]
+            && services.is_target(service)
+        {
+            return rest.iter().any(|word| ["client", "dial", "folder", "data"].contains(word));
+        }
+
         let mut rest = &words[..];
         if self.selects_nodes(rest[0], has_member) {
             rest = &rest[1..];

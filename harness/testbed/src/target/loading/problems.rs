@@ -13,6 +13,7 @@ use super::placeholders::reserved_names;
 use super::spec::TargetSpec;
 use crate::config::{self, Problem};
 use crate::results::nofollow;
+use crate::target::COMMANDS;
 use crate::target::description::network_needs::RealAddress;
 use crate::target::description::request::Request;
 use crate::target::description::{
@@ -172,6 +173,14 @@ impl Validator<'_> {
         let description = self.description;
         let Launch { run, kinds, .. } = &description.launch;
         let has_own_commands = !kinds.is_empty() && kinds.iter().all(|kind| kind.run.is_some());
+        if description.launch.services.targets().next().is_some()
+            && !description.has_own_processes()
+        {
+            self.add(
+                &["services"],
+                "a service can be a target only if the nodes are local processes",
+            );
+        }
         if run.is_none() && !has_own_commands && description.has_own_processes() {
             self.add(&["name"], "a target needs `run`, the command that starts a node");
         }
@@ -308,8 +317,11 @@ impl Validator<'_> {
         for name in sidecars.keys() {
             self.check_file_name("sidecars", name);
         }
-        for name in services.keys() {
+        for name in services.keys().chain(services.targets().map(|(name, _)| name)) {
             self.check_file_name("services", name);
+            if name == COMMANDS {
+                self.add(&["services", name], "`commands` is the name of your workload's commands");
+            }
         }
     }
 
@@ -403,7 +415,7 @@ impl Validator<'_> {
 
     /// Checks that a target without `compose` has none of the keys that need it.
     fn check_no_compose_keys(&mut self) {
-        let mut misplaced = given_keys(self.description, &["client-port", "dependencies"]);
+        let mut misplaced = given_keys(self.description, &["dependencies"]);
         if !self.description.launch.services.nodes().is_empty() {
             misplaced.push("services");
         }

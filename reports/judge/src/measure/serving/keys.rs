@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 use std::ops::Range;
 
 use splitbrain_history::operation::Reply;
-use splitbrain_history::{History, Micros, Operation};
+use splitbrain_history::{History, Kind, Micros, Operation};
 use splitbrain_record::{EventRecord, Phase};
 use splitbrain_workloads::rewrite;
 
@@ -24,8 +24,12 @@ pub fn of_keys(events: &[EventRecord], history: &History) -> Service {
     let restart = time_of(events, Phase::Restart).unwrap_or(END);
     let reads = invoked_in(history, Micros(0)..rewriting);
     let rewrites = invoked_in(history, rewriting..restart);
-    let after_faults =
-        [of_rewrites(&rewrites, &deadline), of_reads(&reads, &deadline), of_watches(&rewrites)];
+    let kind = &history.header.kind;
+    let after_faults = [
+        of_rewrites(kind, &rewrites, &deadline),
+        of_reads(&reads, &deadline),
+        of_watches(&rewrites),
+    ];
 
     worst(after_faults.into_iter().chain([after_restart(events, history)]))
 }
@@ -38,7 +42,10 @@ fn after_restart(events: &[EventRecord], history: &History) -> Service {
     );
 
     let context = |what| format!("after the final restart of all nodes, {what}");
-    match worst([of_last_reads(reads, &deadline), of_rewrites(rewrites, &deadline)]) {
+    match worst([
+        of_last_reads(reads, &deadline),
+        of_rewrites(&history.header.kind, rewrites, &deadline),
+    ]) {
         Service::Restored => Service::Restored,
         Service::Unproven(what) => Service::Unproven(context(what)),
         Service::Failed(what) => Service::Failed(context(what)),
@@ -60,10 +67,11 @@ fn of_last_reads(operations: &[&Operation], deadline: &Deadline) -> Service {
 }
 
 /// Each key must accept its rewrite in the end.
-fn of_rewrites(operations: &[&Operation], deadline: &Deadline) -> Service {
+fn of_rewrites(kind: &Kind, operations: &[&Operation], deadline: &Deadline) -> Service {
     let mut attempts = BTreeMap::new();
     for write in operations.iter().filter(|write| !write.op.is_read()) {
-        attempts.entry(write.op.key()).or_insert((write, write)).1 = write;
+        let subject = rewrite::subject(kind, write.op.key());
+        attempts.entry(subject).or_insert((write, write)).1 = write;
     }
 
     let failed = attempts.values().filter(|(_, last)| !rewrite::is_done(&last.outcome));

@@ -208,7 +208,12 @@ impl Fault for Partition {
         let mut problems = self.form.problems(nodes);
 
         let needed = self.form.nodes_needed();
-        if nodes < needed {
+        // A single process can be cut off from its clients, its services or its users.
+        let has_other_links =
+            self.scope != Scope::Peers || self.role().is_some_and(|role| role.name().is_some());
+        let is_isolation =
+            matches!(self.form, PartitionForm::Isolate(_) | PartitionForm::OneWay(_));
+        if nodes < needed && !(is_isolation && has_other_links) {
             let message = format!(
                 "a partition of this form needs at least {needed} nodes, the cluster has {nodes}"
             );

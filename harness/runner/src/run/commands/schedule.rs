@@ -1,0 +1,128 @@
+//! Finds the user's commands, and lets the seed choose among them.
+
+use std::collections::BTreeSet;
+use std::path::{Path, PathBuf};
+
+use anyhow::bail;
+use parking_lot::Mutex;
+use rand::seq::{IndexedRandom as _, SliceRandom as _};
+use splitbrain_history::seed::Stream;
+use splitbrain_record::{CommandKind, Diagnostic, Event};
+use splitbrain_testbed::cluster::Place;
+use splitbrain_workloads::CommandsSpec;
+
+use crate::run::ActiveRun;
+use crate::suite::template::{self, Command};
+
+/// The commands that the seed has chosen for a run.
+pub(super) struct Schedule {
+    pub(super) first: Option<Command>,
+    pub(super) drivers: Drivers,
+    pub(super) anytime: Vec<Rotation>,
+    pub(super) finals: Vec<Command>,
+}
+
+pub(super) enum Drivers {
+    Only(Command),
+    Repeated(Rotation),
+}
+
+/// Repeats commands in rounds, each in a new random order, so that even a short run reaches all of them.
+pub(super) struct Rotation(Mutex<Box<dyn Iterator<Item = Command> + Send>>);
+
+impl Rotation {
+    fn new(mut commands: Vec<Command>, mut random: Stream) -> Rotation {
+        let rounds = std::iter::from_fn(move || {
+            commands.shuffle(&mut random);
+            (!commands.is_empty()).then(|| commands.clone())
+        });
+        Rotation(Mutex::new(Box::new(rounds.flatten())))
+    }
+
+    pub(super) fn next(&self) -> Option<Command> {
+        self.0.lock().next()
+    }
+}
+
+impl Schedule {
+    pub(super) fn draw(commands: &[Command], mut random: Stream) -> Schedule {
+        use CommandKind::*;
+        let of = |kinds: &[CommandKind]| {
+            Vec::from_iter(commands.iter().filter(|command| kinds.contains(&command.kind)).cloned())
+        };
+
+        let drivers =
+            match of(&[ParallelDriver, SerialDriver, SingletonDriver, Line]).choose(&mut random) {
+                Some(drawn) if drawn.kind.is_only_driver() => Drivers::Only(drawn.clone()),
+                _ => Drivers::Repeated(Rotation::new(
+                    of(&[ParallelDriver, SerialDriver]),
+                    random.clone(),
+                )),
+            };
+        let first = of(&[First]).choose(&mut random).cloned();
+        let anytime =
+            of(&[Anytime]).into_iter().map(|check| Rotation::new(vec![check], random.clone()));
+        Schedule { first, drivers, anytime: anytime.collect(), finals: of(&[Finally, Eventually]) }
+    }
+}
+
+/// Returns the commands of a run whose cluster is ready, sorted by kind and name.
+pub(super) async fn find(spec: &CommandsSpec, run: &ActiveRun<'_>) -> anyhow::Result<Vec<Command>> {
+    if !spec.is_in_containers(run.cluster.containers().is_ok()) {
+        return Ok(template::commands(spec)?);
+    }
+
+    let mut commands = in_containers(spec, run).await?;
+    commands.sort_by_key(|command| (command.kind, command.name.clone()));
+
+    // We cannot know whether a project sends this message, so its absence is not an error.
+    let limit = run.target.description().timeouts().start;
+    if tokio::time::timeout(limit, run.cluster.assertions().await_setup()).await.is_err() {
+        let note = format!("no container reported `setup_complete` within {} s", limit.as_secs());
+        run.events.emit(Event::Note(note));
+    }
+    Ok(commands)
+}
+
+/// Returns one test template of a Compose project. A template's commands can be spread over several containers.
+async fn in_containers(spec: &CommandsSpec, run: &ActiveRun<'_>) -> anyhow::Result<Vec<Command>> {
+    let service = spec.service().map(|name| (name, run.target.named_processes()[name][0]));
+    let (processes, directory) = match service {
+        Some((_, process)) => (vec![process], Path::new(CommandsSpec::TEMPLATES).join("v1")),
+        None => (run.target.own_processes().collect(), spec.directory.clone()),
+    };
+
+    let mut commands = Vec::new();
+    for process in processes {
+        let files = run.cluster.containers()?.programs(process, &directory).await?;
+        commands.extend(
+            files.iter().filter_map(|file| template::in_file(file, Place::Container(process))),
+        );
+    }
+
+    let template_of = |command: &Command| Some(command.file.as_ref()?.parent()?.to_path_buf());
+    let with_load = commands.iter().filter(|command| command.kind.is_in_load());
+    let templates: BTreeSet<PathBuf> = with_load.filter_map(template_of).collect();
+    if let Some(chosen) = Vec::from_iter(templates).choose(&mut run.plan.seed.stream("template")) {
+        commands.retain(|command| template_of(command).as_ref() == Some(chosen));
+    }
+
+    match (service, &spec.run) {
+        (Some((_, process)), Some(line)) => {
+            commands.retain(|command| !command.kind.is_driver());
+            commands.extend(template::in_line(line, spec, Place::Container(process)));
+        }
+        _ if commands.iter().any(|command| command.kind.is_in_load()) => {}
+        // A project without a template has its workload as the entrypoint of a container.
+        (Some((name, process)), None) => {
+            run.cluster.adopt_entrypoint(process);
+            let (kind, place) = (CommandKind::SingletonDriver, Place::Entrypoint(process));
+            commands.push(Command { name: name.to_string(), kind, file: None, place });
+        }
+        (None, _) => bail!(Diagnostic::new(
+            format!("no container has a test template in {}", directory.display()),
+            "list the container in the target's `dependencies`; if its entrypoint is the workload, write `in: service:NAME`",
+        )),
+    }
+    Ok(commands)
+}

@@ -1,0 +1,154 @@
+//! Validates the services that are targets, and the names by which faults select processes.
+
+use std::collections::BTreeMap;
+
+use splitbrain_testbed::config::{Path, Problems, similar};
+use splitbrain_testbed::target::description::Description;
+use splitbrain_testbed::target::loading::spec::TargetSpec;
+use splitbrain_testbed::target::{COMMANDS, KnownTargets};
+
+use super::target;
+use crate::faults::{KEYWORDS, Selector};
+use crate::suite::Run;
+use crate::suite::fault::FaultSpec;
+
+/// A target with its settings applied.
+pub(super) struct Configured {
+    pub(super) spec: TargetSpec,
+    pub(super) description: Description,
+}
+
+impl Configured {
+    /// Settings that cannot be applied are reported with the target.
+    fn new(spec: TargetSpec, kinds: &KnownTargets) -> Configured {
+        let written = spec.kind_in(kinds).cloned().unwrap_or_default();
+        let description =
+            written.with(&spec.with_defaults(kinds).all_settings()).unwrap_or(written);
+        Configured { spec, description }
+    }
+
+    fn services(&self, kinds: &KnownTargets) -> Result<BTreeMap<String, TargetSpec>, String> {
+        self.description.service_targets(&self.spec.with_defaults(kinds).all_settings(), kinds)
+    }
+}
+
+/// The clusters of one test: its target, the services that are targets, and the user's commands.
+pub(super) struct Clusters {
+    main: Configured,
+    services: BTreeMap<String, Configured>,
+}
+
+impl Clusters {
+    pub(super) fn new(run: &Run, spec: &TargetSpec, kinds: &KnownTargets) -> Clusters {
+        let main = Configured::new(spec.clone(), kinds);
+        let mut services = main.services(kinds).unwrap_or_default();
+        if run.workload.is_commands() && !main.description.runs_commands() {
+            services.insert(COMMANDS.to_string(), TargetSpec::commands());
+        }
+
+        let services =
+            services.into_iter().map(|(name, spec)| (name, Configured::new(spec, kinds)));
+        Clusters { main, services: services.collect() }
+    }
+
+    /// Returns the cluster in which a fault chooses its victims.
+    pub(super) fn hit_by(&self, spec: &FaultSpec) -> &Configured {
+        let name = spec.fault.named(spec.schedule.trigger.as_ref());
+        name.and_then(|name| self.services.get(&name)).unwrap_or(&self.main)
+    }
+
+    /// Checks the names in the faults of a run, and in their triggers.
+    pub(super) fn check(&self, problems: &mut Problems, path: &Path, run: &Run) {
+        for (path, spec) in target::all_faults(path, run) {
+            let awaited = spec.schedule.triggers().flat_map(|trigger| trigger.sequence());
+            let of_events =
+                awaited.filter_map(|awaited| awaited.node).map(|node| ("trigger", node));
+            let key = if spec.fault.kind() == "partition" { "isolate" } else { "node" };
+
+            for (key, selector) in
+                spec.fault.role().map(|role| (key, role)).into_iter().chain(of_events)
+            {
+                if let Err((message, help)) = self.check_selector(&selector) {
+                    problems.add(path.key(key), message).help(help);
+                }
+            }
+        }
+    }
+
+    fn check_selector(&self, selector: &Selector) -> Result<(), (String, String)> {
+        match selector {
+            Selector::Named(name) => self.main.check_name(name, self.services.keys()),
+            Selector::Within(name, inner) => match (self.services.get(name), &**inner) {
+                (Some(service), Selector::Named(name)) => {
+                    service.check_name(name, std::iter::empty())
+                }
+                (Some(_), Selector::Within(..) | Selector::Region(_) | Selector::Source) => Err((
+                    format!("`{inner}` has no meaning in a service"),
+                    format!("write `{name}.leader` or `{name}.n1`"),
+                )),
+                (Some(_), _) => Ok(()),
+                (None, _) => Err((
+                    format!("`{name}` is not a service that is a target"),
+                    format!("add it to the target, as in `services: {{ {name}: store }}`"),
+                )),
+            },
+            _ => Ok(()),
+        }
+    }
+}
+
+impl Configured {
+    fn check_name<'a>(
+        &self,
+        name: &str,
+        services: impl Iterator<Item = &'a String>,
+    ) -> Result<(), (String, String)> {
+        let mut names = Vec::from_iter(services.cloned());
+        names.extend(self.description.named_processes(&self.spec).into_keys());
+        if names.iter().any(|known| known == name) {
+            return Ok(());
+        }
+
+        names.retain(|known| !known.starts_with(&self.spec.kind));
+        let quoted = String::from_iter(names.iter().map(|name| format!(", `{name}`")));
+        let fallback = format!("expected {KEYWORDS}{quoted} or a node such as `n2`");
+        let candidates = KEYWORDS
+            .split(['`', ',', ' '])
+            .filter(|word| !word.is_empty())
+            .chain(names.iter().map(String::as_str));
+        let help = similar(name, candidates, &fallback).unwrap_or(fallback);
+        Err((format!("no role or process is named `{name}`"), help))
+    }
+}
+
+/// Checks the services of the target at `path` that are targets themselves.
+pub(super) fn check_services(
+    problems: &mut Problems,
+    path: &Path,
+    spec: &TargetSpec,
+    kinds: &KnownTargets,
+) {
+    let path = path.key("services");
+    let services = match Configured::new(spec.clone(), kinds).services(kinds) {
+        Ok(services) => services,
+        Err(why) => {
+            problems.add(path, why).help("for example, write `db: { store: { nodes: 3 } }`");
+            return;
+        }
+    };
+
+    for (name, service) in services {
+        let description = service.kind_in(kinds).expect("it was found");
+        if description.launch.services.targets().next().is_some()
+            || !description.has_own_processes()
+        {
+            problems
+                .add(path.key(&name), format!("the target `{}` cannot be a service", service.kind))
+                .help(
+                    "a service must run as local processes, and its own services cannot be targets",
+                );
+        } else {
+            target::check(problems, &path.key(&name), &service, kinds);
+        }
+    }
+}

@@ -1,0 +1,176 @@
+//! The clusters that run beside the target's own: the services that are targets, and the user's commands.
+//!
+//! Each is a [`Cluster`] on this machine, with its own description, status and driver. All share the run's network,
+//! its events and its numbering of processes. A service sees its own directory, in which it is `n1` to `nN`:
+//!
+//! ```text
+//! services/db/nodes/n1 -> nodes/n4
+//! ```
+
+use std::net::SocketAddr;
+use std::os::unix::fs::symlink;
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+
+use anyhow::{Context as _, bail};
+use splitbrain_history::operation::NodeId;
+use splitbrain_record::Diagnostic;
+
+use super::Cluster;
+use super::addresses::{self, Site};
+use crate::placement::Kind;
+use crate::target::{COMMANDS, Routes, Target, Topology};
+
+/// A service whose processes have their addresses.
+pub(super) struct Service {
+    pub(super) name: String,
+    pub(super) target: Arc<Target>,
+    pub(super) topology: Topology,
+}
+
+/// Returns the directory that a service takes for that of the run.
+pub(super) fn directory(site: &Site<'_>, name: &str) -> PathBuf {
+    site.root.join("services").join(name)
+}
+
+impl Service {
+    /// Assigns the addresses of a service, and creates its directory.
+    pub(super) async fn assign(
+        name: &str,
+        target: Arc<Target>,
+        site: &Site<'_>,
+    ) -> anyhow::Result<Service> {
+        check_network(name, &target, site)?;
+
+        let directory = directory(site, name);
+        let topology = addresses::assign(&target, site, &directory).await?;
+        std::fs::create_dir_all(directory.join("nodes"))?;
+        for (process, endpoints) in &topology.nodes {
+            symlink(Path::new("../../../nodes").join(process.to_string()), &endpoints.folder)
+                .with_context(|| format!("cannot create {}", endpoints.folder.display()))?;
+        }
+        Ok(Service { name: name.to_string(), target, topology })
+    }
+}
+
+/// Checks that a service can run on the network that the target has chosen.
+fn check_network(name: &str, service: &Target, site: &Site<'_>) -> anyhow::Result<()> {
+    let description = service.description();
+    if name != COMMANDS && !site.placement.is_on_this_machine() {
+        let message = format!("the service `{name}` is a target, which cannot run on other hosts");
+        bail!(Diagnostic::new(
+            message,
+            "remove `hosts`, or describe the service with `run` and `ready`"
+        ));
+    }
+    if site.placement.0 == Kind::Namespaces
+        && let Some(why) = description.needs_shared_network()
+    {
+        let message = format!("the service `{name}` needs this machine's network, because {why}");
+        bail!(Diagnostic::new(message, "add `links: proxies` to the target"));
+    }
+    if let Some(what) = description.needs_own_networks() {
+        site.placement.require_switch(&format!("{what} in the service `{name}`"))?;
+    }
+    Ok(())
+}
+
+/// Opens the proxies through which the target's processes reach the services, and the commands reach everything.
+/// On a switch they all use the real addresses.
+pub(super) fn connect(
+    site: &Site<'_>,
+    main: &mut Topology,
+    services: &mut [Service],
+    has_proxies: bool,
+) -> anyhow::Result<()> {
+    if site.placement.0 == Kind::Namespaces {
+        return Ok(());
+    }
+
+    let servers = services.iter().filter(|service| service.name != COMMANDS);
+    let mut ports = Vec::from_iter(servers.flat_map(|service| all_ports(&service.topology)));
+    for caller in Vec::from_iter(main.nodes.keys().copied()) {
+        let dialler = main.parent(caller);
+        let routes = route(&ports, |node, port| site.proxies.port_to(dialler, node, port))?;
+        main.nodes.entry(caller).and_modify(|endpoints| endpoints.routes = routes);
+    }
+
+    ports.extend(all_ports(main).filter(|_| has_proxies));
+    for service in services.iter_mut().filter(|service| service.name == COMMANDS) {
+        let commands = service.topology.first();
+        let routes =
+            route(&ports, |node, port| site.proxies.port_for_commands(commands, node, port))?;
+        service.topology.nodes.entry(commands).and_modify(|endpoints| endpoints.routes = routes);
+    }
+    Ok(())
+}
+
+fn all_ports(topology: &Topology) -> impl Iterator<Item = (NodeId, SocketAddr)> {
+    topology.nodes.keys().flat_map(|process| topology.ports_of(*process))
+}
+
+fn route<E>(
+    ports: &[(NodeId, SocketAddr)],
+    open: impl Fn(NodeId, SocketAddr) -> Result<SocketAddr, E>,
+) -> Result<Routes, E> {
+    ports.iter().map(|&(node, port)| Ok((port, open(node, port)?))).collect()
+}
+
+impl Cluster {
+    /// Returns the cluster to which a process belongs.
+    pub(super) fn owner(&self, process: NodeId) -> &Cluster {
+        let owns = |service: &&Arc<Cluster>| service.topology.nodes.contains_key(&process);
+        self.services.values().find(owns).map_or(self, |service| service)
+    }
+
+    /// Returns this cluster, and then its services.
+    pub(super) fn with_services(&self) -> impl Iterator<Item = &Cluster> {
+        std::iter::once(self).chain(self.services.values().map(|service| &**service))
+    }
+
+    /// Returns the services other than the user's commands, with their names.
+    pub(super) fn servers(&self) -> impl Iterator<Item = (&String, &Arc<Cluster>)> {
+        self.services.iter().filter(|(name, _)| *name != COMMANDS)
+    }
+
+    /// Starts the services, and waits until each has a leader if it needs one.
+    pub(super) async fn launch_services(&self) -> anyhow::Result<()> {
+        for (name, service) in &self.services {
+            let launched = async {
+                Box::pin(service.launch_all()).await?;
+                service.start_polling().await;
+                service.await_service().await
+            };
+            launched.await.with_context(|| format!("the service `{name}` did not start"))?;
+        }
+        Ok(())
+    }
+
+    async fn await_service(&self) -> anyhow::Result<()> {
+        let limit = self.target.description().timeouts().start;
+        let mut status = self.status();
+        let is_ready = tokio::select! {
+            ready = tokio::time::timeout(limit, status.wait_for(|status| status.is_ready())) => ready.is_ok(),
+            exit = self.exit_before_ready() => bail!(exit),
+        };
+        if is_ready {
+            return Ok(());
+        }
+
+        let silent = self.status().borrow().silent_nodes();
+        match silent.first() {
+            Some(node) => bail!(self.why_not_ready(*node).await),
+            None => bail!("its nodes did not agree on a leader within {} s", limit.as_secs()),
+        }
+    }
+
+    /// Gives the services their time to recover from the faults. If one does not, its users will show that.
+    pub async fn settle_services(&self) {
+        for (_, service) in self.servers() {
+            let limit = service.target.description().timeouts().settle;
+            tokio::time::timeout(limit, service.status().wait_for(|status| status.is_ready()))
+                .await
+                .ok();
+        }
+    }
+}
