@@ -8,6 +8,7 @@ use std::process::ExitCode;
 
 use clap::Parser;
 use splitbrain_node::NodeArgs;
+use splitbrain_runner::run::images::sandbox;
 use splitbrain_testbed::file_layer::{self, DiskArgs};
 use splitbrain_testbed::ssh::agent;
 use splitbrain_testbed::{compose, kubernetes};
@@ -38,6 +39,7 @@ fn main() -> ExitCode {
     match std::env::args_os().nth(1).unwrap_or_default().to_str() {
         Some("node") => splitbrain_node::run(Node::parse_from(arguments).arguments),
         Some("disk") => file_layer::run(Disk::parse_from(arguments).arguments),
+        Some(sandbox::COMMAND) => sandbox::main(),
         Some(agent::COMMAND) => agent::main(std::io::stdout()),
         Some(compose::agent::COMMAND) => {
             compose::agent::main(std::io::stdin(), std::io::stdout(), std::io::stderr())

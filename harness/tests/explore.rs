@@ -3,7 +3,7 @@
 use std::fs;
 
 use crate::broken_stores::{ENVIRONMENT, FAIL, PASS, Toy, UNDECIDED, USAGE};
-use crate::crash_points::ends;
+use crate::crash_images::ends;
 
 /// Shapes with one harm each, so that the test does not depend on what a search draws.
 const SHAPES: &str = "

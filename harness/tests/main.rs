@@ -20,7 +20,7 @@ mod cluster;
 mod command;
 mod compose;
 mod convergence;
-mod crash_points;
+mod crash_images;
 mod crashes;
 mod descriptions;
 mod docs;

@@ -77,6 +77,9 @@ class Seeded:
 
     def shows_in(self, run, directory):
         ignored = set() if run["is_rerun"] else TIME_LIMITS
+        # An image was written with the bug, so a control would not help. The store without bugs passes on all its own.
+        if run.get("cut"):
+            return symptoms(run) - ignored
         return symptoms(run) - ignored and not findings_without_bug(self.switch, run["plan"], directory) - ignored
 
 
@@ -84,8 +87,7 @@ LOST = ("lost-write", "divergence")
 SIBLINGS = "eventual=siblings"
 # By default this profile keeps a counter in a register, which loses additions without any bug.
 MULTI_LEADER = "profile=couchdb counters=crdt"
-# conda-forge has this release. It must be on PATH under this name.
-OLD_ETCD = "etcd --set program=etcd-3.4.3"
+OLD_ETCD = "etcd@3.4.3"
 BUGS = [
     Published("etcd/20418", "etcd", ("stale-read",), unless=LOST),
     Published("etcd/15271", "etcd", ("duplicate",), unless=("divergence",)),
@@ -96,6 +98,9 @@ BUGS = [
     Published("etcd-3.4.3/10219", OLD_ETCD, ("came-back",), why="is out of range"),
     Published("etcd-3.4.3/11613", OLD_ETCD, ("resurrected", "divergence"), plan="name: defragment"),
     Published("etcd-3.4.3/18810", OLD_ETCD, ("no-crash",), why="nil pointer", plan="syscall:|disk-(full|error):"),
+    Published("etcd-3.4.3/22340", f"{OLD_ETCD} --posix", ("no-crash",), why="snap.db|snapshot file|database snapshot", only_crash_points=True),
+    Published("nats/8475", "nats@2.12.1 --shape sync-always", ("lost-write",), plan="value-size", only_crash_points=True),
+    Published("zookeeper/2354", "zookeeper@3.9.6", ("no-crash",), why="older than the last zxid", only_crash_points=True),
     Published("nats/7567", "nats@2.12.1", ("lost-write",), plan="disk-(loss|torn):"),
     Published("postgres-12.3/write-skew", "postgres@12.3", ("g2",)),
     Published("postgres/long-fork", "postgres", ("g-nonadjacent",), plan="clients: stay"),
@@ -140,13 +145,14 @@ def findings(record):
 def logged_runs(directory):
     """Returns the runs of the search in a directory, with what is needed to recognize a bug."""
     runs = read_lines(directory / "latest/campaign.jsonl")[1:]
+    suites = {run["name"]: run.get("suite", "") for run in runs}
     for run in runs:
-        failure = run["failure"] if run["result"] == "fail" else {"symptoms": [], "suite": ""}
+        failure = run["failure"] if run["result"] == "fail" else {"symptoms": []}
         run["symptoms"] = [observation["symptom"] for observation in failure["symptoms"]]
         run["gates"] = " ".join(f"{observation['what']} {observation['fatal_line']}" for observation in failure["symptoms"])
         run["is_rerun"] = run["name"] != run["plan"]
-        run["plan"] = failure["suite"]
-        run["shape"] = {"composed": " ".join(run["parts"][1:5]), "crash-point": run["parts"][-1]}.get(run["parts"][0], run["parts"][0])
+        run["plan"] = suites[run["plan"]]
+        run["shape"] = {"composed": " ".join(run["parts"][1:5])}.get(run["parts"][0], "crash image" if run.get("cut") else run["parts"][0])
     return runs
 
 

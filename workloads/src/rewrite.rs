@@ -5,8 +5,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 
 use splitbrain_history::operation::{
-    ClientId, Condition, Key, NodeId, Op, Outcome, Reply, RequestKey, Step, StepReply, Token,
-    Transaction, Value,
+    ClientId, Condition, Key, NodeId, Op, Outcome, Reason, Reply, RequestKey, Step, StepReply,
+    Token, Transaction, Value,
 };
 use splitbrain_history::{History, Kind, Micros, Operation};
 
@@ -181,6 +181,12 @@ fn keys_under_test(write: &Operation) -> Vec<&Key> {
 }
 
 impl LastWrite {
+    /// Stands in for the last write of a history that has none. `op` is a write of the workload.
+    pub fn unsent(kind: &Kind, op: Op, node: NodeId) -> LastWrite {
+        let outcome = Outcome::Fail(Reason::new(Reason::NOT_SENT));
+        LastWrite { key: op.key().clone(), op, outcome, node, kind: kind.clone() }
+    }
+
     /// Returns `None` if the workload must not write the key again, because it does a job only once.
     fn new(history: &History, key: &Key, write: &Operation) -> Option<LastWrite> {
         let kind = &history.header.kind;

@@ -14,6 +14,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::inodes::path_to;
 use crate::layer::{Layer, is_killed};
+use crate::recording::Change;
 
 /// One call of a program's thread.
 #[derive(Clone, Copy, Debug, Serialize, Deserialize)]
@@ -64,8 +65,14 @@ pub(crate) fn serve(orders: &Path, layer: Arc<Layer>) -> io::Result<()> {
 /// Executes one call, and responds with its error number, or 0.
 fn answer(mut harness: UnixStream, layer: &Layer) -> io::Result<()> {
     let result = match serde_json::from_reader(&harness)? {
-        LayerCall::SyncAll { thread } => layer.disk.sync_everything(|| is_killed(thread)),
-        LayerCall::CreateRoot { thread, mode } => layer.root.create(thread, mode),
+        LayerCall::SyncAll { thread } => layer.recorder.change(
+            || layer.disk.sync_everything(|| is_killed(thread)),
+            |recording, ()| recording.add(Change::SyncAll),
+        ),
+        LayerCall::CreateRoot { thread, mode } => layer.recorder.change(
+            || layer.root.create(thread, mode),
+            |recording, ()| recording.add_new(&layer.root.path),
+        ),
     };
     write!(harness, "{}", result.err().map_or(0, |error| i32::from(layer.errno(error))))
 }

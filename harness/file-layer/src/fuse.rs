@@ -15,9 +15,9 @@ use fuser::{
     ReplyDirectory, ReplyEmpty, ReplyEntry, ReplyIoctl, ReplyLseek, ReplyOpen, ReplyStatfs,
     ReplyStatx, ReplyWrite, ReplyXattr, Request, StatxAttr, StatxMask, TimeOrNow, WriteFlags,
 };
-use rustix::fs::{FallocateFlags, readlinkat, statvfs};
+use rustix::fs::{readlinkat, statvfs};
 
-use crate::layer::{AttributeChanges, Entry, Layer, NewFile, is_killed};
+use crate::layer::{AttributeChanges, Entry, Layer, NewFile};
 
 /// How long the kernel may cache attributes and names: not at all, because other processes change
 /// the real directory.
@@ -72,11 +72,7 @@ impl Adapter {
     }
 
     fn sync(&self, reply: ReplyEmpty, handle: FileHandle, caller: u32) {
-        let file = self.0.opened(handle);
-        self.reply_empty(
-            reply,
-            file.and_then(|file| self.0.disk.sync_journal(&file, || is_killed(caller))),
-        );
+        self.reply_empty(reply, self.0.sync(handle, caller));
     }
 }
 
@@ -305,12 +301,7 @@ impl Filesystem for Adapter {
         mode: i32,
         reply: ReplyEmpty,
     ) {
-        let mode = FallocateFlags::from_bits_retain(mode as u32);
-        let file = self.0.opened(handle);
-        self.reply_empty(
-            reply,
-            file.and_then(|file| self.0.disk.allocate(&file, mode, offset..offset + length)),
-        );
+        self.reply_empty(reply, self.0.allocate(handle, mode as u32, offset..offset + length));
     }
 
     fn lseek(

@@ -9,7 +9,8 @@
 //!
 //! It follows ext4 and XFS where they guarantee more than POSIX: syncing any file or directory also makes all
 //! earlier directory changes durable, because their journals are written in order. File contents need a sync
-//! of their own file. Start with [`serve`]; the harness mounts the file system.
+//! of their own file. Start with [`serve`]; the harness mounts the file system. For crash images, the layer also
+//! writes a [`recording`].
 
 mod forwarded;
 mod fuse;
@@ -17,10 +18,11 @@ pub mod health;
 mod inodes;
 mod ioctl;
 mod layer;
+pub mod recording;
 mod root;
 mod sockets;
+mod write_back;
 
-use std::collections::VecDeque;
 use std::io::ErrorKind;
 use std::os::fd::OwnedFd;
 use std::path::Path;
@@ -36,9 +38,11 @@ use splitbrain_disk::FaultyDisk;
 pub use forwarded::LayerCall;
 use fuse::Adapter;
 use layer::Layer;
+use recording::{Change, Recorder};
 use root::Root;
 pub use root::belongs_to_layer;
 pub use splitbrain_disk::{JOURNAL_FILE, KEPT_DIRECTORY};
+use write_back::{COMMIT_INTERVAL, WriteBack};
 
 /// The number of threads that answer the kernel. A sync that has to wait gets a further one.
 const THREADS: usize = 4;
@@ -46,28 +50,32 @@ const THREADS: usize = 4;
 /// How long the server of the previous start may take to exit after its program has.
 const PREVIOUS_SERVER_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// The interval between journal commits (`commit` in ext4(5)).
-const COMMIT_INTERVAL: Duration = Duration::from_secs(5);
-
-/// The age at which the kernel writes back unsynced data (`vm.dirty_expire_centisecs`).
-const DIRTY_EXPIRY: Duration = Duration::from_secs(30);
-
 /// Serves the directory `data` on the open `/dev/fuse` of a mount, until that is unmounted. It changes the umask
 /// and the limits of this process, which must not see the mount.
 ///
 /// `orders` is the control directory of a [`FaultyDisk`]. If the root `is_absent`, it seems not to exist until
-/// [`LayerCall::CreateRoot`] arrives.
-pub fn serve(device: OwnedFd, data: &Path, orders: &Path, is_absent: bool) -> Result<()> {
+/// [`LayerCall::CreateRoot`] arrives. All changes are appended to the file `recording`, if one is given.
+pub fn serve(
+    device: OwnedFd,
+    data: &Path,
+    orders: &Path,
+    is_absent: bool,
+    recording: Option<&Path>,
+) -> Result<()> {
     // The kernel has already applied the program's umask.
     umask(rustix::fs::Mode::empty());
     let descriptors = getrlimit(Resource::Nofile).maximum;
     setrlimit(Resource::Nofile, Rlimit { current: descriptors, maximum: descriptors })?;
 
     let disk = open_disk(orders, data)?;
-    let layer = Arc::new(Layer::new(disk, Root::new(data.into(), !is_absent), orders)?);
+    let root = Root::new(data.into(), !is_absent);
+    let recorder = recording.map(|path| Recorder::start(path, data, root.exists())).transpose();
+    let recorder = recorder.context("cannot begin the recording")?.unwrap_or_default();
+
+    let layer = Arc::new(Layer::new(disk, root, recorder, orders)?);
     forwarded::serve(orders, layer.clone()).context("cannot listen for forwarded calls")?;
     let adapter = Adapter(layer.clone());
-    thread::spawn(move || write_back(&layer.disk));
+    thread::spawn(move || write_back(&layer));
 
     let mut config = Config::default();
     config.n_threads = Some(THREADS);
@@ -99,14 +107,14 @@ fn open_disk(orders: &Path, data: &Path) -> Result<FaultyDisk> {
 }
 
 /// Periodically makes old changes durable, as the kernel's writeback does.
-fn write_back(disk: &FaultyDisk) {
-    // The number of the first change after each commit, oldest first.
-    let mut commits =
-        VecDeque::from([0; (DIRTY_EXPIRY.as_secs() / COMMIT_INTERVAL.as_secs()) as usize]);
+fn write_back(layer: &Layer) {
+    let mut write_back = WriteBack::default();
     loop {
         thread::sleep(COMMIT_INTERVAL);
-        let old = commits.pop_front().unwrap_or(0);
-        // A disk that cannot be written fails the program's own calls, too.
-        commits.push_back(disk.write_back(old).unwrap_or(old));
+        let commit = || {
+            write_back.commit(&layer.disk);
+            Ok(())
+        };
+        layer.recorder.change(commit, |recording, ()| recording.add(Change::WriteBack)).ok();
     }
 }

@@ -32,6 +32,7 @@ const SHRINK_MAX: Time = Time::from_secs(600);
 #[command(after_help = "\
 Examples:
   splitbrain explore my-store.yaml --budget 8h
+  splitbrain explore my-store.yaml --crash-points
   splitbrain explore store --shape power-cut --shape follow-up --workload watch
   splitbrain explore store --set bug=vote-twice --first
   splitbrain explore store --stall-points --functions single_leader")]
@@ -41,7 +42,7 @@ pub(super) struct Args {
     /// Time limit for the search
     #[arg(long, value_name = "TIME", default_value = "20m")]
     budget: Time,
-    /// Maximum number of plans to try, not counting measurements, recordings and repetitions
+    /// Maximum number of plans or crash images to try, not counting measurements, recordings and repetitions
     #[arg(short = 'n', long, value_name = "N", value_parser = number(1..=999_999))]
     runs: Option<u32>,
     /// Stop at the first finding
@@ -59,9 +60,12 @@ pub(super) struct Args {
     /// Use only random faults at random times, as a baseline
     #[arg(long, conflicts_with = "shape")]
     random: bool,
-    /// Use only crashes and I/O errors at the store's file operations; short for --shape crash-point
+    /// Test only the recovery from a crash at each of the store's file operations
     #[arg(long, conflicts_with = "random")]
     crash_points: bool,
+    /// Also test power failures that lose a new file name unless its own directory was synced
+    #[arg(long)]
+    posix: bool,
     /// Failover time to assume, instead of measuring it
     #[arg(long, value_name = "TIME")]
     election: Option<Time>,
@@ -88,7 +92,7 @@ pub(super) struct Args {
 
     /// Instead of searching, stall a thread at each function that runs under load
     #[arg(long, help_heading = "Stall points")]
-    #[arg(conflicts_with_all = ["runs", "shape", "workload", "shapes_from", "random", "election", "waive", "crash_points"])]
+    #[arg(conflicts_with_all = ["runs", "shape", "workload", "shapes_from", "random", "election", "waive", "crash_points", "posix"])]
     stall_points: bool,
     /// Try only the functions whose names contain this, where * stands for any text; can be repeated
     #[arg(long, value_name = "PATTERN", value_parser = function_pattern, requires = "stall_points", help_heading = "Stall points")]
@@ -149,6 +153,7 @@ impl Search<'_> {
             shapes,
             parts_file: args.shapes_from.clone(),
             workloads: args.workload.clone(),
+            posix: args.posix,
             election: args.election,
             waived: args.waive.clone(),
             part: args.part,
@@ -160,6 +165,10 @@ impl Search<'_> {
         let (explorer, log) =
             Explorer::new(subject, options, self.seed, self.resume.as_deref(), &progress)?;
 
+        for limit in explorer.limits_of_machine() {
+            args.output.note(&format!("Warning: {limit}"));
+        }
+
         let batch = self.start_batch("explore", &explorer.targets(), &log)?;
         let (report, result) = explorer.run(Campaign::new(&batch, log, self.parallelism())?)?;
         let code = self.pool.signals.exit_code(ExitCode::from_result(result));
@@ -167,7 +176,8 @@ impl Search<'_> {
         args.output.save(&batch.directory, &|style| text::explore(&report, style))?;
 
         // An error while shrinking does not change the exit code. It is printed, unless it is an interrupt.
-        if let Some(worst) = report.findings.first()
+        // A crash image has no plan to shrink.
+        if let Some(worst) = report.findings.iter().find(|finding| finding.image.is_none())
             && let Err(failure) = self.shrink(worst, &batch, code)
             && failure.code != ExitCode::Interrupted
         {

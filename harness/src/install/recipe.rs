@@ -19,6 +19,8 @@ pub(super) struct Recipe {
     pub(super) debian_path: Vec<String>,
     /// The source of `NAME@VERSION`, and of the default version where Debian's packages are not available.
     pub(super) registry: Option<Registry>,
+    /// The source of the versions that `registry` lacks.
+    pub(super) fallback: Option<Registry>,
     /// The default version in the registry; by default the newest.
     pub(super) version: Option<String>,
     /// The name of the server if it is a single program, for the fault `upgrade`.

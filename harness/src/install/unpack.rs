@@ -15,6 +15,7 @@ use std::{fmt, fs};
 use anyhow::Context as _;
 use splitbrain_record::Diagnostic;
 use splitbrain_testbed::config::embedded;
+use splitbrain_testbed::config::usage::UsageError;
 use splitbrain_testbed::target::installed::{Installation, Manifest, Package};
 
 use super::recipe::Recipe;
@@ -85,9 +86,10 @@ impl fmt::Display for Request {
             Source::Script => write!(f, "build {name}"),
             Source::Registry(registry) => {
                 match self.package.version.as_ref().or(self.recipe.version.as_ref()) {
-                    Some(version) => write!(f, "install {name} {version} from {registry}"),
-                    None => write!(f, "install the newest {name} from {registry}"),
+                    Some(version) => write!(f, "install {name} {version} from {registry}")?,
+                    None => write!(f, "install the newest {name} from {registry}")?,
                 }
+                self.recipe.fallback.iter().try_for_each(|fallback| write!(f, " or {fallback}"))
             }
         }
     }
@@ -104,10 +106,14 @@ pub(super) fn unpack(
 
     // The directory of `NAME@3.6` is named after the release that it got, such as `NAME@3.6.5`.
     let release = match source {
-        Source::Registry(registry) => Some(choose_release(request, registry, runner)?),
+        Source::Registry(registry) => Some(choose_release(request, registry, runner, data)?),
         Source::Debian | Source::Script => None,
     };
-    let version = if package.version.is_some() { release.clone() } else { None };
+    let version = if package.version.is_some() {
+        release.as_ref().map(|(_, version)| version.clone())
+    } else {
+        None
+    };
     let exact = Package { name: package.name.clone(), version };
     if exact.find().is_some() {
         return Ok(None);
@@ -116,7 +122,7 @@ pub(super) fn unpack(
     // Conda environments contain their own path, so they cannot be assembled elsewhere and then moved.
     let directory = exact.directory_in(data);
     create_empty(&directory)?;
-    if let Err(error) = fill(request, release.as_deref(), &directory, runner) {
+    if let Err(error) = fill(request, release.as_ref(), &directory, runner) {
         fs::remove_dir_all(&directory).ok();
         return Err(error);
     }
@@ -127,21 +133,40 @@ pub(super) fn unpack(
     Ok(Some(Installation { directory, manifest }))
 }
 
-fn choose_release(
-    request: &Request,
-    registry: &Registry,
+/// Returns the version to install, and the first registry that has it.
+fn choose_release<'a>(
+    request: &'a Request,
+    registry: &'a Registry,
     runner: &Runner<'_>,
-) -> anyhow::Result<String> {
-    match (&request.package.version, &request.recipe.version) {
-        (None, Some(default)) => Ok(default.clone()),
-        _ => registry.find_release(&request.package, runner),
+    data: &Path,
+) -> anyhow::Result<(&'a Registry, String)> {
+    let Request { package, recipe, .. } = request;
+    if let (None, Some(default)) = (&package.version, &recipe.version) {
+        return Ok((registry, default.clone()));
+    }
+
+    let (error, fallback) = match (registry.find_release(package, runner), &recipe.fallback) {
+        (Err(error), Some(fallback)) if error.is::<UsageError>() => (error, fallback),
+        (found, _) => return Ok((registry, found?)),
+    };
+
+    let tool = fallback.tool();
+    if !tool.is_present(data) {
+        anyhow::ensure!(tool.can_be_installed(data), tool.missing());
+        tool.install(runner, data)?;
+    }
+
+    // The first registry has the newest releases, so its error gives the better advice.
+    match fallback.find_release(package, runner) {
+        Err(other) if other.is::<UsageError>() => Err(error),
+        found => Ok((fallback, found?)),
     }
 }
 
 /// Downloads the files into `directory`, and runs the recipe's script. A registry needs a `release`.
 fn fill(
     request: &Request,
-    release: Option<&str>,
+    release: Option<&(&Registry, String)>,
     directory: &Path,
     runner: &Runner<'_>,
 ) -> anyhow::Result<()> {
@@ -150,8 +175,9 @@ fn fill(
         Source::Debian => {
             debian::unpack(&package.name, &recipe.debian, &directory.join("debian"), runner)?
         }
-        Source::Registry(registry) => {
-            registry.download(release.expect("a release was chosen"), directory, runner)?;
+        Source::Registry(_) => {
+            let (registry, version) = release.expect("a release was chosen");
+            registry.download(version, directory, runner)?;
         }
         Source::Script => {}
     }

@@ -16,6 +16,11 @@ impl Clock {
         Clock { zero: Instant::now() }
     }
 
+    /// Starts a clock that continues an earlier run from the time `at`.
+    pub fn resume(at: Micros) -> Clock {
+        Clock { zero: Instant::now() - Duration::from_micros(at.0) }
+    }
+
     /// Returns the time since the start of the run.
     pub fn now(&self) -> Micros {
         micros(self.zero.elapsed())

@@ -84,16 +84,24 @@ impl EventLog {
         for other in &state.others {
             other.emit(event.clone());
         }
-        self.append(&mut state, event);
+        self.append(&mut state, self.clock.now(), event);
     }
 
     /// Appends an event that is only about the workload of this stream.
     pub fn emit_own(&self, event: Event) {
-        self.append(&mut self.state.lock(), event);
+        let mut state = self.state.lock();
+        self.append(&mut state, self.clock.now(), event);
     }
 
-    fn append(&self, state: &mut LogState, event: Event) {
-        let record = EventRecord { us: self.clock.now(), event };
+    /// Like [`EventLog::emit_own`], for something that has happened before this log was created.
+    pub fn emit_past(&self, at: Micros, event: Event) {
+        let mut state = self.state.lock();
+        assert!(state.records.last().is_none_or(|last| last.us <= at), "events are in order");
+        self.append(&mut state, at, event);
+    }
+
+    fn append(&self, state: &mut LogState, us: Micros, event: Event) {
+        let record = EventRecord { us, event };
 
         // One write per line, so that a killed run tears at most its last line. `flush` reports errors.
         let mut line = Vec::new();

@@ -39,6 +39,9 @@ pub struct DiskArgs {
     /// Let the directory seem absent until the harness forwards its creation
     #[arg(long, hide = true)]
     absent: bool,
+    /// Append every change to this file
+    #[arg(long, value_name = "FILE", hide = true)]
+    record: Option<PathBuf>,
     /// Receive a mounted file system from standard input, and serve it instead
     #[arg(long, hide = true)]
     serve: bool,
@@ -92,6 +95,9 @@ fn start_server(arguments: &DiskArgs, data: &Path) -> Result<UnixStream> {
     let mut server = Command::new(std::env::current_exe()?);
     server.args(["disk", "--serve", "--orders"]).arg(std::path::absolute(&arguments.orders)?);
     server.arg("--data").arg(data).args(arguments.absent.then_some("--absent"));
+    if let Some(recording) = &arguments.record {
+        server.arg("--record").arg(std::path::absolute(recording)?);
+    }
     server.stdin(OwnedFd::from(theirs)).stdout(Stdio::null()).stderr(Stdio::null());
 
     // The server gets its own process group and environment, so that signals to the node miss it.
@@ -154,6 +160,7 @@ fn serve(arguments: &DiskArgs) -> Result<()> {
         &arguments.data,
         &arguments.orders,
         arguments.absent,
+        arguments.record.as_deref(),
     ) {
         Ok(()) => Ok(log.remove()?),
         Err(error) => Ok(writeln!(log.file, "{error:#}")?),

@@ -69,6 +69,10 @@ impl Disk {
     pub fn faulty(orders: &Path, data: &Path) -> Result<Disk> {
         let faulty = FaultyDisk::open(orders, data)
             .with_context(|| format!("--disk-faults {}", orders.display()))?;
+        tracing::warn!(
+            "FAULTY DISK: the disk faults of this node are controlled by {}",
+            orders.display()
+        );
         Ok(Disk(Some(Arc::new(faulty))))
     }
 

@@ -17,6 +17,10 @@ pub fn not_applicable(setup: &RunSetup) -> Vec<Check> {
         rule_out(CheckName::Progress, "Splitbrain did not start the nodes");
     }
 
+    if setup.image.is_some() && setup.promises_progress {
+        rule_out(CheckName::Progress, "no load follows the recovery from a crash image");
+    }
+
     if setup.needs_operator {
         rule_out(CheckName::Serving, "the target has `final-write: false`");
     }

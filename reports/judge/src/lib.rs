@@ -54,7 +54,7 @@ use splitbrain_record::{
 use self::facts::Facts;
 use crate::checks::{
     assertions, audit, built_in, checkers, command_evidence, commands, completed, effect, evidence,
-    gates, instruments, invariants, prediction, progress, serving, user_checks,
+    gates, instruments, invariants, prediction, progress, recovery, serving, user_checks,
 };
 use crate::measure::fault_coverage::{self, Hit};
 use crate::measure::main_anomaly::main_anomaly;
@@ -170,6 +170,10 @@ fn all_gates(run: &Facts<'_>, judgements: &[Judgement]) -> Vec<Check> {
 }
 
 fn all_evidence(run: &Facts<'_>, hits: &[Hit], judgements: &[Judgement]) -> Vec<Check> {
+    if run.setup.image.is_some() {
+        return recovery::evidence(run, judgements);
+    }
+
     let of_plan = evidence::of_plan(run, hits);
     if run.has_history() {
         [evidence::of_load(run), of_plan, audit::evidence(run, judgements)].concat()

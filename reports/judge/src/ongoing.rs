@@ -48,7 +48,7 @@ pub fn has_new_damage(events: &[EventRecord], history: History) -> bool {
     if matches!(run.settling, Some(Settling::Never { .. })) {
         symptoms.push(Symptom::Check(CheckName::Settled));
     }
-    let must_serve = !run.setup.needs_operator && !run.setup.by_hand;
+    let must_serve = !run.setup.needs_operator && run.setup.has_load_after_heal();
     if must_serve && matches!(serving::of_nodes(events, &history), Service::Failed(_)) {
         symptoms.push(Symptom::Check(CheckName::Serving));
     }

@@ -6,7 +6,7 @@
 use splitbrain_history::operation::NodeId;
 use splitbrain_history::verdict::Judgement;
 use splitbrain_history::{Micros, Operation};
-use splitbrain_record::{FaultRecord, Link, OnLinks, units};
+use splitbrain_record::{ExecutionEnd, FaultRecord, Link, OnLinks, units};
 
 use crate::facts::Facts;
 use crate::measure::{Window, leaders, repeated_write};
@@ -27,7 +27,20 @@ pub(crate) fn all(run: &Facts<'_>, judgements: &[Judgement]) -> Vec<String> {
         let end = if run.down.contains(&node) { ", and stayed down" } else { "" };
         remarks.push(format!("{node} refused to run on damaged data{end}"));
     }
+    remarks.extend(unfinished_test(run));
     remarks
+}
+
+/// Names a run's only driver if we cut it short. A test runner reports its failures only when it exits.
+fn unfinished_test(run: &Facts<'_>) -> Option<String> {
+    let test =
+        run.executions.iter().find(|test| test.kind.is_only_driver() && test.end.is_cut_short())?;
+    let how = if test.end == ExecutionEnd::Killed {
+        "a fault killed"
+    } else {
+        "the end of the load stopped"
+    };
+    (!run.is_cut_short()).then(|| format!("{how} {} before it could report a result", test.name))
 }
 
 /// Describes the longest fault that took the leader away from its peers, if the leader never changed.

@@ -74,7 +74,7 @@ pub struct Execution {
     pub ended: Micros,
     /// How it ended.
     pub end: ExecutionEnd,
-    /// The tests that failed, if it failed and left a JUnit file.
+    /// The tests that failed, if it left a JUnit file.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub failed_tests: Vec<String>,
     /// The tests that this file reports as errors, which in pytest means that a fixture failed.
@@ -94,14 +94,16 @@ impl Execution {
         format!("{}/{:05}-{}", Self::PARENT, self.number, self.name)
     }
 
-    /// Returns whether it exited with code 0.
+    /// Returns whether it exited with code 0, and reported no bad test. A pipe can hide a test runner's exit code.
     pub fn succeeded(&self) -> bool {
         self.end == ExecutionEnd::Exited(0)
+            && self.failed_tests.is_empty()
+            && self.broken_tests.is_empty()
     }
 
-    /// Returns whether it exited with a code other than 0, and no signal of ours explains that.
+    /// Returns whether it exited by itself, and did not succeed.
     pub fn failed(&self) -> bool {
-        matches!(self.end, ExecutionEnd::Exited(code) if code != 0)
+        matches!(self.end, ExecutionEnd::Exited(_)) && !self.succeeded()
     }
 }
 

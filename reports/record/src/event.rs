@@ -97,15 +97,6 @@ pub enum Event {
         #[serde(default, skip_serializing_if = "Option::is_none")]
         moved_after: Option<Micros>,
     },
-    /// A node is about to change its files. Only a search's recordings have these.
-    FileCall {
-        /// The node.
-        node: NodeId,
-        /// The family of the system call, such as `sync`.
-        call: String,
-        /// The file, or its old and its new name, relative to the data directory.
-        files: Vec<String>,
-    },
     /// A node enters a function regularly. Only the recording of a sweep over stall points has these.
     FunctionRan {
         /// The node.

@@ -58,6 +58,9 @@ pub struct RunSetup {
     /// Whether a user's commands took the place of the load. `clients` and `rate` are then those of a replay.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub by_hand: bool,
+    /// The crash image from which the run starts. Its load is then that of the recorded run, up to the crash.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub image: Option<crate::CrashImage>,
     /// The planned length of the load.
     #[serde(default)]
     pub duration: Micros,
@@ -108,6 +111,14 @@ pub struct RunSetup {
     /// The known bugs of the target.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub known: Vec<KnownBug>,
+}
+
+impl RunSetup {
+    /// Returns whether clients keep sending the workload after the last heal, so that their success rate shows
+    /// whether each node serves.
+    pub fn has_load_after_heal(&self) -> bool {
+        !self.by_hand && self.image.is_none()
+    }
 }
 
 /// What happens to all nodes before they are restarted, from least to most severe.

@@ -263,3 +263,20 @@ pub fn lost_write(culprit: u32, key: &str) -> Anomaly {
         explanation: Vec::new(),
     }
 }
+
+/// Returns the image of a kill of three nodes.
+pub fn crash_image() -> crate::CrashImage {
+    crate::CrashImage {
+        crash: crate::Crash::Kill,
+        at: Micros(2_000_000),
+        node: NodeId(2),
+        operation: "rename of db.tmp to db".into(),
+        preceding: vec!["write of db.tmp".into()],
+        unsynced: vec!["412 bytes of db.tmp".into()],
+        is_in_task: false,
+        load_began: Micros(500_000),
+        started: NodeId::first(3).collect(),
+        late: None,
+        seed: 1,
+    }
+}

@@ -52,7 +52,7 @@ fn a_database_summary() {
 #[test]
 fn a_search() {
     let report = ExploreReport {
-        crash_points: Vec::new(),
+        crash_images: None,
         version: 2,
         seed: "0x7".into(),
         part: None,

@@ -5,14 +5,17 @@ use std::collections::BTreeMap;
 use serde::{Deserialize, Serialize};
 use splitbrain_history::verdict::AnomalyKind;
 use splitbrain_judge::wording;
-use splitbrain_record::{FaultRecord, Restart, RunRecord, units};
+use splitbrain_record::{Crash, FaultRecord, Restart, RunRecord, units};
 
-use super::{Finding, milestones, words};
+use super::{Finding, FoundImage, milestones, words};
 
 /// The limits that keep a page within two screens.
 const FAULTS_MAX: usize = 10;
 const CONFIGURATION_LINES_MAX: usize = 24;
 const SUITE_LINES_MAX: usize = 25;
+
+/// The characters of a fatal line that a title quotes.
+const HEADLINE_MAX: usize = 100;
 
 /// How the store of a failed run was started.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -37,27 +40,100 @@ pub fn finding_page(finding: &Finding, run: &RunRecord) -> String {
     let version = if target.version.is_empty() { "unknown" } else { &target.version };
 
     let mut sections = vec![
-        format!("# {}: {}", target.name, finding.title()),
+        format!("# {}: {}", target.name, headline(finding)),
         format!("- Version: {version}\n- Reproduced: {}", rate(finding)),
     ];
-    sections.extend(setup(&finding.setup));
-    sections.push(format!("## Steps\n\n{}", steps(finding, run).join("\n")));
+    match &finding.image {
+        Some(found) => sections.extend(crash_image(found, finding)),
+        None => {
+            sections.extend(setup(&finding.setup));
+            sections.push(format!("## Steps\n\n{}", steps(finding, run).join("\n")));
+        }
+    }
     sections.push(format!("## Expected\n\n{}", expected(finding, run)));
     sections.push(format!("## Observed\n\n{}", observed(finding, run).join("\n\n")));
-    sections.push(reproduction(&finding.setup));
+    sections.push(reproduction(finding));
     sections.join("\n\n") + "\n"
 }
 
+/// Returns the title of the page. A maintainer would search for the fatal line.
+fn headline(finding: &Finding) -> String {
+    let Some(line) = &finding.fatal_line else { return finding.title() };
+
+    let message = fatal_message(line);
+    let end = if message.chars().count() > HEADLINE_MAX { "..." } else { "" };
+    format!("{}: `{}{end}`", finding.title(), String::from_iter(message.chars().take(HEADLINE_MAX)))
+}
+
+/// Returns the message of a structured log line, or else the line without its leading timestamp.
+fn fatal_message(line: &str) -> &str {
+    match line.split_once("\"msg\":\"") {
+        Some((_, rest)) => rest.split('"').next().unwrap_or(rest),
+        None => line.trim_start_matches(|c: char| c.is_ascii_digit() || " -/:.,[]|".contains(c)),
+    }
+}
+
+/// Returns the sections that describe a crash image, and how to start the store on it.
+fn crash_image(found: &FoundImage, finding: &Finding) -> Vec<String> {
+    let image = &found.image;
+    let node = image.node;
+    let mut blocks = vec![
+        "## The crash".to_string(),
+        format!(
+            "The cluster suffered a {} just before {node}'s {}. {}",
+            image.crash,
+            image.operation,
+            found.needs()
+        ),
+    ];
+
+    if !image.preceding.is_empty() {
+        blocks.push(block(
+            &format!("{node}'s last file operations before that"),
+            "text",
+            &image.preceding,
+        ));
+    }
+    if image.crash != Crash::Kill && !image.unsynced.is_empty() {
+        blocks.push(block(&format!("{node} had not synced"), "text", &image.unsynced));
+    }
+
+    blocks.push("## Steps".to_string());
+    if finding.setup.commands.is_empty() {
+        blocks.push(format!(
+            "`image/nodes/{node}/data` is the data directory after the crash, and `image/scratch` is the scratch \
+             directory. Open the database there."
+        ));
+        return blocks;
+    }
+
+    let introduction = "The directory `image` beside this page has each node's data after the crash, and \
+                        `image/history.jsonl` lists the requests until then. This starts the store on a copy, without \
+                        Splitbrain";
+    blocks.push(block(introduction, "sh", &["sh image/start.sh".to_string()]));
+    if let Some((late, _)) = image.late {
+        blocks.push(format!("In our run, {late} started once the others had a leader."));
+    }
+    if image.is_in_task {
+        let tasks = Vec::from_iter(finding.setup.tasks.keys().cloned());
+        blocks
+            .push(format!("We then deleted some keys, and ran {} on {node}.", words::row(&tasks)));
+    }
+    blocks
+}
+
 fn rate(finding: &Finding) -> String {
-    let own = format!(
-        "in {} of {} with these steps",
-        finding.failed,
-        units::counted(finding.tried as u64, "run")
-    );
+    let (what, other) = if finding.image.is_some() {
+        ("on this image", "other image")
+    } else {
+        ("with these steps", "other fault sequence")
+    };
+    let own =
+        format!("in {} of {} {what}", finding.failed, units::counted(finding.tried as u64, "run"));
     match finding.plans - 1 {
         0 => own,
         others => {
-            format!("{own}, and with {}", units::counted(others as u64, "other fault sequence"))
+            format!("{own}, and with {}", units::counted(others as u64, other))
         }
     }
 }
@@ -271,8 +347,11 @@ fn without_fault_numbers(text: &str, run: &RunRecord) -> String {
     })
 }
 
-fn reproduction(setup: &StoreSetup) -> String {
-    match &setup.suite {
+fn reproduction(finding: &Finding) -> String {
+    match &finding.setup.suite {
+        _ if finding.image.is_some() => {
+            "Found with Splitbrain. To repeat its checks, run `splitbrain replay .` in this directory.".to_string()
+        }
         Some(suite) if suite.lines().count() <= SUITE_LINES_MAX => {
             let instruction = "Save this as `suite.yaml`, and run `splitbrain run suite.yaml --repeat 5`";
             let suite = block(instruction, "yaml", &[suite.trim_end().to_string()]);

@@ -1,11 +1,11 @@
 //! The text of `splitbrain explore`: a progress line for each run, and the final report.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::str::FromStr;
 
 use serde::{Deserialize, Serialize};
 use splitbrain_history::Micros;
-use splitbrain_record::{RunResult, page, units};
+use splitbrain_record::{Crash, RunResult, page, units};
 
 use super::finding::{self, Finding};
 use super::{Style, table, theme, verdict, warnings, words};
@@ -68,8 +68,8 @@ pub struct ExploreReport {
     pub offer: Offer,
     /// What it did try, by the names of the parts.
     pub coverage: BTreeMap<String, PartCoverage>,
-    /// The crash points that it has found.
-    pub crash_points: Vec<PointCoverage>,
+    /// Its crash images, if it has recorded any.
+    pub crash_images: Option<ImageCoverage>,
     /// The number of plans in which each kind of fault took effect.
     pub faults: BTreeMap<String, usize>,
     /// One finding for each cause, the most severe first.
@@ -193,17 +193,21 @@ impl PartCoverage {
     }
 }
 
-/// The plans that aimed at one crash point. A known bug counts as a failure.
+/// The crash images of a search. It tests one image of each class.
 #[derive(Clone, Debug, Serialize)]
-pub struct PointCoverage {
-    /// What the node was doing, such as `restarting`.
-    pub state: String,
-    /// The file operation, such as `sync of wal/*`.
-    pub operation: String,
-    /// The plans that crash the node there.
-    pub crashes: PartCoverage,
-    /// The plans that make the operation fail.
-    pub errors: PartCoverage,
+pub struct ImageCoverage {
+    /// The number of runs that were recorded.
+    pub recordings: usize,
+    /// The number of classes in those.
+    pub classes: usize,
+    /// The number of classes whose image passed or failed.
+    pub tested: usize,
+    /// The number of those that failed.
+    pub failed: usize,
+    /// The kinds of crash that were tried.
+    pub crashes: BTreeSet<Crash>,
+    /// Why the recordings have no images, if the workload is the reason.
+    pub why_none: Option<String>,
 }
 
 /// A run whose files are kept.
@@ -217,14 +221,7 @@ pub struct KeptRun {
 
 /// Renders the full report, with the coverage.
 pub fn explore(report: &ExploreReport, style: &Style) -> String {
-    let lines = [
-        head(report),
-        coverage(report),
-        crash_points(report),
-        not_tried(report),
-        undecided(report),
-    ]
-    .concat();
+    let lines = [head(report), coverage(report), not_tried(report), undecided(report)].concat();
     theme::finish(&lines, style) + &explore_brief(report, style)
 }
 
@@ -250,12 +247,15 @@ pub fn explore_brief(report: &ExploreReport, style: &Style) -> String {
 }
 
 fn effort(report: &ExploreReport) -> Vec<String> {
+    let effort = format!("{} (seed {})", duration(report.seconds), report.seed);
+    if let (0, Some(images)) = (report.runs, &report.crash_images) {
+        return [table::paragraph("", &format!("Searched for {effort}.")), crash_images(images)]
+            .concat();
+    }
+
     let plans = units::counted(report.runs as u64, "plan");
-    let mut text = format!(
-        "Tried {plans} in {} (seed {}). A plan is one test with a sequence of faults.",
-        duration(report.seconds),
-        report.seed
-    );
+    let mut text =
+        format!("Tried {plans} in {effort}. A plan is one test with a sequence of faults.");
     let inconclusive = report.undecided + report.incomplete;
     if inconclusive > 0 {
         text.push_str(&format!(" {inconclusive} of them did not test enough to count."));
@@ -269,57 +269,45 @@ fn effort(report: &ExploreReport) -> Vec<String> {
         lines.extend(table::wrapped("Faults: ", &faults.join(", ")));
     }
 
-    let covered = covered(report);
-    if !covered.is_empty() {
-        lines.extend(table::wrapped("Covered: ", &covered.join("; ")));
-    }
+    lines.extend(covered(report));
+    lines.extend(report.crash_images.iter().flat_map(crash_images));
     lines
 }
 
-/// Compares what the search has covered with what it could.
-fn covered(report: &ExploreReport) -> Vec<String> {
-    let mut phrases = Vec::new();
-
+/// Compares the kinds of fault that the search has covered with those that it could.
+fn covered(report: &ExploreReport) -> Option<String> {
     let harms = report
         .offer
         .parts
         .iter()
         .filter(|part| part.dimension == "harm" && part.obstacle.is_none());
     let harms = Vec::from_iter(harms.map(|harm| report.coverage[&harm.name]));
-    if !harms.is_empty() {
-        let tested = harms.iter().filter(|harm| harm.is_covered()).count();
-        phrases.push(format!("{tested} of {}", units::counted(harms.len() as u64, "fault kind")));
-    }
 
-    let points = &report.crash_points;
-    if !points.is_empty() {
-        let crashes = points.iter().filter(|point| point.crashes.is_covered()).count();
-        let errors = points.iter().filter(|point| point.errors.is_covered()).count();
-        let all = units::counted(points.len() as u64, "recorded file operation");
-        phrases.push(format!("a crash at {crashes} of {all}, and an I/O error at {errors}"));
-    }
-    phrases
+    let tested = harms.iter().filter(|harm| harm.is_covered()).count();
+    let all = units::counted(harms.len() as u64, "fault kind");
+    (!harms.is_empty()).then(|| format!("Covered: {tested} of {all}"))
 }
 
-fn crash_points(report: &ExploreReport) -> Vec<String> {
-    let result = |plans: PartCoverage| match plans {
-        PartCoverage { failed: 1.., .. } => "FAIL",
-        PartCoverage { passed: 1.., .. } => "pass",
-        PartCoverage { plans: 1.., .. } => "missed",
-        _ => "-",
-    };
-    let row = |point: &PointCoverage| {
-        [&point.state, &point.operation, result(point.crashes), result(point.errors)]
-            .map(String::from)
-            .to_vec()
-    };
+fn crash_images(images: &ImageCoverage) -> Vec<String> {
+    let ImageCoverage { classes, tested, failed, .. } = *images;
+    let recordings = units::counted(images.recordings as u64, "recording");
 
-    let rows = Vec::from_iter(report.crash_points.iter().map(row));
-    if rows.is_empty() {
-        return Vec::new();
+    let mut text = match &images.why_none {
+        Some(why) if classes == 0 => format!("none, because {why}"),
+        _ if classes == 0 => format!("none in {recordings}"),
+        _ if tested < classes => format!("{tested} of {classes} classes tested, from {recordings}"),
+        _ => format!("all {classes} classes tested, from {recordings}"),
+    };
+    if failed > 0 {
+        text += &format!("; {failed} failed");
     }
-    let table = table::folded(&["state", "file operation", "crash", "I/O error"], &rows);
-    table::titled("CRASH POINTS  a dash means not tried yet", table)
+
+    let mut lines = table::wrapped("Crash images: ", &text);
+    let crashes = Vec::from_iter(images.crashes.iter().map(Crash::to_string));
+    if !crashes.is_empty() {
+        lines.extend(table::wrapped("Crashes: ", &crashes.join(", ")));
+    }
+    lines
 }
 
 fn warnings(report: &ExploreReport) -> Vec<String> {
@@ -329,11 +317,15 @@ fn warnings(report: &ExploreReport) -> Vec<String> {
 
     let has_untried =
         parts().any(|part| part.obstacle.is_none() && report.coverage[&part.name].plans == 0);
-    let has_open_points =
-        report.crash_points.iter().any(|point| point.crashes.plans + point.errors.plans == 0);
-    if (has_untried || has_open_points) && report.findings.is_empty() {
+    if has_untried && report.findings.is_empty() {
         all.push(
             "some faults or workloads were not tried yet. Continue the search, or raise --budget."
+                .to_string(),
+        );
+    }
+    if report.crash_images.as_ref().is_some_and(|images| images.tested < images.classes) {
+        all.push(
+            "some crash images were not tested yet. Continue the search, or raise --budget."
                 .to_string(),
         );
     }

@@ -3,7 +3,7 @@
 use serde::Serialize;
 use splitbrain_history::Micros;
 use splitbrain_history::verdict::AnomalyKind;
-use splitbrain_record::{page, units};
+use splitbrain_record::{Crash, CrashImage, page, units};
 
 use super::{KeptRun, StoreSetup, table, words};
 
@@ -56,6 +56,33 @@ pub struct Finding {
     /// How its store was started.
     #[serde(skip)]
     pub setup: StoreSetup,
+    /// The crash image from which that run has started, if any.
+    pub image: Option<FoundImage>,
+}
+
+/// The crash image of a finding.
+#[derive(Clone, Debug, Serialize)]
+pub struct FoundImage {
+    /// What it is.
+    #[serde(flatten)]
+    pub image: CrashImage,
+    /// Whether we tried a plain kill at the same moment, and the store recovered.
+    pub survives_kill: bool,
+}
+
+impl FoundImage {
+    /// Says how hard a crash it takes.
+    pub(super) fn needs(&self) -> &'static str {
+        match self.image.crash {
+            Crash::Kill => "A plain kill is enough.",
+            Crash::PosixPowerFailure => {
+                "This depends on the file system. POSIX allows a crash to lose a new file name until its directory \
+                 is synced, but ext4 and XFS keep the name after any later sync."
+            }
+            _ if self.survives_kill => "The store recovers from a plain kill at the same moment.",
+            _ => "We do not know whether a plain kill is enough.",
+        }
+    }
 }
 
 impl Finding {
@@ -70,17 +97,28 @@ impl Finding {
                 "lost-write" => "lost writes",
                 "resurrected" => "deleted data that comes back",
                 "came-back" => "a node that does not recover",
+                "divergence" => "replicas that differ",
                 "settled" => "a node that does not catch up",
                 kind => kind,
             },
         };
-        finding_title(symptom, &self.harms)
+        match &self.image {
+            Some(found) if symptom == "a crash" => {
+                format!("a crash on recovery from a {}", found.image.crash)
+            }
+            Some(found) => format!("{symptom} after a {}", found.image.crash),
+            None => finding_title(symptom, &self.harms),
+        }
     }
 
     fn frequency(&self) -> String {
+        let which = if self.image.is_some() { "on this image" } else { "of this plan" };
         let runs =
-            format!("{} of {} of this plan", self.failed, units::counted(self.tried as u64, "run"));
+            format!("{} of {} {which}", self.failed, units::counted(self.tried as u64, "run"));
         match (self.failed, self.tried) {
+            (_, 1) if self.image.is_some() => {
+                "seen once; the image was not tried again".to_string()
+            }
             (_, 1) => "seen once; the plan was not run again".to_string(),
             (1, _) => format!("{runs}; it is rare, but this run proves it"),
             _ => runs,
@@ -98,7 +136,8 @@ pub fn finding_title(symptom: &str, harms: &[String]) -> String {
 
 /// Returns the lines of a finding in a report.
 pub(super) fn lines(finding: &Finding) -> Vec<String> {
-    let plans = units::counted(finding.plans as u64, "plan");
+    let plans =
+        units::counted(finding.plans as u64, if finding.image.is_some() { "run" } else { "plan" });
     let first = units::duration(Micros((finding.seconds * 1e6) as u64));
     let title = format!("{} in {plans}, first after {first}", finding.title());
 
@@ -108,7 +147,8 @@ pub(super) fn lines(finding: &Finding) -> Vec<String> {
     let path = words::quoted(&finding.directory);
     let bug_report = format!("{}/{}", finding.directory, finding.bug_report);
     lines.extend(page::command("  see it        ", &format!("splitbrain report {path}")));
-    lines.extend(page::command("  run again     ", &format!("splitbrain replay {path} -n 20")));
+    let times = if finding.image.is_some() { "" } else { " -n 20" };
+    lines.extend(page::command("  run again     ", &format!("splitbrain replay {path}{times}")));
     lines.extend(page::command("  bug report    ", &bug_report));
     lines
 }
@@ -128,7 +168,10 @@ fn details(finding: &Finding) -> Vec<String> {
     }
     finding.remarks.iter().for_each(|remark| add("note", remark));
     add("symptoms", &finding.symptoms.join(", "));
-    add("plan", &finding.plan);
+    match &finding.image {
+        Some(found) => add("crash", &format!("{}. {}", finding.plan, found.needs())),
+        None => add("plan", &finding.plan),
+    }
     add("how often", &finding.frequency());
 
     for (index, line) in finding.log_lines.iter().enumerate() {

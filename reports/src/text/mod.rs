@@ -55,11 +55,11 @@ use splitbrain_record::{EventRecord, Purpose, RunRecord, RunResult, SuiteRecord}
 pub use brief::{deferred_line, name_width, test_line};
 pub use bug_report::{StoreSetup, finding_page};
 pub use explore::{
-    ExploreReport, ExploreStep, KeptRun, Obstacle, Offer, OfferedPart, PartCoverage, PointCoverage,
+    ExploreReport, ExploreStep, ImageCoverage, KeptRun, Obstacle, Offer, OfferedPart, PartCoverage,
     Waiver, explore, explore_brief, explore_step,
 };
 pub use failure_rate::{FailureRate, Repetition, failure_rate, repetition};
-pub use finding::{Finding, finding_title};
+pub use finding::{Finding, FoundImage, finding_title};
 pub use history_report::{HistoryReport, history_report};
 pub use key::key_report;
 pub use milestones::{Milestone, Subject, milestones, plan_sentence};

@@ -249,6 +249,13 @@ pub fn result(answer: Json) -> Json {
     }
 }
 
+/// Writes an integer with leading zeros, so that it takes at least `size` bytes. [`integer`] reads it.
+pub fn padded(value: i64, size: usize) -> String {
+    let digits = value.unsigned_abs().to_string();
+    let sign = if value < 0 { "-" } else { "" };
+    format!("{sign}{}{digits}", "0".repeat(size.saturating_sub(digits.len())))
+}
+
 /// Parses a decimal integer. Anything else is [`OpError::Malformed`].
 pub fn integer(bytes: &[u8]) -> Result<i64, OpError> {
     let text = String::from_utf8_lossy(bytes);

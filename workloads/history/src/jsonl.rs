@@ -105,6 +105,11 @@ impl<W: Write> Writer<W> {
 
 /// Writes a whole history with its existing sequence numbers. Open operations stay open.
 pub fn write<W: Write>(history: &History, inner: W) -> io::Result<W> {
+    resume(history, inner)?.finish()
+}
+
+/// Like [`write()`], but returns the writer, so that further operations can follow.
+pub fn resume<W: Write>(history: &History, inner: W) -> io::Result<Writer<W>> {
     // Each event with its operation, and whether it is the completion.
     let mut events = Vec::with_capacity(2 * history.operations.len());
     for operation in &history.operations {
@@ -129,7 +134,7 @@ pub fn write<W: Write>(history: &History, inner: W) -> io::Result<W> {
             writer.invoke(stamp, client, operation.first_node(), origin, &operation.op)?;
         }
     }
-    writer.finish()
+    Ok(writer)
 }
 
 /// Reads a history. If the trailer is missing or the last line is torn, the history has `complete:

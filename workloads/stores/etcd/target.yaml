@@ -6,6 +6,7 @@ set:
   version: { about: "an installed release other than the default; NAME@VERSION sets this" }
   program: { default: etcd, about: "the server, such as `/opt/bin/etcd`" }
   options: { about: "extra etcd options, such as `--heartbeat-interval=50 --election-timeout=500`" }
+  value-size: { about: "the number of bytes to which clients pad each value" }
   snapshot:
     default: caught-up
     values: [caught-up, as-is]

@@ -7,6 +7,7 @@ set:
   program: { default: nats-server, about: "the server, such as `/opt/bin/nats-server`" }
   sync: { values: [always], about: "`always` syncs every write (sync_interval, since 2.10); the default is every 2 minutes" }
   reads: { default: any, values: [any, leader], about: "which servers serve reads; the client libraries create buckets with `any`" }
+  value-size: { about: "the number of bytes to which clients pad each value" }
 survives: kill
 run: >-
   {program} --name {node} --addr {client.host} --port {client.port} --jetstream --store_dir {data}
@@ -26,7 +27,7 @@ leader: /leader
 # Only the leader answers, so this is the number of entries that the server has not acknowledged to it.
 lag: /lag
 promote: { driver: promote, body: { candidates: "{node}" } }
-driver: splitbrain-nats --reads {reads}
+driver: splitbrain-nats --reads {reads} [--value-size {value-size}]
 can: [compare-and-set, delete]
 conformance:
   # The bucket has three replicas. Version 2.9 loses compare-and-sets itself (nats-compare-and-set).

@@ -28,5 +28,6 @@ explore:
     - except: { "disk-*": &stateless the nodes have no files, wipe: *stateless }
       except-parts:
         crash-point: *stateless
+        io-error: *stateless
         partial-cut: &alone the nodes do not talk to each other
         one-way-cut: *alone

@@ -88,4 +88,4 @@ explore:
         disk-flip: an operator has to copy a damaged standby again
         promote: only the synchronous standby can take over in a switchover
       except-parts:
-        crash-point: the agent starts PostgreSQL, and the calls of sidecars are not intercepted
+        io-error: the agent starts PostgreSQL, and the calls of sidecars are not intercepted

@@ -8,6 +8,7 @@ set:
   reads: { default: plain, values: [sync, plain], about: "whether clients send `sync` before each read" }
   options: { about: "extra Java options, such as `-Dzookeeper.forceSync=no`" }
   snapshot-count: { about: "the largest number of transactions between two snapshots (snapCount)" }
+  value-size: { about: "the number of bytes to which clients pad each value" }
 run: sh {folder}/start.sh [{options}...] [-Dzookeeper.snapCount={snapshot-count}]
 ports: [election]
 links: namespaces
@@ -33,7 +34,7 @@ committed: /last
 # The epoch is that of the last transaction, which a new leader can cut off.
 invariants: []
 
-driver: splitbrain-zookeeper --reads {reads}
+driver: splitbrain-zookeeper --reads {reads} [--value-size {value-size}]
 can: [compare-and-set, local-read]
 conformance:
   - { set: { reads: sync }, loads: [compare-and-set] }

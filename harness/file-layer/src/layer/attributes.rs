@@ -14,6 +14,7 @@ use rustix::io::Errno;
 
 use super::Layer;
 use crate::inodes::path_to;
+use crate::recording::{Change, Inode};
 
 /// The changes of one `setattr` request.
 pub(crate) struct AttributeChanges {
@@ -58,16 +59,19 @@ impl Layer {
         let path = path_to(&file);
 
         if let Some(size) = size {
-            self.disk.set_len(&File::options().read(true).write(true).open(&path)?, size)?;
+            let file = File::options().read(true).write(true).open(&path)?;
+            let resize = || self.disk.set_len(&file, size);
+            self.recorder
+                .change_file(&file, resize, |file| Change::SetLength { file, length: size })?;
         }
         if clears_set_id {
             clear_set_id(&file)?;
         }
         if uid.is_some() || gid.is_some() {
-            chown(&path, uid, gid)?;
+            self.change_owner(&file, || chown(&path, uid, gid))?;
         }
         if let Some(mode) = mode {
-            chmod(&path, Mode::from_raw_mode(mode))?;
+            self.change_owner(&file, || Ok(chmod(&path, Mode::from_raw_mode(mode))?))?;
         }
         if atime.is_some() || mtime.is_some() {
             let times =
@@ -75,6 +79,13 @@ impl Layer {
             utimensat(CWD, &path, &times, AtFlags::empty())?;
         }
         self.attributes(inode)
+    }
+
+    fn change_owner(&self, file: &File, change: impl FnOnce() -> io::Result<()>) -> io::Result<()> {
+        self.recorder.change(change, |recording, ()| {
+            let owner = (&file.metadata()?).into();
+            recording.add(Change::SetOwner { file: Inode::of(file)?, owner })
+        })
     }
 
     /// Reads an extended attribute, or with `None` the list of their names. Returns the length, which is all
@@ -102,14 +113,23 @@ impl Layer {
         let file = self.inode(inode)?;
         let path = path_to(&file);
         let flags = XattrFlags::from_bits_retain(flags as u32);
-        self.disk
-            .change_attribute(&path, name, || Ok(rustix::fs::setxattr(&path, name, value, flags)?))
+        let set = || Ok(rustix::fs::setxattr(&path, name, value, flags)?);
+        self.recorder.change_file(
+            &file,
+            || self.disk.change_attribute(&path, name, set),
+            |file| Change::SetAttribute { file, name: name.into(), value: Some(value.into()) },
+        )
     }
 
     pub(crate) fn remove_xattr(&self, inode: INodeNo, name: &OsStr) -> io::Result<()> {
         let file = self.inode(inode)?;
         let path = path_to(&file);
-        self.disk.change_attribute(&path, name, || Ok(rustix::fs::removexattr(&path, name)?))
+        let remove = || Ok(rustix::fs::removexattr(&path, name)?);
+        self.recorder.change_file(
+            &file,
+            || self.disk.change_attribute(&path, name, remove),
+            |file| Change::SetAttribute { file, name: name.into(), value: None },
+        )
     }
 }
 

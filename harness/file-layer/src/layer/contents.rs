@@ -2,17 +2,19 @@
 
 use std::fs::File;
 use std::io;
+use std::ops::Range;
 use std::os::unix::fs::FileExt as _;
 
 use fuser::{FileHandle, FopenFlags, INodeNo, WriteFlags};
 use nix::libc::{O_ACCMODE, O_RDONLY, SEEK_DATA};
-use rustix::fs::{SeekFrom, seek};
+use rustix::fs::{FallocateFlags, SeekFrom, seek};
 use rustix::io::Errno;
 
-use super::Layer;
 use super::attributes::clear_set_id;
+use super::{Layer, is_killed};
 use crate::inodes::path_to;
 use crate::ioctl;
+use crate::recording::{Change, Inode};
 
 impl Layer {
     /// Opens a file or a directory. The kernel implements all `flags` but the access mode.
@@ -56,7 +58,34 @@ impl Layer {
         if flags.contains(WriteFlags::FUSE_WRITE_KILL_SUIDGID) {
             clear_set_id(&file)?;
         }
-        self.disk.write(&file, bytes, offset)
+
+        let is_mapped = flags.contains(WriteFlags::FUSE_WRITE_CACHE);
+        self.recorder.change(
+            || self.disk.write(&file, bytes, offset),
+            |recording, ()| recording.add_write(Inode::of(&file)?, offset, bytes, is_mapped),
+        )
+    }
+
+    /// Preallocates, zeroes or deallocates a range of bytes, as fallocate(2) does.
+    pub(crate) fn allocate(
+        &self,
+        handle: FileHandle,
+        mode: u32,
+        range: Range<u64>,
+    ) -> io::Result<()> {
+        let file = self.opened(handle)?;
+        self.recorder.change_file(
+            &file,
+            || self.disk.allocate(&file, FallocateFlags::from_bits_retain(mode), range.clone()),
+            |file| Change::Allocate { file, mode, range: range.clone() },
+        )
+    }
+
+    /// Syncs a file or a directory for the thread `caller`.
+    pub(crate) fn sync(&self, handle: FileHandle, caller: u32) -> io::Result<()> {
+        let file = self.opened(handle)?;
+        let sync = || self.disk.sync_journal(&file, || is_killed(caller));
+        self.recorder.change_file(&file, sync, |file| Change::Sync { file })
     }
 
     /// Finds the next data or the next hole. The kernel handles the other values of `whence`.

@@ -20,12 +20,14 @@ pub(crate) use self::attributes::AttributeChanges;
 pub(crate) use self::names::{Entry, NewFile};
 use crate::health::record_unsupported;
 use crate::inodes::Inodes;
+use crate::recording::Recorder;
 use crate::root::Root;
 use crate::sockets::Sockets;
 
 pub(crate) struct Layer {
     pub disk: FaultyDisk,
     pub root: Root,
+    pub recorder: Recorder,
     pub inodes: Mutex<Inodes>,
     /// Held during a directory change, so that no rename outdates the paths that go into the journal.
     changing_names: Mutex<()>,
@@ -34,11 +36,17 @@ pub(crate) struct Layer {
 }
 
 impl Layer {
-    pub(crate) fn new(disk: FaultyDisk, root: Root, orders: &Path) -> io::Result<Layer> {
+    pub(crate) fn new(
+        disk: FaultyDisk,
+        root: Root,
+        recorder: Recorder,
+        orders: &Path,
+    ) -> io::Result<Layer> {
         Ok(Layer {
             disk,
             inodes: Mutex::new(Inodes::new(File::open(&root.path)?)),
             root,
+            recorder,
             changing_names: Mutex::default(),
             sockets: Sockets::new(orders),
             orders: orders.into(),

@@ -18,6 +18,7 @@ use rustix::io::Errno;
 use super::{Layer, open_path};
 use crate::belongs_to_layer;
 use crate::inodes::path_to;
+use crate::recording::{Change, Inode};
 
 /// A name in a directory.
 #[derive(Clone, Copy)]
@@ -86,17 +87,21 @@ impl Layer {
         let directory = self.inode(entry.0)?;
         let path = self.path(entry)?;
 
-        self.disk.add(&path, |path| match new {
+        let make = |path: &Path| match new {
             NewFile::Directory { mode } => Ok(mkdir(path, Mode::from_raw_mode(mode))?),
             NewFile::Symlink { target } => symlink(target, path),
             // This path is short enough for a socket address.
             NewFile::Node { mode, device } => {
                 self.make_node(&path_to(&directory).join(entry.1), mode, device)
             }
-        })?;
+        };
+        let create = || {
+            self.disk.add(&path, make)?;
+            let file = open_path(&path)?;
+            give_to(owner, &file, &directory).map(|()| file)
+        };
 
-        let file = open_path(&path)?;
-        give_to(owner, &file, &directory)?;
+        let file = self.recorder.change(create, |recording, _| recording.add_new(&path))?;
         self.remember(file)
     }
 
@@ -122,7 +127,16 @@ impl Layer {
             Ok(openat(&directory, ".", flags, Mode::from_raw_mode(mode))?.into())
         })?;
 
-        give_to(owner, &file, &directory)?;
+        let give = || give_to(owner, &file, &directory);
+        self.recorder.change(give, |recording, ()| {
+            let owner = (&file.metadata()?).into();
+            recording.add(Change::Create {
+                file: Inode::of(&file)?,
+                path: None,
+                owner,
+                target: None,
+            })
+        })?;
         self.remember(file)
     }
 
@@ -132,13 +146,24 @@ impl Layer {
         let link =
             |path: &Path| Ok(linkat(CWD, path_to(&file), CWD, path, AtFlags::SYMLINK_FOLLOW)?);
 
-        self.disk.link(&self.path(entry)?, link)?;
+        let path = self.path(entry)?;
+        self.recorder.change(
+            || self.disk.link(&path, link),
+            |recording, ()| {
+                recording
+                    .add(Change::Link { file: Inode::of(&file)?, path: recording.relative(&path) })
+            },
+        )?;
         self.lookup(entry)
     }
 
     pub(crate) fn remove(&self, entry: Entry<'_>) -> io::Result<()> {
         let _guard = self.changing_names.lock();
-        self.disk.remove(&self.path(entry)?)
+        let path = self.path(entry)?;
+        self.recorder.change(
+            || self.disk.remove(&path),
+            |recording, ()| recording.add(Change::Remove { path: recording.relative(&path) }),
+        )
     }
 
     /// Renames an entry. The kernel has just looked up `to`, and enforces `RENAME_NOREPLACE` itself.
@@ -153,12 +178,21 @@ impl Layer {
         let to = self.path(to)?;
 
         if flags.contains(RenameFlags::RENAME_WHITEOUT) {
-            Err(self.unsupported("renameat2(RENAME_WHITEOUT)", Errno::INVAL))
-        } else if flags.contains(RenameFlags::RENAME_EXCHANGE) {
-            self.disk.exchange(&from, &to)
-        } else {
-            self.disk.rename(&from, &to)
+            return Err(self.unsupported("renameat2(RENAME_WHITEOUT)", Errno::INVAL));
         }
+
+        let is_exchange = flags.contains(RenameFlags::RENAME_EXCHANGE);
+        let rename = || {
+            if is_exchange { self.disk.exchange(&from, &to) } else { self.disk.rename(&from, &to) }
+        };
+        self.recorder.change(rename, |recording, ()| {
+            let (from, to) = (recording.relative(&from), recording.relative(&to));
+            recording.add(if is_exchange {
+                Change::Exchange { from, to }
+            } else {
+                Change::Rename { from, to }
+            })
+        })
     }
 
     /// Fills `reply` with the entries after `offset`. The offsets are the real directory's, so a listing

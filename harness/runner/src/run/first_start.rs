@@ -1,11 +1,11 @@
-//! Starts a cluster whose first start is observed: faults hit it, or its file operations are traced.
+//! Starts a cluster whose first start is observed: faults hit it.
 //!
 //! These faults have their own injector, which ends before the load. A cluster that does not become ready
 //! after one of them counts against the store, not against the environment.
 
 use std::time::Duration;
 
-use splitbrain_record::{Event, FaultRecord, TargetFailure};
+use splitbrain_record::{FaultRecord, TargetFailure};
 use splitbrain_testbed::Testbed as _;
 use splitbrain_testbed::cluster::BeforeFailed;
 use splitbrain_testbed::config::units::Time;
@@ -22,7 +22,7 @@ const GRACE: Duration = Duration::from_secs(2);
 
 /// Returns whether the nodes must not start before [`ActiveRun::start_observed`].
 pub(super) fn is_observed(plan: &PlannedRun) -> bool {
-    !plan.traced_calls.is_empty() || plan.faults.iter().any(|fault| fault.start.is_in_first_start())
+    plan.faults.iter().any(|fault| fault.start.is_in_first_start())
 }
 
 /// What the launch of the cluster knows about the faults that run beside it.
@@ -43,7 +43,7 @@ struct Launch {
 }
 
 impl ActiveRun<'_> {
-    /// Starts the nodes while faults hit their first start or their file operations are traced, and waits
+    /// Starts the nodes while faults hit their first start, and waits
     /// until they serve. Returns `false` if there can be no load, because of an interrupt or a failure of
     /// the store; both are recorded. The faults stay in `unfinished` until they are recorded, because this
     /// future may be dropped at any `await`.
@@ -51,7 +51,6 @@ impl ActiveRun<'_> {
         &self,
         unfinished: &mut CleanupState,
     ) -> anyhow::Result<bool> {
-        self.trace_files();
         self.cluster.start_polling().await;
         let Launch { healed, readiness } = self.launch_under_faults(unfinished).await;
         healed?;
@@ -185,23 +184,6 @@ impl ActiveRun<'_> {
             }
         }
         plan
-    }
-
-    /// Makes every traced system call on a node's data an event. A call waits for its event, so the
-    /// calls of one thread keep their order.
-    fn trace_files(&self) {
-        let Some(breakpoints) = self.cluster.breakpoints() else { return };
-        for &family in &self.plan.traced_calls {
-            let mut calls = breakpoints.set(family, None, |_| true);
-            let events = self.events.clone();
-            tokio::spawn(async move {
-                while let Some(held) = calls.recv().await {
-                    let files = held.files.iter().map(|file| file.display().to_string()).collect();
-                    let call = family.name().to_string();
-                    events.emit(Event::FileCall { node: held.node, call, files });
-                }
-            });
-        }
     }
 }
 

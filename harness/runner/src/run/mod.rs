@@ -17,6 +17,7 @@ mod commands;
 pub mod evaluate;
 mod first_start;
 mod fixed_ports;
+pub mod images;
 mod load;
 mod observers;
 mod owners;
@@ -32,8 +33,8 @@ use std::sync::Arc;
 
 use anyhow::Context as _;
 use parking_lot::Mutex;
-use splitbrain_history::Header;
 use splitbrain_history::operation::Op;
+use splitbrain_history::{Header, History, Micros, Operations};
 use splitbrain_record::{Event, FaultRecord, Phase, RunSetup};
 use splitbrain_workloads::WorkloadSpec;
 use tokio::sync::watch;
@@ -121,17 +122,33 @@ async fn begin<'a>(
 ) -> anyhow::Result<(Recording, anyhow::Result<ActiveRun<'a>>)> {
     let RunContext { target, processes, directory, listener, interrupt, prompt } = context;
     let (plan, further_plans) = plans.split_first().expect("a run has a workload");
-    // If faults hit the first start, or its system calls are traced, the nodes are launched only later.
-    let is_observed = setup.is_some() && first_start::is_observed(plan);
-    let clock = Clock::start();
+    // If faults hit the first start, or the nodes start from a crash image, they are launched only later.
+    let is_observed = setup.is_some() && (first_start::is_observed(plan) || plan.image().is_some());
+    let clock = plan.image().map_or_else(Clock::start, |image| Clock::resume(image.at));
 
     prepare_directory(&directory, plan, &target)?;
-    let mut recording = Recording::start(&directory, &header(plan, &target), clock, listener)?;
+    if plan.is_recorded() {
+        images::save_clock(&directory, clock)?;
+    }
+
+    let past = match plan.image() {
+        Some(_) => evaluate::read_history(&directory.image().history())?,
+        None => empty_history(plan, &target),
+    };
+    let mut recording = Recording::start(&directory, &past, clock, listener)?;
     if let Some(setup) = setup {
         record_setups(&mut recording, setup, further_plans, &target, clock)?;
     }
 
-    recording.events.emit(Event::Phase(Phase::Start));
+    match plan.image() {
+        Some(image) => {
+            recording.events.emit_past(image.load_began, Event::Phase(Phase::Load));
+            recording
+                .events
+                .emit_past(image.at, Event::LoadEnded { shed: 0, background_cpu: None });
+        }
+        None => recording.events.emit(Event::Phase(Phase::Start)),
+    }
     let starting = start_cluster(plan, &target, processes, &recording, &interrupt, is_observed);
     let (cluster, ports) = match starting.await {
         Ok(started) => started,
@@ -192,10 +209,10 @@ fn record_setups(
     for plan in further_plans {
         let directory = recording.directory.inner(&setup::subdirectory(&plan.workload));
         let further_setup = setup(plan, target, first_setup.target.clone());
-        recording.add_workload(&directory, &header(plan, target), further_setup, clock)?;
+        recording.add_workload(&directory, &empty_history(plan, target), further_setup, clock)?;
     }
 
-    recording.events.emit_own(Event::Setup(Box::new(first_setup)));
+    recording.events.emit_past(Micros(0), Event::Setup(Box::new(first_setup)));
     Ok(())
 }
 
@@ -225,6 +242,14 @@ async fn start_cluster(
         Cluster::start(target, spec, processes, directory, events, token, interrupt.clone()).await?
     };
     Ok((Arc::new(cluster), ports))
+}
+
+fn empty_history(plan: &PlannedRun, target: &Target) -> History {
+    History {
+        header: header(plan, target),
+        operations: Operations::in_order(Vec::new()),
+        complete: true,
+    }
 }
 
 /// Returns the first line of a workload's history.

@@ -120,6 +120,10 @@ impl ActiveRun<'_> {
     /// Goes from the started cluster to the end of the user's checks. `unfinished` always says what is
     /// left to wind up, because this future may be dropped at any `await`.
     async fn run_phases(&self, unfinished: &mut CleanupState) -> anyhow::Result<()> {
+        if let Some(image) = self.plan.image() {
+            return self.unless_interrupted(self.recover_from(image, unfinished)).await.map(drop);
+        }
+
         let is_serving = self.await_serving(unfinished).await?;
         if !is_serving || !self.run_first_command().await? {
             return Ok(());
@@ -471,7 +475,7 @@ impl ActiveRun<'_> {
     }
 
     /// Heals all faults and records each.
-    async fn heal(&self, injection: &mut Injection) -> anyhow::Result<()> {
+    pub(super) async fn heal(&self, injection: &mut Injection) -> anyhow::Result<()> {
         let (faults, healed) = injection.heal_all().await;
         self.record_ended_faults(faults);
         healed
@@ -502,7 +506,8 @@ impl ActiveRun<'_> {
         }
 
         // Nodes that never exchanged a packet may have tried that socket instead, from the very start.
-        if let Some(why) = self.cluster.links().unreachable_socket()
+        if self.target.nodes() > 1
+            && let Some(why) = self.cluster.links().unreachable_socket()
             && !self.nodes_talk()
         {
             self.events

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use anyhow::Context as _;
 use futures_util::future::join_all;
-use splitbrain_history::{Header, Micros};
+use splitbrain_history::{History, Micros};
 use splitbrain_record::{Event, EventRecord, Phase, RunSetup};
 use splitbrain_testbed::clock::Clock;
 use splitbrain_testbed::events::{EventLog, Subscription};
@@ -32,15 +32,15 @@ pub(super) struct Recording {
 }
 
 impl Recording {
-    /// Creates both files, and subscribes `listener` to the events.
+    /// Creates both files, and subscribes `listener` to the events. The history continues `past`.
     pub(super) fn start(
         directory: &RunDirectory,
-        header: &Header,
+        past: &History,
         clock: Clock,
         listener: Listener,
     ) -> anyhow::Result<Recording> {
         let history_path = directory.history();
-        let recorder = Recorder::create(&history_path, header, clock)
+        let recorder = Recorder::create(&history_path, past, clock)
             .map(Arc::new)
             .with_context(|| format!("cannot write {}", history_path.display()))?;
 
@@ -63,14 +63,14 @@ impl Recording {
     pub(super) fn add_workload(
         &mut self,
         directory: &RunDirectory,
-        header: &Header,
+        past: &History,
         setup: RunSetup,
         clock: Clock,
     ) -> anyhow::Result<()> {
         let path = directory.path().display();
         directory.create(0).with_context(|| format!("cannot create {path}"))?;
 
-        let other = Recording::start(directory, header, clock, Box::new(|_, _, _| {}))?;
+        let other = Recording::start(directory, past, clock, Box::new(|_, _, _| {}))?;
         other.events.emit_own(Event::Setup(Box::new(setup)));
         self.events.copy_to(other.events.clone());
         self.alongside.push(other);

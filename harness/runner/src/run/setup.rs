@@ -82,6 +82,7 @@ fn described_setup(plan: &PlannedRun, description: &Description, record: TargetR
         clients: first_workload.clients,
         rate: first_workload.rate.per_second(),
         by_hand: false,
+        image: plan.image().cloned(),
         duration: micros(plan.duration.duration()),
         listed_faults: plan.listed_faults(),
         timeout: micros(plan.timeout.duration()),

@@ -11,6 +11,7 @@ use splitbrain_history::seed::Seed;
 use splitbrain_record::{Cause, Diagnostic, RunOutcome, RunRecord, RunResult, SuitePlan};
 use splitbrain_reports::text::Offer;
 use splitbrain_runner::run::batch::selection::Part;
+use splitbrain_runner::run::images::Cut;
 use splitbrain_testbed::config::usage::usage;
 use splitbrain_testbed::results::nofollow::{self, Access};
 
@@ -20,7 +21,7 @@ use super::trial::Trial;
 pub(super) const FILE: &str = "campaign.jsonl";
 
 /// The version of its format.
-const VERSION: u32 = 4;
+const VERSION: u32 = 5;
 
 /// A campaign gives up after this many runs in a row could not start: at its beginning, and later.
 const FIRST_ERRORS_MAX: usize = 4;
@@ -198,9 +199,14 @@ impl Log {
             .with_context(|| format!("cannot write {}", path.display()))
     }
 
-    /// Returns the first run of each plan.
+    /// Returns the first run of each plan, without those on crash images.
     pub fn plans(&self) -> impl Iterator<Item = &Trial> + Clone {
-        self.trials.iter().filter(|trial| !trial.is_repetition())
+        self.trials.iter().filter(|trial| !trial.is_repetition() && trial.cut.is_none())
+    }
+
+    /// Returns the runs on crash images.
+    pub(in crate::search) fn images(&self) -> impl Iterator<Item = (&Trial, &Cut)> + Clone {
+        self.trials.iter().filter_map(|trial| Some((trial, trial.cut.as_ref()?)))
     }
 
     /// Returns all runs of a plan.

@@ -198,6 +198,11 @@ impl<'a> Campaign<'a> {
         self.running.iter().flat_map(|run| &run.proposal.parts).map(String::as_str).collect()
     }
 
+    /// Returns the plans in progress.
+    pub(super) fn running(&self) -> impl Iterator<Item = &Proposal> {
+        self.running.iter().map(|run| &run.proposal)
+    }
+
     /// Returns whether a run of this plan is in progress.
     pub(super) fn is_running(&self, plan: &str) -> bool {
         self.running.iter().any(|run| run.proposal.plan.name == plan)
@@ -227,7 +232,8 @@ impl<'a> Campaign<'a> {
         }
     }
 
-    fn has_results(&self) -> bool {
+    /// Returns whether a run has ended in this session.
+    pub(super) fn has_results(&self) -> bool {
         self.log.trials.len() > self.earlier_trials
     }
 

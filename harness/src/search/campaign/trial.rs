@@ -1,7 +1,6 @@
 //! What a campaign remembers of a run, also after its files are removed.
 
 use std::collections::BTreeSet;
-use std::fmt;
 
 use serde::{Deserialize, Serialize};
 use splitbrain_history::Micros;
@@ -9,7 +8,7 @@ use splitbrain_record::{
     AssertionCoverage, Effect, FaultClass, FaultRecord, RunOutcome, RunRecord, RunResult, Symptom,
 };
 use splitbrain_reports::text::{ExploreStep, StoreSetup, plan_sentence};
-use splitbrain_testbed::FileCall;
+use splitbrain_runner::run::images::{Cut, FileOperation};
 use splitbrain_testbed::config::units::Time;
 
 /// One run of a campaign.
@@ -49,7 +48,7 @@ pub struct Trial {
     /// Whether the budget or a signal ended it early.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub is_cut_short: bool,
-    /// Whether it missed the harm, crash point, snapshot, stale-read window or failover that its plan aims at.
+    /// Whether it missed the harm, snapshot, stale-read window or failover that its plan aims at.
     pub missed_state: bool,
     /// Whether it showed only bugs that were known or had already been found.
     pub is_familiar: bool,
@@ -57,8 +56,11 @@ pub struct Trial {
     pub latency: Option<Micros>,
     /// The time until another node took over, if the plan measures that.
     pub failover: Option<Time>,
-    /// Its file operations, if the plan records them.
+    /// What it offers for crash images, if it was recorded.
     pub recording: Option<Recording>,
+    /// The crash image from which it has started, if any.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub cut: Option<Cut>,
     /// What went wrong, apart from known bugs.
     pub failure: Option<Failure>,
     /// Its plan as a suite, if that may have to be repeated.
@@ -76,36 +78,15 @@ pub struct Trial {
     pub new_patterns: Vec<LinePattern>,
 }
 
-/// The file operations of one state.
+/// What a search has learned from the file operations of a run.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct Recording {
-    /// The name of the state.
-    pub state: String,
-    /// The name of the guarantee whose settings the store had.
-    pub promise: String,
-    /// The distinct operations, in the order of their first calls.
-    pub operations: Vec<FileOperation>,
-}
-
-/// The system calls of one family on files with the same pattern.
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
-pub struct FileOperation {
-    /// The family.
-    pub call: FileCall,
-    /// The glob pattern of the file, or of its old and its new name.
-    pub files: Vec<String>,
-    /// The `nth` with which a trigger finds the first call.
-    pub nth: u32,
-    /// The time of that call since the start of the load.
-    pub at: Micros,
-    /// The number of calls.
-    pub count: u32,
-}
-
-impl fmt::Display for FileOperation {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{} of {}", self.call.name(), self.files.join(" to "))
-    }
+    /// The classes of its crash images.
+    pub classes: BTreeSet<u64>,
+    /// The operations that the nodes repeated under load.
+    pub operations: BTreeSet<FileOperation>,
+    /// Why there are no classes, if the workload is the reason.
+    pub why_empty: Option<String>,
 }
 
 /// A hash of a log line without its numbers and paths.
@@ -182,6 +163,7 @@ impl Trial {
             latency: None,
             failover: None,
             recording: None,
+            cut: None,
             failure: None,
             suite: None,
             remarks: Vec::new(),

@@ -10,17 +10,14 @@ use serde_json::Value as Json;
 use splitbrain_record::Diagnostic;
 use splitbrain_testbed::config::usage::usage;
 
-use super::recording::Phase;
 use super::template::{Choices, literal};
 use crate::search::subject::Subject;
 
 /// The shapes and parts that the code refers to.
 pub(super) const NO_FAULTS: &str = "no-faults";
 pub(super) const SINGLE_FAULT: &str = "single-fault";
-pub(super) const RECORDING: &str = "recording";
-pub(super) const IO_ERROR: &str = "io-error";
 
-/// The shape whose plans aim at a crash point.
+/// The shape of the plans that are recorded for crash images.
 pub const CRASH_POINT: &str = "crash-point";
 
 /// The labels of the fault that brings a plan's state about, and of its harm.
@@ -104,8 +101,6 @@ pub(super) struct Part {
     pub is_promised: bool,
     pub needs: Vec<Need>,
     pub reaches: Option<Goal>,
-    /// For a state with crash points: the period whose file operations are recorded.
-    pub phase: Option<Phase>,
     /// For a shape: the dimensions that it draws, besides the guarantee, the load and the size.
     parts: Vec<Dimension>,
     pub choose: Choices,
@@ -185,7 +180,6 @@ impl Catalog {
             catalog.use_own_load(subject)?;
         }
 
-        catalog.split_maintenance(subject);
         catalog.check_excepted_parts(subject)?;
 
         catalog.add_promises(subject)?;
@@ -194,7 +188,7 @@ impl Catalog {
         Ok(catalog)
     }
 
-    /// Returns the parts of a plan, without its crash point.
+    /// Returns the parts of a plan.
     pub(super) fn named(&self, names: &[String]) -> Vec<&Part> {
         names.iter().filter_map(|name| self.find(name)).collect()
     }
@@ -246,26 +240,6 @@ impl Catalog {
         }
         self.parts.push(own);
         Ok(())
-    }
-
-    /// Makes each task a state of its own, because each has other file operations.
-    fn split_maintenance(&mut self, subject: &Subject) {
-        let tasks = &subject.variants[0].description.admin.tasks;
-        let Some(index) = self.parts.iter().position(|part| part.name == "maintenance") else {
-            return;
-        };
-        if tasks.len() < 2 {
-            return;
-        }
-
-        let general = self.parts.remove(index);
-        for task in tasks.keys() {
-            let mut part = Part { name: format!("{}-{task}", general.name), ..general.clone() };
-            part.is.push(general.name.clone());
-            part.weight = Some(general.weight().div_ceil(tasks.len() as u32));
-            part.choose.insert("task".to_string(), vec![literal(task.as_str())]);
-            self.parts.push(part);
-        }
     }
 
     /// Adds a part for each promise, which combines only with the sizes of that promise.

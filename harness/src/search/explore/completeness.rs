@@ -7,13 +7,11 @@ use splitbrain_runner::run::evaluate::read_history;
 
 use super::calibration::Cause;
 use super::catalog::{CAUSE, Goal, HARM, Part};
-use super::crash_points::Point;
-use super::file_names;
 use super::space::Space;
 use crate::search::campaign::FinishedRun;
 
-/// Fills in the trial's `is_complete`, `why_incomplete` and `missed_state`. `point` is the crash point that it aimed at.
-pub(super) fn assess(run: &mut FinishedRun, space: &Space, point: Option<&Point>) {
+/// Fills in the trial's `is_complete`, `why_incomplete` and `missed_state`.
+pub(super) fn assess(run: &mut FinishedRun, space: &Space) {
     let parts = space.catalog.named(&run.trial.parts);
 
     // A measurement may find that no node takes over, and a mix can draw more faults than fit into the load.
@@ -29,38 +27,16 @@ pub(super) fn assess(run: &mut FinishedRun, space: &Space, point: Option<&Point>
     }
 
     // A bug can end a run before its state is visible, so then it is enough that its harm began.
-    let mut missed = point.and_then(|point| missed_point(run, point, &parts));
-    if run.trial.shows_bug() {
-        missed = missed.or_else(|| run.fault(HARM).and_then(skip_reason));
+    let missed = if run.trial.shows_bug() {
+        run.fault(HARM).and_then(skip_reason)
     } else {
-        missed =
-            missed.or_else(|| missed_goal(run, &parts, space)).or_else(|| missed_failover(run));
-    }
+        missed_goal(run, &parts, space).or_else(|| missed_failover(run))
+    };
     run.trial.missed_state = missed.is_some();
 
     if let Some(why) = missed.or_else(|| missed_fault(run)) {
         run.trial.is_complete = false;
         run.trial.why_incomplete = Some(why);
-    }
-}
-
-fn missed_point(run: &FinishedRun, point: &Point, parts: &[&Part]) -> Option<String> {
-    let Some(fired) = run.fault(HARM).and_then(|harm| harm.trigger.as_ref()) else {
-        return Some(format!("no node reached the crash point ({})", point.name));
-    };
-
-    let files = fired.call.iter().flat_map(|call| &call.files);
-    let has_files = files
-        .zip(&point.operation.files)
-        .all(|(file, pattern)| file_names::has_pattern(file, pattern));
-    let is_in_phase = parts
-        .iter()
-        .filter_map(|part| part.phase)
-        .all(|phase| phase.includes(run, fired.node, fired.at));
-    if has_files && is_in_phase {
-        None
-    } else {
-        Some(format!("the fault missed the crash point ({})", point.name))
     }
 }
 

@@ -4,8 +4,7 @@ use std::collections::HashMap;
 
 use splitbrain_record::RunResult;
 
-use super::catalog::{CRASH_POINT, Dimension, Part};
-use super::crash_points::CrashPoints;
+use super::catalog::{Dimension, Part};
 use crate::search::campaign::log::Log;
 use crate::search::campaign::trial::Trial;
 
@@ -22,7 +21,6 @@ const SLACK_MAX: f64 = 1.5;
 /// The experience of a search.
 #[derive(Default)]
 pub(super) struct Coverage {
-    pub points: CrashPoints,
     all: Usage,
     parts: HashMap<String, Usage>,
     /// The number of running, complete or failed plans with each pair of parts, and with each part.
@@ -69,7 +67,6 @@ impl Coverage {
 
     /// Counts a plan that begins.
     pub(super) fn start(&mut self, parts: &[String]) {
-        self.points.start(parts);
         self.all.started += 1;
         for part in parts {
             self.parts.entry(part.clone()).or_default().started += 1;
@@ -81,7 +78,6 @@ impl Coverage {
 
     /// Learns from the first run of a plan.
     pub(super) fn finish(&mut self, trial: &Trial) {
-        self.points.finish(trial);
         self.all.add(trial);
         for part in &trial.parts {
             self.parts.entry(part.clone()).or_default().add(trial);
@@ -89,8 +85,7 @@ impl Coverage {
 
         let has_worked = trial.is_complete || (trial.shows_bug() && !trial.missed_state);
 
-        // Crash points are given up one by one.
-        if trial.result != RunResult::Environment && !trial.has_part(CRASH_POINT) {
+        if trial.result != RunResult::Environment {
             self.schedules.entry(schedule(&trial.parts).to_vec()).or_default().add(has_worked);
         }
 

@@ -6,8 +6,8 @@
 use splitbrain_record::{Cause, Goal, RunResult, SuitePlan};
 use splitbrain_reports::text::{Obstacle, Offer, OfferedPart};
 
-use super::catalog::{CRASH_POINT, Dimension, NO_FAULTS, RECORDING};
-use super::is_preparation;
+use super::catalog::{Dimension, NO_FAULTS};
+use super::{images, is_life, is_preparation};
 use crate::search::campaign::log::Log;
 use crate::search::campaign::trial::Trial;
 
@@ -22,9 +22,17 @@ pub(super) fn plan(log: &Log) -> SuitePlan {
         }
     }
 
+    // One undecided image could be the one from which the store does not recover.
+    let decided = images::decided_classes(log);
+    for (trial, cut) in log.images() {
+        if !trial.is_cut_short && !decided.contains(&cut.class()) {
+            plan.add_goal(goal(format!("the recovery from a {}", cut.image), [trial]));
+        }
+    }
+
     let tests = log.trials.iter().filter(|trial| tests_selected_faults(trial, &offer));
     let mut any_test = goal("the store".to_string(), tests);
-    any_test.why_untested.get_or_insert_with(|| why_nothing_was_tested(log).to_string());
+    any_test.why_untested.get_or_insert_with(|| why_nothing_was_tested(log));
     plan.add_goal(any_test);
 
     for promise in offer.parts.iter().filter(|part| is_in(part, Dimension::Promise)) {
@@ -48,6 +56,10 @@ pub(super) fn plan(log: &Log) -> SuitePlan {
 
 /// Returns whether `trial` began something that no conclusive run has tested yet.
 pub(super) fn has_open_goal(trial: &Trial, log: &Log) -> bool {
+    if let Some(cut) = &trial.cut {
+        return !images::decided_classes(log).contains(&cut.class());
+    }
+
     let offer = &log.header.offer;
     let conclusive = log.trials.iter().filter(|other| other.is_conclusive());
     let met = Vec::from_iter(conclusive.flat_map(|other| begun_by(other, offer)));
@@ -68,25 +80,25 @@ fn goal<'a>(name: String, trials: impl IntoIterator<Item = &'a Trial>) -> Goal {
     goal
 }
 
-/// Names the goals that a run has begun: its faults, its workload, its guarantee, and the state in which it
-/// looks for crash points.
+/// Names the goals that a run has begun: its faults, its workload and its guarantee, or else its recording.
 fn begun_by(trial: &Trial, offer: &Offer) -> Vec<String> {
+    if is_life(trial) {
+        return vec![format!("the recovery from {}", trial.plan)];
+    }
     if trial.result == RunResult::Environment && trial.faults.is_empty() {
         return Vec::new();
     }
 
-    let parts = offer.parts.iter().filter(|part| trial.has_part(&part.name));
-    let mut goals = Vec::from_iter(trial.faults.iter().map(|kind| format!("the fault `{kind}`")));
-    for part in parts.filter(|part| part.obstacle.is_none()) {
-        let name = &part.name;
-        let is_state = is_in(part, Dimension::State);
-        if is_state && trial.has_part(RECORDING) {
-            goals.push(format!("the recording of the state `{name}`"));
-        } else if is_state && has_only_shape(offer, CRASH_POINT) {
-            goals.push(format!("a crash in the state `{name}`"));
-        } else if is_preparation(&trial.parts) {
-            continue;
-        } else if part.is_promised || is_in(part, Dimension::Harm) || is_in(part, Dimension::Load) {
+    let live_faults = trial.faults.iter().filter(|_| trial.cut.is_none());
+    let mut goals = Vec::from_iter(live_faults.map(|kind| format!("the fault `{kind}`")));
+    if is_preparation(&trial.parts) {
+        return goals;
+    }
+
+    for part in
+        offer.parts.iter().filter(|part| trial.has_part(&part.name) && part.obstacle.is_none())
+    {
+        if part.is_promised || is_in(part, Dimension::Harm) || is_in(part, Dimension::Load) {
             goals.push(describe(part));
         }
     }
@@ -117,14 +129,16 @@ fn tests_selected_faults(trial: &Trial, offer: &Offer) -> bool {
     trial.result == RunResult::Environment || !(is_preparation(&trial.parts) || lacks_faults)
 }
 
-fn why_nothing_was_tested(log: &Log) -> &'static str {
-    let mut recordings = log.trials.iter().filter_map(|trial| trial.recording.as_ref()).peekable();
-    if log.trials.is_empty() {
-        "no plan was possible"
-    } else if recordings.peek().is_some() && recordings.all(|found| found.operations.is_empty()) {
-        "no crash point was tested, because the nodes changed no file in `{data}` in the recorded states"
-    } else {
-        "no fault was tested yet, apart from the initial measurements; raise --budget"
+fn why_nothing_was_tested(log: &Log) -> String {
+    match images::coverage(log) {
+        _ if log.trials.is_empty() => "no plan was possible".to_string(),
+        Some(coverage) if coverage.classes == 0 => {
+            let why =
+                coverage.why_none.as_deref().unwrap_or("the nodes changed no file in `{data}`");
+            format!("no crash image was tested, because {why}")
+        }
+        _ => "no fault was tested yet, apart from the initial measurements; raise --budget"
+            .to_string(),
     }
 }
 

@@ -6,57 +6,63 @@
 //!                              +- planner +--- calibration ---+
 //! ```
 //!
-//! A `recording` finds the `crash_points` of one state, and later plans aim at each of them. `completeness` checks
-//! that a run has reached its state, and `coverage` steers the planner away from what is covered or costly.
-//! `goals` lists what the search must show in order to pass.
+//! `completeness` checks that a run has reached its state, and `coverage` steers the planner away from what is
+//! covered or costly. About half of the time goes to `images`, which restarts the store on the crash images of a few
+//! recorded plans. `goals` lists what the search must show in order to pass.
 
 mod calibration;
 mod catalog;
 mod completeness;
 mod composer;
 mod coverage;
-mod crash_points;
-mod file_names;
-mod follow_up;
 mod goals;
+mod images;
 pub mod outcome;
 mod planner;
 mod random;
-mod recording;
 mod space;
+mod steps;
 mod survey;
 mod template;
 #[cfg(test)]
 mod tests;
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use splitbrain_history::seed::Seed;
 use splitbrain_record::RunResult;
-use splitbrain_reports::text::{ExploreReport, ExploreStep, Offer, Waiver};
+use splitbrain_reports::text::{ExploreReport, ExploreStep, Obstacle, Offer, Waiver};
 
 pub(super) use self::calibration::time_until_met;
 use self::calibration::{Cause, Failover};
 pub use self::catalog::CRASH_POINT;
-use self::catalog::{Catalog, Dimension, RECORDING};
+use self::catalog::Catalog;
+use self::images::ImageSearch;
 use self::planner::{Planner, Situation};
 pub use self::random::NAME as RANDOM;
 use splitbrain_runner::run::batch::selection::Part;
+use splitbrain_runner::run::images::Imaging;
 use splitbrain_runner::suite::plan::PlannedRun;
 use splitbrain_testbed::config::units::Time;
 use splitbrain_testbed::config::usage::usage;
 
 use self::space::Space;
 use super::campaign::log::{Header, Kind, Log};
-use super::campaign::trial::{Recording, Trial};
+use super::campaign::trial::Trial;
 use super::campaign::{Campaign, Files, FinishedRun, Next, Proposal, Strategy};
 use super::subject::Subject;
 use super::{findings, from_yaml, to_yaml};
 
 /// How often a plan is repeated if it leaves a goal open.
 const REPETITIONS_MAX: usize = 2;
+
+/// What we expect a life to take until one has ended.
+const LIFE_ASSUMED: Duration = Duration::from_secs(45);
+
+/// Progress is shown for one of this many crash images, and for each new failure.
+const IMAGES_PER_LINE: usize = 50;
 
 /// What the user asks of a search.
 #[derive(Clone, Debug, Default)]
@@ -67,13 +73,15 @@ pub struct Options {
     pub parts_file: Option<PathBuf>,
     /// The names of the workloads to use; empty for all.
     pub workloads: Vec<String>,
+    /// Whether crash images include power failures under strict POSIX rules.
+    pub posix: bool,
     /// The failover time, if it is not to be measured.
     pub election: Option<Time>,
     /// The obstacles that do not prevent a pass.
     pub waived: Vec<Waiver>,
     /// The share of the plans that this machine runs.
     pub part: Option<Part>,
-    /// The most plans, not counting those that measure the failover or record file operations.
+    /// The most plans and crash images, not counting the plans that measure the failover or are recorded.
     pub plans: Option<u32>,
     /// The time after which the search ends.
     pub budget: Duration,
@@ -84,6 +92,7 @@ pub struct Options {
 /// A search that is ready to start or to resume.
 pub struct Explorer<'a> {
     planner: Planner,
+    images: ImageSearch,
     options: Options,
     progress: &'a dyn Fn(&ExploreStep<'_>),
     /// The number of plans of this session that count towards the limit.
@@ -101,19 +110,26 @@ impl<'a> Explorer<'a> {
         resume: Option<&Path>,
         progress: &'a dyn Fn(&ExploreStep<'_>),
     ) -> anyhow::Result<(Explorer<'a>, Log)> {
-        let fingerprint =
-            subject.fingerprint(&format!("{:?} {:?}", options.shapes, options.workloads));
+        let fingerprint = subject.fingerprint(&format!(
+            "{:?} {:?} {}",
+            options.shapes, options.workloads, options.posix
+        ));
         let header = Header::new(Kind::Explore, subject.variants[0].describe(), fingerprint, seed);
         let log = Log::open(header.with_part(options.part), resume)?;
 
         let catalog = Catalog::load(&subject, options.parts_file.as_deref())?;
-        let space = Space { subject, catalog, workloads: options.workloads.clone() };
+        let recordings = log.trials.iter().filter_map(|trial| trial.recording.as_ref());
+        let file_operations =
+            recordings.flat_map(|recording| recording.operations.clone()).collect();
+        let space =
+            Space { subject, catalog, workloads: options.workloads.clone(), file_operations };
         check_variants(&space)?;
 
         let repeatable = unrepeated_plans(&log, &space)?;
+        let images = ImageSearch::new(&space, &log, options.posix);
         let planner =
             Planner::new(space, &log, &options.shapes, options.election.map(Failover::Given))?;
-        Ok((Explorer { planner, options, progress, started: 0, repeatable }, log))
+        Ok((Explorer { planner, images, options, progress, started: 0, repeatable }, log))
     }
 
     /// Returns a plan for each target that the search may start.
@@ -122,13 +138,30 @@ impl<'a> Explorer<'a> {
         self.planner.space.targets().into_iter().chain(repeatable).collect()
     }
 
+    /// Returns a sentence for each reason why this machine cannot run some of the plans.
+    pub fn limits_of_machine(&self) -> Vec<String> {
+        let mut by_reason: BTreeMap<String, Vec<String>> = BTreeMap::new();
+        for part in self.planner.offer().parts {
+            if let Some(Obstacle::Machine(why)) = part.obstacle {
+                by_reason.entry(why).or_default().push(part.name);
+            }
+        }
+
+        let sentence = |(why, names): (String, Vec<String>)| {
+            format!("this machine cannot run {}: {why}", names.join(", "))
+        };
+        by_reason.into_iter().map(sentence).collect()
+    }
+
     /// Runs plans until a limit is reached.
     pub fn run(mut self, mut campaign: Campaign<'_>) -> anyhow::Result<(ExploreReport, RunResult)> {
         self.save_offer(&mut campaign)?;
         save_unfinished(&campaign)?;
 
         let budget = self.options.budget;
-        campaign.run(&mut self, budget)?;
+        let searched = campaign.run(&mut self, budget);
+        images::remove_lives(&campaign);
+        searched?;
 
         self.save_offer(&mut campaign)?;
         let summary = campaign.conclude(goals::plan(&campaign.log))?;
@@ -143,11 +176,11 @@ impl<'a> Explorer<'a> {
 
     /// Returns a plan to run again. An inconclusive one is due at once, because the search cannot pass without
     /// it. A failed one only gives a reproduction rate, which can wait until the search ends.
-    fn repetition(&self, campaign: &Campaign<'_>) -> Option<Proposal> {
+    fn repetition(&self, campaign: &Campaign<'_>, is_ending: bool) -> Option<Proposal> {
         let running = campaign.running_plans();
         let mut names = inconclusive_plans(&campaign.log);
         names.retain(|name| !running.contains(name));
-        if self.is_ending(campaign) {
+        if is_ending {
             names.extend(findings::to_repeat(&campaign.log, &running));
         }
 
@@ -155,28 +188,47 @@ impl<'a> Explorer<'a> {
         self.repeatable.iter().find(is_due).cloned()
     }
 
-    /// Returns whether it is too late for new plans. A slow plan and one repetition must still fit.
-    fn is_ending(&self, campaign: &Campaign<'_>) -> bool {
+    /// Returns whether it is too late for new runs like the `earlier` ones. A slow one and a repetition must still
+    /// fit.
+    fn is_too_late<'t>(
+        &self,
+        earlier: impl Iterator<Item = &'t Trial>,
+        campaign: &Campaign<'_>,
+    ) -> bool {
+        let mut durations =
+            Vec::from_iter(earlier.map(|trial| Duration::from_micros(trial.took.0)));
+        durations.sort_unstable();
+        let percentile = |percent: usize| {
+            durations.get(durations.len() * percent / 100).copied().unwrap_or_default()
+        };
+
         let Options { plans, budget, .. } = self.options;
-        let needed = duration_at(90, &campaign.log) + duration_at(50, &campaign.log);
-        let is_late = budget.saturating_sub(campaign.elapsed()) < needed.min(budget / 2);
-        (is_late && self.started > 0) || plans.is_some_and(|plans| self.started >= plans)
+        let needed = (percentile(90) + percentile(50)).min(budget / 2);
+        (self.time_left(campaign) < needed && self.started > 0)
+            || plans.is_some_and(|plans| self.started >= plans)
     }
 
-    fn new_plan(&mut self, campaign: &Campaign<'_>) -> Option<Proposal> {
-        if self.is_ending(campaign) {
-            return None;
-        }
+    fn time_left(&self, campaign: &Campaign<'_>) -> Duration {
+        self.options.budget.saturating_sub(campaign.elapsed())
+    }
 
-        let Options { plans, budget, .. } = self.options;
-        let time_left = budget.saturating_sub(campaign.elapsed());
-        let proposal = self.planner.next(&Situation {
-            log: &campaign.log,
-            running: campaign.running_parts(),
+    /// Returns a live plan or a crash image, whichever kind has had less time.
+    fn new_run(&mut self, campaign: &Campaign<'_>) -> Option<Proposal> {
+        // A run's time is known only at its end, so each kind always gets one cluster.
+        let (for_images, for_plans) = images::time_spent(&campaign.log);
+        let has_running =
+            |is_imaging| campaign.running().any(|run| run.plan.imaging.is_some() == is_imaging);
+        let prefers_images = match (has_running(true), has_running(false)) {
+            (false, true) => true,
+            (true, false) => false,
+            _ => for_images < for_plans,
+        };
 
-            // With a limit on their number, the user expects short plans.
-            time_left: if plans.is_some() { Duration::ZERO } else { time_left },
-        })?;
+        let proposal = if prefers_images {
+            self.new_image(campaign).or_else(|| self.new_plan(campaign))
+        } else {
+            self.new_plan(campaign).or_else(|| self.new_image(campaign))
+        }?;
 
         if !is_preparation(&proposal.parts) {
             self.started += 1;
@@ -184,49 +236,106 @@ impl<'a> Explorer<'a> {
         Some(proposal)
     }
 
-    /// Returns the file operations that a recording has found.
-    fn recording(&self, run: &FinishedRun) -> Option<Recording> {
-        if run.plan.traced_calls.is_empty() || !(run.trial.is_complete || run.trial.shows_bug()) {
+    fn new_plan(&mut self, campaign: &Campaign<'_>) -> Option<Proposal> {
+        if self.is_too_late(campaign.log.plans().filter(|trial| !is_life(trial)), campaign) {
             return None;
         }
 
-        let parts = self.planner.space.catalog.named(&run.trial.parts);
-        let part = |dimension| parts.iter().find(|part| part.dimension == dimension);
-        let state = part(Dimension::State)?;
-        Some(Recording {
-            state: state.name.clone(),
-            promise: part(Dimension::Promise)?.name.clone(),
-            operations: recording::operations(run, state.phase?),
+        // With a limit on their number, the user expects short plans.
+        let time_left =
+            if self.options.plans.is_some() { Duration::ZERO } else { self.time_left(campaign) };
+        self.planner.next(&Situation {
+            log: &campaign.log,
+            running: campaign.running_parts(),
+            time_left,
         })
+    }
+
+    /// Returns a life to record, or a crash image.
+    fn new_image(&mut self, campaign: &Campaign<'_>) -> Option<Proposal> {
+        let log = &campaign.log;
+        if self.is_too_late(log.images().map(|(trial, _)| trial), campaign) {
+            return None;
+        }
+
+        if self.may_record(campaign)
+            && let Some(life) = self.images.next_life(&mut self.planner, campaign)
+        {
+            return Some(life);
+        }
+        self.images.next_image(&self.planner.space, log)
+    }
+
+    /// Returns whether there is time for another life and its images. One that is cut short would leave the search
+    /// undecided.
+    fn may_record(&self, campaign: &Campaign<'_>) -> bool {
+        let is_asked_for = self.planner.is_named(CRASH_POINT);
+        let is_first = !campaign.has_results() && campaign.running().next().is_none();
+
+        let lives = campaign.log.trials.iter().filter(|trial| is_life(trial));
+        let longest =
+            lives.map(|trial| Duration::from_micros(trial.took.0)).max().unwrap_or(LIFE_ASSUMED);
+        let has_time = self.time_left(campaign) > longest * 5 / 2;
+
+        if is_asked_for { is_first || has_time } else { has_time && self.options.plans.is_none() }
+    }
+
+    /// Prints the progress line of a run. Most crash images get none.
+    fn show_progress(&self, trial: &Trial, campaign: &Campaign<'_>) {
+        let log = &campaign.log;
+        let is_kept = campaign.records.last().is_some_and(|record| record.name == trial.name);
+
+        if trial.cut.is_none() || is_kept {
+            (self.progress)(&trial.to_step());
+        } else if trial.result == RunResult::Pass
+            && log.images().count().is_multiple_of(IMAGES_PER_LINE)
+            && let Some(coverage) = images::coverage(log)
+        {
+            let plan = format!(
+                "{} ({} of {} classes tested)",
+                trial.sentence, coverage.tested, coverage.classes
+            );
+            (self.progress)(&ExploreStep { plan: &plan, ..trial.to_step() });
+        }
     }
 }
 
 impl Strategy for Explorer<'_> {
     fn propose(&mut self, campaign: &Campaign<'_>) -> Option<Proposal> {
-        self.repetition(campaign).or_else(|| self.new_plan(campaign))
+        self.repetition(campaign, false)
+            .or_else(|| self.new_run(campaign))
+            .or_else(|| self.repetition(campaign, true))
     }
 
     fn assess(&mut self, log: &Log, run: &mut FinishedRun) -> Files {
+        match run.plan.imaging {
+            Some(Imaging::Recover(..)) => self.images.assess_image(&mut run.trial),
+            Some(Imaging::Record) => {}
+            None => {
+                completeness::assess(run, &self.planner.space);
+                let cause = Cause::measured_by(&run.trial.parts);
+                run.trial.failover = cause.and_then(|cause| cause.measure(&run.record));
+            }
+        }
+
         findings::diagnose(run, log, &self.planner.space.subject);
         run.trial.is_familiar = findings::is_familiar(log, &run.trial);
-        let point = self.planner.coverage.points.of_plan(&run.trial.parts);
-        completeness::assess(run, &self.planner.space, point);
+        let is_needed = !run.trial.is_cut_short && findings::is_new(log, &run.trial);
+        let files = if is_needed { Files::Keep } else { Files::Remove };
 
-        let cause = Cause::measured_by(&run.trial.parts);
-        run.trial.failover = cause.and_then(|cause| cause.measure(&run.record));
-        run.trial.recording = self.recording(run);
+        if run.plan.is_recorded() {
+            self.images.assess_life(run, &self.planner.space, log, files);
+        } else if is_needed && run.trial.cut.is_some() && run.trial.failure.is_some() {
+            self.images.try_milder_crashes(&run.trial);
+        }
 
-        // The planner itself repeats a recording that has found nothing.
         let is_settled = run.trial.result == RunResult::Pass && run.trial.is_complete;
-        let may_repeat = run.trial.failure.is_some() || !run.trial.has_part(RECORDING);
-        if !is_settled && may_repeat && !run.trial.is_repetition() {
+        if !is_settled && !run.trial.is_repetition() {
             run.trial.suite = Some(to_yaml(&run.plan));
             self.repeatable
                 .push(Proposal { plan: run.plan.clone(), parts: run.trial.parts.clone() });
         }
-
-        let is_needed = !run.trial.is_cut_short && findings::is_new(log, &run.trial);
-        if is_needed { Files::Keep } else { Files::Remove }
+        files
     }
 
     fn logs_unfinished_runs(&self) -> bool {
@@ -235,16 +344,19 @@ impl Strategy for Explorer<'_> {
 
     fn observe(&mut self, campaign: &Campaign<'_>, trial: &Trial) -> anyhow::Result<Next> {
         if !trial.is_cut_short {
-            (self.progress)(&trial.to_step());
+            self.show_progress(trial, campaign);
         }
 
-        if !trial.is_repetition() {
+        if let Some(recording) = &trial.recording {
+            self.planner.space.file_operations.extend(recording.operations.clone());
+        }
+        if !trial.is_repetition() && trial.cut.is_none() {
             self.planner.coverage.finish(trial);
             self.planner.learn_failover(&campaign.log);
         }
 
         // The files must be usable even if this process is killed.
-        if trial.result != RunResult::Pass {
+        if trial.result != RunResult::Pass && !(trial.is_familiar && trial.cut.is_some()) {
             save_unfinished(campaign)?;
         }
 
@@ -271,12 +383,17 @@ fn inconclusive_plans(log: &Log) -> Vec<&str> {
             && finished.count() <= REPETITIONS_MAX
             && goals::has_open_goal(trial, log)
     };
-    log.plans().filter(is_due).map(|trial| trial.plan.as_str()).collect()
+    log.trials.iter().filter(is_due).map(|trial| trial.plan.as_str()).collect()
 }
 
-/// Returns whether a plan with these parts only prepares others, by measuring the failover or recording files.
+/// Returns whether a plan with these parts only prepares others, by measuring the failover or by being recorded.
 fn is_preparation(parts: &[String]) -> bool {
-    Cause::measured_by(parts).is_some() || parts.iter().any(|part| part == RECORDING)
+    Cause::measured_by(parts).is_some() || parts.iter().any(|part| part == CRASH_POINT)
+}
+
+/// Returns whether a run was recorded for crash images.
+fn is_life(trial: &Trial) -> bool {
+    trial.has_part(CRASH_POINT)
 }
 
 /// Checks that the settings of each promise give a valid plan.
@@ -298,16 +415,10 @@ fn unrepeated_plans(log: &Log, space: &Space) -> anyhow::Result<Vec<Proposal>> {
     let mut proposals = Vec::new();
     for trial in log.plans().filter(|trial| names.contains(&trial.plan.as_str())) {
         if let Some(suite) = &trial.suite {
-            let plan = from_yaml(&trial.plan, suite, &space.subject.kinds)?;
+            let mut plan = from_yaml(&trial.plan, suite, &space.subject.kinds)?;
+            plan.imaging = is_life(trial).then_some(Imaging::Record);
             proposals.push(Proposal { plan, parts: trial.parts.clone() });
         }
     }
     Ok(proposals)
-}
-
-/// Returns a percentile of the durations of the runs so far.
-fn duration_at(percentile: usize, log: &Log) -> Duration {
-    let mut durations: Vec<u64> = log.trials.iter().map(|trial| trial.took.0).collect();
-    durations.sort_unstable();
-    Duration::from_micros(durations.get(durations.len() * percentile / 100).copied().unwrap_or(0))
 }

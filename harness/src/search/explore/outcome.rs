@@ -8,15 +8,13 @@ use splitbrain_reports::text::{ExploreReport, KeptRun, PartCoverage};
 use splitbrain_testbed::results::directory::{self, SuiteDirectory};
 
 use super::calibration::Cause;
-use super::catalog::RECORDING;
-use super::coverage::Coverage;
-use super::goals;
+use super::{goals, images, is_life};
 use crate::search::campaign::log::Log;
 use crate::search::campaign::trial::Trial;
 use crate::search::findings;
 
 /// The version of `findings.json`.
-const VERSION: u32 = 3;
+const VERSION: u32 = 4;
 
 /// Writes the files of the search in `log`, whose result is in `summary`.
 pub fn save(
@@ -47,10 +45,14 @@ fn report(log: &Log, summary: &SuiteRecord, directory: &SuiteDirectory) -> Explo
         _ => findings::last_line(&findings, summary),
     };
 
-    let finished = log.plans().filter(|trial| !trial.is_cut_short);
+    let plans = log.plans().filter(|trial| !is_life(trial));
+    let finished = plans.clone().filter(|trial| !trial.is_cut_short);
     let is_open = |trial: &&Trial| !log.runs_of(&trial.plan).any(Trial::is_conclusive);
     let (incomplete, undecided): (Vec<&Trial>, Vec<&Trial>) =
         finished.clone().filter(is_open).partition(|trial| trial.result == RunResult::Pass);
+    let first_runs = log.trials.iter().filter(|trial| !trial.is_repetition());
+    let unfinished =
+        first_runs.clone().filter(|trial| trial.result != RunResult::Pass && !trial.is_cut_short);
     let measurements = log.plans().filter(|trial| Cause::measured_by(&trial.parts).is_some());
     let names = offer.parts.iter().map(|part| &part.name);
     // `--part I/N` shares a search among N machines.
@@ -68,12 +70,12 @@ fn report(log: &Log, summary: &SuiteRecord, directory: &SuiteDirectory) -> Explo
         coverage: names.map(|name| (name.clone(), coverage(log, name))).collect(),
         offer,
         findings,
-        crash_points: Coverage::from_log(log).points.coverage(),
-        faults: count_each(log.plans().flat_map(|trial| &trial.faults)),
-        known: count_each(log.plans().flat_map(|trial| &trial.known)),
+        crash_images: images::coverage(log),
+        faults: count_each(plans.flat_map(|trial| &trial.faults)),
+        known: count_each(first_runs.clone().flat_map(|trial| &trial.known)),
         remarks: measurements.flat_map(|trial| trial.remarks.clone()).collect(),
         never_held: assertions(log).never_held(),
-        undecided_runs: kept_runs(&undecided, directory),
+        undecided_runs: kept_runs(&Vec::from_iter(unfinished.filter(is_open)), directory),
         command: log.header.command.clone(),
         directory: directory.path().display().to_string(),
         exit: (summary.exit_code, reason),
@@ -99,7 +101,7 @@ fn kept_runs(trials: &[&Trial], directory: &SuiteDirectory) -> Vec<KeptRun> {
 }
 
 fn coverage(log: &Log, part: &str) -> PartCoverage {
-    let plans = log.plans().filter(|trial| trial.has_part(part) && !trial.has_part(RECORDING));
+    let plans = log.plans().filter(|trial| trial.has_part(part));
 
     let mut coverage = PartCoverage::default();
     for plan in plans {

@@ -5,7 +5,6 @@
 #   only        the parts of other dimensions with which it combines, by their names or by what they `is`
 #   needs       properties of the store; see `Need` in catalog.rs
 #   reaches     what must happen for a plan to count; see `Goal` in catalog.rs
-#   phase       for a state with crash points: the period that is recorded; see `Phase` in recording.rs
 #   choose      variables, of whose options a plan takes one. The part of the earlier dimension has priority.
 #
 # Faults are written as in a suite, with these additions:
@@ -23,7 +22,7 @@
 # description: $task, $service, $scope (with or without the links to services), $widest-scope (with them),
 # $replica (a follower, or any node if no leader is known), $lag (the time after which a follower needs a
 # snapshot), $drop-old-entries ($restart-others if only that makes a leader send one) and $slow-clock (the keys
-# of a `clock-drift` that `max-drift` allows).
+# of a `clock-drift` that `max-drift` allows). $file-operation is a trigger for one of the recorded file operations.
 #
 # Each dimension begins with the part that needs the least.
 
@@ -37,11 +36,13 @@ choose:
   mix: [null]
   alongside: [[]]
   alongside-if-possible: [null]
-  # Whether the victim is put to work after the harm; see follow_up.rs.
+  # Whether the victim is put to work after the harm; see steps.rs.
   follow-up: [false]
   # Whether the settings of `snapshots` in the description apply.
   snapshots: [true, true, true, false]
   spare: [false]
+  # Whether values are padded, if the target has the setting `value-size`.
+  large-values: [false]
 
   # A state is reached at the time $at, or at the event $ready, which takes at most $wait.
   at: [200ms]
@@ -49,11 +50,6 @@ choose:
   wait: [3s]
   start: [{ label: harm, at: $at, trigger: $ready }]
   caused: [{ event: fault-active, label: cause }]
-  # A state's file operations count from the time $from, with the trigger keys $calls. The call waits for $hold.
-  from: [0s]
-  calls: [{ after: [$caused], node: source }]
-  hold: [null]
-  task-end: [{ for: 6E + 8s }]
   # Too short for a failover, about as long, and longer.
   length: [100ms..0.6E, 0.8E..1.5E, 2.5E..3.5E]
   # The time before a power cut in which syncs do not return.
@@ -75,9 +71,8 @@ parts:
     # The nodes take writes, and save snapshots.
     - name: serving
       weight: 2
-      is: [healthy, recorded]
-      phase: load
-      choose: { at: [$lag + 0s..2s], rate: [2R], snapshots: [true], calls: [null] }
+      is: [healthy]
+      choose: { at: [$lag + 0s..2s], rate: [2R], snapshots: [true] }
 
     # The client of a write waits until the harm is active.
     - name: just-acknowledged
@@ -110,8 +105,6 @@ parts:
         - $drop-old-entries
 
     - name: catching-up-after-restart
-      is: [recorded]
-      phase: catch-up
       reaches: snapshot-installation
       only: { size: [cluster] }
       choose: *catching-up
@@ -148,8 +141,6 @@ parts:
 
     - name: maintenance
       weight: 4
-      is: [recorded]
-      phase: task
       choose:
         ready: [$caused]
         rate: [0.7R]
@@ -157,7 +148,7 @@ parts:
         # Maintenance discards the records of deletions, so a mistake brings old data back.
         alongside-if-possible: [{ set: { lists: 0, removes: 90 } }]
       faults:
-        - task: { name: $task, node: random, label: cause, at: 1500ms..2s, ...: $task-end }
+        - task: { name: $task, node: random, label: cause, at: 1500ms..2s, for: 6E + 8s }
 
     # In the next three, the harm comes first, and the state arises while it is active.
     - name: task-under-fault
@@ -182,37 +173,6 @@ parts:
       choose: { at: [1s] }
       faults: [{ kill: { node: leader, trigger: $harmed, for: 2E } }]
 
-    # The remaining states are so short that only crash points hit them.
-    - name: restarting
-      is: [recorded]
-      phase: restart
-      only: &aimed { shape: [crash-point, recording] }
-      choose: { snapshots: [true] }
-      faults: [{ kill: { node: $replica, label: cause, at: 1500ms, for: 50ms } }]
-
-    # A `stop` is active only once the node has exited, so the calls count from its planned time.
-    - name: stopping
-      is: [recorded]
-      phase: shutdown
-      only: *aimed
-      choose: { from: [1s], calls: [{ node: n1 }], rate: [0.6R], snapshots: [false] }
-      faults: [{ stop: { node: n1, label: cause, at: $from, for: 50ms } }]
-
-    - name: first-start
-      is: [recorded]
-      phase: first-start
-      only: *aimed
-      choose: { calls: [{ during: first-start }], rate: [0.6R], snapshots: [false] }
-
-    # The delay lets the followers store the old leader's last entries.
-    - name: electing
-      is: [recorded]
-      phase: election
-      needs: [failover]
-      only: *aimed
-      choose: { calls: [{ after: [{ ...: $caused, delay: 100ms }] }], wait: [2E + 3s], rate: [0.6R], snapshots: [false] }
-      faults: [{ kill: { node: leader, label: cause, until: { other-leader: true }, at-most: 6E + 8s } }]
-
   # A `degrading` harm leaves its victim running.
   harm:
     - name: restart
@@ -229,16 +189,10 @@ parts:
       is: [crash]
       faults: [{ disk-torn: { node: $victim, ...: $start, for: $unsynced, down: 50ms } }]
 
-    # One call blocks while the node's other threads can acknowledge writes, and then all nodes lose power.
-    - name: blackout
-      weight: 3
-      only: { shape: [crash-point], state: [serving] }
-      choose: { hold: [200ms] }
-      faults: [{ disk-loss: { node: all, ...: $start, for: 50ms, down: 50ms } }]
-
     - name: io-error
-      only: { shape: [crash-point] }
-      faults: [{ syscall: { error: EIO, ...: $start, for: 1s } }]
+      weight: 3
+      only: { state: [healthy], victim: [source] }
+      faults: [{ syscall: { error: EIO, label: harm, at: $at, trigger: $file-operation, for: 1s } }]
 
     - name: shutdown
       faults: [{ stop: { node: $victim, ...: $start, for: $length } }]
@@ -507,7 +461,7 @@ parts:
     - { name: counter, weight: 2, choose: { workload: [{ counter: {} }] } }
     - { name: merging-counter, weight: 2, is: [lasting], choose: { workload: [{ counter: { sums: false } }] } }
     - { name: idempotent-retry, weight: 3, choose: { workload: [{ idempotent-retry: { again: 50, apart: 60 } }] } }
-    - { name: deletes, choose: { workload: [{ deletes: { keys: 10..60 } }] } }
+    - { name: deletes, choose: { keys: [10..60], workload: [{ deletes: { keys: $keys } }] } }
     - { name: bank, choose: { workload: [{ bank: {} }] } }
     - { name: queue, choose: { workload: [{ queue: {} }] } }
     - { name: lock, choose: { workload: [{ lock: {} }] } }

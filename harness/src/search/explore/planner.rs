@@ -1,6 +1,6 @@
 //! Decides which plan a search runs next.
 //!
-//! It measures the failover, and records file operations meanwhile. Then it tries each kind of fault once. After
+//! It measures the failover. Then it tries each kind of fault once. After
 //! that, the shapes share the time according to their weights.
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -12,18 +12,14 @@ use rand::seq::SliceRandom as _;
 use splitbrain_history::seed::{Seed, Stream};
 use splitbrain_record::Diagnostic;
 use splitbrain_reports::text::{Obstacle, Offer, OfferedPart};
-use splitbrain_runner::run::batch::selection::Part as Share;
 use splitbrain_runner::suite::Run;
 use splitbrain_runner::suite::stop::Stop;
-use splitbrain_testbed::FileCall;
-use splitbrain_testbed::config::units::Time;
 use splitbrain_testbed::config::usage::usage;
 
 use super::calibration::{Calibration, Cause, Failover};
-use super::catalog::{CRASH_POINT, Dimension, Part, RECORDING, SINGLE_FAULT};
+use super::catalog::{CRASH_POINT, Dimension, Part, SINGLE_FAULT};
 use super::composer::{self, CANDIDATES};
 use super::coverage::Coverage;
-use super::crash_points::Injection;
 use super::space::{Refusal, Space};
 use super::survey;
 use crate::search::campaign::Proposal;
@@ -32,8 +28,9 @@ use crate::search::campaign::log::Log;
 /// The most plans that a kind of fault gets in the opening, if it has no effect.
 const OPENING_TRIES: u32 = 2;
 
-/// The length of a recording without faults: enough for a few snapshots.
-const STEADY_LOAD: Time = Time::from_secs(3);
+/// The loads of a life that we prefer. Few keys are quick to read after each recovery, and old values and deleted
+/// keys make a store compact its files.
+const LOADS_OF_LIVES: [&str; 3] = ["deletes", "registers", "set"];
 
 /// The combinations that are drawn before a shape counts as having no plan.
 const ATTEMPTS: usize = 60;
@@ -169,21 +166,52 @@ impl Planner {
     /// Returns the next plan; `None` if it must wait for a measurement, or if nothing is left to try.
     pub(super) fn next(&mut self, situation: &Situation<'_>) -> Option<Proposal> {
         let calibration = Calibration::new(self.failover, situation.log);
-        let proposal = self.choose(situation, calibration)?;
-
-        self.next += self.step;
-        self.coverage.start(&proposal.parts);
-        Some(proposal)
+        let proposal = match self.failover {
+            _ if !self.has_live_plans() => None,
+            None => self.measuring_plan(situation, calibration),
+            Some(_) => {
+                self.opening_plan(calibration).or_else(|| self.regular_plan(situation, calibration))
+            }
+        };
+        Some(self.start(proposal?))
     }
 
-    /// Returns the most urgent plan that is possible.
-    fn choose(&self, situation: &Situation<'_>, calibration: Calibration) -> Option<Proposal> {
-        if self.failover.is_none() {
-            return self
-                .measuring_plan(situation, calibration)
-                .or_else(|| self.recording_plan(situation, calibration));
-        }
-        self.opening_plan(calibration).or_else(|| self.regular_plan(situation, calibration))
+    /// Returns a plan to record for crash images, with the settings of a promise. Returns `None` if that is
+    /// impossible or not selected.
+    pub(super) fn next_life(
+        &mut self,
+        promise: &str,
+        has_large_values: bool,
+        log: &Log,
+    ) -> Option<Proposal> {
+        let mut shape = self.selected_part(CRASH_POINT)?.clone();
+        shape.choose.insert("large-values".to_string(), vec![has_large_values.into()]);
+        let promise = self.selected_part(promise)?;
+
+        let (parts, calibration) = (self.selectable(), Calibration::new(self.failover, log));
+        let mut loads = LOADS_OF_LIVES.iter().filter_map(|name| self.selected_part(name));
+        let life = loads
+            .find_map(|load| self.compose(&[&shape, promise, load], &parts, calibration))
+            .or_else(|| self.compose(&[&shape, promise], &parts, calibration))?;
+        Some(self.start(life))
+    }
+
+    /// Returns whether the user wants any plans besides those that are recorded for crash images.
+    pub(super) fn has_live_plans(&self) -> bool {
+        self.selected
+            .get(&Dimension::Shape)
+            .is_none_or(|names| names.iter().any(|name| name != CRASH_POINT))
+    }
+
+    /// Returns whether the user has asked for a shape by its name.
+    pub(super) fn is_named(&self, shape: &str) -> bool {
+        self.selected.get(&Dimension::Shape).is_some_and(|names| names.contains(shape))
+    }
+
+    fn start(&mut self, proposal: Proposal) -> Proposal {
+        self.next += self.step;
+        self.coverage.start(&proposal.parts);
+        proposal
     }
 
     /// Returns the causes of a failover that the target supports.
@@ -237,82 +265,6 @@ impl Planner {
         })
     }
 
-    /// Returns a plan that records the file operations of a state. Each state is recorded with one guarantee's
-    /// settings at first, and with the others once all known points were tried.
-    fn recording_plan(
-        &self,
-        situation: &Situation<'_>,
-        calibration: Calibration,
-    ) -> Option<Proposal> {
-        let parts = self.selectable();
-        let crash = self.selected_part(CRASH_POINT)?;
-        let shape = self.space.catalog.find(RECORDING)?;
-        let promises = self.selected_in(Dimension::Promise);
-        let is_idle = !situation.running.contains(RECORDING) && !self.coverage.points.has_untried();
-
-        for state in parts.iter().filter(|part| part.phase.is_some()) {
-            let recorded = self.coverage.count(RECORDING, &state.name) as usize;
-            let must_wait =
-                (recorded > 0 && !is_idle) || (self.failover.is_none() && !state.needs.is_empty());
-            if must_wait {
-                continue;
-            }
-
-            let mut with_crashes = promises.iter().skip(recorded).filter(|promise| {
-                self.compose(&[crash, state, promise], &parts, calibration).is_some()
-            });
-            let Some(mut proposal) = with_crashes
-                .find_map(|promise| self.compose(&[shape, state, promise], &parts, calibration))
-            else {
-                continue;
-            };
-
-            let plan = &mut proposal.plan;
-            plan.traced_calls = FileCall::ALL.into();
-            if plan.faults.is_empty() {
-                plan.stop = Stop::AtEnd;
-                plan.duration = STEADY_LOAD.max(plan.timeout);
-            }
-            return Some(proposal);
-        }
-        None
-    }
-
-    /// Returns a plan for the most urgent crash point.
-    fn crash_point_plan(&self, shape: &Part, calibration: Calibration) -> Option<Proposal> {
-        let share =
-            Share { number: ((self.next - 1) % self.step + 1) as usize, of: self.step as usize };
-        self.coverage.points.next(share).into_iter().find_map(|(point, injection)| {
-            let fixed = [
-                shape,
-                self.selected_part(&point.state)?,
-                self.selected_part(point.promise(injection))?,
-            ];
-            let mut parts = self.selectable();
-            parts.retain(|part| {
-                part.dimension != Dimension::Harm || Injection::of_harm(&part.name) == injection
-            });
-
-            self.compose_within(ATTEMPTS, &fixed, &parts, calibration, &|candidate, rng| {
-                point.aim(&mut candidate.run, injection, rng);
-                // Prefer a kind of crash that this point has not had.
-                candidate.gain -= f64::from(
-                    candidate
-                        .parts
-                        .iter()
-                        .filter(|name| self.is_harm(name))
-                        .map(|harm| self.coverage.count(harm, &point.name))
-                        .sum::<u32>(),
-                );
-                candidate.parts.push(point.name.clone());
-            })
-        })
-    }
-
-    fn is_harm(&self, name: &str) -> bool {
-        self.space.catalog.find(name).is_some_and(|part| part.dimension == Dimension::Harm)
-    }
-
     /// Returns a plan of the shape that is furthest behind its share of the time.
     fn regular_plan(
         &self,
@@ -322,7 +274,7 @@ impl Planner {
         let parts = self.selectable();
         let is_by_name = self.selected.contains_key(&Dimension::Shape);
         let mut shapes = self.selected_in(Dimension::Shape);
-        shapes.retain(|shape| is_by_name || shape.weight() > 0);
+        shapes.retain(|shape| (is_by_name || shape.weight() > 0) && shape.name != CRASH_POINT);
         shapes.sort_by(|a, b| self.time_per_weight(a).total_cmp(&self.time_per_weight(b)));
 
         let fits_budget = |Proposal { plan, .. }: &Proposal| {
@@ -331,13 +283,7 @@ impl Planner {
                 || 2 * plan.duration.duration() < situation.time_left
         };
         let plan_of = |shape: &Part, attempts| {
-            if shape.name == CRASH_POINT {
-                return self
-                    .recording_plan(situation, calibration)
-                    .or_else(|| self.crash_point_plan(shape, calibration));
-            }
-            self.compose_within(attempts, &[shape], &parts, calibration, &|_, _| {})
-                .filter(fits_budget)
+            self.compose_within(attempts, &[shape], &parts, calibration).filter(fits_budget)
         };
         [ATTEMPTS, LAST_ATTEMPTS]
             .into_iter()
@@ -364,28 +310,25 @@ impl Planner {
         others: &[&Part],
         calibration: Calibration,
     ) -> Option<Proposal> {
-        self.compose_within(ATTEMPTS, fixed, others, calibration, &|_, _| {})
+        self.compose_within(ATTEMPTS, fixed, others, calibration)
     }
 
     /// Composes the next plan from the `fixed` parts and some of the `others`. Draws at most `attempts`
     /// combinations, and prefers one with a high gain: one that adds much to what earlier plans have
-    /// covered. `adapt` changes each of them first. Returns `None` if it finds no valid plan.
+    /// covered. Returns `None` if it finds no valid plan.
     fn compose_within(
         &self,
         attempts: usize,
         fixed: &[&Part],
         others: &[&Part],
         calibration: Calibration,
-        adapt: &dyn Fn(&mut Candidate, &mut Stream),
     ) -> Option<Proposal> {
-        let name = format!("explored-{:04}", self.next);
+        let kind = if fixed[0].name == CRASH_POINT { "recording" } else { "explored" };
+        let name = format!("{kind}-{:04}", self.next);
         let seed = self.seed.child(&name);
         let mut rng = seed.stream("explore");
-        let mut candidates = (0..attempts).filter_map(|_| {
-            let mut candidate = self.draw_candidate(fixed, others, calibration, &mut rng)?;
-            adapt(&mut candidate, &mut rng);
-            Some(candidate)
-        });
+        let mut candidates =
+            (0..attempts).filter_map(|_| self.draw_candidate(fixed, others, calibration, &mut rng));
 
         // Only the best of a few candidates is fully validated. If it is invalid, the next few compete.
         loop {
@@ -471,11 +414,13 @@ impl Planner {
         for part in selected() {
             let is_measurement = Cause::ALL.iter().any(|cause| cause.shape() == part.name);
             let fits = |shape: &Part| {
-                shape.combines_with(part)
+                // One load is enough for crash images.
+                (shape.name != CRASH_POINT || part.dimension != Dimension::Load)
+                    && shape.combines_with(part)
                     && shape.dimensions().any(|dimension| dimension == part.dimension)
             };
             let is_used = part.dimension == Dimension::Shape || shapes().any(fits);
-            if is_used && !is_measurement && part.name != RECORDING {
+            if is_used && !is_measurement {
                 offered.push(OfferedPart {
                     dimension: part.dimension.to_string(),
                     name: part.name.clone(),
@@ -515,7 +460,7 @@ impl Planner {
 
 /// Returns the highest number in the names of the logged plans.
 fn last_plan_number(log: &Log) -> Option<u64> {
-    log.plans().filter_map(|trial| trial.plan.strip_prefix("explored-")?.parse::<u64>().ok()).max()
+    log.plans().filter_map(|trial| trial.plan.rsplit_once('-')?.1.parse::<u64>().ok()).max()
 }
 
 /// Returns the parts whose names match one of the patterns. Each pattern must match a supported part.
@@ -539,14 +484,9 @@ fn matching_parts<'a>(
     text: &str,
     never_usable: &BTreeMap<String, Refusal>,
 ) -> anyhow::Result<Vec<&'a Part>> {
-    // Recordings run whenever crash points need them.
-    let parts = Vec::from_iter(parts.iter().filter(|part| part.name != RECORDING));
     let pattern = Pattern::new(text).unwrap_or_default();
-    let matches: Vec<&Part> = parts
-        .iter()
-        .copied()
-        .filter(|part| part.names().any(|name| pattern.matches(name)))
-        .collect();
+    let matches: Vec<&Part> =
+        parts.iter().filter(|part| part.names().any(|name| pattern.matches(name))).collect();
     if matches.iter().any(|part| !never_usable.contains_key(&part.name)) {
         return Ok(matches);
     }

@@ -1,6 +1,5 @@
 # The shapes of plans. parts.yaml explains the notation. A shape draws a promise, a load, a size and its `parts`.
 #
-# Most plans are `composed` or aim at a `crash-point`.
 # A whole schedule is written out only where the exact order of its faults matters.
 # Those cut links with `stall`, because after other cuts TCP would still be silent when the next step begins.
 
@@ -14,9 +13,9 @@ parts:
       weight: 45
       parts: &all [state, harm, victim, aftermath]
 
-    # A search opens with one of these for each harm.
+    # A search opens with one of these for each harm. Simple plans find most bugs, so it returns to them.
     - name: single-fault
-      weight: 0
+      weight: 50
       parts: [state, harm, victim]
       only: { state: [fresh], size: [usual-size, 1-node] }
       choose: { clients: [12], rate: [0.6R] }
@@ -28,26 +27,11 @@ parts:
       parts: *all
       only: { state: [lagging-follower], harm: [crash], aftermath: [victim-leads] }
 
-    # A node crashes or gets an I/O error at one file operation, which the planner fills in.
+    # A life that is recorded for crash images. Its faults are a random walk; see steps.rs.
     - name: crash-point
-      weight: 65
-      parts: [state, harm]
-      only: { state: [recorded], harm: [crash, blackout, io-error], load: [lasting, registers, queue], size: [usual-size] }
-      choose:
-        start: [{ label: harm, at: $from, at-most: $wait, trigger: { ...: $calls, event: file-write, delay: $hold } }]
-        victim: [source]
-        length: [50ms..300ms]
-        clients: [12]
-        follow-up: [true]
-        # An interrupted task is not retried at once, so that its leftovers become outdated.
-        task-end: [{ until: { trigger: $harmed }, at-most: 6E + 8s }]
-
-    # Finds the file operations of a state.
-    - name: recording
       weight: 0
-      parts: [state]
-      only: { state: [recorded], load: [set, append, log, siblings, registers, queue], size: [usual-size] }
-      choose: { clients: [12] }
+      only: { load: [deletes, lasting, registers, queue], size: [usual-size] }
+      choose: { clients: [6], rate: [2R], keys: [8], snapshots: [true], timeout: [1s], duration: [4m] }
 
     # Many transactions wait for each other and for the replicas, while the leader's processes overtake each
     # other. That changes the order of steps which usually follow each other within microseconds.
@@ -74,6 +58,7 @@ parts:
         duration: [12E + 40s]
         stop: [at-end]
         rate: [0.7R]
+        large-values: [false, true]
         mix:
           - pause: 1E + 500ms
             at-most: 100
@@ -116,10 +101,11 @@ parts:
     # One to five faults of any kind, at random times.
     - name: random
       weight: 14
+      choose: { large-values: [false, true] }
 
     # Two leaders are cut off in turn, so the first may lead again while its old messages still arrive.
     - name: two-failovers
-      weight: 5
+      weight: 20
       needs: [failover-by-cut]
       only: { size: [cluster] }
       choose: { action: [drop, drop, stall], timeout: [1s] }
@@ -159,17 +145,6 @@ parts:
       only: *usual
       choose: *measuring
       faults: [{ partition: { isolate: n1, scope: $widest-scope, at: 1s, for: 10s } }]
-
-    # The leader loses its followers just before it dies, so the operator promotes one that lags.
-    - name: lagging-promotion
-      weight: 8
-      needs: [manual-failover]
-      only: { size: [cluster] }
-      choose: { duration: [6E + 10s] }
-      faults:
-        - partition: { isolate: leader, scope: peers, at: 2s, until: { trigger: { event: fault-healed, match: promote } } }
-        - kill: { node: source, trigger: { event: fault-active, match: partition, delay: 1s }, until: { trigger: { event: fault-healed, match: partition } } }
-        - promote: { node: follower, trigger: { event: fault-active, match: kill }, for: 2E }
 
     # The messages of the leader are slow, and then lost. So it hears from a successor that knows less.
     - name: successor-knows-less
@@ -262,20 +237,6 @@ parts:
         - partition: { isolate: source, action: stall, trigger: { event: became-leader, nth: 2, delay: $third }, until: { trigger: { event: became-leader, delay: 0.5E } } }
         - partition: { isolate: follower, action: stall, trigger: { event: became-leader, nth: 3, delay: 0.3E }, for: 1.4E }
         - partition: { isolate: leader, action: stall, trigger: { event: became-leader, nth: 3, delay: 1.6E }, until: { trigger: { event: became-leader } } }
-
-    # Each new leader is cut off after a few round trips, and its predecessor returns. So logs diverge, and
-    # are repaired only in part. This is figure 8 for leaders that write an entry when they are elected.
-    - name: short-reigns
-      weight: 3
-      needs: [failover-by-cut]
-      only: { load: [lasting], size: [3-nodes] }
-      choose: { clients: [60], rate: [1.5R], timeout: [1E], second: [0s, 0s..0.5E], third: [0.1E..1E], fourth: [0s..1E], duration: [24E + 7s] }
-      faults:
-        - delay: { node: all, by: $latency, at: 300ms, until: { trigger: { event: became-leader, nth: 4 } } }
-        - partition: { isolate: leader, action: stall, until: { trigger: { event: became-leader, delay: $second + 20ms } } }
-        - partition: { isolate: source, action: stall, trigger: { event: became-leader, delay: $second }, until: { trigger: { event: became-leader, delay: $third + 20ms } } }
-        - partition: { isolate: source, action: stall, trigger: { event: became-leader, nth: 2, delay: $third }, until: { trigger: { event: became-leader, delay: $fourth + 20ms } } }
-        - partition: { isolate: source, action: stall, trigger: { event: became-leader, nth: 3, delay: $fourth }, until: { trigger: { event: became-leader } } }
 
     # A follower that is cut off and behind is asked to lead, and again when the first request has timed
     # out. The leader is deposed meanwhile, and then asked to lead again.

@@ -1,29 +1,34 @@
 //! Turns a choice of parts into a plan for one store, or says why there is none.
 
+use std::collections::BTreeSet;
+
 use serde::de::DeserializeOwned;
 use serde_json::{Value as Json, json};
+use splitbrain_history::operation::NodeId;
 use splitbrain_history::seed::{Seed, Stream};
-use splitbrain_record::Leaders;
+use splitbrain_record::{Crash, Leaders, Restart};
 use splitbrain_runner::faults::schedule::Schedule;
-use splitbrain_runner::faults::trigger::During;
+use splitbrain_runner::faults::trigger::EventKind;
 use splitbrain_runner::faults::{AnyFault, Feature, Selector};
+use splitbrain_runner::run::images::FileOperation;
 use splitbrain_runner::suite::fault::FaultSpec;
 use splitbrain_runner::suite::mix::Mix;
 use splitbrain_runner::suite::plan::{self, PlannedRun};
 use splitbrain_runner::suite::stop::Stop;
 use splitbrain_runner::suite::{Run, limits, validate};
 use splitbrain_testbed::config::from_json;
-use splitbrain_testbed::config::units::Time;
-use splitbrain_testbed::local::intercept;
+use splitbrain_testbed::config::units::{Rate, Time};
+use splitbrain_testbed::local::{intercept, sandbox};
 use splitbrain_testbed::target::description::Description;
-use splitbrain_testbed::target::loading::spec::{SPARES, TargetSpec};
+use splitbrain_testbed::target::disk;
+use splitbrain_testbed::target::loading::spec::{SPARES, TargetSpec, VALUE_SIZE};
 use splitbrain_tracer::Skew;
 use splitbrain_workloads::WorkloadSpec;
 
 use super::calibration::{Calibration, Cause};
-use super::catalog::{Catalog, HARM, Need, Part};
-use super::follow_up::Step;
+use super::catalog::{CRASH_POINT, Catalog, HARM, Need, Part};
 use super::random;
+use super::steps::{self, Step};
 use super::template::{Choices, Draw, literal};
 use crate::search::exception;
 use crate::search::subject::{Subject, Variant};
@@ -47,6 +52,11 @@ const KEY_BY_KEY_MAX: Time = Time::from_secs(5);
 
 /// The most clients of any plan.
 const CLIENTS_MAX: u16 = 60;
+
+/// The size of a large value in bytes, and the rate of operations with such values. Logs then grow by about
+/// a megabyte a second, so they roll over and are compacted within one run.
+const LARGE_VALUE: u32 = 50_000;
+const LARGE_VALUE_RATE: u32 = 30;
 
 /// A client waits for at least this many times the median latency.
 const TIMEOUT_IN_LATENCIES: u64 = 20;
@@ -74,6 +84,8 @@ pub(super) struct Space {
     pub catalog: Catalog,
     /// The names of the workloads that the user has selected; empty for all.
     pub workloads: Vec<String>,
+    /// The file operations that recordings have found.
+    pub file_operations: BTreeSet<FileOperation>,
 }
 
 impl Space {
@@ -92,17 +104,22 @@ impl Space {
         plans
     }
 
-    /// Returns plans with this many nodes: with and without a spare node, and with and without snapshots.
+    /// Returns plans with this many nodes: with and without a spare node, snapshots and large values.
     fn plans_of_size(&self, variant: &Variant, nodes: u16) -> Vec<PlannedRun> {
-        let mut plans = Vec::new();
+        let mut targets = Vec::new();
         for spare in [false, true] {
-            for snapshots in [false, true] {
-                let Ok(target) = self.target(variant, nodes, spare, snapshots) else { continue };
-                let base = variant.base.clone();
-                plans.push(PlannedRun { target, clients: CLIENTS_MAX, consistency: None, ..base });
-            }
+            let Ok(plain) = self.target(variant, nodes, spare, false) else { continue };
+            targets.extend([self.with_large_values(variant, &plain), plain]);
+            targets.extend(self.target(variant, nodes, spare, true));
         }
-        plans
+
+        let plan = |target| PlannedRun {
+            target,
+            clients: CLIENTS_MAX,
+            consistency: None,
+            ..variant.base.clone()
+        };
+        targets.into_iter().map(plan).collect()
     }
 
     /// Validates a plan like any suite.
@@ -144,7 +161,8 @@ impl Space {
         check_parts(parts, variant, calibration)?;
 
         // The options of a variable come from the first scope that has it.
-        let of_store = variables_of(variant, nodes, calibration);
+        let mut of_store = variables_of(variant, nodes, calibration);
+        of_store.insert("file-operation".to_string(), self.file_triggers());
         let of_parts = parts.iter().map(|part| &part.choose);
         let scopes = of_parts.chain([&self.catalog.defaults, &of_store]);
         let draw = &mut Draw::new(scopes.collect(), calibration.units(), rng);
@@ -166,14 +184,23 @@ impl Space {
                 alongside.push(extra);
             }
         }
-        let target =
-            self.target(variant, nodes, value(draw, "spare")?, value(draw, "snapshots")?)?;
+
+        // Large values reach the store's usual limits, and might not fit into the lower ones of `snapshots`.
+        let is_large = value(draw, "large-values")?
+            && variant.description.general.set.contains_key(VALUE_SIZE);
+        let snapshots = value(draw, "snapshots")? && !is_large;
+        let mut target = self.target(variant, nodes, value(draw, "spare")?, snapshots)?;
+        let mut rate = value(draw, "rate")?;
+        if is_large {
+            target = self.with_large_values(variant, &target);
+            rate = Rate::PerSecond(LARGE_VALUE_RATE);
+        }
         let duration = value::<Time>(draw, "duration")?.min(limits::DURATION_MAX);
 
         let stop = value(draw, "stop")?;
         if !self.subject.given.is_suite {
             let is_long = stop == Stop::AtEnd && duration > KEY_BY_KEY_MAX;
-            check_key_count(&workload, &variant.description, is_long, value(draw, "snapshots")?)?;
+            check_key_count(&workload, &variant.description, is_long, snapshots)?;
         }
 
         let has_leases = relies_on_leases(&workload) || alongside.iter().any(relies_on_leases);
@@ -191,7 +218,7 @@ impl Space {
         Ok(Run {
             target: Some(target),
             clients: Some(variant.clients(value::<u16>(draw, "clients")?.min(CLIENTS_MAX))),
-            rate: Some(value(draw, "rate")?),
+            rate: Some(rate),
             duration: Some(duration),
             timeout: Some(timeout),
             stop,
@@ -202,6 +229,55 @@ impl Space {
             mix,
             ..variant.base.to_suite(&variant.base.name).runs.remove(0)
         })
+    }
+
+    /// Returns the crashes of all nodes that the store of a life claims to survive, the mildest first.
+    pub(super) fn crashes(&self, life: &PlannedRun, variant: &Variant) -> Vec<Crash> {
+        FaultContext::of_plan(life, variant).crashes()
+    }
+
+    /// Returns the plan of a life with only these faults: each of the target's tasks on one node.
+    pub(super) fn with_tasks(
+        &self,
+        life: &PlannedRun,
+        variant: &Variant,
+        node: NodeId,
+    ) -> Result<PlannedRun, Refusal> {
+        let node = node.to_string();
+        let rng = &mut life.seed.stream("tasks");
+        let draw = &mut Draw::new(Vec::new(), Calibration::ASSUMED.units(), rng);
+
+        let mut faults = Vec::new();
+        let steps = steps::tasks(&variant.description, &node);
+        FaultContext::of_plan(life, variant).add_steps(
+            &mut faults,
+            &steps,
+            json!({ "at": "0s" }),
+            "0s",
+            draw,
+        )?;
+        Ok(self.plan(Run { faults, ..life.to_suite(&life.name).runs.remove(0) })?)
+    }
+
+    /// Returns a trigger for each recorded file operation. Until there is a recording, any write will do.
+    fn file_triggers(&self) -> Vec<Json> {
+        if self.file_operations.is_empty() {
+            return vec![json!({ "event": EventKind::FileWrite })];
+        }
+
+        let trigger = |FileOperation { call, pattern }: &FileOperation| {
+            literal(json!({ "event": EventKind::for_call(*call), "match": pattern }))
+        };
+        self.file_operations.iter().map(trigger).collect()
+    }
+
+    /// Returns the target with large values, if it has a setting for their size.
+    fn with_large_values(&self, variant: &Variant, target: &TargetSpec) -> TargetSpec {
+        if !variant.description.general.set.contains_key(VALUE_SIZE) {
+            return target.clone();
+        }
+        self.subject
+            .with_settings(target, &[(VALUE_SIZE.to_string(), LARGE_VALUE.to_string())].into())
     }
 
     /// Returns the workload if the user's selection and the promise allow it.
@@ -253,7 +329,17 @@ struct FaultContext<'a> {
     election: Time,
 }
 
-impl FaultContext<'_> {
+impl<'a> FaultContext<'a> {
+    fn of_plan(plan: &PlannedRun, variant: &'a Variant) -> Self {
+        FaultContext {
+            variant,
+            nodes: plan.target.nodes,
+            has_leases: relies_on_leases(&plan.workload),
+            duration: plan.duration,
+            election: Calibration::ASSUMED.units().election,
+        }
+    }
+
     /// Returns the scheduled faults of the parts, or random ones if the shape asks for those.
     fn draw_faults(
         &self,
@@ -275,42 +361,86 @@ impl FaultContext<'_> {
 
         self.complete(&mut faults)?;
 
-        // The load's faults cannot wait for one that hit the first start.
-        let is_first_start = faults
-            .iter()
-            .flat_map(|spec| &spec.schedule.trigger)
-            .any(|trigger| trigger.during == During::FirstStart);
-        if value(draw, "follow-up")? && !is_first_start {
-            self.add_follow_up(&mut faults, calibration, draw)?;
+        let description = &self.variant.description;
+        if parts[0].name == CRASH_POINT {
+            self.check_images()?;
+            let steps = steps::walk(description, self.nodes, draw.rng);
+            self.add_steps(&mut faults, &steps, json!({ "at": "2s" }), "1E + 500ms..1500ms", draw)?;
+        }
+        if value(draw, "follow-up")? {
+            let can_lead = self.nodes == 3
+                && check_need(Need::FailoverByCut, self.variant, calibration).is_ok();
+            let pause = "0.5E + 300ms";
+            let start = after_heal(HARM, pause);
+            self.add_steps(
+                &mut faults,
+                &steps::follow_up(description, can_lead),
+                start,
+                pause,
+                draw,
+            )?;
         }
         Ok(faults)
     }
 
-    /// Appends each step of the follow-up that the store allows.
-    fn add_follow_up(
+    /// Appends each step that the store allows. The first has the keys in `start`, and the others follow after a
+    /// `pause`.
+    fn add_steps(
         &self,
         faults: &mut Vec<FaultSpec>,
-        calibration: Calibration,
+        steps: &[Step<'_>],
+        mut start: Json,
+        pause: &str,
         draw: &mut Draw<'_>,
     ) -> Result<(), Refusal> {
-        let mut steps = Vec::from_iter(
-            self.variant.description.admin.tasks.keys().map(|name| Step::Task(name)),
-        );
-        steps.push(Step::Restart);
-        if self.nodes == 3 && check_need(Need::FailoverByCut, self.variant, calibration).is_ok() {
-            steps.push(Step::Lead);
-        }
-
-        let mut previous = HARM.to_string();
-        for step in steps {
+        for (number, step) in (1..).zip(steps) {
+            let label = format!("step-{number}");
             let mut extended = faults.clone();
-            extended.extend(read::<Vec<FaultSpec>>(&draw.fill(&step.faults(&previous))?)?);
+            extended.extend(read::<Vec<FaultSpec>>(&draw.fill(&step.faults(&label, &start))?)?);
+
             if self.complete(&mut extended).is_ok() {
                 *faults = extended;
-                previous = step.label();
+                start = after_heal(&label, pause);
             }
         }
         Ok(())
+    }
+
+    /// Checks that we can record this store, and start it on crash images.
+    fn check_images(&self) -> Result<(), Refusal> {
+        let description = &self.variant.description;
+        if !description.has_own_processes() || !self.variant.base.hosts.is_empty() {
+            return Err("crash images need nodes that Splitbrain starts on this machine"
+                .to_string()
+                .into());
+        }
+        if !description.numbered_sidecars(self.nodes).is_empty()
+            || description.service_names().next().is_some()
+        {
+            return Err("the files of sidecars and services cannot be recorded".to_string().into());
+        }
+        if self.crashes().is_empty() {
+            return Err("the store does not claim to survive a kill of all nodes"
+                .to_string()
+                .into());
+        }
+
+        let why = disk::cannot_mount().map(String::from).or_else(sandbox::unavailable);
+        why.map_or(Ok(()), |why| Err(Refusal::Machine(why)))
+    }
+
+    fn crashes(&self) -> Vec<Crash> {
+        if self.variant.description.survives() == Restart::Nothing {
+            return Vec::new();
+        }
+
+        let is_promised = |crash: &Crash| {
+            let spec: FaultSpec =
+                read(&json!({ crash.fault(): { "node": "all" } })).expect("this is a fault");
+            self.check_target(&spec).is_ok()
+                && exception::check(&self.variant.exceptions, &[&spec.fault], self.nodes).is_ok()
+        };
+        Crash::ALL.into_iter().take_while(is_promised).collect()
     }
 
     /// Returns how long a fault may wait for its start or its end.
@@ -451,6 +581,11 @@ impl FaultContext<'_> {
             .unavailable_here(&self.variant.description)
             .map_or(Ok(()), |why| Err(Refusal::Machine(why)))
     }
+}
+
+/// Returns the keys of a fault that begins some time after the heal of the fault with this label.
+fn after_heal(label: &str, delay: &str) -> Json {
+    json!({ "trigger": { "event": "fault-healed", "label": label, "delay": delay } })
 }
 
 /// Checks that the promise excepts none of the parts, and that the store has what they need.

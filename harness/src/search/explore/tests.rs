@@ -6,14 +6,12 @@ use splitbrain_history::Micros;
 use splitbrain_record::SuiteRecord;
 use splitbrain_reports::text::Obstacle;
 use splitbrain_runner::suite::testing::kinds;
-use splitbrain_testbed::FileCall;
 use splitbrain_testbed::results::summary;
 use splitbrain_testbed::target::KnownTargets;
 use splitbrain_testbed::target::description::Description;
 
 use super::calibration::Calibration;
 use super::*;
-use crate::search::campaign::trial::FileOperation;
 use crate::search::subject::Given;
 use crate::search::{from_yaml, to_yaml};
 
@@ -52,36 +50,15 @@ impl Search {
         Search { planner: explorer.planner, log }
     }
 
-    /// Returns the next plan, and logs it as passed with the given failover time. A
-    /// recording finds a log that all states write, and a file that only its own state renames.
+    /// Returns the next plan, and logs it as passed with the given failover time.
     fn step(&mut self, failover: Option<Time>) -> Proposal {
         let situation =
             Situation { log: &self.log, running: BTreeSet::new(), time_left: Duration::MAX };
         let proposal = self.planner.next(&situation).unwrap();
 
         let passed = Trial::new(proposal.plan.name.clone(), RunResult::Pass, String::new());
-        let operation = |call, file: &str| FileOperation {
-            call,
-            files: vec![file.into()],
-            nth: 1,
-            at: Micros(0),
-            count: 1,
-        };
-        let recording = (proposal.parts[0] == RECORDING).then(|| Recording {
-            state: proposal.parts[1].clone(),
-            promise: proposal.parts[2].clone(),
-            operations: vec![
-                operation(FileCall::Write, "log"),
-                operation(FileCall::Rename, &proposal.parts[1]),
-            ],
-        });
-        let trial = Trial {
-            parts: proposal.parts.clone(),
-            failover,
-            recording,
-            took: Micros(5_000_000),
-            ..passed
-        };
+        let trial =
+            Trial { parts: proposal.parts.clone(), failover, took: Micros(5_000_000), ..passed };
         self.planner.coverage.finish(&trial);
         self.log.trials.push(trial);
         self.planner.learn_failover(&self.log);
@@ -131,35 +108,25 @@ fn a_search_opens_with_each_kind_of_fault() {
 }
 
 #[test]
-fn each_point_gets_a_crash_and_an_error_before_any_is_repeated() {
-    if splitbrain_testbed::local::intercept::unavailable().is_some() {
-        return;
+fn a_life_visits_each_kind_of_event_that_its_promise_allows() {
+    let life = |kind, large_values| {
+        let mut search = Search::new(kind, 1, with_election(400));
+        let promise = search.planner.space.subject.variants[0].name.clone();
+        search
+            .planner
+            .next_life(&promise, large_values, &search.log)
+            .map(|life| to_yaml(&life.plan))
+    };
+
+    // This machine may be unable to record.
+    let Some(plan) = life(full(), true) else { return };
+    for part in ["stop:", "task:", "node: leader", "node: follower", "node: all", "value-size"] {
+        assert!(plan.contains(part), "no {part} in {plan}");
     }
 
-    let options = Options { shapes: vec![CRASH_POINT.into()], ..with_election(400) };
-    let mut search = Search::new(full(), 1, options);
-    assert!(search.plans(7).iter().all(|plan| plan.parts[0] == RECORDING));
-
-    // The operations that are special to a state come first.
-    let plans = search.plans(28);
-    assert!(plans[..9].iter().all(|plan| to_yaml(&plan.plan).contains("file-rename")));
-
-    let points = search.planner.coverage.points.coverage();
-    assert_eq!(points.len(), 14);
-    assert!(
-        points.iter().all(|point| point.crashes.passed == 1 && point.errors.passed == 1),
-        "{points:?}"
-    );
-
-    assert_eq!(search.result(&[Waiver::Machine]), RunResult::Pass);
-
-    // One state needs both its recording and a crash.
-    for shape in [RECORDING, CRASH_POINT] {
-        for trial in &mut search.log.trials {
-            trial.is_complete = !(trial.has_part("stopping") && trial.has_part(shape));
-        }
-        assert_eq!(search.result(&[Waiver::Machine]), RunResult::Undecided, "{shape}");
-    }
+    let forgetful =
+        small("survives: kill, explore: { promises: [{ except: { kill of majority: no log } }] }");
+    assert_eq!(life(forgetful, false), None);
 }
 
 #[test]
@@ -182,9 +149,8 @@ fn a_victim_runs_each_task_restarts_and_leads() {
     let shapes = ["fresh", "pause", "follow-up", "3-nodes"].map(String::from).into();
     let plan = Search::new(full(), 1, Options { shapes, ..with_election(400) }).step(None).plan;
 
-    let mut labels = Vec::from_iter(plan.faults.iter().filter_map(|fault| fault.label.as_deref()));
-    labels.retain(|label| *label != "harm");
-    assert_eq!(labels, ["then-compact-task", "then-restart", "then-lag", "then-failover"]);
+    let kinds = Vec::from_iter(plan.faults.iter().map(|planned| planned.fault.kind()));
+    assert_eq!(kinds, ["pause", "task", "kill", "partition", "partition"]);
 }
 
 #[test]

@@ -43,8 +43,10 @@ pub(in crate::search) fn diagnose(run: &mut FinishedRun, log: &Log, subject: &Su
         symptoms,
         harms: run.record.fault_classes.clone(),
         // Unanswered final reads count as unreadable data, unless nodes have crashed and no
-        // restart has failed: their data may then be fine.
-        is_unreadable: is_unreadable(&run.record) && has_tried_to_recover(&run.record),
+        // restart has failed: their data may then be fine. On a crash image, a failed start ends the run.
+        is_unreadable: run.plan.image().is_none()
+            && is_unreadable(&run.record)
+            && has_tried_to_recover(&run.record),
         lines,
         setup: excerpts::setup(run, &subject.kinds),
     });

@@ -59,6 +59,7 @@ pub(super) fn setup(run: &FinishedRun, kinds: &KnownTargets) -> StoreSetup {
 
     // Any other suite would need the user's files.
     if run.plan.target.own.is_none()
+        && run.plan.image().is_none()
         && run.plan.checks.is_empty()
         && !run.plan.workload.is_commands()
     {

@@ -5,7 +5,7 @@
 
 use std::collections::BTreeSet;
 
-use splitbrain_record::FaultClass;
+use splitbrain_record::{Crash, FaultClass};
 
 use super::log_lines;
 use super::symptoms::{Severity, are_alike, name};
@@ -65,6 +65,11 @@ impl<'a> Case<'a> {
         self.failure.harms.iter().map(ToString::to_string).collect()
     }
 
+    /// Returns the kind of crash, if its run has started from a crash image.
+    pub(super) fn crash(&self) -> Option<Crash> {
+        Some(self.trial.cut.as_ref()?.image.crash)
+    }
+
     /// Returns whether nothing that is used for grouping tells the two apart.
     pub(super) fn is_like(&self, other: &Case<'_>) -> bool {
         self.observation.symptom == other.observation.symptom
@@ -72,6 +77,7 @@ impl<'a> Case<'a> {
             && self.line == other.line
             && self.severity() == other.severity()
             && self.failure.harms == other.failure.harms
+            && self.crash() == other.crash()
     }
 }
 
@@ -113,7 +119,7 @@ impl<'a> Group<'a> {
 /// Returns the groups of a campaign, the most severe first.
 pub(super) fn from_log(log: &Log) -> Vec<Group<'_>> {
     let mut cases: Vec<Case<'_>> = log.trials.iter().flat_map(Case::all_of).collect();
-    cases.sort_by_key(|case| (case.severity(), case.failure.harms.len()));
+    cases.sort_by_key(|case| (case.severity(), case.failure.harms.len(), case.crash()));
 
     let mut groups: Vec<Group<'_>> = Vec::new();
     for case in cases {

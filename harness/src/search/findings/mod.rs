@@ -12,8 +12,8 @@ mod tests;
 use std::cmp::Reverse;
 use std::collections::BTreeSet;
 
-use splitbrain_record::{RunRecord, RunResult, SuiteRecord};
-use splitbrain_reports::text::{self, Finding, KeptRun};
+use splitbrain_record::{Crash, CrashImage, RunRecord, RunResult, SuiteRecord};
+use splitbrain_reports::text::{self, Finding, FoundImage, KeptRun};
 
 pub(super) use self::diagnosis::diagnose;
 use self::groups::{Case, Group};
@@ -172,6 +172,16 @@ fn describe(
         crashed_at: observation.crashed_at,
         log_excerpt: observation.log_excerpt.clone(),
         setup: failure.setup.clone(),
+        image: trial.cut.as_ref().map(|cut| found_image(&cut.image, log)),
+    }
+}
+
+fn found_image(image: &CrashImage, log: &Log) -> FoundImage {
+    let killed = CrashImage { crash: Crash::Kill, ..image.clone() };
+    let mut kills = log.images().filter(|(_, cut)| cut.image == killed);
+    FoundImage {
+        image: image.clone(),
+        survives_kill: kills.any(|(trial, _)| trial.result == RunResult::Pass),
     }
 }
 
@@ -180,7 +190,10 @@ fn describe(
 struct ExampleRank {
     /// A run with one stall point names the cause, even if one with many has worse symptoms.
     stall_points: usize,
+    /// A crash image repeats exactly, and needs no Splitbrain.
+    is_live: bool,
     severity: Severity,
+    crash: Option<Crash>,
     harms: usize,
     /// Whether its plan has failed less than twice.
     is_single: bool,
@@ -192,7 +205,9 @@ impl ExampleRank {
         let is_stall_sweep = log.header.kind == Kind::StallSweep;
         ExampleRank {
             stall_points: if is_stall_sweep { case.trial.parts.len() } else { 0 },
+            is_live: case.crash().is_none(),
             severity: case.severity(),
+            crash: case.crash(),
             harms: case.failure.harms.len(),
             is_single,
         }
@@ -207,7 +222,11 @@ fn other_runs(kept: &[Case<'_>], shown: &Case<'_>) -> Vec<KeptRun> {
 
     let mut runs = Vec::new();
     for case in others {
-        let why = text::finding_title(&case.symptoms().join(" and "), &case.harms());
+        let symptoms = case.symptoms().join(" and ");
+        let why = match case.crash() {
+            Some(crash) => format!("{symptoms} after a {crash}"),
+            None => text::finding_title(&symptoms, &case.harms()),
+        };
         runs.push(KeptRun { name: case.trial.name.clone(), why });
     }
     runs

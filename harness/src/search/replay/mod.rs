@@ -36,6 +36,10 @@ pub struct ReplayPlan {
 impl ReplayPlan {
     /// Plans a replay.
     pub fn new(recorded: &RecordedRun) -> ReplayPlan {
+        // A crash image fixes all that happened before the recovery.
+        if recorded.plan.image().is_some() {
+            return ReplayPlan::unchanged(&recorded.plan);
+        }
         by_role::rewrite(&recorded.plan, &recorded.faults)
     }
 

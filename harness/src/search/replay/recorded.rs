@@ -10,6 +10,7 @@ use splitbrain_judge::measure::rate;
 use splitbrain_judge::measure::schedule::{self, FaultTiming};
 use splitbrain_record::{Diagnostic, FaultId, RunRecord, RunResult, Symptom};
 use splitbrain_runner::run::evaluate::read_events;
+use splitbrain_runner::run::images;
 use splitbrain_runner::suite::plan::PlannedRun;
 use splitbrain_testbed::config::usage::usage;
 use splitbrain_testbed::results::directory::{RunDirectory, SuiteDirectory};
@@ -39,7 +40,9 @@ impl RecordedRun {
         let file = directory.plan().display().to_string();
         let yaml = fs::read_to_string(directory.plan())
             .map_err(|error| usage(format!("{file}: {error}")))?;
-        let plan = from_yaml(&file, &yaml, kinds)?;
+        let imaging =
+            images::saved_image(&directory).map_err(|error| usage(format!("{error:#}")))?;
+        let plan = PlannedRun { imaging, ..from_yaml(&file, &yaml, kinds)? };
 
         let events = if directory.events().exists() {
             read_events(&directory.events()).map_err(|error| usage(format!("{error:#}")))?

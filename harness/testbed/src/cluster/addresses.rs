@@ -17,6 +17,7 @@ use tempfile::TempDir;
 use tokio::task::spawn_blocking;
 
 use crate::local::namespace::Namespace;
+use crate::local::{RunAddress, sandbox};
 use crate::network::Proxies;
 use crate::placement::{Kind, Placement};
 use crate::results::directory::RunDirectory;
@@ -49,7 +50,7 @@ impl<'a> Site<'a> {
             |target: &Target| target.description().mentions(|name| name == "cluster.password");
         let has_password = uses_password(target)
             || target.services().values().any(|service| uses_password(service));
-        Ok(Site {
+        let site = Site {
             proxies,
             placement,
             token,
@@ -57,7 +58,13 @@ impl<'a> Site<'a> {
             root,
             link_directory,
             keeps_usual_ports: !target.services().is_empty(),
-        })
+        };
+        if !sandbox::is_entered() {
+            return Ok(site);
+        }
+
+        let password = has_password.then(|| sandbox::PASSWORD.to_string());
+        Ok(Site { token: sandbox::TOKEN.into(), password, root: sandbox::ROOT.into(), ..site })
     }
 }
 
@@ -116,7 +123,9 @@ async fn make_namespaces(
     let mut pending = Vec::new();
     for node in target.own_processes() {
         if topology.parent(node) == node {
-            pending.push((node, spawn_blocking(Namespace::make)));
+            // In a sandbox, the order of these calls decides which node gets which address.
+            let address = RunAddress::take()?;
+            pending.push((node, spawn_blocking(|| Namespace::with_address(address))));
         }
     }
 

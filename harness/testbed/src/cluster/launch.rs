@@ -100,7 +100,7 @@ impl Cluster {
     }
 
     /// Starts a member for the first time, and waits until the next one may be started.
-    async fn launch_member(&self, node: NodeId) -> anyhow::Result<()> {
+    pub(super) async fn launch_member(&self, node: NodeId) -> anyhow::Result<()> {
         self.prepare(node).await?;
         let starting = self.starting.lock().await;
         self.start_node(node).await?;

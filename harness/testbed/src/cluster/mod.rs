@@ -14,6 +14,7 @@ mod freeze;
 mod launch;
 mod logged_crashes;
 mod preview;
+mod recovery;
 mod replication;
 mod restarts;
 mod seed;

@@ -195,6 +195,8 @@ pub enum Signal {
 pub enum Instrument {
     /// A file layer that injects disk faults.
     Disk,
+    /// A file layer that records all changes, for crash images.
+    Recording,
     /// A tracer, which gives it false clocks and can set breakpoints in it.
     Tracer,
     /// A filter that stops these system calls at breakpoints.

@@ -13,6 +13,8 @@ use std::ops::RangeInclusive;
 use parking_lot::Mutex;
 use tokio::net::TcpSocket;
 
+use super::sandbox;
+
 /// The port that locks an address. It is the same in every harness, and below any usual ephemeral
 /// range.
 const GUARD_PORT: u16 = 17_170;
@@ -177,7 +179,7 @@ fn hash(ip: Ipv4Addr) -> usize {
 fn lock_an_address() -> Result<(Ipv4Addr, TcpListener), AddressError> {
     let mut attempts = 0;
     loop {
-        let ip = random_address()?;
+        let ip = if sandbox::is_entered() { sandbox::address(attempts) } else { random_address()? };
         match TcpListener::bind((ip, GUARD_PORT)) {
             Ok(guard) => return Ok((ip, guard)),
             Err(source) if attempts + 1 == ATTEMPTS => {

@@ -71,8 +71,7 @@ impl Host for LocalHost {
     }
 
     fn has_file_layer(&self) -> bool {
-        self.instruments.contains(&Instrument::Disk)
-            && (self.target.description().launch.disk.is_some() || disk::cannot_mount().is_none())
+        self.needs_file_layer() && (self.has_own_layer() || disk::cannot_mount().is_none())
     }
 
     async fn start(&self, node: NodeId, program: Option<&Replacement>) -> anyhow::Result<()> {
@@ -209,7 +208,7 @@ impl LocalHost {
     /// Fails if a tracer or a file layer has died.
     fn check_instruments(&self) -> anyhow::Result<()> {
         self.state.watchdog.check(&self.events, || {
-            if self.instruments.contains(&Instrument::Disk) {
+            if self.needs_file_layer() {
                 self.topology.nodes.keys().try_for_each(|node| self.check_file_layer(*node))?;
             }
             self.state.tracers.check()
@@ -230,6 +229,21 @@ impl LocalHost {
             bail!(Diagnostic::new(format!("the file layer of {node} failed: {why}"), help));
         }
         Ok(())
+    }
+
+    fn is_recorded(&self) -> bool {
+        self.instruments.contains(&Instrument::Recording)
+    }
+
+    /// Returns whether the data directories need a file layer. Commands beside a target have no data of their own.
+    fn needs_file_layer(&self) -> bool {
+        self.instruments.contains(&Instrument::Disk)
+            || (self.is_recorded() && self.topology.offset == 0)
+    }
+
+    /// Returns whether the store injects disk faults itself. Only our layer can record.
+    fn has_own_layer(&self) -> bool {
+        self.target.description().launch.disk.is_some() && !self.is_recorded()
     }
 
     fn observer(&self) -> &Observer {
@@ -306,7 +320,7 @@ impl LocalHost {
 
     /// Returns whether a process runs on the FUSE layer, and can be given the calls that FUSE lacks.
     fn forwards_calls(&self, node: NodeId) -> bool {
-        let uses_fuse = self.has_file_layer() && self.target.description().launch.disk.is_none();
+        let uses_fuse = self.has_file_layer() && !self.has_own_layer();
         self.is_instrumented(node) && uses_fuse && intercept::unavailable().is_none()
     }
 
@@ -325,7 +339,8 @@ impl LocalHost {
     fn spec(&self, node: NodeId, replacement: Option<&Replacement>) -> anyhow::Result<ProcessSpec> {
         // All paths are absolute, because the node has another working directory.
         let LocalFiles(run) = &self.files;
-        let is_first_start = self.latest(node).is_none();
+        let is_first_start =
+            self.latest(node).is_none() && !self.topology.restored.lock().contains(&node);
         let mut command = self.target.command(node, &self.topology, is_first_start)?;
         let mut env = self.target.environment(node, &self.topology);
         let own = run
@@ -377,18 +392,40 @@ impl LocalHost {
             argv = intercept::wrap(&absolute(run.node(node))?, &calls, argv)?;
         }
 
-        if self.instruments.contains(&Instrument::Disk) && self.is_instrumented(node) {
+        if self.needs_file_layer() && self.is_instrumented(node) {
             // The directory through which the harness tells the layer which faults to inject.
             let orders = absolute(run.disk(node))?;
             std::fs::create_dir_all(&orders)
                 .with_context(|| format!("cannot create {}", orders.display()))?;
             // A store with a fault layer of its own only needs more arguments. Others run on our file layer.
-            argv = match self.target.disk_layer(&orders).filter(|_| self.target.is_node(node)) {
+            let own_layer = self.target.disk_layer(&orders);
+            argv = match own_layer.filter(|_| self.has_own_layer() && self.target.is_node(node)) {
                 Some(arguments) => [argv, arguments].concat(),
                 None => {
-                    disk::wrap_command(&absolute(run.data(node))?, &orders, forwards_calls, argv)?
+                    let recording = absolute(run.recording_of(node))?;
+                    let recording = self.is_recorded().then_some(recording.as_path());
+                    disk::wrap_command(
+                        &absolute(run.data(node))?,
+                        &orders,
+                        recording,
+                        forwards_calls,
+                        argv,
+                    )?
                 }
             };
+        }
+
+        // A check must see the scratch directory as it was at the crash, so that is recorded too.
+        if self.is_recorded() && self.target.description().runs_commands() {
+            let recording = absolute(run.recording_of_scratch())?;
+            let orders = recording.with_extension("orders");
+            argv = disk::wrap_command(
+                &absolute(run.scratch())?,
+                &orders,
+                Some(&recording),
+                false,
+                argv,
+            )?;
         }
 
         if let Some(namespace) = self.namespaces.get(&self.topology.parent(node)) {

@@ -29,6 +29,7 @@ pub mod process_table;
 pub mod reaper;
 mod reaper_client;
 mod run_queue;
+pub mod sandbox;
 mod seccomp;
 pub(crate) mod stopping;
 mod tracers;

@@ -29,7 +29,7 @@ use parking_lot::Mutex;
 
 use super::address::RunAddress;
 use super::interfaces::{Interface, Mac};
-use super::{descriptor, packet_socket};
+use super::{descriptor, packet_socket, sandbox};
 use crate::target::ipv6_of;
 
 /// The hidden subcommand of the helper.
@@ -49,7 +49,7 @@ pub(crate) const HELP: &str = "run as root, or let users create namespaces, for 
 /// The running program, even if its file has been replaced. The launcher of a node is the same program.
 const OWN_PROGRAM: &str = "/proc/self/exe";
 
-const LOOPBACK: Interface = Interface { name: "lo", index: 1 };
+pub(super) const LOOPBACK: Interface = Interface { name: "lo", index: 1 };
 
 /// The two ends of the veth pair. With equal indices, the kernel would take a second to activate them.
 const NODE_END: Interface = Interface { name: "eth0", index: 100 };
@@ -58,6 +58,9 @@ const SWITCH_END: Interface = Interface { name: "port", index: 101 };
 /// Returns why the kernel does not let this user create a namespace, if so. It is tried only once.
 pub(crate) fn refusal_of_kernel() -> Option<&'static str> {
     static REFUSAL: OnceLock<Option<String>> = OnceLock::new();
+    if sandbox::is_entered() {
+        return None;
+    }
     REFUSAL.get_or_init(|| Some(Namespace::make().err()?.to_string())).as_deref()
 }
 
@@ -175,7 +178,11 @@ impl Namespace {
     ///
     /// If the kernel refuses; see [`HELP`].
     pub fn make() -> Result<Namespace> {
-        let address = RunAddress::take()?;
+        Namespace::with_address(RunAddress::take()?)
+    }
+
+    /// Like [`Namespace::make`], for a node with this address.
+    pub fn with_address(address: RunAddress) -> Result<Namespace> {
         let (mut sockets, theirs) = UnixStream::pair().context("cannot create a socket")?;
         sockets.write_all(&address.ip().octets())?;
 

@@ -14,14 +14,18 @@
 //!     nodes/n1/frozen/                           if it was stopped early
 //!     nodes/n4/                                  the same of what runs beside the nodes,
 //!     nodes/sentinel-1 -> n4                     under its name
+//!     recording/n1.changes                       the file operations, if crash images are cut from this run
+//!     image/{image.json,start.sh,nodes/}         the crash image, if this run is the recovery from one
 //!     programs/                                  copies that nodes were upgraded to
 //! ```
 //!
 //! All links inside are relative, so the directory can be copied to another machine.
 
+use std::ffi::OsStr;
 use std::os::unix::fs::{PermissionsExt as _, symlink};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
+use std::time::SystemTime;
 use std::{fs, io};
 
 use anyhow::Context as _;
@@ -30,12 +34,16 @@ use splitbrain_history::operation::NodeId;
 use splitbrain_record::{Execution, RunRecord};
 
 use super::abandoned::{self, InUseGuard};
+use super::logs::LOGS;
 use super::nofollow::{self, Dir};
-use super::sparse::shrink;
+use super::sparse::{self, shrink};
 use super::{compressed, secret};
+use crate::assertions::files::OF_NODE;
 
 const NODES: &str = "nodes";
 const DATA: &str = "data";
+const SCRATCH: &str = "scratch";
+const IMAGE: &str = "image";
 /// A copy of the data, taken when a run is stopped early.
 const FROZEN: &str = "frozen";
 /// The control and counter files of a node's file layer.
@@ -215,17 +223,20 @@ pub struct RunDirectory {
 }
 
 impl RunDirectory {
+    /// Returns the run directory at `path`, which need not exist.
+    pub fn at(path: &Path) -> RunDirectory {
+        RunDirectory { path: path.to_path_buf(), location: Location::trusted(path) }
+    }
+
     /// Opens the directory of an earlier run. Returns `None` if it has no history.
     pub fn open(path: &Path) -> Option<RunDirectory> {
-        let directory =
-            RunDirectory { path: path.to_path_buf(), location: Location::trusted(path) };
+        let directory = RunDirectory::at(path);
         directory.history().is_file().then_some(directory)
     }
 
     /// Like [`RunDirectory::open`], but also accepts a run that failed before it had a history.
     pub fn with_nodes(path: &Path) -> Option<RunDirectory> {
-        let directory =
-            RunDirectory { path: path.to_path_buf(), location: Location::trusted(path) };
+        let directory = RunDirectory::at(path);
         path.join(NODES).is_dir().then_some(directory)
     }
 
@@ -284,13 +295,14 @@ impl RunDirectory {
     }
 
     /// Overwrites secrets in all files that the store, its commands or its driver wrote.
-    pub(crate) fn erase_secrets(&self) -> io::Result<()> {
+    pub fn erase_secrets(&self) -> io::Result<()> {
         secret::erase(
             self.path(),
             &[
                 NODES,
                 Execution::PARENT,
-                "scratch",
+                SCRATCH,
+                IMAGE,
                 "services",
                 "after.log",
                 "tasks.log",
@@ -358,6 +370,47 @@ impl RunDirectory {
     /// The directory with the control and counter files of a node's file layer.
     pub fn disk(&self, node: NodeId) -> PathBuf {
         self.node(node).join(DISK)
+    }
+
+    /// The directory that all of the user's commands share. No fault touches it.
+    pub fn scratch(&self) -> PathBuf {
+        self.path.join(SCRATCH)
+    }
+
+    /// The directory with the recordings of all file operations.
+    pub fn recordings(&self) -> RunDirectory {
+        self.inner("recording")
+    }
+
+    /// The recording of a node's data directory.
+    pub fn recording_of(&self, node: NodeId) -> PathBuf {
+        self.recordings().path.join(format!("{node}.changes"))
+    }
+
+    /// The recording of the scratch directory.
+    pub fn recording_of_scratch(&self) -> PathBuf {
+        self.recordings().path.join("scratch.changes")
+    }
+
+    /// The crash image from which this run has started. It has the layout of a run directory.
+    pub fn image(&self) -> RunDirectory {
+        self.inner(IMAGE)
+    }
+
+    /// Gives `to` the files beside a node's data that were created before `time`, such as its configuration.
+    pub fn copy_configuration(
+        &self,
+        node: NodeId,
+        time: SystemTime,
+        to: &RunDirectory,
+    ) -> io::Result<()> {
+        let is_ours = |name: &OsStr| {
+            [DATA, DISK, FROZEN, OF_NODE].iter().chain(&LOGS).any(|ours| name == *ours)
+        };
+        let is_wanted = |name: &OsStr, file: &fs::Metadata| {
+            !is_ours(name) && file.created().or(file.modified()).is_ok_and(|created| created < time)
+        };
+        sparse::copy_some(&self.open_node(node)?, &to.open_node(node)?, is_wanted)
     }
 
     /// The directory with programs that an `upgrade` fault copied.

@@ -3,6 +3,7 @@
 //! Stores preallocate files of many megabytes for a few entries. Kept as they are, the data of
 //! failed runs would fill the disk with zeros.
 
+use std::ffi::OsStr;
 use std::fs::{self, File, Permissions};
 use std::io;
 use std::os::unix::fs::{FileExt, MetadataExt, PermissionsExt, fchown, symlink};
@@ -39,18 +40,43 @@ pub fn copy(from: &Path, to: &Path, links: Links) -> anyhow::Result<()> {
     copied.with_context(|| format!("cannot copy {} to {}", from.display(), to.display()))
 }
 
-fn copy_tree(from: &Dir, to: &Dir, links: Links) -> io::Result<()> {
+/// Copies those entries of a directory that `is_wanted` accepts, with all that is below them.
+pub(super) fn copy_some(
+    from: &Dir,
+    to: &Dir,
+    is_wanted: impl Fn(&OsStr, &fs::Metadata) -> bool,
+) -> io::Result<()> {
     for (name, kind) in from.list()? {
-        let name = Path::new(&name);
-        if kind.is_dir() {
-            copy_tree(&from.dir(name)?, &to.create_dir_all(name)?, links)?;
-        } else if kind.is_file() {
-            copy_file(&from.file(name, Access::Read)?, &to.file(name, Access::Create)?)?;
-        } else if kind.is_symlink() && links == Links::Keep {
-            symlink(fs::read_link(from.entry(name)?.path())?, to.entry(name)?.path())?;
+        if is_wanted(name.as_ref(), &from.entry(&name)?.metadata()?) {
+            copy_entry(from, to, name.as_ref(), kind, Links::Keep)?;
         }
     }
     copy_attributes(from.as_file(), to.as_file())
+}
+
+fn copy_tree(from: &Dir, to: &Dir, links: Links) -> io::Result<()> {
+    for (name, kind) in from.list()? {
+        copy_entry(from, to, name.as_ref(), kind, links)?;
+    }
+    copy_attributes(from.as_file(), to.as_file())
+}
+
+fn copy_entry(
+    from: &Dir,
+    to: &Dir,
+    name: &Path,
+    kind: fs::FileType,
+    links: Links,
+) -> io::Result<()> {
+    if kind.is_dir() {
+        copy_tree(&from.dir(name)?, &to.create_dir_all(name)?, links)
+    } else if kind.is_file() {
+        copy_file(&from.file(name, Access::Read)?, &to.file(name, Access::Create)?)
+    } else if kind.is_symlink() && links == Links::Keep {
+        symlink(fs::read_link(from.entry(name)?.path())?, to.entry(name)?.path())
+    } else {
+        Ok(())
+    }
 }
 
 /// Copies one file of a directory to the same place in another one, with the directories that it needs.

@@ -47,10 +47,11 @@ fn find_mount_obstacle() -> Option<String> {
 
 /// Wraps a node's command line so that it runs with the FUSE layer mounted on `data`. Returns it
 /// unchanged if the layer cannot be mounted. `forwards_calls` says whether the harness intercepts
-/// the calls that FUSE does not get.
+/// the calls that FUSE does not get. The layer appends all changes to `recording`, if that is given.
 pub fn wrap_command(
     data: &Path,
     orders: &Path,
+    recording: Option<&Path>,
     forwards_calls: bool,
     words: Vec<String>,
 ) -> io::Result<Vec<String>> {
@@ -68,6 +69,9 @@ pub fn wrap_command(
     ];
     if forwards_calls && !data.exists() {
         line.push("--absent".to_string());
+    }
+    if let Some(recording) = recording {
+        line.extend(["--record".to_string(), recording.display().to_string()]);
     }
     line.push("--".to_string());
     line.extend(words);

@@ -31,6 +31,7 @@ use super::names::Names;
 use super::programs::Programs;
 use super::template::{self, shell};
 use super::{Client, MemberChange, Members, RequestError, Routes, Sidecar, Topology};
+use crate::local::sandbox;
 use crate::results::nofollow::Dir;
 use crate::results::secret;
 
@@ -68,7 +69,12 @@ impl Target {
 
         // The driver comes last, because the command that installs a missing store also builds it.
         let program = find_node_programs(spec, &description, &programs)?;
-        let version = read_version(spec, &description, &programs)?;
+        // Whoever has started a sandbox knows the version, and asking for it can take longer than a recovery.
+        let version = if sandbox::is_entered() {
+            String::new()
+        } else {
+            read_version(spec, &description, &programs)?
+        };
         if let Some(line) = &description.client.driver {
             find_first_word(line, spec, &programs)?;
         }

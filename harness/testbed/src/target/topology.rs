@@ -111,6 +111,9 @@ impl Endpoints {
 /// The addresses and the identity of a running cluster, and its command launcher and driver.
 #[derive(Default, Serialize, Deserialize)]
 pub struct Topology {
+    /// The nodes whose data comes from a crash image, so that none of their starts is a first one.
+    #[serde(skip)]
+    pub restored: Mutex<BTreeSet<NodeId>>,
     /// `{cluster}`: unique per run, so that a surviving node of an earlier run cannot join.
     pub token: String,
     /// `{cluster.password}`: random letters and digits, different in every run. `None` if the description

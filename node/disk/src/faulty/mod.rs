@@ -56,7 +56,6 @@ impl FaultyDisk {
         let mut disk = FaultyDisk { orders: orders.to_owned(), state: Mutex::new(state) };
 
         let cut = disk.read_orders().context("cannot read the orders")?.power_cut;
-        warn!("FAULTY DISK: the disk faults of this node are controlled by {}", orders.display());
         let state = disk.state.get_mut();
         if let Some(cut) = cut
             && cut.number > state.report.power_cuts
@@ -133,6 +132,29 @@ impl FaultyDisk {
             return Ok(());
         }
         state.journal.write(Event::JournalSynced { upto })
+    }
+
+    /// Simulates a sync with no more effect than POSIX requires: a file's contents become durable, or the names
+    /// in the directory `path`. Nothing is really synced.
+    pub fn sync_only(&self, real: &fs::File, path: &Path) -> io::Result<()> {
+        let metadata = real.metadata()?;
+        let mut state = self.state.lock();
+        let upto = state.journal.next();
+
+        state.journal.write(Event::Synced { file: FileId::from(&metadata), upto })?;
+        if metadata.is_dir() {
+            state
+                .journal
+                .write(Event::NamesSynced { dir: std::path::absolute(path)?.into(), upto })?;
+        }
+        Ok(())
+    }
+
+    /// Cuts the power to the directory `data`, which loses what is not durable. With a seed in `torn`, a random
+    /// part of that survives.
+    pub fn cut_power(self, data: &Path, torn: Option<u64>) -> Result<()> {
+        let cut = PowerCut { number: 1, torn, only_contents: false };
+        undo(&mut self.state.into_inner().journal, data, cut).map(drop)
     }
 
     /// Simulates syncfs(2), which makes all earlier changes durable. Fails like [`Self::sync_journal`].

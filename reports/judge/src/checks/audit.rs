@@ -30,6 +30,13 @@ type FinalRead = (String, Option<NodeId>);
 
 /// Checks the evidence for the three answers of the audit.
 pub(crate) fn evidence(run: &Facts<'_>, judgements: &[Judgement]) -> Vec<Check> {
+    let mut checks = of_final_reads(run, judgements);
+    checks.insert(1, durability(run, judgements));
+    checks
+}
+
+/// Checks that every key was read at every node, also after the final restart.
+pub(super) fn of_final_reads(run: &Facts<'_>, judgements: &[Judgement]) -> Vec<Check> {
     let written = written_keys(&run.history.operations);
     let reads = run.setup.workload.final_reads(&written, Consistency::Linearizable);
     let mut local_reads = Vec::new();
@@ -45,8 +52,7 @@ pub(crate) fn evidence(run: &Facts<'_>, judgements: &[Judgement]) -> Vec<Check> 
     let rule = "every key and every node responds after the heal";
     let final_reads =
         Check::new(CheckName::FinalReads, rule, responses(run.history, &required, Micros(0)));
-    let mut checks =
-        vec![final_reads, durability(run, judgements), durable(run, judgements, &required)];
+    let mut checks = vec![final_reads, durable(run, judgements, &required)];
     if run.history.header.client_nodes().count() > 1 {
         checks.push(replicas(run, &written));
     }

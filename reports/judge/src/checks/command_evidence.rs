@@ -58,7 +58,7 @@ fn requests(run: &Facts<'_>) -> Check {
 }
 
 /// Requires that something examined the store. Assertions from before the load say nothing about it.
-fn assertions(run: &Facts<'_>) -> Check {
+pub(super) fn assertions(run: &Facts<'_>) -> Check {
     let load_began = run.load.map_or(END, |load| load.from);
     let reports = run.assertions.iter().filter(|(at, _)| *at >= load_began);
     let evaluated = reports
@@ -81,6 +81,10 @@ fn assertions(run: &Facts<'_>) -> Check {
             units::counted(evaluated as u64, "assertion"),
             units::counted(finals as u64, "final check")
         )
+    } else if let Some(test) =
+        run.executions.iter().find(|test| test.kind.is_only_driver() && test.succeeded())
+    {
+        format!("none, because {} ended before the last fault did; make it run longer", test.name)
     } else {
         "none; add an `eventually_` command that checks the store".to_string()
     };

@@ -97,7 +97,8 @@ fn problem(execution: &Execution, run: &Facts<'_>) -> Option<Outcome> {
     let took = || units::duration(execution.ended - execution.began);
 
     Some(match execution.end {
-        ExecutionEnd::Exited(0) | ExecutionEnd::Killed | ExecutionEnd::Stopped => return None,
+        _ if execution.succeeded() => return None,
+        ExecutionEnd::Killed | ExecutionEnd::Stopped => return None,
         ExecutionEnd::Stuck if has_eventually(run) => return None,
         ExecutionEnd::Stuck => {
             let help = "add an `eventually_` command that checks the store, or raise `timeout` in `commands`";
@@ -126,7 +127,7 @@ fn problem(execution: &Execution, run: &Facts<'_>) -> Option<Outcome> {
     })
 }
 
-/// Returns the outcome of a nonzero exit code. It fails the test, unless no test took place.
+/// Returns the outcome of a nonzero exit code or a bad test. It fails the test, unless no test took place.
 fn failure(execution: &Execution, code: u16, run: &Facts<'_>) -> Outcome {
     let exit = format!("{} exited with code {code}", execution.name);
     let when = wording::when(execution.ended, &run.faults);
@@ -136,7 +137,7 @@ fn failure(execution: &Execution, code: u16, run: &Facts<'_>) -> Outcome {
         setup_error(", which means that a program could not be run")
     } else if execution.kind == CommandKind::First {
         setup_error(", so the load never began")
-    } else if run.activity.is_empty() {
+    } else if run.activity.is_empty() && run.setup.image.is_none() {
         setup_error(" before any command had reached the store")
     } else if !execution.failed_tests.is_empty() {
         Outcome::broken(format!("{exit} {when}: {} failed", listed(&execution.failed_tests)))

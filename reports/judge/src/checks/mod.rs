@@ -17,6 +17,7 @@ pub(crate) mod network;
 pub(crate) mod prediction;
 pub(crate) mod progress;
 pub(crate) mod reading;
+pub(crate) mod recovery;
 pub(crate) mod schedule;
 pub(crate) mod serving;
 pub mod shards;

@@ -7,8 +7,7 @@ use crate::measure::serving::{self, Deadline, Service};
 
 /// Evaluates the gate `serving`.
 pub(crate) fn gate(run: &Facts<'_>) -> Check {
-    // A user's commands are too few to have a success rate.
-    let nodes = (!run.setup.by_hand).then(|| serving::of_nodes(run.events, run.history));
+    let nodes = run.setup.has_load_after_heal().then(|| serving::of_nodes(run.events, run.history));
     let keys = serving::of_keys(run.events, run.history);
 
     let outcome = match serving::worst(nodes.into_iter().chain([keys])) {

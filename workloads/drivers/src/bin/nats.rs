@@ -10,13 +10,17 @@ use async_nats::jetstream::response::Response;
 use async_nats::jetstream::stream::{Config, DiscardPolicy, Info, LastRawMessageErrorKind};
 use async_nats::jetstream::{self, Context};
 use serde_json::{Value as Json, json};
-use splitbrain_drivers::{OpError, Operation, Store, integer, serve, usage};
+use splitbrain_drivers::{OpError, Operation, Store, integer, padded, serve, usage};
+
+const USAGE: &str = "splitbrain-nats [--reads any|leader] [--value-size BYTES]";
 
 const BUCKET: &str = "splitbrain";
 
 struct Nats {
     /// Whether any replica may answer reads.
     direct: bool,
+    /// The number of bytes to which values are padded.
+    value_size: usize,
 }
 
 struct Connection {
@@ -56,14 +60,18 @@ impl Store for Nats {
                     Some(bucket) => bucket,
                     None => bucket.insert(jetstream.get_key_value(BUCKET).await?),
                 };
-                execute_in_bucket(bucket, other).await
+                execute_in_bucket(bucket, other, self.value_size).await
             }
         }
     }
 }
 
 /// Executes an operation of a workload.
-async fn execute_in_bucket(bucket: &Bucket, operation: Operation) -> Result<Json, OpError> {
+async fn execute_in_bucket(
+    bucket: &Bucket,
+    operation: Operation,
+    value_size: usize,
+) -> Result<Json, OpError> {
     Ok(match operation {
         Operation::Read { key, is_final: true, .. } => {
             json!({ "value": read_at_leader(bucket, &key).await? })
@@ -73,7 +81,7 @@ async fn execute_in_bucket(bucket: &Bucket, operation: Operation) -> Result<Json
             json!({ "value": current })
         }
         Operation::Write { key, value } => {
-            bucket.put(key, value.to_string().into()).await?;
+            bucket.put(key, padded(value, value_size).into()).await?;
             json!({})
         }
         Operation::Delete { key } => {
@@ -81,7 +89,7 @@ async fn execute_in_bucket(bucket: &Bucket, operation: Operation) -> Result<Json
             json!({})
         }
         Operation::CompareAndSet { key, expect, value } => {
-            compare_and_set(bucket, key, expect, value).await?
+            compare_and_set(bucket, key, expect, padded(value, value_size)).await?
         }
         other => return Err(OpError::Failed(format!("this driver does not support {other:?}"))),
     })
@@ -92,14 +100,14 @@ async fn compare_and_set(
     bucket: &Bucket,
     key: String,
     expect: Option<i64>,
-    value: i64,
+    value: String,
 ) -> Result<Json, OpError> {
     let (current, revision) = read(bucket, &key).await?;
     if current != expect {
         return Ok(json!({ "done": false, "value": current }));
     }
 
-    match bucket.update(key, value.to_string().into(), revision).await {
+    match bucket.update(key, value.into(), revision).await {
         Ok(_) => Ok(json!({ "done": true })),
         Err(error) if error.kind() == UpdateErrorKind::WrongLastRevision => {
             // Only the revision is known to differ, so this is an abort and not a mismatch.
@@ -189,10 +197,16 @@ async fn read_at_leader(bucket: &Bucket, key: &str) -> Result<Option<i64>, OpErr
 async fn main() {
     let args: Vec<String> = std::env::args().skip(1).collect();
     let args: Vec<&str> = args.iter().map(String::as_str).collect();
-    let direct = match args[..] {
-        [] | ["--reads", "any"] => true,
-        ["--reads", "leader"] => false,
-        _ => usage("splitbrain-nats [--reads any|leader]"),
-    };
-    serve(Nats { direct }).await;
+
+    let mut store = Nats { direct: true, value_size: 0 };
+    for option in args.chunks(2) {
+        match option {
+            ["--reads", reads @ ("any" | "leader")] => store.direct = *reads == "any",
+            ["--value-size", bytes] => {
+                store.value_size = bytes.parse().unwrap_or_else(|_| usage(USAGE))
+            }
+            _ => usage(USAGE),
+        }
+    }
+    serve(store).await;
 }

@@ -17,13 +17,13 @@ use std::time::Duration;
 
 use election::Election;
 use serde_json::{Value as Json, json};
-use splitbrain_drivers::{Consistency, OpError, Operation, Store, integer, serve, usage};
+use splitbrain_drivers::{Consistency, OpError, Operation, Store, integer, padded, serve, usage};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 use zookeeper_client::{Acls, Client, CreateMode, Error, MultiWriteError, SessionInfo};
 
 const USAGE: &str = "splitbrain-zookeeper [--reads sync|plain] [--tokens checked|ignored] \
-    [--election recheck|assume]";
+    [--election recheck|assume] [--value-size BYTES]";
 
 struct ZooKeeper {
     /// Whether a read begins with `sync`.
@@ -32,6 +32,8 @@ struct ZooKeeper {
     checks_tokens: bool,
     /// `None` if a client does not wait for a lock.
     election: Option<Election>,
+    /// The number of bytes to which values are padded.
+    value_size: usize,
 }
 
 struct Connection {
@@ -66,7 +68,7 @@ impl Store for ZooKeeper {
                 json!({ "value": current.map(|(value, _)| value) })
             }
             Operation::Write { key, value } => {
-                write(session, &path(&key), value).await?;
+                write(session, &path(&key), padded(value, self.value_size)).await?;
                 json!({})
             }
             Operation::CompareAndSet { key, expect, value } => {
@@ -114,7 +116,7 @@ impl ZooKeeper {
             return Ok(json!({ "done": false, "value": found }));
         }
 
-        let data = value.to_string();
+        let data = padded(value, self.value_size);
         let done = match current {
             Some((_, version)) => set(session, path, &data, Some(version)).await?,
             None => create(session, path, &data).await?,
@@ -293,8 +295,7 @@ async fn read(session: &Client, path: &str, sync: bool) -> Result<Option<(i64, i
 }
 
 /// Replaces the value of a key, or creates the key.
-async fn write(session: &Client, path: &str, value: i64) -> Result<(), OpError> {
-    let data = value.to_string();
+async fn write(session: &Client, path: &str, data: String) -> Result<(), OpError> {
     // Keys are never deleted, so the key exists if it cannot be created.
     if !set(session, path, &data, None).await? && !create(session, path, &data).await? {
         set(session, path, &data, None).await?;
@@ -347,7 +348,7 @@ async fn main() {
     let args: Vec<String> = std::env::args().skip(1).collect();
     let args: Vec<&str> = args.iter().map(String::as_str).collect();
 
-    let mut store = ZooKeeper { sync: true, checks_tokens: true, election: None };
+    let mut store = ZooKeeper { sync: true, checks_tokens: true, election: None, value_size: 0 };
     for option in args.chunks(2) {
         match option {
             ["--reads", reads @ ("sync" | "plain")] => store.sync = *reads == "sync",
@@ -356,6 +357,9 @@ async fn main() {
             }
             ["--election", "recheck"] => store.election = Some(Election::Recheck),
             ["--election", "assume"] => store.election = Some(Election::Assume),
+            ["--value-size", bytes] => {
+                store.value_size = bytes.parse().unwrap_or_else(|_| usage(USAGE))
+            }
             _ => usage(USAGE),
         }
     }

@@ -23,7 +23,9 @@ pub(in crate::run) fn planned_restart(plan: &PlannedRun, description: &Descripti
     // The restart is a fault too. A canary must owe its anomaly to the faults that it lists.
     let isolates_faults = matches!(plan.purpose, Purpose::FaultFree { .. })
         || (plan.purpose == Purpose::Canary && !plan.faults.is_empty());
-    if description.is_external() || isolates_faults {
+    // A run from a crash image has just restarted. Only tasks that follow give a reason to do so again.
+    let has_just_restarted = plan.image().is_some() && plan.faults.is_empty();
+    if description.is_external() || isolates_faults || has_just_restarted {
         return Restart::Nothing;
     }
 

@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use consistency_checker::check::failing_final_state;
 use futures_util::future::try_join_all;
-use splitbrain_history::operation::{Key, NodeId, Op, OpKind, Value};
+use splitbrain_history::operation::{ClientId, Key, NodeId, Op, OpKind, Value};
 use splitbrain_history::{History, Micros, Origin};
 use splitbrain_judge::measure::Window;
 use splitbrain_judge::measure::serving::Deadline;
@@ -23,6 +23,9 @@ use crate::suite::stop::is_provable_early;
 
 /// Each fault adds this many keys to the sample, for the writes that it has interrupted.
 const KEYS_PER_FAULT: usize = 16;
+
+/// The keys in a sample after a crash image. A search tests hundreds of images, so their samples add up.
+const KEYS_PER_IMAGE: usize = 4;
 
 /// Each round of rewrites has its own range of values, because the checkers need unique ones.
 const VALUES_PER_ROUND: i64 = 100_000_000;
@@ -62,6 +65,9 @@ impl ActiveRun<'_> {
 
     /// Returns the number of keys in a sample, which keeps its cost in proportion to the load.
     pub(super) fn sample_size(&self) -> usize {
+        if self.plan.image().is_some() {
+            return KEYS_PER_IMAGE;
+        }
         (self.clients.recorder.succeeded() as usize / 20).clamp(32, 1_000)
     }
 
@@ -69,8 +75,14 @@ impl ActiveRun<'_> {
     pub(super) async fn rewrite_keys(&self, stage: Stage) -> anyhow::Result<BTreeSet<Key>> {
         let history = self.with_history(|history| history).await?;
         let faults = self.fault_periods();
-        let count = self.sample_size() + KEYS_PER_FAULT * faults.len();
-        let mut writes = rewrite::choose(&history, &faults, count);
+        let mut writes = match self.plan.image() {
+            Some(_) => self.writes_after_image(&history),
+            None => rewrite::choose(
+                &history,
+                &faults,
+                self.sample_size() + KEYS_PER_FAULT * faults.len(),
+            ),
+        };
         if !self.plan.known.iter().flat_map(KnownBug::anomalies).all(is_provable_early) {
             // Only the final reads show that a write is lost. After a rewrite, it would look like a stale read.
             let damaged = self.with_history(failing_final_state).await?.unwrap_or_default();
@@ -99,6 +111,19 @@ impl ActiveRun<'_> {
 
         let earlier = history.operations.len();
         self.with_history(move |history| written_keys(&history.operations[earlier..])).await
+    }
+
+    /// Chooses the writes that a recovered store must accept. The crash may have come before the first one.
+    fn writes_after_image(&self, history: &History) -> Vec<LastWrite> {
+        let mut writes = rewrite::choose(history, &[], self.sample_size());
+        if writes.is_empty() {
+            let mut load =
+                std::iter::from_fn(|| self.generator.lock().next(ClientId(0))).take(1_000);
+            let first = load.find(|op| !op.is_read());
+            let node = self.target.client_nodes()[0];
+            writes.extend(first.map(|op| LastWrite::unsent(&history.header.kind, op, node)));
+        }
+        writes
     }
 
     /// Returns the periods in which the faults were active.

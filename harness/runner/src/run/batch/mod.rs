@@ -108,7 +108,13 @@ impl Batch<'_> {
             format!("splitbrain {}, seed {seed}, {started}", crate::VERSION),
             format!("{} {}, binary {}", record.name, record.version, record.binary),
             format!("made by: {command}"),
-            "this file is a suite: splitbrain run plan.yaml repeats it".to_string(),
+            match plan.image() {
+                Some(_) => {
+                    "this run starts from the crash image beside it: splitbrain replay repeats it"
+                        .to_string()
+                }
+                None => "this file is a suite: splitbrain run plan.yaml repeats it".to_string(),
+            },
         ];
         let directory = parent.run(&plan.name);
 

@@ -128,8 +128,12 @@ fn advice(addresses: &BTreeMap<String, String>, run: &ActiveRun<'_>) -> String {
         _ if !run.target.description().has_own_processes() => "a service's name works only inside a container".into(),
         _ => "the host names n1, n2 and so on work too, and so does localhost for a port that only one node has".into(),
     };
+    let services = run.target.description().service_names();
+    let services = String::from_iter(
+        services.map(|name| format!(", and the addresses of {name} as `{{{name}.all.client}}`")),
+    );
     format!(
-        "the nodes listened at {nodes}, which commands get in $SPLITBRAIN_NODES and as `{{all.client}}`; {fixed}"
+        "the nodes listened at {nodes}, which commands get in $SPLITBRAIN_NODES and as `{{all.client}}`{services}; {fixed}"
     )
 }
 

@@ -161,10 +161,12 @@ impl Executor {
     async fn record(&self, number: u32, end: ExecutionEnd) {
         let mut execution =
             Execution { ended: self.events.now(), end, ..self.open.lock()[&number].clone() };
+        if matches!(end, ExecutionEnd::Exited(_)) {
+            junit::read(&self.run_directory.join(execution.directory()), &mut execution);
+        }
         if execution.failed() {
             // Whether the command reached the store decides what its failure means.
             self.activity.sample();
-            junit::read(&self.run_directory.join(execution.directory()), &mut execution);
         }
         execution.output = self.files.collect(&execution).await;
 

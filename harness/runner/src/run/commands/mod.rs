@@ -95,17 +95,25 @@ impl CommandLoad {
 
     /// Finds the commands, and runs the `first_` one on the ready cluster. Returns whether the load can begin.
     pub(super) async fn prepare(&self, run: &ActiveRun<'_>) -> anyhow::Result<bool> {
-        let commands = schedule::find(&self.spec, run).await?;
+        let schedule = self.adopt(&schedule::find(&self.spec, run).await?, run)?;
+        let Some(first) = &schedule.first else { return Ok(true) };
+        Ok(self.execute_to_end(first).await? == ExecutionEnd::Exited(0))
+    }
+
+    /// Like [`CommandLoad::prepare`], after a crash. Only the `eventually_` commands run then.
+    pub(super) async fn prepare_checks(&self, run: &ActiveRun<'_>) -> anyhow::Result<()> {
+        let mut commands = schedule::find(&self.spec, run).await?;
+        commands.retain(|command| command.kind == CommandKind::Eventually);
+        self.adopt(&commands, run).map(drop)
+    }
+
+    fn adopt(&self, commands: &[Command], run: &ActiveRun<'_>) -> anyhow::Result<&Schedule> {
         let listed = commands.iter().map(|command| (command.name.clone(), command.kind));
         run.events.emit_own(Event::Commands(listed.collect()));
 
         run.cluster.forward_ports_to_commands()?;
-        self.executor.activity.begin(run, &commands)?;
-
-        let schedule =
-            self.schedule.get_or_init(|| Schedule::draw(&commands, self.seed.stream("commands")));
-        let Some(first) = &schedule.first else { return Ok(true) };
-        Ok(self.execute_to_end(first).await? == ExecutionEnd::Exited(0))
+        self.executor.activity.begin(run, commands)?;
+        Ok(self.schedule.get_or_init(|| Schedule::draw(commands, self.seed.stream("commands"))))
     }
 
     /// Runs the drivers and the `anytime_` commands between [`CommandLoad::begin`] and [`CommandLoad::end`], and

@@ -61,10 +61,10 @@ impl ClientPool {
             topology: cluster.topology(),
             owners,
             cluster,
+            next: AtomicU32::new(recorder.first_client),
             recorder,
             acknowledgements: Arc::default(),
             timeout,
-            next: AtomicU32::new(0),
             proxies: Mutex::default(),
             bypassed: Mutex::default(),
         }

@@ -10,9 +10,9 @@ use std::path::Path;
 use std::sync::atomic::{AtomicU32, Ordering};
 
 use parking_lot::Mutex;
-use splitbrain_history::jsonl::Writer;
+use splitbrain_history::jsonl::{self, Writer};
 use splitbrain_history::operation::{ClientId, Key, NodeId, Op, Outcome};
-use splitbrain_history::{Header, Micros, Origin, Timestamp};
+use splitbrain_history::{History, Micros, Operation, Origin, Timestamp};
 use splitbrain_testbed::clock::Clock;
 use splitbrain_testbed::results::write_behind::WriteBehind;
 
@@ -25,6 +25,8 @@ pub(crate) struct Recorder {
     file: Mutex<HistoryFile>,
     load: Mutex<LoadCounts>,
     probes: AtomicU32,
+    /// The first client ID that the history has not used.
+    pub(super) first_client: u32,
 }
 
 /// What the load has done so far.
@@ -63,11 +65,25 @@ struct HistoryFile {
 }
 
 impl Recorder {
-    /// Creates a history file.
-    pub(crate) fn create(path: &Path, header: &Header, clock: Clock) -> io::Result<Recorder> {
-        let writer = Writer::new(WriteBehind::create(path)?, header.clone())?;
-        let file = Mutex::new(HistoryFile { next_seq: 0, writer: Some(writer) });
-        Ok(Recorder { clock, file, load: Mutex::default(), probes: AtomicU32::new(0) })
+    /// Creates a history file that continues `past`, which has no open operation.
+    pub(crate) fn create(path: &Path, past: &History, clock: Clock) -> io::Result<Recorder> {
+        let operations = &past.operations;
+        let next_seq =
+            operations.iter().filter_map(|operation| Some(operation.completed?.seq + 1)).max();
+        let first_client = operations.iter().map(|operation| operation.client.0 + 1).max();
+
+        let writer = jsonl::resume(past, WriteBehind::create(path)?)?;
+        let recorder = Recorder {
+            clock,
+            file: Mutex::new(HistoryFile { next_seq: next_seq.unwrap_or(0), writer: Some(writer) }),
+            load: Mutex::default(),
+            probes: AtomicU32::new(0),
+            first_client: first_client.unwrap_or(0),
+        };
+        for Operation { node, op, outcome, .. } in operations {
+            recorder.count(node.unwrap_or(NodeId(1)), op, outcome);
+        }
+        Ok(recorder)
     }
 
     /// Allocates the client id of a probe.
@@ -179,13 +195,13 @@ mod tests {
 
     use nix::sys::stat::Mode;
     use nix::unistd::mkfifo;
-    use splitbrain_history::jsonl;
+    use splitbrain_history::Header;
     use splitbrain_history::operation::{Reply, Value};
 
     use super::*;
 
-    fn header() -> Header {
-        Header::new("set", 3)
+    fn no_past() -> History {
+        History { header: Header::new("set", 3), operations: Default::default(), complete: false }
     }
 
     fn record(recorder: &Recorder, elements: i64) {
@@ -203,7 +219,7 @@ mod tests {
         let path = directory.path().join("history.jsonl");
         mkfifo(&path, Mode::S_IRWXU).unwrap();
         let held = OpenOptions::new().read(true).write(true).open(&path).unwrap();
-        let recorder = Recorder::create(&path, &header(), Clock::start()).unwrap();
+        let recorder = Recorder::create(&path, &no_past(), Clock::start()).unwrap();
         let recorder = Arc::new(recorder);
         let (done, recorded) = mpsc::channel();
         let stalled = recorder.clone();
@@ -224,7 +240,8 @@ mod tests {
 
     #[test]
     fn finish_reports_a_full_disk() {
-        let recorder = Recorder::create(Path::new("/dev/full"), &header(), Clock::start()).unwrap();
+        let recorder =
+            Recorder::create(Path::new("/dev/full"), &no_past(), Clock::start()).unwrap();
         record(&recorder, 10);
         let error = recorder.finish().unwrap_err();
         assert_eq!(error.kind(), io::ErrorKind::StorageFull);

@@ -65,7 +65,10 @@ impl ActiveRun<'_> {
         while let Some(record) = events.recv().await {
             let Some(moment) = Moment::of(&record.event) else { continue };
             for (workload, router) in self.workloads().zip(routers) {
-                moment.protect_writes(&mut **workload.generator.lock(), has_one_leader);
+                // A crash image has no later write that could repair it, and each further key costs reads.
+                if !self.plan.is_recorded() {
+                    moment.protect_writes(&mut **workload.generator.lock(), has_one_leader);
+                }
                 router.wake_clients();
             }
         }

@@ -51,7 +51,7 @@ impl ActiveRun<'_> {
     pub(crate) async fn watch_places(&self, places: &mut Places) -> Infallible {
         let has_disk_fault = self.planned_effects_on_data().any(OnData::is_in_data_directory);
         let placement = Placement::choose(self.target.description(), &self.plan.hosts);
-        if !has_disk_fault || !placement.is_on_this_machine() {
+        if !(has_disk_fault || self.plan.is_recorded()) || !placement.is_on_this_machine() {
             return std::future::pending().await;
         }
 

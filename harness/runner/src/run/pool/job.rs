@@ -12,6 +12,7 @@ use tokio::sync::watch;
 
 use crate::run::by_hand::Prompt;
 use crate::run::evaluate::evaluate;
+use crate::run::images::{self, Imaging};
 use crate::run::recording::Listener;
 use crate::run::{RunContext, execute, setup};
 use crate::suite;
@@ -64,12 +65,25 @@ impl Job {
             interrupt,
             prompt,
         };
-        let executed = execute(&plan, setup.clone(), context).await;
+        let executed = match &plan.imaging {
+            Some(imaging) => execute_in_sandbox(imaging.clone(), setup.clone(), context).await,
+            None => execute(&plan, setup.clone(), context).await,
+        };
 
         // Checking and compressing are CPU-bound, and would stall the clients of other runs.
         let judged = directory.clone();
         let conclude = move || {
             let mut record = evaluate(&setup, &judged, executed);
+            if let Some(Imaging::Recover(image, source)) = &plan.imaging
+                && (keep_data || record.result != RunResult::Pass)
+            {
+                // A full disk must not hide a finding.
+                images::keep_image(image, source, &judged)
+                    .unwrap_or_else(|error| tracing::error!("{error:#}"));
+            }
+
+            // Images need the files beside the data of a life, and read its history many times.
+            let keep_data = keep_data || plan.is_recorded();
             clean_up_data(&judged, &mut record, keep_data)?;
             if !keep_data {
                 compress_histories(&judged, &record)?;
@@ -80,6 +94,18 @@ impl Job {
             .await
             .with_context(|| format!("the analysis of {path} crashed"))?
     }
+}
+
+async fn execute_in_sandbox(
+    imaging: Imaging,
+    setup: RunSetup,
+    context: RunContext,
+) -> anyhow::Result<()> {
+    if let Imaging::Recover(image, source) = imaging.clone() {
+        let directory = context.directory.clone();
+        tokio::task::spawn_blocking(move || images::restore(&image, &source, &directory)).await??;
+    }
+    images::sandbox::execute(imaging, setup, &context.directory, context.interrupt).await
 }
 
 /// Removes the nodes' data of a run that passed, unless it is to be kept. Data that stays is shrunk.

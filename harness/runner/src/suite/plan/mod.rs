@@ -16,15 +16,17 @@ use glob::Pattern;
 use rand::RngExt;
 use splitbrain_history::level::Level;
 use splitbrain_history::seed::{Seed, Stream};
-use splitbrain_record::{Diagnostic, Expect, FaultId, KnownBug, Purpose, Requirement, Symptom};
+use splitbrain_record::{
+    CrashImage, Diagnostic, Expect, FaultId, KnownBug, Purpose, Requirement, Symptom,
+};
+use splitbrain_testbed::Instrument;
 use splitbrain_testbed::cluster::ClusterSpec;
 use splitbrain_testbed::config::nearest;
 use splitbrain_testbed::config::units::{Rate, Time};
 use splitbrain_testbed::ssh::HostName;
 use splitbrain_testbed::status::Polling;
-use splitbrain_testbed::target::KnownTargets;
 use splitbrain_testbed::target::loading::spec::TargetSpec;
-use splitbrain_testbed::{FileCall, Instrument};
+use splitbrain_testbed::target::{COMMANDS, KnownTargets};
 use splitbrain_workloads::WorkloadSpec;
 use thiserror::Error;
 
@@ -37,6 +39,7 @@ use super::{Defaults, FORMAT_VERSION, Run, Suite, limits};
 use crate::faults::AnyFault;
 use crate::faults::schedule::{Condition, FaultPlan, Schedule};
 use crate::faults::trigger::During;
+use crate::run::images::Imaging;
 
 pub use crate::faults::schedule::{End, PlannedFault, Start};
 pub use text::render;
@@ -78,8 +81,8 @@ pub struct PlannedRun {
     pub optional_faults: bool,
     /// Whether all files are synced before the load.
     pub sync_before_load: bool,
-    /// The system calls on a node's files that become events. No suite sets this.
-    pub traced_calls: BTreeSet<FileCall>,
+    /// The run's part in testing crash images, if it has one. No suite sets this.
+    pub imaging: Option<Imaging>,
     /// Whether the functions that the nodes enter under load become events, after which the load ends. No suite
     /// sets this.
     pub records_functions: bool,
@@ -119,6 +122,16 @@ impl PlannedRun {
         if needs_times { Polling::Normal } else { Polling::Slow }
     }
 
+    /// Returns whether crash images will be cut from this run.
+    pub fn is_recorded(&self) -> bool {
+        self.imaging == Some(Imaging::Record)
+    }
+
+    /// Returns the crash image from which this run starts.
+    pub fn image(&self) -> Option<&CrashImage> {
+        if let Some(Imaging::Recover(image, _)) = &self.imaging { Some(image) } else { None }
+    }
+
     /// Returns whether a known bug has this symptom, whatever its other conditions are.
     pub fn is_known(&self, symptom: &Symptom) -> bool {
         self.known.iter().any(|bug| bug.symptoms.contains(symptom))
@@ -139,11 +152,12 @@ impl PlannedRun {
     /// Returns the parts of the plan that the testbed needs.
     pub fn cluster_spec(&self) -> ClusterSpec {
         let tracer = self.records_functions.then_some(Instrument::Tracer);
-        let mut instruments = BTreeSet::from_iter(
-            self.traced_calls.iter().copied().map(Instrument::Calls).chain(tracer),
-        );
+        let recording = self.is_recorded().then_some(Instrument::Recording);
+        let mut instruments = BTreeSet::from_iter(tracer.into_iter().chain(recording));
 
         let mut named_instruments: BTreeMap<String, BTreeSet<Instrument>> = BTreeMap::new();
+        named_instruments
+            .extend(recording.map(|recording| (COMMANDS.to_string(), [recording].into())));
         for planned in &self.faults {
             for (name, instrument) in planned.instruments() {
                 match name {
@@ -325,7 +339,7 @@ fn plan(
         in_order: run.in_order,
         optional_faults: run.optional_faults,
         sync_before_load: run.sync_before_load.unwrap_or(true),
-        traced_calls: BTreeSet::new(),
+        imaging: None,
         records_functions: false,
         target,
         consistency: run.level(suite),

@@ -3,9 +3,10 @@
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
 use serde_json::{Value as Json, json};
-use splitbrain_history::operation::{Condition, Consistency, Key, Op, Step, lock};
+use splitbrain_history::operation::{Condition, Consistency, Key, Op, Step, Value, lock};
 
 use super::http::{HttpClient, request_of};
+use crate::target::loading::spec::VALUE_SIZE;
 use crate::target::template;
 
 impl HttpClient {
@@ -32,14 +33,16 @@ impl HttpClient {
                 | Op::Send { value, .. }
                 | Op::WriteSiblings { value, .. }
                 | Op::WriteGuarded { value, .. },
-            ) => text(value),
+            ) => text(&self.padded(*value)),
             // The end of the range of keys with this prefix: `k0` for `k/`.
             ("after", Op::List { prefix, .. } | Op::Watch { prefix, .. }) => {
                 text(&range_end(prefix))
             }
             // The key is expected to be absent.
             ("expect", Op::CompareAndSet { expect: None, .. }) => Some(Json::Null),
-            ("expect", Op::CompareAndSet { expect: Some(expect), .. }) => text(expect),
+            ("expect", Op::CompareAndSet { expect: Some(expect), .. }) => {
+                text(&self.padded(*expect))
+            }
             ("version", _) => Some(version.clone()),
             ("by", Op::Increment { by, .. } | Op::Add { by, .. }) => text(by),
             // The causal context of an earlier read; empty for a blind write.
@@ -73,6 +76,14 @@ impl HttpClient {
             ("deadline-us", _) => text(&since_epoch(until).as_micros()),
             _ => self.constant(name),
         }
+    }
+
+    /// Writes a value with as many leading zeros as the setting `value-size` asks for.
+    fn padded(&self, value: Value) -> String {
+        let size = self.settings.get(VALUE_SIZE).and_then(|size| size.parse().ok());
+        let digits = value.0.unsigned_abs().to_string();
+        let zeros = "0".repeat(size.unwrap_or(0usize).saturating_sub(digits.len()));
+        format!("{}{zeros}{digits}", if value.0 < 0 { "-" } else { "" })
     }
 
     /// Returns the value of a placeholder that is constant during a run.
@@ -127,7 +138,7 @@ impl HttpClient {
                 Some(_) => request.condition.as_ref()?,
                 None => request.missing.as_ref().or(request.condition.as_ref())?,
             };
-            list.push(self.expand_item(form, key, value.map(|value| value.to_string())));
+            list.push(self.expand_item(form, key, value.map(|value| self.padded(value))));
         }
         Some(Json::Array(list))
     }
@@ -141,10 +152,10 @@ impl HttpClient {
             let (kind, value) = match step {
                 Step::Read(_) => ("read", None),
                 Step::ReadList(_) => ("read-list", None),
-                Step::Write(_, value) => ("write", Some(value.to_string())),
+                Step::Write(_, value) => ("write", Some(self.padded(*value))),
                 Step::Delete(_) => ("delete", None),
                 Step::Increment(_, by) => ("increment", Some(by.to_string())),
-                Step::Append(_, value) => ("append", Some(value.to_string())),
+                Step::Append(_, value) => ("append", Some(self.padded(*value))),
             };
             list.push(self.expand_item(request.steps.get(kind)?, step.key(), value));
         }

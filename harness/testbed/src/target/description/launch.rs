@@ -32,7 +32,7 @@ pub struct Launch {
     /// The command lines of extra processes of each node, such as an agent, by name. A fault on the
     /// node also hits its sidecars.
     pub sidecars: BTreeMap<String, String>,
-    /// What all nodes share, by name: a process, or any target, as in `db: postgres`. Services start
+    /// What all nodes share, by name: a process, or any target, as in `db: store`. Services start
     /// first. With `compose`, the list of the services that are the nodes.
     #[schemars(with = "Either<BTreeMap<String, Either<Service, serde_json::Value>>, Vec<String>>")]
     pub services: Services,

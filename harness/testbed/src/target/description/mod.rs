@@ -57,6 +57,7 @@ use self::unset::strip;
 use super::template::{self, Values};
 use super::{Sidecar, installed};
 use crate::config::{self, DocumentError, from_json};
+use crate::target::loading::spec::VALUE_SIZE;
 
 /// The script that assigns [`Launch::vars`].
 pub(super) const VARS_FILE: &str = "vars.sh";
@@ -223,7 +224,9 @@ impl Description {
     /// Returns whether a template, a patch or the package depends on a setting.
     pub fn uses_setting(&self, setting: &str) -> bool {
         let selects_package = setting == installed::VERSION && self.general.package.is_some();
+        let pads_values = setting == VALUE_SIZE && !self.client.http.is_empty();
         selects_package
+            || pads_values
             || self.general.when.contains_key(setting)
             || template::names_in(&to_json(self)).contains(&setting)
     }

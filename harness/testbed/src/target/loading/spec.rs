@@ -43,6 +43,9 @@ pub const DEFAULT_NODES: u16 = 3;
 /// The setting for the number of nodes that can join later.
 pub const SPARES: &str = "spares";
 
+/// The setting with the number of bytes to which clients pad each value, with leading zeros.
+pub const VALUE_SIZE: &str = "value-size";
+
 impl TargetSpec {
     /// Returns the number of nodes that can join later.
     pub fn spares(&self) -> u16 {

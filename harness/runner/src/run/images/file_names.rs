@@ -1,36 +1,10 @@
 //! Turns file names into glob patterns that are the same in every run.
 
-use std::collections::BTreeSet;
-
 use glob::Pattern;
 
 /// Replaces decimal and hexadecimal numbers and random identifiers with `*`.
 pub(super) fn pattern(file: &str) -> String {
     words(file).concat()
-}
-
-/// Like [`pattern`], but also recognizes hexadecimal numbers without digits. `log.fa` is `log.*` if that is
-/// `known` from another file, while `snap/db` stays as it is.
-pub(super) fn pattern_among(file: &str, known: &BTreeSet<String>) -> String {
-    wider_patterns(file)
-        .into_iter()
-        .find(|wider| known.contains(wider))
-        .unwrap_or_else(|| pattern(file))
-}
-
-/// Returns whether [`pattern_among`] can give `expected`. Unlike a glob match, it tells `s.7.tmp` from `s.*`.
-pub(super) fn has_pattern(file: &str, expected: &str) -> bool {
-    pattern(file) == expected || wider_patterns(file).iter().any(|wider| wider == expected)
-}
-
-/// Returns a pattern for each word that could be a hexadecimal number.
-fn wider_patterns(file: &str) -> Vec<String> {
-    let words = words(file);
-    let could_be_number =
-        |index: &usize| words[*index].bytes().all(|byte| byte.is_ascii_hexdigit());
-    let widened =
-        |index: usize| format!("{}*{}", words[..index].concat(), words[index + 1..].concat());
-    (0..words.len()).filter(could_be_number).map(widened).collect()
 }
 
 /// Returns the patterns of a name's words and separators.
@@ -80,22 +54,19 @@ mod tests {
 
     #[test]
     fn numbers_and_random_identifiers_become_wildcards() {
-        let known = [pattern("db/log.1a")].into();
         for (file, expected) in [
             ("wal/0000000a-00000ff0.wal", "wal/*-*.wal"),
             ("snap/tmp482913", "snap/tmp*"),
             ("tmpib_m3jrn.new", "tmp*.new"),
             ("snap.aB3xYz", "snap.*"),
             ("snap/db", "snap/db"),
-            ("db/log.fa", "db/log.*"),
+            ("db/log.1a", "db/log.*"),
             ("v-2/acceptedEpoch", "v-*/acceptedEpoch"),
             ("MANIFEST", "MANIFEST"),
             ("groups/S-xQpLmnab/[x]", "groups/S-*/[[]x[]]"),
         ] {
-            assert_eq!(pattern_among(file, &known), expected);
-            assert!(has_pattern(file, expected), "{file}");
+            assert_eq!(pattern(file), expected);
             assert!(Pattern::new(expected).unwrap().matches(file), "{file}");
         }
-        assert!(!has_pattern("s.7.tmp", "s.*"));
     }
 }

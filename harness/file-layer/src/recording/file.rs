@@ -1,0 +1,81 @@
+//! The format of a recording.
+//!
+//! ```text
+//!  0  "SPLITREC"   8  version u32 little-endian
+//! 12  frames: length u32 of the entry, length u32 of the bytes; the entry in postcard; the bytes
+//! ```
+//!
+//! A write of zeros has no bytes, because many stores fill a new log with them.
+
+use std::fs::File;
+use std::io::{self, BufRead as _, BufReader, Read as _};
+use std::path::Path;
+
+use super::{Change, Entry};
+
+pub(super) const HEADER: &[u8; 12] = b"SPLITREC\x01\0\0\0";
+
+/// More than the kernel passes to FUSE in one write, or an entry takes.
+const PART_MAX: u32 = 32 << 20;
+
+/// Encodes an entry, and the bytes of a write.
+pub(super) fn encode(entry: &Entry, bytes: &[u8]) -> Vec<u8> {
+    let entry = postcard::to_allocvec(entry).expect("plain data encodes");
+    let bytes = if bytes.iter().all(|byte| *byte == 0) { &[] } else { bytes };
+    let lengths = [entry.len(), bytes.len()].map(|length| (length as u32).to_le_bytes());
+    [&lengths[0], &lengths[1], &entry[..], bytes].concat()
+}
+
+/// Reads a recording from its start, in constant memory.
+pub struct Reader {
+    file: BufReader<File>,
+    /// The bytes of the latest entry that have not been read.
+    unread: u32,
+}
+
+impl Reader {
+    /// Opens a recording. Fails with `InvalidData` if it has another format.
+    pub fn open(path: &Path) -> io::Result<Reader> {
+        let mut file = BufReader::with_capacity(64 << 10, File::open(path)?);
+        let mut header = [0; HEADER.len()];
+        file.read_exact(&mut header)?;
+        if header != *HEADER {
+            return Err(invalid("it is not a recording of this version"));
+        }
+        Ok(Reader { file, unread: 0 })
+    }
+
+    /// Returns the next entry, or `None` at the end. Fails if the file ends within an entry.
+    pub fn next_entry(&mut self) -> io::Result<Option<Entry>> {
+        self.file.seek_relative(std::mem::take(&mut self.unread).into())?;
+        if self.file.fill_buf()?.is_empty() {
+            return Ok(None);
+        }
+
+        let mut entry = vec![0; self.length()? as usize];
+        self.unread = self.length()?;
+        self.file.read_exact(&mut entry)?;
+        postcard::from_bytes(&entry).map(Some).map_err(|_| invalid("an entry is damaged"))
+    }
+
+    /// Returns the bytes of `change`, which must be the latest one. Only a write has any.
+    pub(super) fn bytes(&mut self, change: &Change) -> io::Result<Vec<u8>> {
+        let Change::Write { length, .. } = change else { return Ok(Vec::new()) };
+        let mut bytes = vec![0; *length as usize];
+        if std::mem::take(&mut self.unread) > 0 {
+            self.file.read_exact(&mut bytes)?;
+        }
+        Ok(bytes)
+    }
+
+    fn length(&mut self) -> io::Result<u32> {
+        let mut bytes = [0; 4];
+        self.file.read_exact(&mut bytes)?;
+        let length = u32::from_le_bytes(bytes);
+        if length <= PART_MAX { Ok(length) } else { Err(invalid("an entry is too long")) }
+    }
+}
+
+pub(super) fn invalid(why: &str) -> io::Error {
+    io::Error::new(io::ErrorKind::InvalidData, why)
+}

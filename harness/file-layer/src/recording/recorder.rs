@@ -1,0 +1,176 @@
+//! Appends the layer's changes to a recording.
+
+use std::collections::HashSet;
+use std::fs::{self, File, Metadata};
+use std::io::{self, Write as _};
+use std::os::unix::fs::{FileExt as _, MetadataExt as _};
+use std::path::{Path, PathBuf};
+
+use parking_lot::Mutex;
+
+use super::file::{HEADER, encode};
+use super::{Change, Entry, Inode, Owner, now};
+use crate::belongs_to_layer;
+
+/// The size at which a recording is given up.
+const SIZE_MAX: u64 = 1 << 30;
+
+/// The number of bytes in each write of a file that the program found.
+const CHUNK: usize = 1 << 20;
+
+/// The writer of a recording. The default one records nothing.
+#[derive(Default)]
+pub(crate) struct Recorder {
+    root: PathBuf,
+    output: Option<Mutex<Output>>,
+}
+
+/// A recording that is locked, so that its order is that of the changes.
+pub(crate) struct Output {
+    root: PathBuf,
+    file: File,
+    size: u64,
+}
+
+impl Recorder {
+    /// Continues the recording at `path` with a start of the program. A new recording begins with the files in
+    /// `root`, if that `exists` for the program.
+    pub(crate) fn start(path: &Path, root: &Path, exists: bool) -> io::Result<Recorder> {
+        let mut file = File::options().append(true).create(true).open(path)?;
+        let size = file.metadata()?.len();
+        if size == 0 {
+            file.write_all(HEADER)?;
+        }
+
+        let mut output = Output { root: root.into(), file, size };
+        if size == 0 && exists {
+            output.add_existing(root, &mut HashSet::new())?;
+            output.add(Change::SyncAll)?;
+        }
+        output.add(Change::Start)?;
+        Ok(Recorder { root: root.into(), output: Some(Mutex::new(output)) })
+    }
+
+    /// Makes a change and, if that succeeds, lets `record` add it to the recording.
+    ///
+    /// # Panics
+    ///
+    /// If the recording cannot be written. That is our problem, so the program must not see it as an error.
+    pub(crate) fn change<T>(
+        &self,
+        make: impl FnOnce() -> io::Result<T>,
+        record: impl FnOnce(&mut Output, &T) -> io::Result<()>,
+    ) -> io::Result<T> {
+        let Some(output) = &self.output else { return make() };
+        let mut output = output.lock();
+
+        let made = make()?;
+        if let Err(error) = record(&mut output, &made) {
+            panic!("cannot record the changes in {}: {error}", self.root.display());
+        }
+        Ok(made)
+    }
+
+    /// Like [`Recorder::change`], for a change to one open file.
+    pub(crate) fn change_file(
+        &self,
+        file: &File,
+        make: impl FnOnce() -> io::Result<()>,
+        change: impl FnOnce(Inode) -> Change,
+    ) -> io::Result<()> {
+        self.change(make, |output, ()| output.add(change(Inode::of(file)?)))
+    }
+}
+
+impl Output {
+    pub(crate) fn add(&mut self, change: Change) -> io::Result<()> {
+        self.append(change, &[])
+    }
+
+    pub(crate) fn add_write(
+        &mut self,
+        file: Inode,
+        at: u64,
+        bytes: &[u8],
+        is_mapped: bool,
+    ) -> io::Result<()> {
+        self.append(Change::Write { file, at, length: bytes.len() as u32, is_mapped }, bytes)
+    }
+
+    /// Adds the creation of the file at `path`.
+    pub(crate) fn add_new(&mut self, path: &Path) -> io::Result<()> {
+        let metadata = fs::symlink_metadata(path)?;
+        let target = if metadata.is_symlink() { Some(fs::read_link(path)?.into()) } else { None };
+        let path = Some(self.relative(path));
+        self.add(Change::Create {
+            file: Inode(metadata.ino()),
+            path,
+            owner: (&metadata).into(),
+            target,
+        })
+    }
+
+    /// Returns a real path as the recording has it.
+    pub(crate) fn relative(&self, path: &Path) -> std::ffi::OsString {
+        path.strip_prefix(&self.root).unwrap_or(path).into()
+    }
+
+    /// Adds the changes that recreate `path` and all that is below it. `seen` has the files so far.
+    fn add_existing(&mut self, path: &Path, seen: &mut HashSet<Inode>) -> io::Result<()> {
+        let metadata = fs::symlink_metadata(path)?;
+        let file = Inode(metadata.ino());
+        if !seen.insert(file) {
+            return self.add(Change::Link { file, path: self.relative(path) });
+        }
+
+        self.add_new(path)?;
+        if metadata.is_file() {
+            self.add_contents(file, &File::open(path)?, metadata.len())?;
+        } else if metadata.is_dir() {
+            for entry in fs::read_dir(path)? {
+                let path = entry?.path();
+                if !belongs_to_layer(self.relative(&path).as_ref()) {
+                    self.add_existing(&path, seen)?;
+                }
+            }
+        }
+        Ok(())
+    }
+
+    fn add_contents(&mut self, file: Inode, contents: &File, length: u64) -> io::Result<()> {
+        self.add(Change::SetLength { file, length })?;
+        for at in (0..length).step_by(CHUNK) {
+            let mut bytes = vec![0; CHUNK.min((length - at) as usize)];
+            contents.read_exact_at(&mut bytes, at)?;
+            if bytes.iter().any(|byte| *byte != 0) {
+                self.add_write(file, at, &bytes, false)?;
+            }
+        }
+        Ok(())
+    }
+
+    fn append(&mut self, change: Change, bytes: &[u8]) -> io::Result<()> {
+        if self.size > SIZE_MAX {
+            return Ok(());
+        }
+
+        let mut frames = encode(&Entry { at: now(), change }, bytes);
+        self.size += frames.len() as u64;
+        if self.size > SIZE_MAX {
+            frames.extend(encode(&Entry { at: now(), change: Change::Overflow }, &[]));
+        }
+        self.file.write_all(&frames)
+    }
+}
+
+impl Inode {
+    pub(crate) fn of(file: &File) -> io::Result<Inode> {
+        Ok(Inode(file.metadata()?.ino()))
+    }
+}
+
+impl From<&Metadata> for Owner {
+    fn from(metadata: &Metadata) -> Owner {
+        Owner { mode: metadata.mode(), user: metadata.uid(), group: metadata.gid() }
+    }
+}

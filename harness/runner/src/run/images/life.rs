@@ -1,0 +1,250 @@
+//! Turns the recordings of a finished life into the cuts that are worth testing.
+
+use std::collections::BTreeSet;
+use std::ops::Range;
+use std::path::{Path, PathBuf};
+use std::time::{Duration, SystemTime};
+
+use anyhow::{Context as _, bail, ensure};
+use serde::de::DeserializeOwned;
+use serde::{Deserialize, Serialize};
+use splitbrain_file_layer::recording::{self, Change, Reader};
+use splitbrain_history::Micros;
+use splitbrain_history::operation::NodeId;
+use splitbrain_judge::measure::serving::time_of;
+use splitbrain_record::{CommandKind, CrashImage, Event, EventRecord, Phase};
+use splitbrain_testbed::FileCall;
+use splitbrain_testbed::clock::{Clock, micros};
+use splitbrain_testbed::results::directory::{RunDirectory, write};
+use splitbrain_testbed::target::{Target, disk};
+
+use super::classes::{self, Timeline};
+use crate::run::evaluate::{read_events, read_history};
+use crate::suite::plan::PlannedRun;
+
+/// What the last node to restart may wait, beyond the time that the cluster needed for its first start.
+const HEAD_START: Duration = Duration::from_secs(2);
+
+/// What a life offers to a search.
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+pub struct Life {
+    /// One cut of each class, for all kinds of crash.
+    pub cuts: Vec<Cut>,
+    /// The file operations that the nodes repeat under load.
+    pub operations: BTreeSet<FileOperation>,
+    /// Why there are no cuts, if the workload is the reason.
+    pub why_no_cuts: Option<String>,
+}
+
+/// A moment of a life at which we can crash the cluster.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Cut {
+    /// The image that results.
+    pub image: CrashImage,
+    /// Three ever finer descriptions of the moment, as hashes. The last one is its *class*.
+    pub traits: [u64; 3],
+    /// Whether we know what a kill would leave. We do not while a node has changes in mapped memory.
+    pub can_kill: bool,
+}
+
+impl Cut {
+    /// Returns its class. We expect the store to recover in the same way from all images of a class.
+    pub fn class(&self) -> u64 {
+        self.traits[2]
+    }
+}
+
+/// The system calls of one family on the files with one pattern.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub struct FileOperation {
+    /// The family.
+    pub call: FileCall,
+    /// The glob pattern, relative to the data directory.
+    pub pattern: String,
+}
+
+/// The zero of a life's clock, by two other clocks.
+#[derive(Clone, Copy, Serialize, Deserialize)]
+pub(super) struct Zero {
+    /// The clock of the recordings.
+    monotonic: Duration,
+    /// The clock of file timestamps.
+    wall: SystemTime,
+}
+
+impl Zero {
+    pub(super) fn read(life: &RunDirectory) -> anyhow::Result<Zero> {
+        read_json(&clock_file(life))
+    }
+
+    pub(super) fn to_monotonic(self, at: Micros) -> Duration {
+        self.monotonic + Duration::from_micros(at.0)
+    }
+
+    pub(super) fn to_wall(self, at: Micros) -> SystemTime {
+        self.wall + Duration::from_micros(at.0)
+    }
+
+    /// Converts the time of a change. A cut at the result comes before the change.
+    pub(super) fn to_run(self, time: Duration) -> Micros {
+        micros(time.saturating_sub(self.monotonic))
+    }
+}
+
+/// Prepares the directory of a life, and relates its clock to that of the recordings.
+pub(in crate::run) fn save_clock(directory: &RunDirectory, clock: Clock) -> anyhow::Result<()> {
+    // If the two clocks were read far apart, an image could lack a write that its history acknowledges.
+    let zero = loop {
+        let before = clock.now();
+        let monotonic = recording::now();
+        if clock.now() - before <= Micros(2) {
+            let elapsed = Duration::from_micros(before.0);
+            break Zero { monotonic: monotonic - elapsed, wall: SystemTime::now() - elapsed };
+        }
+    };
+
+    directory.recordings().create(0)?;
+    write(&clock_file(directory), serde_json::to_vec(&zero)?)
+}
+
+impl Life {
+    /// Reads what a finished life offers. The error says why its recordings cannot be used.
+    pub fn read(directory: &RunDirectory) -> Result<Life, String> {
+        read_json(&life_file(directory))
+            .unwrap_or_else(|_| Err("the run did not finish".to_string()))
+    }
+
+    /// Examines the recordings of a life that has just ended, and saves the result for [`Life::read`].
+    pub(super) fn save(
+        plan: &PlannedRun,
+        target: &Target,
+        directory: &RunDirectory,
+    ) -> anyhow::Result<()> {
+        let life = Life::examine(plan, target, directory).map_err(|error| format!("{error:#}"));
+        write(&life_file(directory), serde_json::to_vec(&life)?)
+    }
+
+    fn examine(
+        plan: &PlannedRun,
+        target: &Target,
+        directory: &RunDirectory,
+    ) -> anyhow::Result<Life> {
+        let events = read_events(&directory.events())?;
+        for record in &events {
+            match &record.event {
+                Event::Interrupted => bail!("the run was interrupted"),
+                Event::Aborted(why) | Event::InstrumentFailed { why, .. } => bail!("{why}"),
+                Event::KeysOutsideData { file } => {
+                    bail!("the store keeps data in {file}, outside `{{data}}`")
+                }
+                Event::Commands(commands)
+                    if commands.iter().all(|(_, kind)| *kind != CommandKind::Eventually) =>
+                {
+                    let why = "an image needs an `eventually_` command that checks it";
+                    return Ok(Life { why_no_cuts: Some(why.to_string()), ..Life::default() });
+                }
+                _ => {}
+            }
+        }
+
+        let nodes = Vec::from_iter(target.initial_nodes());
+        for node in &nodes {
+            verify(&directory.recording_of(*node), &directory.data(*node))?;
+        }
+        if plan.workload.is_commands() {
+            verify(&directory.recording_of_scratch(), &directory.scratch())?;
+        }
+
+        let timeline = timeline(plan, target, directory, &events)?;
+        classes::find(directory, &nodes, &timeline, plan.seed)
+    }
+}
+
+/// Checks that a recording reproduces the `real` directory.
+fn verify(recording: &Path, real: &Path) -> anyhow::Result<()> {
+    ensure!(recording.exists(), "no file layer has recorded {}", real.display());
+    disk::settle(real)?;
+    recording::verify(recording, real, &recording.with_extension("replayed"))
+}
+
+/// Collects what happened beside the nodes' file operations.
+fn timeline(
+    plan: &PlannedRun,
+    target: &Target,
+    directory: &RunDirectory,
+    events: &[EventRecord],
+) -> anyhow::Result<Timeline> {
+    let zero = Zero::read(directory)?;
+    let load_began = time_of(events, Phase::Load).context("the load never began")?;
+    let load_ended = time_of(events, Phase::CloseClients).context("the load never ended")?;
+
+    // We cannot tell how much of a setup step has taken effect, so we could neither repeat nor skip it.
+    let description = target.description();
+    let launch = &description.launch;
+    let has_setup =
+        plan.workload.is_commands() || !launch.after.is_empty() || !launch.after_each.is_empty();
+    let first_cut = if has_setup { load_began } else { Micros(0) };
+
+    let may_be_late = target.nodes() >= 3
+        && description.general.leaders.is_one()
+        && description.reports_leader()
+        && !description.is_sharded()
+        && !launch.one_by_one.at_restarts();
+    let first_start = time_of(events, Phase::Ready).unwrap_or_default();
+
+    Ok(Timeline {
+        zero,
+        period: first_cut..load_ended,
+        load_began,
+        acknowledgements: acknowledgements(plan, directory, zero)?,
+        tasks: events.iter().filter_map(task).collect(),
+        head_start: may_be_late.then_some(first_start + micros(HEAD_START)),
+    })
+}
+
+fn task(record: &EventRecord) -> Option<(NodeId, Range<Micros>)> {
+    let Event::FaultEnded(fault) = &record.event else { return None };
+    let period = fault.requested?..fault.heal_requested?;
+    fault.is_task().then_some((*fault.victims.first()?, period))
+}
+
+/// Returns the times at which a write was acknowledged. The user's commands note that in the scratch directory.
+fn acknowledgements(
+    plan: &PlannedRun,
+    directory: &RunDirectory,
+    zero: Zero,
+) -> anyhow::Result<BTreeSet<Micros>> {
+    if !plan.workload.is_commands() {
+        let history = read_history(&directory.history())?;
+        let writes = history
+            .operations
+            .iter()
+            .filter(|write| write.op.is_acknowledged_write(&write.outcome));
+        return Ok(writes.filter_map(|write| Some(write.completed?.at)).collect());
+    }
+
+    let mut times = BTreeSet::new();
+    let mut scratch = Reader::open(&directory.recording_of_scratch())?;
+    while let Some(entry) = scratch.next_entry()? {
+        if matches!(
+            entry.change,
+            Change::Create { .. } | Change::Write { .. } | Change::Rename { .. }
+        ) {
+            times.insert(zero.to_run(entry.at));
+        }
+    }
+    Ok(times)
+}
+
+fn clock_file(life: &RunDirectory) -> PathBuf {
+    life.recordings().path().join("clock.json")
+}
+
+fn life_file(life: &RunDirectory) -> PathBuf {
+    life.recordings().path().join("life.json")
+}
+
+pub(super) fn read_json<T: DeserializeOwned>(path: &Path) -> anyhow::Result<T> {
+    let read = || anyhow::Ok(serde_json::from_slice(&std::fs::read(path)?)?);
+    read().with_context(|| format!("cannot read {}", path.display()))
+}

@@ -1,0 +1,126 @@
+//! Executes a run in a process of its own, which enters a [`sandbox`].
+//!
+//! The parent writes one line with the [`Request`] to the child's standard input. A further byte interrupts the run.
+//! At the end of the input the child exits at once, so it never outlives its parent.
+
+use std::io::{self, BufRead as _, Read as _, Write as _};
+use std::os::unix::process::CommandExt as _;
+use std::path::PathBuf;
+use std::process::{Command, ExitCode, Stdio};
+
+use anyhow::{Context as _, bail};
+use serde::{Deserialize, Serialize};
+use splitbrain_history::seed::Seed;
+use splitbrain_record::RunSetup;
+use splitbrain_testbed::local::sandbox;
+use splitbrain_testbed::results::directory::RunDirectory;
+use splitbrain_testbed::target;
+use tokio::sync::watch;
+use tokio::task::spawn_blocking;
+
+use super::{Imaging, Life};
+use crate::run::pool::Pool;
+use crate::run::{self, RunContext};
+use crate::suite;
+use crate::suite::plan::{self, PlannedRun};
+
+/// The hidden subcommand of the child.
+pub const COMMAND: &str = "__sandbox";
+
+#[derive(Serialize, Deserialize)]
+struct Request {
+    /// The run's directory, which has its plan.
+    directory: PathBuf,
+    imaging: Imaging,
+    setup: RunSetup,
+}
+
+/// Like [`run::execute`], but in a sandbox. The plan must have been saved in `directory`.
+pub(in crate::run) async fn execute(
+    imaging: Imaging,
+    setup: RunSetup,
+    directory: &RunDirectory,
+    mut interrupt: watch::Receiver<bool>,
+) -> anyhow::Result<()> {
+    let mut command = Command::new(std::env::current_exe()?);
+    command.arg(COMMAND).stdin(Stdio::piped()).stdout(Stdio::null()).stderr(Stdio::piped());
+    // Signals from the terminal must reach only us.
+    let mut child = command.process_group(0).spawn().context("cannot start a sandbox")?;
+
+    let request = Request { directory: directory.path().into(), imaging, setup };
+    let mut input = child.stdin.take().expect("it is piped");
+    writeln!(input, "{}", serde_json::to_string(&request)?).context("the sandbox has exited")?;
+
+    let mut ended = spawn_blocking(|| child.wait_with_output());
+    let output = tokio::select! {
+        output = &mut ended => output,
+        () = async { drop(interrupt.wait_for(|stop| *stop).await) } => {
+            // The child may have just exited.
+            input.write_all(b"!").ok();
+            ended.await
+        }
+    }??;
+
+    match String::from_utf8_lossy(&output.stderr).trim() {
+        _ if output.status.success() => Ok(()),
+        "" => bail!("the sandbox of this run has ended with {}", output.status),
+        why => bail!("{why}"),
+    }
+}
+
+/// Runs the child. It must be called before any thread exists.
+pub fn main() -> ExitCode {
+    let Err(error) = serve() else { return ExitCode::SUCCESS };
+    writeln!(io::stderr(), "{error:#}").ok();
+    ExitCode::FAILURE
+}
+
+fn serve() -> anyhow::Result<()> {
+    let mut line = String::new();
+    io::stdin().lock().read_line(&mut line)?;
+    let Request { directory, imaging, setup } = serde_json::from_str(&line)?;
+
+    sandbox::enter(&directory)?;
+    let directory = RunDirectory::at(&directory);
+    let plan = PlannedRun { imaging: Some(imaging), ..read_plan(&directory)? };
+    let target = target::open(&plan.target)?;
+
+    let pool = Pool::start(1, |_| {})?;
+    let context = RunContext {
+        target: target.clone(),
+        processes: pool.worker().clone(),
+        directory: directory.clone(),
+        listener: Box::new(|_, _, _| {}),
+        interrupt: follow_parent(),
+        prompt: None,
+    };
+    pool.block_on(run::execute(&plan, setup, context))??;
+
+    // The file layers may still be writing, so this comes before the reaper kills them.
+    if plan.is_recorded() {
+        Life::save(&plan, &target, &directory)?;
+    }
+    pool.shutdown()
+}
+
+fn read_plan(directory: &RunDirectory) -> anyhow::Result<PlannedRun> {
+    let kinds = target::kinds()?;
+    let text = std::fs::read_to_string(directory.plan())?;
+    let suite = suite::parse(&directory.plan().display().to_string(), &text, &kinds)?;
+
+    // A saved plan has its own seed, and no random choices left.
+    Ok(plan::expand(&suite, &kinds, Seed(0), None)?.remove(0))
+}
+
+/// Returns a flag that the parent sets to interrupt the run. Exits when the parent is gone; the reaper then kills
+/// the nodes.
+fn follow_parent() -> watch::Receiver<bool> {
+    let (interrupt, is_interrupted) = watch::channel(false);
+    std::thread::spawn(move || {
+        while io::stdin().read_exact(&mut [0]).is_ok() {
+            interrupt.send_replace(true);
+        }
+        std::process::exit(1);
+    });
+    is_interrupted
+}

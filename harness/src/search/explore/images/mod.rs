@@ -1,0 +1,296 @@
+//! The search over crash images: it decides which lives to record, and which of their images to test next.
+//!
+//! The runner records a life, cuts its images and recovers from them; see [`splitbrain_runner::run::images`].
+
+mod queue;
+
+use std::collections::{BTreeSet, HashMap, HashSet};
+use std::fs;
+use std::path::PathBuf;
+use std::time::Duration;
+
+use anyhow::Context as _;
+use splitbrain_history::seed::Seed;
+use splitbrain_record::{Crash, CrashImage, RunResult};
+use splitbrain_reports::text::ImageCoverage;
+use splitbrain_runner::run::images::{Cut, Imaging, Life, Source};
+use splitbrain_runner::suite::plan::PlannedRun;
+use splitbrain_testbed::results::directory::RunDirectory;
+use splitbrain_testbed::results::sparse::{Links, copy};
+use splitbrain_testbed::target::loading::spec::VALUE_SIZE;
+
+use self::queue::Queue;
+use super::planner::Planner;
+use super::space::Space;
+use crate::search::campaign::log::Log;
+use crate::search::campaign::trial::{Recording, Trial};
+use crate::search::campaign::{Campaign, Files, FinishedRun, Proposal};
+
+/// The fewest and the most lives for each promise in one session. Every third has large values.
+const LIVES_MIN: usize = 3;
+const LIVES_MAX: usize = 9;
+
+/// A further life begins when fewer images than this are waiting.
+const WAITING_MIN: usize = 100;
+
+/// The directory of a search that holds its lives while it runs.
+const LIVES: &str = "recordings";
+
+/// A life whose images we can test.
+struct RecordedLife {
+    plan: PlannedRun,
+    /// The index of its promise.
+    variant: usize,
+    directory: PathBuf,
+}
+
+/// The lives of one promise in this session.
+#[derive(Clone, Copy, Default)]
+struct Lives {
+    started: usize,
+    /// Whether another one is impossible, or unlikely to show a new file operation.
+    is_exhausted: bool,
+}
+
+pub(super) struct ImageSearch {
+    /// Whether to test power failures under strict POSIX rules.
+    is_posix: bool,
+    /// By the index of the promise.
+    progress: Vec<Lives>,
+    lives: Vec<RecordedLife>,
+    queue: Queue,
+    /// Milder crashes at the cuts of new findings.
+    urgent: Vec<(Cut, usize)>,
+    /// The cut and the life of each plan that we have proposed.
+    proposed: HashMap<String, (Cut, usize)>,
+    /// The number of the next image.
+    next: u64,
+}
+
+impl ImageSearch {
+    /// Prepares to begin or continue the search of `log`. The lives of earlier sessions are gone, so a resumed
+    /// search records new ones, and skips the classes that are decided.
+    pub(super) fn new(space: &Space, log: &Log, is_posix: bool) -> ImageSearch {
+        let mut queue = Queue::default();
+        for (_, cut) in log.images().filter(|(trial, _)| trial.is_conclusive()) {
+            queue.mark_tried(cut);
+        }
+
+        let (first, step) = log.header.part;
+        let numbers = log
+            .images()
+            .filter_map(|(trial, _)| trial.plan.rsplit_once('-')?.1.parse::<u64>().ok());
+        ImageSearch {
+            is_posix,
+            progress: vec![Lives::default(); space.subject.variants.len()],
+            lives: Vec::new(),
+            queue,
+            urgent: Vec::new(),
+            proposed: HashMap::new(),
+            next: numbers.max().map_or(first, |last| last + step),
+        }
+    }
+
+    /// Returns a life to record, if the search needs one.
+    pub(super) fn next_life(
+        &mut self,
+        planner: &mut Planner,
+        campaign: &Campaign<'_>,
+    ) -> Option<Proposal> {
+        let recording = campaign.running().filter(|run| run.plan.is_recorded()).count();
+        let is_needed = |lives: &Lives| match lives.started {
+            _ if lives.is_exhausted => false,
+            0 => true,
+            1..LIVES_MIN => self.queue.len() < WAITING_MIN || recording == 0,
+            started => started < LIVES_MAX && self.queue.len() < WAITING_MIN && recording == 0,
+        };
+        let mut needed = Vec::from_iter(
+            (0..self.progress.len()).filter(|index| is_needed(&self.progress[*index])),
+        );
+        needed.sort_by_key(|index| self.progress[*index].started);
+
+        needed.into_iter().find_map(|index| {
+            let lives = &mut self.progress[index];
+            let promise = planner.space.subject.variants[index].name.clone();
+            let life = planner.next_life(&promise, lives.started % 3 == 1, &campaign.log);
+
+            lives.started += 1;
+            lives.is_exhausted = life.is_none();
+            life.map(|life| Proposal {
+                plan: PlannedRun { imaging: Some(Imaging::Record), ..life.plan },
+                ..life
+            })
+        })
+    }
+
+    /// Returns a run on the most novel image.
+    pub(super) fn next_image(&mut self, space: &Space, log: &Log) -> Option<Proposal> {
+        let (cut, index) = self.urgent.pop().or_else(|| self.queue.pop())?;
+        let life = &self.lives[index];
+        let variant = &space.subject.variants[life.variant];
+
+        let mut plan = PlannedRun { faults: Vec::new(), ..life.plan.clone() };
+        if cut.image.is_in_task {
+            plan = space
+                .with_tasks(&life.plan, variant, cut.image.node)
+                .expect("the life had the same tasks");
+        }
+        plan.name = format!("image-{:04}", self.next);
+        plan.imaging = Some(Imaging::Recover(
+            Box::new(cut.image.clone()),
+            Source::Life(life.directory.clone()),
+        ));
+
+        self.next += log.header.part.1;
+        self.proposed.insert(plan.name.clone(), (cut, index));
+        Some(Proposal { plan, parts: vec![variant.name.clone()] })
+    }
+
+    /// Completes the trial of a run on an image.
+    pub(super) fn assess_image(&self, trial: &mut Trial) {
+        let (cut, _) = &self.proposed[&trial.plan];
+        trial.sentence = format!("a {}", cut.image);
+        trial.cut = Some(cut.clone());
+        trial.is_complete = true;
+        trial.latency = None;
+    }
+
+    /// Tries the milder crashes at the cut of a new finding, so that its report can say what is needed.
+    pub(super) fn try_milder_crashes(&mut self, trial: &Trial) {
+        let (cut, life) = &self.proposed[&trial.plan];
+        let milder = [Crash::PowerFailure].into_iter().chain(cut.can_kill.then_some(Crash::Kill));
+
+        for crash in milder.filter(|crash| *crash < cut.image.crash) {
+            let cut = Cut { image: CrashImage { crash, ..cut.image.clone() }, ..cut.clone() };
+            let mut known = self.urgent.iter().chain(self.proposed.values());
+            if !known.any(|(other, _)| *other == cut) {
+                self.urgent.push((cut, *life));
+            }
+        }
+    }
+
+    /// Completes the trial of a life, and queues its images. `files` says whether its directory must stay.
+    pub(super) fn assess_life(
+        &mut self,
+        run: &mut FinishedRun,
+        space: &Space,
+        log: &Log,
+        files: Files,
+    ) {
+        let recording = self.add_life(run, space, log, files);
+
+        // Its faults are only a means, so it is complete even if one of them did not begin.
+        run.trial.is_complete = recording.is_ok();
+        run.trial.why_incomplete =
+            recording.as_ref().err().map(|why| format!("the recording is unusable: {why}"));
+        run.trial.recording = recording.ok();
+    }
+
+    fn add_life(
+        &mut self,
+        run: &FinishedRun,
+        space: &Space,
+        log: &Log,
+        files: Files,
+    ) -> Result<Recording, String> {
+        let life = Life::read(&run.directory)?;
+        let directory = set_aside(&run.directory, files).map_err(|error| format!("{error:#}"))?;
+
+        let variants = &space.subject.variants;
+        let index = variants
+            .iter()
+            .position(|variant| run.trial.has_part(&variant.name))
+            .expect("it has a promise");
+        let mut crashes = space.crashes(&run.plan, &variants[index]);
+
+        // A store's own disk layer follows POSIX in live faults too.
+        if !self.is_posix && variants[index].description.launch.disk.is_none() {
+            crashes.retain(|crash| *crash != Crash::PosixPowerFailure);
+        }
+
+        // Each promise has its own settings, and so its own classes.
+        let mut cuts =
+            Vec::from_iter(life.cuts.into_iter().filter(|cut| crashes.contains(&cut.image.crash)));
+        for cut in &mut cuts {
+            cut.traits = cut.traits.map(|value| Seed(value).child(&variants[index].name).0);
+        }
+
+        let lives = &mut self.progress[index];
+        let has_news = cuts.iter().any(|cut| !self.queue.knows_operation(cut));
+        lives.is_exhausted |= cuts.is_empty() || (lives.started >= LIVES_MIN && !has_news);
+
+        let has_large_values =
+            run.plan.target.all_settings().get(VALUE_SIZE).is_some_and(|size| !size.is_empty());
+        let classes = cuts.iter().map(Cut::class).collect();
+        for cut in cuts.into_iter().filter(|cut| is_in_share(cut.class(), log)) {
+            // An image with small values is much cheaper to write.
+            if !has_large_values {
+                self.queue.replace(&cut, self.lives.len());
+            }
+            self.queue.push(cut, self.lives.len());
+        }
+        self.lives.push(RecordedLife { plan: run.plan.clone(), variant: index, directory });
+        Ok(Recording { classes, operations: life.operations, why_empty: life.why_no_cuts })
+    }
+}
+
+/// Deletes the recordings of a search, which may be large.
+pub(super) fn remove_lives(campaign: &Campaign<'_>) {
+    fs::remove_dir_all(campaign.batch.directory.path().join(LIVES)).ok();
+}
+
+/// Moves a life out of the campaign's way, and returns its new path. Leaves a copy without the recordings, if its
+/// `files` are kept.
+fn set_aside(life: &RunDirectory, files: Files) -> anyhow::Result<PathBuf> {
+    let path = std::path::absolute(life.path())?;
+    let new_path = path.with_file_name(LIVES).join(path.file_name().expect("a run has a name"));
+
+    fs::create_dir_all(path.with_file_name(LIVES))?;
+    fs::rename(&path, &new_path).with_context(|| format!("cannot move {}", path.display()))?;
+    if files == Files::Remove {
+        fs::create_dir(&path)?;
+    } else {
+        copy(&new_path, &path, Links::Keep)?;
+        life.recordings().remove()?;
+    }
+    Ok(new_path)
+}
+
+/// Returns whether this machine tests a class, if the search is split.
+fn is_in_share(class: u64, log: &Log) -> bool {
+    let (number, machines) = log.header.part;
+    class % machines == number - 1
+}
+
+/// Returns the classes on which some run has passed or failed.
+pub(super) fn decided_classes(log: &Log) -> HashSet<u64> {
+    log.images().filter(|(trial, _)| trial.is_conclusive()).map(|(_, cut)| cut.class()).collect()
+}
+
+/// Counts the images of a search. Returns `None` if it has recorded nothing.
+pub(super) fn coverage(log: &Log) -> Option<ImageCoverage> {
+    let recordings = Vec::from_iter(log.trials.iter().filter_map(|trial| trial.recording.as_ref()));
+    let classes = recordings.iter().flat_map(|recording| &recording.classes);
+    let failed = log.images().filter(|(trial, _)| trial.result == RunResult::Fail);
+
+    (!recordings.is_empty()).then(|| ImageCoverage {
+        recordings: recordings.len(),
+        classes: BTreeSet::from_iter(classes.filter(|class| is_in_share(**class, log))).len(),
+        tested: decided_classes(log).len(),
+        failed: BTreeSet::from_iter(failed.map(|(_, cut)| cut.class())).len(),
+        crashes: log.images().map(|(_, cut)| cut.image.crash).collect(),
+        why_none: recordings.iter().find_map(|recording| recording.why_empty.clone()),
+    })
+}
+
+/// Returns the time of all runs so far that served crash images, and that of all others.
+pub(super) fn time_spent(log: &Log) -> (Duration, Duration) {
+    let sum = |serves_images: bool| {
+        let trials = log
+            .trials
+            .iter()
+            .filter(|trial| (trial.cut.is_some() || super::is_life(trial)) == serves_images);
+        Duration::from_micros(trials.map(|trial| trial.took.0).sum())
+    };
+    (sum(true), sum(false))
+}

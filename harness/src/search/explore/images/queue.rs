@@ -1,0 +1,88 @@
+//! Orders crash images by novelty.
+
+use std::collections::{HashMap, HashSet};
+
+use splitbrain_runner::run::images::Cut;
+
+/// The cuts that wait for their test, each with the index of its life.
+#[derive(Default)]
+pub(super) struct Queue {
+    waiting: Vec<(Cut, usize)>,
+    /// The classes that wait or were tried.
+    classes: HashSet<u64>,
+    /// The number of tried cuts with each trait.
+    tried: HashMap<u64, u32>,
+}
+
+impl Queue {
+    /// Adds a cut, unless its class is known.
+    pub(super) fn push(&mut self, cut: Cut, life: usize) {
+        if self.classes.insert(cut.class()) {
+            self.waiting.push((cut, life));
+        }
+    }
+
+    /// Replaces a waiting cut of the same class, if there is one.
+    pub(super) fn replace(&mut self, cut: &Cut, life: usize) {
+        if let Some(waiting) =
+            self.waiting.iter_mut().find(|(other, _)| other.class() == cut.class())
+        {
+            *waiting = (cut.clone(), life);
+        }
+    }
+
+    /// Removes the cut that differs most from all that were tried.
+    pub(super) fn pop(&mut self) -> Option<(Cut, usize)> {
+        let tries = |cut: &Cut| {
+            [0, 1].map(|level| self.tried.get(&cut.traits[level]).copied().unwrap_or(0))
+        };
+        let rank = |(_, (cut, _)): &(usize, &(Cut, usize))| {
+            let [coarse, fine] = tries(cut);
+            // The class is a hash, so it breaks ties at random.
+            (fine, coarse, cut.class())
+        };
+
+        let (index, _) = self.waiting.iter().enumerate().min_by_key(rank)?;
+        let (cut, life) = self.waiting.swap_remove(index);
+        self.mark_tried(&cut);
+        Some((cut, life))
+    }
+
+    pub(super) fn mark_tried(&mut self, cut: &Cut) {
+        self.classes.insert(cut.class());
+        for value in cut.traits {
+            *self.tried.entry(value).or_default() += 1;
+        }
+    }
+
+    /// Returns whether a cut with the same operation and the same preceding file is known.
+    pub(super) fn knows_operation(&self, cut: &Cut) -> bool {
+        self.tried.contains_key(&cut.traits[1])
+            || self.waiting.iter().any(|(other, _)| other.traits[1] == cut.traits[1])
+    }
+
+    pub(super) fn len(&self) -> usize {
+        self.waiting.len()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use splitbrain_record::testing::crash_image;
+
+    use super::*;
+
+    #[test]
+    fn new_operations_come_before_new_surroundings_and_no_class_comes_twice() {
+        let cut = |traits| Cut { image: crash_image(), traits, can_kill: true };
+        let mut queue = Queue::default();
+        queue.mark_tried(&cut([1, 10, 100]));
+
+        for traits in [[1, 10, 100], [1, 10, 101], [1, 11, 110], [2, 20, 200], [2, 20, 200]] {
+            queue.push(cut(traits), 0);
+        }
+
+        let order = Vec::from_iter(std::iter::from_fn(|| queue.pop()).map(|(cut, _)| cut.class()));
+        assert_eq!(order, [200, 110, 101]);
+    }
+}

@@ -1,0 +1,110 @@
+//! Faults that follow each other, each when the one before it is healed.
+//!
+//! A *follow-up* puts a healed victim to work, because much damage stays hidden until then. A leftover file may be
+//! read only by the next compaction, and a follower's bad log reaches clients only once that node leads.
+//!
+//! A *walk* takes a cluster through the events of an ordinary life in a random order, so that a recording of it
+//! contains shutdowns, recoveries, elections, snapshot transfers and maintenance.
+
+use rand::seq::SliceRandom as _;
+use serde_json::{Value as Json, json};
+use splitbrain_history::seed::Stream;
+use splitbrain_testbed::target::description::Description;
+
+use super::template::literal;
+
+/// One step. A plan leaves out those that the store does not support or guarantee. Nodes are named by selectors.
+pub(super) enum Step<'a> {
+    Task {
+        name: &'a str,
+        node: &'a str,
+    },
+    Kill(&'a str),
+    Stop(&'a str),
+    /// A node stays down until it needs a snapshot. Some stores send one only if the `others_restart` meanwhile.
+    Outage {
+        node: &'a str,
+        others_restart: bool,
+    },
+    /// The victim becomes the leader. This needs three nodes and automatic failover, and must come last.
+    Lead,
+}
+
+/// Returns the steps of a follow-up.
+pub(super) fn follow_up(description: &Description, can_lead: bool) -> Vec<Step<'_>> {
+    let mut steps = tasks(description, "source");
+    steps.push(Step::Kill("source"));
+    steps.extend(can_lead.then_some(Step::Lead));
+    steps
+}
+
+/// Returns the steps of a random walk.
+pub(super) fn walk<'a>(
+    description: &'a Description,
+    nodes: u16,
+    rng: &mut Stream,
+) -> Vec<Step<'a>> {
+    let mut steps = tasks(description, "random");
+    steps.extend([Step::Stop("random"), Step::Kill("random"), Step::Kill("all")]);
+
+    let others_restart =
+        description.launch.snapshots.as_ref().is_some_and(|snapshots| snapshots.restart_others);
+    let absent: &[&str] = match nodes {
+        1 => &[],
+        _ if description.reports_leader() => &["leader", "follower"],
+        _ => &["random"],
+    };
+    steps.extend(absent.iter().map(|node| Step::Outage { node, others_restart }));
+
+    steps.shuffle(rng);
+    steps
+}
+
+/// Returns a step for each of the target's tasks.
+pub(super) fn tasks<'a>(description: &'a Description, node: &'a str) -> Vec<Step<'a>> {
+    description.admin.tasks.keys().map(|name| Step::Task { name, node }).collect()
+}
+
+impl Step<'_> {
+    /// Returns its faults in the notation of `parts.yaml`. The first has this `label`, and the keys in `start`.
+    pub(super) fn faults(&self, label: &str, start: &Json) -> Json {
+        let second = format!("{label}-b");
+        let active =
+            |delay: &str| json!({ "event": "fault-active", "label": label, "delay": delay });
+
+        match self {
+            Step::Task { name, node } => json!([
+                { "task": { "name": literal(*name), "node": node, "label": label, "...": start, "for": "6E + 8s" } },
+            ]),
+            Step::Kill(node) => {
+                json!([{ "kill": { "node": node, "label": label, "...": start, "for": "50ms" } }])
+            }
+            Step::Stop(node) => {
+                json!([{ "stop": { "node": node, "label": label, "...": start, "for": "50ms" } }])
+            }
+
+            Step::Outage { node, others_restart: false } => json!([
+                { "kill": { "node": node, "label": label, "...": start, "for": "$lag + 4E" } },
+            ]),
+            Step::Outage { node, others_restart: true } => json!([
+                { "kill": {
+                    "node": node, "label": label, "...": start,
+                    "until": { "trigger": { "event": "fault-healed", "label": second, "delay": "3E" } },
+                } },
+                { "kill": { "node": "majority", "label": second, "trigger": active("$lag + 4E"), "for": "50ms" } },
+            ]),
+
+            // The other follower misses some writes, so only the victim can succeed the leader.
+            Step::Lead => json!([
+                { "partition": {
+                    "isolate": "other-follower", "action": "stall", "label": label, "...": start,
+                    "until": { "trigger": { "event": "fault-active", "label": second } },
+                } },
+                { "partition": {
+                    "isolate": "leader", "scope": "peers+clients", "action": "stall", "label": second,
+                    "trigger": active("200ms"), "for": "2.5E",
+                } },
+            ]),
+        }
+    }
+}

@@ -1,0 +1,33 @@
+//! Decides whether the recovery from a crash image was examined well enough to pass.
+//!
+//! An image may be cut before the first write, so we require nothing of the load. The store must return all that
+//! it has, and accept a new write.
+
+use splitbrain_history::Operation;
+use splitbrain_history::verdict::Judgement;
+use splitbrain_record::{Cause, Check, CheckName, Outcome, units};
+
+use super::{audit, command_evidence};
+use crate::facts::Facts;
+
+pub(crate) fn evidence(run: &Facts<'_>, judgements: &[Judgement]) -> Vec<Check> {
+    if !run.has_history() {
+        return vec![command_evidence::assertions(run)];
+    }
+
+    let mut checks = audit::of_final_reads(run, judgements);
+    if !run.setup.needs_operator {
+        checks.push(new_writes(run));
+    }
+    checks
+}
+
+fn new_writes(run: &Facts<'_>) -> Check {
+    let is_new = |write: &&Operation| {
+        write.invoked.at > run.load().to && write.op.is_acknowledged_write(&write.outcome)
+    };
+    let count = run.history.operations.iter().filter(is_new).count() as u64;
+
+    let outcome = Outcome::evidence(count > 0, Cause::NoResponse, units::counted(count, "write"));
+    Check::new(CheckName::Operations, "the recovered store acknowledges a write", outcome)
+}
