@@ -30,8 +30,11 @@ fn search(toy: Toy, options: &str, code: i32) -> (tempfile::TempDir, String) {
     (directory, Vec::from_iter(report.split_whitespace()).join(" "))
 }
 
+/// The toy store never syncs.
+const KILLS_ONLY: &str = "refuses: { disk-loss: it never syncs }";
+
 fn toy() -> Toy {
-    Toy::new().flaw("data-directory")
+    Toy::new().flaw("data-directory").target("survives: kill").target(KILLS_ONLY)
 }
 
 #[test]
@@ -47,7 +50,7 @@ fn a_search_finds_the_one_moment_after_which_a_node_does_not_start() {
     assert!(page.contains("identity") && page.contains("sh image/start.sh"), "{page}");
     assert!(!page.contains(directory.path().to_str().unwrap()), "{page}");
 
-    ends(path.parent().unwrap(), "replay .", FAIL, &["crashed on restart"]);
+    ends(path.parent().unwrap(), "replay .", FAIL, &["n1 crashed", "JSONDecodeError"]);
 }
 
 #[test]

@@ -97,7 +97,8 @@ fn a_failed_step_is_named_with_its_output_and_the_next_call_repeats_it() {
 
     let error = home.run("install etcd@3.5", 4);
     assert!(
-        error.contains("step [1/2] install etcd 3.5 from the Go module proxy failed"),
+        error
+            .contains("step [1/2] install etcd 3.5 from the Go module proxy or conda-forge failed"),
         "{error}"
     );
     assert!(error.contains("go failed (exit code 7)\n  | connection timed out"), "{error}");

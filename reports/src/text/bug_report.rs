@@ -80,7 +80,7 @@ fn crash_image(found: &FoundImage, finding: &Finding) -> Vec<String> {
     let mut blocks = vec![
         "## The crash".to_string(),
         format!(
-            "The cluster suffered a {} just before {node}'s {}. {}",
+            "This is the state after a {} just before {node}'s {}. {}",
             image.crash,
             image.operation,
             found.needs()
@@ -292,6 +292,9 @@ fn instruction(fault: &FaultRecord, setup: &StoreSetup) -> String {
 }
 
 fn expected(finding: &Finding, run: &RunRecord) -> String {
+    if let Some(command) = finding.kind.strip_prefix("command:") {
+        return format!("After these steps, {command} succeeds.");
+    }
     if let Some(gate) = run.gates().find(|gate| gate.name.to_string() == finding.kind) {
         return format!(
             "After these steps, {}.",

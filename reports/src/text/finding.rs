@@ -102,6 +102,9 @@ impl Finding {
                 kind => kind,
             },
         };
+        let command = symptom.strip_prefix("command:").map(|name| format!("a failure of {name}"));
+        let symptom = command.as_deref().unwrap_or(symptom);
+
         match &self.image {
             Some(found) if symptom == "a crash" => {
                 format!("a crash on recovery from a {}", found.image.crash)

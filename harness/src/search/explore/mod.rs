@@ -58,8 +58,11 @@ use super::{findings, from_yaml, to_yaml};
 /// How often a plan is repeated if it leaves a goal open.
 const REPETITIONS_MAX: usize = 2;
 
-/// What we expect a life to take until one has ended.
-const LIFE_ASSUMED: Duration = Duration::from_secs(45);
+/// The time that must be left for a first life and some of its images.
+const TIME_FOR_FIRST_LIFE: Duration = Duration::from_secs(100);
+
+/// A further life and its images take about this many times as long as the life alone.
+const TIME_IN_LIVES: u32 = 5;
 
 /// Progress is shown for one of this many crash images, and for each new failure.
 const IMAGES_PER_LINE: usize = 50;
@@ -273,9 +276,9 @@ impl<'a> Explorer<'a> {
         let is_first = !campaign.has_results() && campaign.running().next().is_none();
 
         let lives = campaign.log.trials.iter().filter(|trial| is_life(trial));
-        let longest =
-            lives.map(|trial| Duration::from_micros(trial.took.0)).max().unwrap_or(LIFE_ASSUMED);
-        let has_time = self.time_left(campaign) > longest * 5 / 2;
+        let longest = lives.map(|trial| Duration::from_micros(trial.took.0)).max();
+        let has_time = self.time_left(campaign)
+            > longest.map_or(TIME_FOR_FIRST_LIFE, |life| life * TIME_IN_LIVES);
 
         if is_asked_for { is_first || has_time } else { has_time && self.options.plans.is_none() }
     }

@@ -28,9 +28,12 @@ use crate::search::campaign::log::Log;
 /// The most plans that a kind of fault gets in the opening, if it has no effect.
 const OPENING_TRIES: u32 = 2;
 
-/// The loads of a life that we prefer. Few keys are quick to read after each recovery, and old values and deleted
-/// keys make a store compact its files.
-const LOADS_OF_LIVES: [&str; 3] = ["deletes", "registers", "set"];
+/// The loads that we prefer for a promise's first two lives. Few keys are quick to read after each recovery, and old
+/// values and deleted keys make a store compact its files.
+const FIRST_LOADS: [&str; 3] = ["deletes", "registers", "set"];
+
+/// The same for its third life. A write that a recovery applies twice shows only in these.
+const THIRD_LOADS: [&str; 3] = ["append", "log", "queue"];
 
 /// The combinations that are drawn before a shape counts as having no plan.
 const ATTEMPTS: usize = 60;
@@ -176,20 +179,21 @@ impl Planner {
         Some(self.start(proposal?))
     }
 
-    /// Returns a plan to record for crash images, with the settings of a promise. Returns `None` if that is
+    /// Returns a plan to record for crash images, with the settings of a promise that has had `index` lives. The
+    /// second has large values. Returns `None` if that is
     /// impossible or not selected.
-    pub(super) fn next_life(
-        &mut self,
-        promise: &str,
-        has_large_values: bool,
-        log: &Log,
-    ) -> Option<Proposal> {
+    pub(super) fn next_life(&mut self, promise: &str, index: usize, log: &Log) -> Option<Proposal> {
         let mut shape = self.selected_part(CRASH_POINT)?.clone();
-        shape.choose.insert("large-values".to_string(), vec![has_large_values.into()]);
+        shape.choose.insert("large-values".to_string(), vec![(index == 1).into()]);
         let promise = self.selected_part(promise)?;
 
         let (parts, calibration) = (self.selectable(), Calibration::new(self.failover, log));
-        let mut loads = LOADS_OF_LIVES.iter().filter_map(|name| self.selected_part(name));
+        let preferred: &[&str] = match index {
+            0 | 1 => &FIRST_LOADS,
+            2 => &THIRD_LOADS,
+            _ => &[],
+        };
+        let mut loads = preferred.iter().filter_map(|name| self.selected_part(name));
         let life = loads
             .find_map(|load| self.compose(&[&shape, promise, load], &parts, calibration))
             .or_else(|| self.compose(&[&shape, promise], &parts, calibration))?;

@@ -30,8 +30,8 @@ parts:
     # A life that is recorded for crash images. Its faults are a random walk; see steps.rs.
     - name: crash-point
       weight: 0
-      only: { load: [deletes, lasting, registers, queue], size: [usual-size] }
-      choose: { clients: [6], rate: [2R], keys: [8], snapshots: [true], timeout: [1s], duration: [4m] }
+      only: { load: [deletes, registers, set, append, log, siblings, queue], size: [usual-size] }
+      choose: { clients: [6], rate: [2R], keys: [4], snapshots: [true], timeout: [1s], duration: [4m] }
 
     # Many transactions wait for each other and for the replicas, while the leader's processes overtake each
     # other. That changes the order of steps which usually follow each other within microseconds.

@@ -21,6 +21,8 @@ pub(super) enum Step<'a> {
     },
     Kill(&'a str),
     Stop(&'a str),
+    /// All syncs are slow for a while.
+    SlowDisks,
     /// A node stays down until it needs a snapshot. Some stores send one only if the `others_restart` meanwhile.
     Outage {
         node: &'a str,
@@ -45,7 +47,7 @@ pub(super) fn walk<'a>(
     rng: &mut Stream,
 ) -> Vec<Step<'a>> {
     let mut steps = tasks(description, "random");
-    steps.extend([Step::Stop("random"), Step::Kill("random"), Step::Kill("all")]);
+    steps.extend([Step::Stop("random"), Step::Kill("random"), Step::Kill("all"), Step::SlowDisks]);
 
     let others_restart =
         description.launch.snapshots.as_ref().is_some_and(|snapshots| snapshots.restart_others);
@@ -82,6 +84,10 @@ impl Step<'_> {
             Step::Stop(node) => {
                 json!([{ "stop": { "node": node, "label": label, "...": start, "for": "50ms" } }])
             }
+
+            Step::SlowDisks => json!([
+                { "disk-slow": { "node": "all", "by": "120ms", "label": label, "...": start, "for": "1500ms" } },
+            ]),
 
             Step::Outage { node, others_restart: false } => json!([
                 { "kill": { "node": node, "label": label, "...": start, "for": "$lag + 4E" } },

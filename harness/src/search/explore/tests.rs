@@ -109,24 +109,21 @@ fn a_search_opens_with_each_kind_of_fault() {
 
 #[test]
 fn a_life_visits_each_kind_of_event_that_its_promise_allows() {
-    let life = |kind, large_values| {
+    let life = |kind| {
         let mut search = Search::new(kind, 1, with_election(400));
         let promise = search.planner.space.subject.variants[0].name.clone();
-        search
-            .planner
-            .next_life(&promise, large_values, &search.log)
-            .map(|life| to_yaml(&life.plan))
+        search.planner.next_life(&promise, 1, &search.log).map(|life| to_yaml(&life.plan))
     };
 
     // This machine may be unable to record.
-    let Some(plan) = life(full(), true) else { return };
+    let Some(plan) = life(full()) else { return };
     for part in ["stop:", "task:", "node: leader", "node: follower", "node: all", "value-size"] {
         assert!(plan.contains(part), "no {part} in {plan}");
     }
 
     let forgetful =
         small("survives: kill, explore: { promises: [{ except: { kill of majority: no log } }] }");
-    assert_eq!(life(forgetful, false), None);
+    assert_eq!(life(forgetful), None);
 }
 
 #[test]
@@ -150,7 +147,7 @@ fn a_victim_runs_each_task_restarts_and_leads() {
     let plan = Search::new(full(), 1, Options { shapes, ..with_election(400) }).step(None).plan;
 
     let kinds = Vec::from_iter(plan.faults.iter().map(|planned| planned.fault.kind()));
-    assert_eq!(kinds, ["pause", "task", "kill", "partition", "partition"]);
+    assert_eq!(kinds, ["task", "kill", "partition", "partition", "pause"]);
 }
 
 #[test]

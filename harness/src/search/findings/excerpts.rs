@@ -27,8 +27,11 @@ pub(super) fn setup(run: &FinishedRun, kinds: &KnownTargets) -> StoreSetup {
     let read = |path: &Path| Some(without_passwords(fs::read_to_string(path).ok()?.trim()));
     let mut setup = StoreSetup::default();
 
-    let nodes = NodeId::first(run.plan.target.nodes);
-    setup.commands.extend(nodes.filter_map(|node| read(&run.directory.command(node))));
+    // Without a target, the only process is our own.
+    if !description.runs_commands() {
+        let nodes = NodeId::first(run.plan.target.nodes);
+        setup.commands.extend(nodes.filter_map(|node| read(&run.directory.command(node))));
+    }
 
     // A start script holds the real command line. Other scripts are only helpers.
     let commands = setup.commands.concat();

@@ -66,7 +66,9 @@ fn find_directory(path: &Path, only: Option<&str>) -> anyhow::Result<RunDirector
         return Err(not_a_run(path, "does not exist"));
     }
 
-    let resolved = resolve_latest(path);
+    // A path such as `.` does not tell the run's name.
+    let resolved =
+        if path.file_name().is_some() { resolve_latest(path) } else { path.canonicalize()? };
     let directory = match SuiteDirectory::open(&resolved) {
         Some(suite) => suite.run(&select(&suite, only)?.directory),
         None => {

@@ -73,6 +73,7 @@ copy=$(mktemp -d)
 cp -a "$(dirname "$0")/." "$copy"
 chmod 755 "$copy"
 ln -sfnT "$copy" {root}
+set +e
 trap 'kill $pids 2>/dev/null; wait; rm -rf "$copy" {root}' EXIT
 trap exit INT TERM
 "#

@@ -32,17 +32,28 @@ const LISTED_MAX: usize = 6;
 /// An operation must occur this often under load for a live fault to count on meeting it again.
 const REPEATED_MIN: usize = 6;
 
+/// A sync counts as slow if it ends this long after the node's last file operation.
+const SLOW_SYNC: Micros = Micros(100_000);
+
 /// What happened in a life beside the file operations.
 pub(super) struct Timeline {
     pub zero: Zero,
     /// The times at which we may cut.
     pub period: Range<Micros>,
+    /// The times at which we may not, because the user's notes were incomplete.
+    pub half_written: Vec<Range<Micros>>,
     pub load_began: Micros,
     pub acknowledgements: BTreeSet<Micros>,
     /// Each task with its node.
     pub tasks: Vec<(NodeId, Range<Micros>)>,
     /// How long the last node to restart may wait for the others; `None` if all must start together.
     pub head_start: Option<Micros>,
+}
+
+impl Timeline {
+    fn allows_cut(&self, at: Micros) -> bool {
+        self.period.contains(&at) && !self.half_written.iter().any(|period| period.contains(&at))
+    }
 }
 
 /// Returns one random cut of each class in the recordings of `nodes`.
@@ -138,7 +149,7 @@ impl Classes<'_> {
             let has_started = self.first_starts.get(&node).is_some_and(|start| *start < at);
 
             if has_started && let Some(operation) = directory.describe(&entry.change) {
-                if self.timeline.period.contains(&at) {
+                if self.timeline.allows_cut(at) {
                     self.add(&Moment {
                         node,
                         at,
@@ -193,8 +204,17 @@ impl Classes<'_> {
 
     /// Adds a moment to its class, whose every moment has the same chance to be picked (reservoir sampling).
     fn count(&mut self, moment: &Moment<'_>, crash: Crash, surroundings: u64) {
-        let first = hash((crash, moment.operation.verb, &moment.operation.pattern));
-        let second = hash((first, moment.past.file_before(&moment.operation.pattern)));
+        let Moment { at, operation, past, .. } = *moment;
+
+        // A store that acknowledges too early is exposed only until its sync ends, which is usually at once.
+        let is_slow_sync = crash == Crash::PowerFailure
+            && operation.call == Some(FileCall::Sync)
+            && at - past.at > SLOW_SYNC;
+        let is_exposed =
+            is_slow_sync && self.timeline.acknowledgements.range(past.at..at).next().is_some();
+
+        let first = hash((crash, operation.verb, &operation.pattern, is_exposed));
+        let second = hash((first, past.file_before(&operation.pattern)));
         let traits = [first, second, hash((second, surroundings))];
 
         let count = self.chosen.get(&traits[2]).map_or(0, |(count, _)| *count) + 1;

@@ -1,6 +1,6 @@
 //! Turns the recordings of a finished life into the cuts that are worth testing.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeSet, HashMap};
 use std::ops::Range;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, SystemTime};
@@ -24,6 +24,10 @@ use crate::suite::plan::PlannedRun;
 
 /// What the last node to restart may wait, beyond the time that the cluster needed for its first start.
 const HEAD_START: Duration = Duration::from_secs(2);
+
+/// The size of a page, and the longest time between two pieces of one `write`.
+const PAGE: u64 = 4096;
+const SPLIT_WRITE_MAX: Micros = Micros(200_000);
 
 /// What a life offers to a search.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
@@ -185,9 +189,13 @@ fn timeline(
         plan.workload.is_commands() || !launch.after.is_empty() || !launch.after_each.is_empty();
     let first_cut = if has_setup { load_began } else { Micros(0) };
 
-    let may_be_late = target.nodes() >= 3
+    // A late node can show something only if the others elect a leader without it.
+    let leaders = events.iter().filter_map(|record| match &record.event {
+        Event::Led(leadership) => Some(leadership.node),
+        _ => None,
+    });
+    let may_be_late = BTreeSet::from_iter(leaders).len() > 1
         && description.general.leaders.is_one()
-        && description.reports_leader()
         && !description.is_sharded()
         && !launch.one_by_one.at_restarts();
     let first_start = time_of(events, Phase::Ready).unwrap_or_default();
@@ -197,6 +205,11 @@ fn timeline(
         period: first_cut..load_ended,
         load_began,
         acknowledgements: acknowledgements(plan, directory, zero)?,
+        half_written: if plan.workload.is_commands() {
+            half_written(directory, zero)?
+        } else {
+            Vec::new()
+        },
         tasks: events.iter().filter_map(task).collect(),
         head_start: may_be_late.then_some(first_start + micros(HEAD_START)),
     })
@@ -234,6 +247,28 @@ fn acknowledgements(
         }
     }
     Ok(times)
+}
+
+/// Returns the periods in which the scratch directory may have had half of one `write`. The kernel splits that call
+/// at page boundaries, and the user's check would take half a line for a lost write.
+fn half_written(directory: &RunDirectory, zero: Zero) -> anyhow::Result<Vec<Range<Micros>>> {
+    let mut periods = Vec::new();
+    let mut last_writes = HashMap::new();
+
+    let mut scratch = Reader::open(&directory.recording_of_scratch())?;
+    while let Some(entry) = scratch.next_entry()? {
+        let Change::Write { file, at: offset, length, .. } = entry.change else { continue };
+        let now = zero.to_run(entry.at);
+
+        if let Some((end, then)) = last_writes.insert(file, (offset + u64::from(length), now))
+            && end == offset
+            && end.is_multiple_of(PAGE)
+            && now - then < SPLIT_WRITE_MAX
+        {
+            periods.push(then..now + Micros(1));
+        }
+    }
+    Ok(periods)
 }
 
 fn clock_file(life: &RunDirectory) -> PathBuf {

@@ -6,6 +6,7 @@
 //! with the same target and workload share. [`PlannedRun::to_suite`] gives a suite that plans to
 //! the same run again.
 
+mod imaging;
 mod mix;
 mod text;
 mod workloads;
@@ -30,6 +31,7 @@ use splitbrain_testbed::target::{COMMANDS, KnownTargets};
 use splitbrain_workloads::WorkloadSpec;
 use thiserror::Error;
 
+pub use self::imaging::{Imaging, Source};
 use super::checks::Checks;
 use super::fault::FaultSpec;
 use super::gates::Gates;
@@ -39,7 +41,6 @@ use super::{Defaults, FORMAT_VERSION, Run, Suite, limits};
 use crate::faults::AnyFault;
 use crate::faults::schedule::{Condition, FaultPlan, Schedule};
 use crate::faults::trigger::During;
-use crate::run::images::Imaging;
 
 pub use crate::faults::schedule::{End, PlannedFault, Start};
 pub use text::render;

@@ -26,8 +26,8 @@ use crate::search::campaign::log::Log;
 use crate::search::campaign::trial::{Recording, Trial};
 use crate::search::campaign::{Campaign, Files, FinishedRun, Proposal};
 
-/// The fewest and the most lives for each promise in one session. Every third has large values.
-const LIVES_MIN: usize = 3;
+/// The lives of each promise that begin at once, and the most in one session.
+const FIRST_LIVES: usize = 2;
 const LIVES_MAX: usize = 9;
 
 /// A further life begins when fewer images than this are waiting.
@@ -101,7 +101,7 @@ impl ImageSearch {
         let is_needed = |lives: &Lives| match lives.started {
             _ if lives.is_exhausted => false,
             0 => true,
-            1..LIVES_MIN => self.queue.len() < WAITING_MIN || recording == 0,
+            1..FIRST_LIVES => self.queue.len() < WAITING_MIN || recording == 0,
             started => started < LIVES_MAX && self.queue.len() < WAITING_MIN && recording == 0,
         };
         let mut needed = Vec::from_iter(
@@ -112,7 +112,7 @@ impl ImageSearch {
         needed.into_iter().find_map(|index| {
             let lives = &mut self.progress[index];
             let promise = planner.space.subject.variants[index].name.clone();
-            let life = planner.next_life(&promise, lives.started % 3 == 1, &campaign.log);
+            let life = planner.next_life(&promise, lives.started, &campaign.log);
 
             lives.started += 1;
             lives.is_exhausted = life.is_none();
@@ -217,7 +217,7 @@ impl ImageSearch {
 
         let lives = &mut self.progress[index];
         let has_news = cuts.iter().any(|cut| !self.queue.knows_operation(cut));
-        lives.is_exhausted |= cuts.is_empty() || (lives.started >= LIVES_MIN && !has_news);
+        lives.is_exhausted |= cuts.is_empty() || (lives.started > FIRST_LIVES && !has_news);
 
         let has_large_values =
             run.plan.target.all_settings().get(VALUE_SIZE).is_some_and(|size| !size.is_empty());
