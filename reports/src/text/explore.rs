@@ -248,9 +248,9 @@ pub fn explore_brief(report: &ExploreReport, style: &Style) -> String {
 
 fn effort(report: &ExploreReport) -> Vec<String> {
     let effort = format!("{} (seed {})", duration(report.seconds), report.seed);
-    if let (0, Some(images)) = (report.runs, &report.crash_images) {
-        return [table::paragraph("", &format!("Searched for {effort}.")), crash_images(images)]
-            .concat();
+    let images = Vec::from_iter(report.crash_images.iter().flat_map(crash_images));
+    if report.runs == 0 {
+        return [table::paragraph("", &format!("Searched for {effort}.")), images].concat();
     }
 
     let plans = units::counted(report.runs as u64, "plan");
@@ -270,7 +270,7 @@ fn effort(report: &ExploreReport) -> Vec<String> {
     }
 
     lines.extend(covered(report));
-    lines.extend(report.crash_images.iter().flat_map(crash_images));
+    lines.extend(images);
     lines
 }
 
@@ -296,6 +296,7 @@ fn crash_images(images: &ImageCoverage) -> Vec<String> {
         Some(why) if classes == 0 => format!("none, because {why}"),
         _ if classes == 0 => format!("none in {recordings}"),
         _ if tested < classes => format!("{tested} of {classes} classes tested, from {recordings}"),
+        _ if classes == 1 => format!("the only class tested, from {recordings}"),
         _ => format!("all {classes} classes tested, from {recordings}"),
     };
     if failed > 0 {

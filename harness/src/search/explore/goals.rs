@@ -22,10 +22,14 @@ pub(super) fn plan(log: &Log) -> SuitePlan {
         }
     }
 
-    // One undecided image could be the one from which the store does not recover.
+    // One undecided image could be the one from which the store does not recover. So could one that the budget has
+    // cut short when it had already taken longer than any other.
     let decided = images::decided_classes(log);
+    let slowest =
+        log.images().filter(|(trial, _)| trial.is_conclusive()).map(|(trial, _)| trial.took).max();
     for (trial, cut) in log.images() {
-        if !trial.is_cut_short && !decided.contains(&cut.class()) {
+        let had_enough_time = !trial.is_cut_short || Some(trial.took) > slowest;
+        if had_enough_time && !decided.contains(&cut.class()) {
             plan.add_goal(goal(format!("the recovery from a {}", cut.image), [trial]));
         }
     }
@@ -137,7 +141,7 @@ fn why_nothing_was_tested(log: &Log) -> String {
                 coverage.why_none.as_deref().unwrap_or("the nodes changed no file in `{data}`");
             format!("no crash image was tested, because {why}")
         }
-        _ => "no fault was tested yet, apart from the initial measurements; raise --budget"
+        _ => "no fault was tested yet, apart from the initial measurements and recordings; raise --budget"
             .to_string(),
     }
 }

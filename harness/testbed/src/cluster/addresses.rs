@@ -64,7 +64,7 @@ impl<'a> Site<'a> {
         }
 
         let password = has_password.then(|| sandbox::PASSWORD.to_string());
-        Ok(Site { token: sandbox::TOKEN.into(), password, root: sandbox::ROOT.into(), ..site })
+        Ok(Site { token: sandbox::TOKEN.into(), password, ..site })
     }
 }
 

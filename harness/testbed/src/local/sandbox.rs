@@ -7,7 +7,6 @@
 use std::fs::{self, File};
 use std::net::Ipv4Addr;
 use std::os::fd::AsRawFd as _;
-use std::os::unix::fs::symlink;
 use std::path::Path;
 use std::sync::atomic::{AtomicBool, Ordering};
 
@@ -20,8 +19,8 @@ use super::namespace::{self, LOOPBACK};
 /// The directory that each sandbox has to itself. Any user can write to it outside too.
 const PRIVATE: &str = "/dev/shm";
 
-/// The link to the run directory, under which the nodes know that.
-pub(crate) const ROOT: &str = "/dev/shm/splitbrain";
+/// The path of the run directory in a sandbox.
+pub const ROOT: &str = "/dev/shm/splitbrain";
 
 /// The cluster's name and its password. Nobody can connect from outside.
 pub(crate) const TOKEN: &str = "splitbrain-crash-image";
@@ -41,24 +40,22 @@ pub fn unavailable() -> Option<String> {
 pub fn enter(directory: &Path) -> Result<()> {
     const NONE: Option<&str> = None;
 
-    let directory = directory.canonicalize()?;
     namespace::gain_namespace_privileges()?;
     unshare(CloneFlags::CLONE_NEWNET | CloneFlags::CLONE_NEWNS | CloneFlags::CLONE_NEWIPC)
         .context("cannot create namespaces")?;
     LOOPBACK.set_up().context("cannot configure a network namespace")?;
 
-    let real = File::open(&directory)?;
+    let real = File::open(directory)?;
     mount(NONE, "/", NONE, MsFlags::MS_REC | MsFlags::MS_SLAVE, NONE)?;
     mount(Some("tmpfs"), PRIVATE, Some("tmpfs"), MsFlags::MS_NOSUID | MsFlags::MS_NODEV, NONE)
         .with_context(|| format!("cannot mount over {PRIVATE}"))?;
 
-    // We have just hidden the run directory if the user keeps the results there.
-    if directory.starts_with(PRIVATE) {
-        fs::create_dir_all(&directory)?;
-        let source = format!("/proc/self/fd/{}", real.as_raw_fd());
-        mount(Some(source.as_str()), &directory, NONE, MsFlags::MS_BIND, NONE)?;
-    }
-    symlink(&directory, ROOT).with_context(|| format!("cannot create {ROOT}"))?;
+    // A symbolic link would not do, because a store may resolve it and save the result. We go through the open
+    // directory, which we have just hidden if the user keeps the results there.
+    fs::create_dir(ROOT)?;
+    let source = format!("/proc/self/fd/{}", real.as_raw_fd());
+    mount(Some(source.as_str()), ROOT, NONE, MsFlags::MS_BIND | MsFlags::MS_REC, NONE)
+        .with_context(|| format!("cannot mount the run directory at {ROOT}"))?;
 
     IS_ENTERED.store(true, Ordering::Relaxed);
     Ok(())

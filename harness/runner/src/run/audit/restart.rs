@@ -29,8 +29,9 @@ pub(in crate::run) fn planned_restart(plan: &PlannedRun, description: &Descripti
         return Restart::Nothing;
     }
 
-    let possible =
-        if has_file_layer(plan, description) { Restart::PowerCut } else { Restart::Kill };
+    // A power cut changes files behind the back of a recording. Its images include power failures anyway.
+    let can_cut_power = has_file_layer(plan, description) && !plan.is_recorded();
+    let possible = if can_cut_power { Restart::PowerCut } else { Restart::Kill };
     possible.min(description.survives())
 }
 

@@ -5,7 +5,7 @@
 
 use std::io::{self, BufRead as _, Read as _, Write as _};
 use std::os::unix::process::CommandExt as _;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::process::{Command, ExitCode, Stdio};
 
 use anyhow::{Context as _, bail};
@@ -81,7 +81,7 @@ fn serve() -> anyhow::Result<()> {
     let Request { directory, imaging, setup } = serde_json::from_str(&line)?;
 
     sandbox::enter(&directory)?;
-    let directory = RunDirectory::at(&directory);
+    let directory = RunDirectory::at(Path::new(sandbox::ROOT));
     let plan = PlannedRun { imaging: Some(imaging), ..read_plan(&directory)? };
     let target = target::open(&plan.target)?;
 
