@@ -34,7 +34,8 @@ fn search(toy: Toy, options: &str, code: i32) -> (tempfile::TempDir, String) {
 const KILLS_ONLY: &str = "refuses: { disk-loss: it never syncs }";
 
 fn toy() -> Toy {
-    Toy::new().flaw("data-directory").target("survives: kill").target(KILLS_ONLY)
+    let toy = Toy::new().flaw("data-directory").target("env: { DATA: '{data}' }");
+    toy.target("survives: kill").target(KILLS_ONLY)
 }
 
 #[test]

@@ -98,7 +98,7 @@ BUGS = [
     Published("etcd-3.4.3/10219", OLD_ETCD, ("came-back",), why="is out of range"),
     Published("etcd-3.4.3/11613", OLD_ETCD, ("resurrected", "divergence"), plan="name: defragment"),
     Published("etcd-3.4.3/18810", OLD_ETCD, ("no-crash",), why="nil pointer", plan="syscall:|disk-(full|error):"),
-    Published("etcd-3.4.3/22340", f"{OLD_ETCD} --posix", ("no-crash",), why="snap.db|snapshot file|database snapshot", only_crash_points=True),
+    Published("etcd-3.4.3/22340", f"{OLD_ETCD} --posix", ("no-crash",), why="snapshot file|slice bounds out of range", only_crash_points=True),
     Published("nats/8475", "nats@2.12.1 --shape sync-always", ("lost-write",), plan="value-size", only_crash_points=True),
     Published("zookeeper/2354", "zookeeper@3.9.6", ("no-crash",), why="older than the last zxid", only_crash_points=True),
     Published("nats/7567", "nats@2.12.1", ("lost-write",), plan="disk-(loss|torn):"),

@@ -239,15 +239,13 @@ fn run(
         violations(&judgements),
     ]
     .concat();
-    let hits = fault_coverage::hits(3, &events, &faults);
-    let coverage = fault_coverage::matrix(&faults, &hits);
+    let coverage = fault_coverage::matrix(&faults, &fault_coverage::hits(3, &events, &faults));
     let why = match (spec.result, verdict) {
         (RunResult::Fail, Verdict::Fail) => {
             splitbrain_judge::violation::describe(&history, &judgements, None, &events, &faults)
         }
         _ => spec.why.to_string(),
     };
-    let recheck = second_opinion(&history, &judgements);
     let levels = (spec.result == RunResult::Fail)
         .then(|| summary::of_judgements(&history, &judgements))
         .flatten();
@@ -280,6 +278,7 @@ fn run(
         verdict,
         result: spec.result,
         why,
+        recheck: second_opinion(&history, &judgements),
         judgements,
         levels: levels.map(|levels| levels.to_string()),
         checks,
@@ -293,7 +292,6 @@ fn run(
         faults,
         coverage,
         settled_after: Some(Micros(310_000)),
-        recheck,
         regions: None,
         live_check: Default::default(),
         directory: spec.name.into(),

@@ -52,6 +52,7 @@ use splitbrain_testbed::clock::Clock;
 use splitbrain_testbed::cluster::Cluster;
 use splitbrain_testbed::events::EventLog;
 use splitbrain_testbed::local::process::Processes;
+use splitbrain_testbed::local::sandbox::with_outer_paths;
 use splitbrain_testbed::results::directory::RunDirectory;
 use splitbrain_testbed::results::{secret, space};
 use splitbrain_testbed::target::Target;
@@ -102,7 +103,8 @@ pub async fn execute(
     };
 
     if let Err(error) = result {
-        recording.events.emit(Event::Aborted(secret::masked(&format!("{error:#}"))));
+        let why = with_outer_paths(secret::masked(&format!("{error:#}")));
+        recording.events.emit(Event::Aborted(why));
     }
     if let Some(message) = panics::first_after(earlier_panics) {
         recording.events.emit(Event::Panicked(secret::masked(&message)));

@@ -62,7 +62,7 @@ pub(crate) fn create_for_start(node: &Dir) -> io::Result<PathBuf> {
     // Under root, a node may switch to any other user.
     if nix::unistd::geteuid().is_root() {
         file.set_permissions(Permissions::from_mode(0o666))?;
-        let entry = node.create_dir_all(Path::new(OF_NODE))?.entry(&(starts + 1).to_string())?;
+        let entry = node.create_dir_all(Path::new(OF_NODE))?.entry((starts + 1).to_string())?;
         std::fs::set_permissions(entry.path(), Permissions::from_mode(0o1777))?;
     }
     Ok(directory)

@@ -7,8 +7,8 @@
 use std::fs::{self, File};
 use std::net::Ipv4Addr;
 use std::os::fd::AsRawFd as _;
-use std::path::Path;
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::path::{Path, PathBuf};
+use std::sync::OnceLock;
 
 use anyhow::{Context as _, Result};
 use nix::mount::{MsFlags, mount};
@@ -26,7 +26,8 @@ pub const ROOT: &str = "/dev/shm/splitbrain";
 pub(crate) const TOKEN: &str = "splitbrain-crash-image";
 pub(crate) const PASSWORD: &str = "5b117b4a10000000000000000000c0de";
 
-static IS_ENTERED: AtomicBool = AtomicBool::new(false);
+/// The path of the run directory outside, once this process is in a sandbox.
+static OUTER_ROOT: OnceLock<PathBuf> = OnceLock::new();
 
 /// Returns why this machine cannot make sandboxes, if it cannot.
 pub fn unavailable() -> Option<String> {
@@ -57,13 +58,21 @@ pub fn enter(directory: &Path) -> Result<()> {
     mount(Some(source.as_str()), ROOT, NONE, MsFlags::MS_BIND | MsFlags::MS_REC, NONE)
         .with_context(|| format!("cannot mount the run directory at {ROOT}"))?;
 
-    IS_ENTERED.store(true, Ordering::Relaxed);
+    OUTER_ROOT.get_or_init(|| directory.into());
     Ok(())
 }
 
 /// Returns whether this process is in a sandbox.
 pub(crate) fn is_entered() -> bool {
-    IS_ENTERED.load(Ordering::Relaxed)
+    OUTER_ROOT.get().is_some()
+}
+
+/// Rewrites the paths in a message for a reader outside the sandbox.
+pub fn with_outer_paths(message: String) -> String {
+    match OUTER_ROOT.get() {
+        Some(outer) => message.replace(ROOT, &outer.to_string_lossy()),
+        None => message,
+    }
 }
 
 /// Returns the loopback addresses of a sandbox, in the order in which they are given out.

@@ -164,9 +164,9 @@ impl DirectoryModel {
             )
         });
         let names = self.new_names.iter().filter(|(_, is_committed)| by_posix || !**is_committed);
-        let names = names.map(|(name, _)| match self.names.contains_key(name) {
-            true => format!("the creation of {name}"),
-            false => format!("the removal of {name}"),
+        let names = names.map(|(name, _)| {
+            let change = if self.names.contains_key(name) { "creation" } else { "removal" };
+            format!("the {change} of {name}")
         });
         contents.chain(names).collect()
     }

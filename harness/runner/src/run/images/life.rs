@@ -15,6 +15,7 @@ use splitbrain_judge::measure::serving::time_of;
 use splitbrain_record::{CommandKind, CrashImage, Event, EventRecord, Phase};
 use splitbrain_testbed::FileCall;
 use splitbrain_testbed::clock::{Clock, micros};
+use splitbrain_testbed::local::sandbox::with_outer_paths;
 use splitbrain_testbed::results::directory::{RunDirectory, write};
 use splitbrain_testbed::target::{Target, disk};
 
@@ -124,7 +125,8 @@ impl Life {
         target: &Target,
         directory: &RunDirectory,
     ) -> anyhow::Result<()> {
-        let life = Life::examine(plan, target, directory).map_err(|error| format!("{error:#}"));
+        let life = Life::examine(plan, target, directory)
+            .map_err(|error| with_outer_paths(format!("{error:#}")));
         write(&life_file(directory), serde_json::to_vec(&life)?)
     }
 

@@ -71,7 +71,7 @@ pub(in crate::run) async fn execute(
 /// Runs the child. It must be called before any thread exists.
 pub fn main() -> ExitCode {
     let Err(error) = serve() else { return ExitCode::SUCCESS };
-    writeln!(io::stderr(), "{error:#}").ok();
+    writeln!(io::stderr(), "{}", sandbox::with_outer_paths(format!("{error:#}"))).ok();
     ExitCode::FAILURE
 }
 
