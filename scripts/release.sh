@@ -36,8 +36,8 @@ build_archive() {
   cargo build --profile "$profile" --locked --manifest-path workloads/drivers/Cargo.toml \
     --target-dir "$target/drivers" --all-features
   local source
-  for source in workloads/drivers/src/bin/*.rs; do
-    install -m 755 "$target/drivers/$products/splitbrain-$(basename "$source" .rs)" "$tree/bin/"
+  for source in workloads/drivers/src/bin/*; do
+    install -m 755 "$target/drivers/$products/splitbrain-$(basename "$source")" "$tree/bin/"
   done
 
   if [ "$triple" = "$host" ]; then

@@ -2,6 +2,7 @@
 //! `.ci/run` installs the real stores.
 
 use std::fs;
+use std::io::{BufRead as _, BufReader};
 use std::os::unix::fs::PermissionsExt as _;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Output, Stdio};
@@ -143,12 +144,21 @@ fn an_interrupted_installation_stops_its_tools_and_leaves_nothing_installed() {
     while !home.path("pid").exists() && Instant::now() < deadline {
         std::thread::sleep(Duration::from_millis(10));
     }
-    let second = home.command("install etcd@3.5").output().unwrap();
+    let mut second = home
+        .command("install etcd@99")
+        .stdout(Stdio::piped())
+        .stderr(Stdio::piped())
+        .spawn()
+        .unwrap();
+    let mut first_line = String::new();
+    BufReader::new(second.stdout.as_mut().unwrap()).read_line(&mut first_line).unwrap();
+    assert!(first_line.starts_with("waiting for another"), "{first_line}");
 
     kill(Pid::from_raw(installer.id() as i32), Signal::SIGINT).unwrap();
     let printed = expect(installer.wait_with_output().unwrap(), 130);
     assert!(printed.contains("interrupted in step [1/2]"), "{printed}");
-    assert!(expect(second, 4).contains("another `splitbrain install`"));
+    // The second one goes on, and finds that its version does not exist.
+    expect(second.wait_with_output().unwrap(), 2);
 
     let tool = fs::read_to_string(home.path("pid")).unwrap();
     assert!(!Path::new("/proc").join(tool.trim()).exists());

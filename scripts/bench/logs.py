@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Measures `splitbrain logs` on 1 GB of logs. Exits with 1 if it needs 100 MB of memory or drops output.
+"""Measures `splitbrain logs` on 100 MB of logs, beside `sort -m` on the same files.
 
 Usage: scripts/bench/logs.py PROGRAM
 """
@@ -12,29 +12,42 @@ import time
 from pathlib import Path
 
 PROGRAM = Path(sys.argv[1]).resolve()
-SUITE = "{ suite: bench, target: store, runs: [{ name: logs, workload: set, duration: 1s }] }"
+# This run fails, so that it has an anomaly.
+SUITE = """
+suite: bench
+target: { store: { set: { reads: any } } }
+runs: [{ name: logs, workload: register, duration: 3s, faults: [{ partition: { isolate: follower, at: 1s, for: 1s } }] }]
+"""
 
 
 def inflate(run):
-    """Appends 1 GB to the logs of a run. n3 writes its third as a single line."""
+    """Appends a million lines to a run's logs, long after its anomaly."""
     with open(run / "log-index.txt", "a") as index:
         for tick in range(10_000):
             node = f"n{tick % 3 + 1}"
             with open(run / "nodes" / node / "stdout.log", "ab") as log:
-                log.write((b"x" * 99 + (b"x" if node == "n3" else b"\n")) * 1000)
-                print(10_000_000 + 20_000 * tick, node, "stdout.log", log.tell(), file=index)
+                log.write((b"%09d " % tick + b"x" * 89 + b"\n") * 100)
+                print(100_000_000 + 20_000 * tick, node, "stdout.log", log.tell(), file=index)
+
+
+def measure(title, command):
+    """Prints the best of three times, and the peak memory."""
+    times = []
+    for _ in range(3):
+        began = time.monotonic()
+        child = subprocess.Popen(command, stdout=subprocess.DEVNULL, env={**os.environ, "LC_ALL": "C"})
+        _, status, usage = os.wait4(child.pid, 0)
+        assert status == 0, f"{title} failed"
+        times.append(time.monotonic() - began)
+    print(f"{title:16} {min(times):6.3f} s  {usage.ru_maxrss / 1024:4.0f} MB")
 
 
 with tempfile.TemporaryDirectory() as directory:
     os.chdir(directory)
     Path("suite.yaml").write_text(SUITE)
-    subprocess.run([PROGRAM, "run", "suite.yaml"], stdout=subprocess.DEVNULL, check=True)
+    subprocess.run([PROGRAM, "run", "suite.yaml"], stdout=subprocess.DEVNULL)
     inflate(Path("runs/latest/logs"))
 
-    began = time.monotonic()
-    child = subprocess.Popen([PROGRAM, "logs"], stdout=subprocess.PIPE)
-    printed = sum(map(len, iter(lambda: child.stdout.read(1 << 20), b"")))
-    peak = os.wait4(child.pid, 0)[2].ru_maxrss / 1024
-
-print(f"printed {printed / 1e6:.0f} MB in {time.monotonic() - began:.1f} s, with {peak:.0f} MB of memory")
-sys.exit(peak >= 100 or printed < 1e9)
+    measure("sort -m", ["sort", "-m", *Path("runs/latest/logs/nodes").glob("*/stdout.log")])
+    measure("logs", [PROGRAM, "logs"])
+    measure("logs --anomaly", [PROGRAM, "logs", "--anomaly"])

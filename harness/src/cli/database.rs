@@ -1,15 +1,18 @@
 //! `splitbrain run STORE --url URL`: tests a database that the user already runs.
 
 use std::path::PathBuf;
+use std::sync::Arc;
 
 use anyhow::Context as _;
 use percent_encoding::percent_decode_str;
+use splitbrain_history::Micros;
 use splitbrain_history::seed::Seed;
 use splitbrain_judge::ExitCode;
 use splitbrain_judge::measure::database::summarize;
-use splitbrain_record::{DatabaseRecord, Diagnostic, SuiteRecord};
-use splitbrain_runner::run::batch::Targets;
+use splitbrain_record::{DatabaseRecord, Diagnostic, Event, SuiteRecord, TargetRecord};
+use splitbrain_runner::run::batch::{Progress, Targets};
 use splitbrain_runner::suite::database::{self, Failover, Test};
+use splitbrain_runner::suite::plan::PlannedRun;
 use splitbrain_testbed::config::units::Time;
 use splitbrain_testbed::results::directory::SuiteDirectory;
 use splitbrain_testbed::results::secret;
@@ -20,9 +23,6 @@ use super::{CommandResult, Failure, eprint, report, sources, with_pool};
 
 /// The options whose values can hold a password, and so are saved nowhere.
 const SECRET_OPTIONS: [&str; 3] = ["--url", "--inject", "--heal"];
-
-/// How the names of the variables end from which the drivers take a password.
-const PASSWORD_SUFFIXES: [&str; 3] = ["PASSWORD", "_PWD", "CLI_AUTH"];
 
 #[derive(clap::Args)]
 #[group(id = "database")]
@@ -81,13 +81,33 @@ pub(super) fn main(
             if test.commands.is_some() { "apart from your commands, the test" } else { "the test" },
             test.name
         ));
-        let mut summary =
-            batch.run(std::slice::from_ref(&plan), output.progress_without_results())?;
+        let progress = Connections(output.progress_without_results());
+        let mut summary = batch.run(std::slice::from_ref(&plan), Arc::new(progress))?;
         summary.database = measure(&batch.directory, &summary, &args.urls);
         batch.write(&summary)?;
         output.publish_suite(&batch.directory, &summary, verbose)?;
         Ok(ExitCode::from_result(summary.result))
     })
+}
+
+/// Says where each URL has led, even with `--quiet`, and passes all other progress on.
+struct Connections(Arc<dyn Progress>);
+
+impl Progress for Connections {
+    fn batch_begins(&self, runs: &[PlannedRun]) {
+        self.0.batch_begins(runs);
+    }
+
+    fn run_begins(&self, number: usize, of: usize, run: &PlannedRun, target: &TargetRecord) {
+        self.0.run_begins(number, of, run, target);
+    }
+
+    fn event(&self, at: Micros, event: Option<&Event>, operations_ok: u64) {
+        if let Some(Event::Connected { node, identity }) = event {
+            eprint(&format!("URL {} leads to {identity}", node.0));
+        }
+        self.0.event(at, event, operations_ok);
+    }
 }
 
 /// Measures the built-in workload. Returns `None` if the test did not run to its end.
@@ -165,13 +185,6 @@ fn mask_passwords(urls: &[String]) {
     for password in urls.iter().filter_map(|url| password_in(url)) {
         secret::remember("SPLITBRAIN_PASSWORD", password);
         secret::remember("SPLITBRAIN_PASSWORD", &percent_decode_str(password).decode_utf8_lossy());
-    }
-
-    for (name, _) in std::env::vars_os() {
-        let name = name.to_string_lossy();
-        if PASSWORD_SUFFIXES.iter().any(|suffix| name.ends_with(suffix)) {
-            secret::read(&name).ok();
-        }
     }
 }
 

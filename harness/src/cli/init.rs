@@ -7,9 +7,11 @@ use std::path::{Path, PathBuf};
 use anyhow::Context as _;
 use clap::builder::PossibleValuesParser;
 use serde_json::{Value as Json, json};
+use splitbrain_history::operation::NodeId;
 use splitbrain_judge::ExitCode;
 use splitbrain_record::Diagnostic;
 use splitbrain_runner::run::probe::store::{Findings, first_suite, probe};
+use splitbrain_testbed::compose::guess;
 use splitbrain_testbed::compose::project::Project;
 use splitbrain_testbed::config::embedded;
 use splitbrain_testbed::results::directory;
@@ -30,12 +32,12 @@ pub(super) struct Args {
     /// Docker Compose file that starts the nodes, instead of --run
     #[arg(long, value_name = "FILE", conflicts_with_all = ["run", "nodes"])]
     compose: Option<String>,
-    /// Compose services that are the nodes [default: the largest group that shares an image]
+    /// Compose services that are the nodes [default: those that share an image]
     #[arg(long, value_name = "NAMES", value_delimiter = ',', requires = "compose")]
     services: Vec<String>,
-    /// Client port inside a container [default: the first that its service publishes]
-    #[arg(long, value_name = "PORT", requires = "compose")]
-    client_port: Option<u16>,
+    /// Client port inside the containers, or one for each node [default: the one that a service publishes]
+    #[arg(long, value_name = "PORTS", value_delimiter = ',', requires = "compose")]
+    client_port: Vec<u16>,
     /// Known target whose protocol the nodes speak, instead of --read and --write [default: inferred
     /// from the image name]
     #[arg(long, value_name = "TARGET", requires = "compose", conflicts_with_all = ["read", "write", "status"])]
@@ -143,7 +145,8 @@ fn target_from_options(args: &Args) -> Result<Json, Failure> {
         Some(file) => compose_target(file, args)?,
         None => {
             let example = "./kv --id {node} --http {client} --raft {peer} --peers {others.node}={others.dial}";
-            let run = or_prompt(&args.run, "Command that starts a node", example)?;
+            let run =
+                or_prompt(&args.run, "--run or --compose", "Command that starts a node", example)?;
             json!({ "nodes": args.nodes, "run": run })
         }
     };
@@ -153,9 +156,13 @@ fn target_from_options(args: &Args) -> Result<Json, Failure> {
         let line = shlex::try_join(["python3", &path]).context("the driver's path is invalid")?;
         target["driver"] = json!(line);
     } else if target.get("like").is_none() {
-        let read = or_prompt(&args.read, "Request that reads a key", "GET /keys/{key}")?;
+        let like = if args.compose.is_some() { ", or --like for a store that we ship" } else { "" };
+        let protocol = &format!(
+            "--read and --write for a store with an HTTP API, or --driver for any other{like}"
+        );
+        let read = or_prompt(&args.read, protocol, "Request that reads a key", "GET /keys/{key}")?;
         let example = r#"PUT /keys/{key} {"value":"{value}"}"#;
-        let write = or_prompt(&args.write, "Request that writes a key", example)?;
+        let write = or_prompt(&args.write, "--write", "Request that writes a key", example)?;
         target["http"] = json!({ "read": parse_request(&read)?, "write": parse_request(&write)? });
     }
     if let Some(status) = &args.status {
@@ -199,72 +206,80 @@ fn describe_probe(target: &Json, findings: &Findings, args: &Args) -> String {
     text + &format!("wrote {file}\nnext: {edit}splitbrain run {file}\n")
 }
 
-/// Begins the description of a store that a Compose `file` starts: which services are its nodes, their
-/// client port, and the known target from which it inherits (`like`). What `args` leave open is guessed
-/// from the file.
+/// Describes a store that a Compose file starts: its nodes, their client ports, and the known target whose
+/// protocol they speak. We guess what the options leave open, and print the result.
 fn compose_target(file: &str, args: &Args) -> Result<Json, Failure> {
     let project = Project::read(file, &Default::default())?;
-    let nodes = if args.services.is_empty() {
-        most_alike_services(&project)
-    } else {
-        args.services.clone()
+    let nodes = match &args.services[..] {
+        [] => guess::nodes(&project).map_err(Failure::usage)?,
+        given => given.to_vec(),
     };
-    let Some(first) = nodes.first() else {
-        return Err(Failure::usage(format!("{file} has no service")));
-    };
-    let Some(port) = args.client_port.or(project.ports(first).first().copied()) else {
-        let message = format!("{file} publishes no port of `{first}`");
-        return Err(Failure::usage(Diagnostic::new(message, "add --client-port")));
-    };
+    if let Some(unknown) = nodes.iter().find(|node| !project.services().contains(node)) {
+        let help = format!("its services are {}", project.services().join(", "));
+        return Err(Failure::usage(Diagnostic::new(
+            format!("{file} has no service `{unknown}`"),
+            help,
+        )));
+    }
 
+    let kinds = target::kinds()?;
+    let names = Vec::from_iter(
+        kinds
+            .iter()
+            .map(|kind| kind.name())
+            .filter(|name| name != target::loading::catalog::BUILTIN),
+    );
+    let known = args.like.as_ref().or(guess::target_for_image(project.image(&nodes[0]), &names));
+    let known_kind = kinds.iter().find(|kind| Some(&kind.name()) == known);
+    let usual_port = known_kind.and_then(|kind| kind.containers.client_port(NodeId(1)));
+
+    let ports = match args.client_port[..] {
+        [] => guess::client_ports(&project, &nodes, usual_port).map_err(Failure::usage)?,
+        [port] => vec![port; nodes.len()],
+        _ if args.client_port.len() == nodes.len() => args.client_port.clone(),
+        _ => {
+            return Err(Failure::usage(format!("--client-port needs one port, or {}", nodes.len())));
+        }
+    };
+    print(&describe_services(&project, &nodes, &ports));
+
+    let port =
+        if ports.iter().all(|port| *port == ports[0]) { json!(ports[0]) } else { json!(ports) };
     let path = path_in_suite(Path::new(file), args)?;
     let mut target =
         json!({ "compose": path, "services": nodes, "nodes": nodes.len(), "client-port": port });
-
-    // Without `--like` or a `--read` of the user's own, inherit from the known target that the image is
-    // named after.
-    let known = target_named_like(project.image(first))?;
-    if let Some(like) = &args.like {
-        target["like"] = json!(like);
-    } else if let Some(known) = known
-        && args.read.is_none()
-        && args.driver.is_none()
-    {
+    if let Some(known) = known.filter(|_| args.read.is_none() && args.driver.is_none()) {
         target["like"] = json!(known);
     }
     Ok(target)
 }
 
-/// Returns the largest group of services that are alike; of several as large, the first.
-fn most_alike_services(project: &Project) -> Vec<String> {
-    let services = project.services();
-    let mut largest = Vec::new();
-    for service in &services {
-        let alike: Vec<String> =
-            services.iter().filter(|other| project.are_alike(service, other)).cloned().collect();
-        if alike.len() > largest.len() {
-            largest = alike;
-        }
+/// Says which services became nodes, and which did not.
+fn describe_services(project: &Project, nodes: &[String], ports: &[u16]) -> String {
+    let mut text = String::new();
+    for (number, (service, port)) in (1..).zip(nodes.iter().zip(ports)) {
+        text += &format!("n{number} is the service `{service}`, with clients on port {port}\n");
     }
-    largest
-}
-
-/// Returns the known target after which an image is named: `NAME` in `registry/NAME-variant:tag`.
-fn target_named_like(image: &str) -> Result<Option<String>, Failure> {
-    let without_registry = image.rsplit('/').next().unwrap_or_default();
-    let image_name = without_registry.split([':', '@', '-']).next().unwrap_or_default();
-    Ok(target::kinds()?.iter().map(|kind| kind.name()).find(|name| name == image_name))
+    for other in project.services().iter().filter(|service| !nodes.contains(service)) {
+        text += &format!("`{other}` is not a node, so no fault will hit it\n");
+    }
+    text
 }
 
 /// Returns the value of an option, or asks the user for it.
-fn or_prompt(option: &Option<String>, question: &str, example: &str) -> Result<String, Failure> {
+fn or_prompt(
+    option: &Option<String>,
+    flags: &str,
+    question: &str,
+    example: &str,
+) -> Result<String, Failure> {
     if let Some(value) = option {
         return Ok(value.clone());
     }
     if !std::io::stdin().is_terminal() {
         return Err(Failure::usage(Diagnostic::new(
-            "expected --run or --compose, and --read and --write or --driver",
-            "splitbrain init --help",
+            format!("the {} is missing", question.to_lowercase()),
+            format!("add {flags}; see `splitbrain init --help`"),
         )));
     }
 

@@ -1,6 +1,6 @@
 //! `splitbrain install`: installs stores and their drivers, without root.
 
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use indicatif::{ProgressBar, ProgressStyle};
@@ -35,7 +35,10 @@ pub(super) struct Args {
 
 pub(super) fn main(args: &Args) -> CommandResult {
     let scope = if args.driver_only { Scope::DriverOnly } else { Scope::Everything };
-    let plan = Plan::new(&load_suites(&args.names)?, scope, &target::kinds()?)?;
+    let make_plan = || -> Result<Plan, Failure> {
+        Ok(Plan::new(&load_suites(&args.names)?, scope, &target::kinds()?)?)
+    };
+    let plan = make_plan()?;
 
     if plan.steps.is_empty() {
         print("nothing to install: no driver is missing\n");
@@ -57,7 +60,7 @@ pub(super) fn main(args: &Args) -> CommandResult {
     }
 
     // The pool's own notice of a signal is about healing faults.
-    let code = with_notifying_pool(1, |_| {}, &|pool| install(&plan, pool))?;
+    let code = with_notifying_pool(1, |_| {}, &|pool| install(&plan.directory, &make_plan, pool))?;
     if code == ExitCode::Pass && !args.driver_only {
         print(&format!("next: splitbrain run {}\n", args.names[0]));
     }
@@ -93,11 +96,19 @@ fn title(number: usize, step: &Step, plan: &Plan) -> String {
 }
 
 /// Executes the steps in order, and stops at the first that fails.
-fn install(plan: &Plan, pool: &Pool) -> CommandResult {
+fn install(
+    directory: &Path,
+    make_plan: &dyn Fn() -> Result<Plan, Failure>,
+    pool: &Pool,
+) -> CommandResult {
     let spinner = spinner();
     let show_output = |line: &str| spinner.set_message(line.trim_start().to_string());
-    let mut installer = Installer::new(pool, &plan.directory, &show_output)?;
     let say = |line: String| spinner.suspend(|| print(&(line + "\n")));
+    let on_wait = || say("waiting for another `splitbrain install` to finish".to_string());
+    let mut installer = Installer::new(pool, directory, &on_wait, &show_output)?;
+
+    // The other installation may have done some of our steps.
+    let plan = &make_plan()?;
 
     say(format!("installing into {}", plan.directory.display()));
     if spinner.is_hidden() {

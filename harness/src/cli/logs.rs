@@ -59,7 +59,7 @@ pub(super) fn main(args: &Args) -> CommandResult {
         milestones,
         color: style::stdout(args.style).color,
     };
-    match listing.write(&directory, &mut BufWriter::new(io::stdout().lock())) {
+    match listing.write(&directory, &mut BufWriter::with_capacity(64 << 10, io::stdout().lock())) {
         Err(error) if error.kind() == io::ErrorKind::BrokenPipe => {}
         written => written.with_context(|| format!("cannot print the logs of {}", run.name))?,
     }
@@ -129,20 +129,25 @@ impl Listing {
         let width = self.names.values().map(String::len).max().unwrap_or(0);
         let nodes = Vec::from_iter(self.names.keys().copied());
         let mut milestones = self.milestones.iter().peekable();
-        log_index::merge(run, &nodes, |at, node, line| {
-            while let Some(milestone) = milestones.next_if(|milestone| milestone.at <= at) {
-                self.write_milestone(milestone, out)?;
+        // Thousands of lines can share a time and a node, and formatting those costs more than the rest.
+        let mut prefix = (None, String::new());
+        log_index::merge(run, &nodes, self.window.from..=self.window.to, |at, node, line| {
+            if prefix.0 != Some((at, node)) {
+                while let Some(milestone) = milestones.next_if(|milestone| milestone.at <= at) {
+                    self.write_milestone(milestone, out)?;
+                }
+                prefix = (
+                    Some((at, node)),
+                    format!("{:7.2} {:width$} | ", at.as_secs_f64(), self.names[&node]),
+                );
             }
-            if line.is_empty() || !self.window.contains(at) {
-                return Ok(());
+
+            if !line.is_empty() {
+                out.write_all(prefix.1.as_bytes())?;
+                write_printable(line, out)?;
+                out.write_all(b"\n")?;
             }
-            writeln!(
-                out,
-                "{:7.2} {:width$} | {}",
-                at.as_secs_f64(),
-                self.names[&node],
-                printable(line)
-            )
+            Ok(())
         })?;
 
         milestones.try_for_each(|milestone| self.write_milestone(milestone, out))?;
@@ -161,6 +166,14 @@ impl Listing {
         };
         let style = if self.color { color.on_default().bold() } else { Style::new() };
         writeln!(out, "{style}{:7.2} >>> {text}{style:#}", at.as_secs_f64())
+    }
+}
+
+fn write_printable(line: &[u8], out: &mut impl Write) -> io::Result<()> {
+    if line.iter().all(|byte| matches!(byte, b' '..=b'~' | b'\t')) {
+        out.write_all(line)
+    } else {
+        out.write_all(printable(line).as_bytes())
     }
 }
 

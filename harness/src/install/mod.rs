@@ -21,6 +21,8 @@ mod unpack;
 
 use std::fs::{self, File, TryLockError};
 use std::path::{Path, PathBuf};
+use std::sync::Once;
+use std::time::Duration;
 
 use anyhow::{Context as _, bail};
 use splitbrain_record::Diagnostic;
@@ -46,17 +48,19 @@ pub struct Installer<'a> {
 }
 
 impl<'a> Installer<'a> {
-    /// Creates and locks the data directory. `on_output` gets the newest line that a running tool has printed.
+    /// Creates and locks the data directory. If another installation holds the lock, it calls `on_wait` and
+    /// waits. `on_output` gets the newest line that a running tool has printed.
     ///
     /// # Errors
     ///
-    /// If the directory cannot be written, or another installation is using it.
+    /// If the directory cannot be written, or [`Interrupted`] after a signal.
     pub fn new(
         pool: &'a Pool,
         data: &Path,
+        on_wait: &dyn Fn(),
         on_output: &'a dyn Fn(&str),
     ) -> anyhow::Result<Installer<'a>> {
-        let lock = lock(data)?;
+        let lock = lock(data, pool, on_wait)?;
         let runner = Runner::new(pool, data, on_output)?;
         Ok(Installer { pool, runner, data: data.into(), on_trial: None, _lock: lock })
     }
@@ -120,7 +124,7 @@ impl Drop for Installer<'_> {
 }
 
 /// Keeps a second installer from removing the files that this one is unpacking.
-fn lock(data: &Path) -> Result<File, Diagnostic> {
+fn lock(data: &Path, pool: &Pool, on_wait: &dyn Fn()) -> anyhow::Result<File> {
     let unwritable = |error| {
         let help = "set XDG_DATA_HOME to a directory that you can write to";
         Diagnostic::new(format!("cannot write to {}: {error}", data.display()), help)
@@ -128,14 +132,17 @@ fn lock(data: &Path) -> Result<File, Diagnostic> {
     fs::create_dir_all(data).map_err(unwritable)?;
     let file = File::create(data.join("lock")).map_err(unwritable)?;
 
-    match file.try_lock() {
-        Ok(()) => Ok(file),
-        Err(TryLockError::Error(error)) => Err(unwritable(error)),
-        Err(TryLockError::WouldBlock) => Err(Diagnostic::new(
-            format!("another `splitbrain install` is writing to {}", data.display()),
-            "wait until it has finished",
-        )),
+    // We poll, because a blocking lock would ignore Ctrl-C.
+    let announcement = Once::new();
+    while !pool.signals.is_interrupted() {
+        match file.try_lock() {
+            Ok(()) => return Ok(file),
+            Err(TryLockError::Error(error)) => bail!(unwritable(error)),
+            Err(TryLockError::WouldBlock) => announcement.call_once(on_wait),
+        }
+        std::thread::sleep(Duration::from_millis(100));
     }
+    bail!(Interrupted)
 }
 
 /// Creates an empty directory, in place of what an earlier attempt has left there.

@@ -1,10 +1,33 @@
 //! The summary of `run --url`, in an operator's terms.
 
+use std::fmt;
+
 use serde::{Deserialize, Serialize};
 use splitbrain_history::Micros;
 use splitbrain_history::verdict::{AnomalyKind, Verdict};
 
 use super::{Interval, LatencyRecord};
+
+/// Where a connection string has led, according to the server.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Identity {
+    /// The server's own address or name, which differs from the URL's behind a proxy.
+    pub host: String,
+    /// The database, or the cluster's ID if the store has no databases.
+    pub database: String,
+    /// The user that we are logged in as.
+    pub user: String,
+    /// Whether the connection uses TLS.
+    pub encrypted: bool,
+}
+
+impl fmt::Display for Identity {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let Identity { host, database, user, encrypted } = self;
+        let tls = if *encrypted { "with" } else { "without" };
+        write!(f, "database {database:?} on {host}, as user {user:?}, {tls} TLS")
+    }
+}
 
 /// What a test showed about a database that the user runs.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]

@@ -39,6 +39,13 @@ pub enum Event {
         /// The shortest round trip to it.
         round_trip: Micros,
     },
+    /// The driver has logged in to a database that the user runs. Nothing has been written yet.
+    Connected {
+        /// The node that stands for the URL.
+        node: NodeId,
+        /// What the server reports.
+        identity: crate::Identity,
+    },
     /// A process of the target changed its state.
     Process {
         /// The node or sidecar.
@@ -225,6 +232,8 @@ pub enum Event {
     },
     /// The harness got no CPU for this long, up to now. Its clients, timers and proxies stood still.
     Starved(Micros),
+    /// A Kubernetes port-forward was broken for this long, up to now, so our clients could not reach a pod.
+    PortForwardBroken(Micros),
     /// A thread of a node was runnable but had no processor.
     NodeStarved {
         /// The node that waited longest.

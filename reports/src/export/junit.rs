@@ -13,7 +13,7 @@ use splitbrain_record::{Check, Expect, Outcome, Purpose, RunRecord, RunResult, S
 use crate::text::words;
 
 /// Writes a suite as JUnit XML.
-pub fn write_suite(suite: &SuiteRecord, to: impl Write) -> io::Result<()> {
+pub fn write_suite(suite: &SuiteRecord, mut to: impl Write) -> io::Result<()> {
     let mut tests = TestSuite::new(&suite.suite);
     tests.time = Some(Duration::from_micros(suite.took.0));
     tests.timestamp = suite.started.parse().ok();
@@ -34,7 +34,10 @@ pub fn write_suite(suite: &SuiteRecord, to: impl Write) -> io::Result<()> {
 
     let mut report = Report::new(&suite.suite);
     report.set_time(Duration::from_micros(suite.took.0)).add_test_suite(tests);
-    report.serialize(to).map_err(io::Error::other)
+
+    // The library removes control characters, but not the other two characters that XML 1.0 forbids.
+    let xml = report.to_string().map_err(io::Error::other)?;
+    to.write_all(xml.replace(['\u{fffe}', '\u{ffff}'], "\u{fffd}").as_bytes())
 }
 
 /// Returns the error that stands for the runs that did not take place.

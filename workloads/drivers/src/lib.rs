@@ -10,12 +10,15 @@ pub mod url;
 use std::collections::HashMap;
 use std::error::Error;
 use std::future::Future;
+use std::io::Write as _;
+use std::os::fd::AsFd as _;
 use std::sync::Arc;
 use std::time::Duration;
 
 use serde::Deserialize;
 use serde_json::{Value as Json, json};
-use tokio::io::{AsyncBufReadExt, BufReader};
+use tokio::io::{AsyncBufReadExt, AsyncRead, BufReader};
+use tokio::net::unix::pipe;
 use tokio::sync::mpsc;
 use tokio::time::{Instant, timeout_at};
 
@@ -149,6 +152,8 @@ pub enum Operation {
     Owner {
         key: String,
     },
+    /// Asks a database that the user runs for our host, database and user. See [`url::Identity`].
+    Identify {},
     /// Performs one-time setup before the first operation, such as creating a table.
     Prepare {},
     /// Removes what `Prepare` and all later operations have created in a database of the user's.
@@ -384,7 +389,9 @@ impl Route {
 pub async fn serve(store: impl Store) {
     let store = Arc::new(store);
     let mut clients = HashMap::new();
-    let mut lines = BufReader::new(tokio::io::stdin()).lines();
+    let mut lines = BufReader::new(input()).lines();
+    let (answers, unprinted) = mpsc::unbounded_channel();
+    tokio::spawn(print_answers(unprinted));
 
     while let Ok(Some(line)) = lines.next_line().await {
         let request = parse_request(&line);
@@ -393,10 +400,35 @@ pub async fn serve(store: impl Store) {
         // Each address has its own task, so that a slow operation holds up no other client.
         let client = clients.entry(request.node.clone()).or_insert_with(|| {
             let (client, requests) = mpsc::unbounded_channel();
-            tokio::spawn(serve_client(store.clone(), requests));
+            tokio::spawn(serve_client(store.clone(), requests, answers.clone()));
             client
         });
         client.send((request, deadline)).expect("a client does not end");
+    }
+}
+
+/// Returns standard input. Tokio's own `stdin` hands every read to another thread, which a pipe doesn't need.
+fn input() -> Box<dyn AsyncRead + Unpin> {
+    match std::io::stdin().as_fd().try_clone_to_owned().and_then(pipe::Receiver::from_owned_fd) {
+        Ok(pipe) => Box::new(pipe),
+        Err(_) => Box::new(tokio::io::stdin()),
+    }
+}
+
+/// Prints all responses that are ready with one write, so that Splitbrain wakes up once for them.
+async fn print_answers(mut answers: mpsc::UnboundedReceiver<Json>) {
+    let mut batch = Vec::new();
+    let mut lines = Vec::new();
+    while answers.recv_many(&mut batch, 64).await > 0 {
+        for answer in batch.drain(..) {
+            serde_json::to_writer(&mut lines, &answer).expect("a vector accepts every write");
+            lines.push(b'\n');
+        }
+        if std::io::stdout().write_all(&lines).is_err() {
+            // Splitbrain has exited.
+            std::process::exit(1);
+        }
+        lines.clear();
     }
 }
 
@@ -413,6 +445,7 @@ fn parse_request(line: &str) -> OperationRequest {
 async fn serve_client<S: Store>(
     store: Arc<S>,
     mut requests: mpsc::UnboundedReceiver<(OperationRequest, Instant)>,
+    answers: mpsc::UnboundedSender<Json>,
 ) {
     let mut connections = HashMap::new();
     while let Some((request, deadline)) = requests.recv().await {
@@ -436,7 +469,7 @@ async fn serve_client<S: Store>(
         if let Some(last) = route.last {
             answer["by"] = last.into();
         }
-        println!("{answer}");
+        answers.send(answer).ok();
     }
 }
 
@@ -534,6 +567,7 @@ fn connect_failure(error: OpError, operation: &Operation) -> OpError {
     OpError::Failed(match operation {
         // The user reads this when a cluster does not start.
         Operation::Status {}
+        | Operation::Identify {}
         | Operation::Prepare {}
         | Operation::Cleanup {}
         | Operation::Initiate { .. } => format!("cannot connect: {why}"),

@@ -5,7 +5,7 @@ use std::sync::LazyLock;
 use rustls::crypto::ring;
 use rustls::pki_types::pem::PemObject;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer};
-use rustls::{ClientConfig, RootCertStore};
+use rustls::{ClientConfig, RootCertStore, SupportedProtocolVersion};
 
 use crate::OpError;
 use crate::url::failed;
@@ -34,15 +34,19 @@ impl Files {
     pub fn config(&self) -> Result<ClientConfig, OpError> {
         let mut store = RootCertStore::empty();
         store.add_parsable_certificates(roots(self.ca.as_deref())?);
-        self.config_with(store)
+        self.config_with(store, rustls::DEFAULT_VERSIONS)
     }
 
-    /// Like [`Files::config`], with these roots.
-    pub fn config_with(&self, roots: RootCertStore) -> Result<ClientConfig, OpError> {
+    /// Like [`Files::config`], with these roots and protocol versions.
+    pub fn config_with(
+        &self,
+        roots: RootCertStore,
+        versions: &[&'static SupportedProtocolVersion],
+    ) -> Result<ClientConfig, OpError> {
         #[expect(deprecated, reason = "its post-quantum successor, aws-lc, is slow to build")]
         let provider = ring::default_provider();
         let builder = ClientConfig::builder_with_provider(provider.into());
-        let builder = builder.with_safe_default_protocol_versions()?.with_root_certificates(roots);
+        let builder = builder.with_protocol_versions(versions)?.with_root_certificates(roots);
         let Some(certificate) = &self.certificate else {
             return Ok(builder.with_no_client_auth());
         };

@@ -7,6 +7,7 @@ use std::error::Error;
 use std::future::Future;
 use std::marker::PhantomData;
 
+use serde::Serialize;
 use serde_json::{Value as Json, json};
 
 use crate::{OpError, Operation, Step, Store, Transaction, usage};
@@ -16,7 +17,19 @@ const STANDBY: &str = "this server is a standby or read-only";
 /// Leaves room for a suffix in PostgreSQL's identifiers of 63 bytes.
 const NAME_LENGTH_MAX: usize = 48;
 
-/// A connection to a database of the user's.
+/// Where a connection has ended up, according to the server. Splitbrain prints it before the first write.
+#[derive(Serialize)]
+pub struct Identity {
+    /// The server's own address or name, which differs from the URL's behind a proxy.
+    pub host: String,
+    /// The database, or the cluster's ID if the store has no databases.
+    pub database: String,
+    pub user: String,
+    /// Whether the connection uses TLS.
+    pub encrypted: bool,
+}
+
+/// A connection to a database that the user runs.
 pub trait Database: Sized + Send + 'static {
     /// Connects and logs in. It must not write.
     fn connect(url: &str, name: &str) -> impl Future<Output = Result<Self, OpError>> + Send;
@@ -25,6 +38,9 @@ pub trait Database: Sized + Send + 'static {
     fn is_closed(&self) -> bool {
         false
     }
+
+    /// Asks the server who and where we are. It must not write.
+    fn identify(&mut self) -> impl Future<Output = Result<Identity, OpError>> + Send;
 
     /// Fails with [`standby`] unless the server accepts writes. It must not write.
     fn require_primary(&mut self) -> impl Future<Output = Result<(), OpError>> + Send;
@@ -85,6 +101,16 @@ pub fn variable(name: &str) -> Option<String> {
 /// store's own client reads.
 pub fn password(usual: &str) -> Option<String> {
     variable("SPLITBRAIN_PASSWORD").or_else(|| variable(usual))
+}
+
+/// Fails if any of these variables is set. They change where or how securely the store's own client connects.
+pub fn refuse_variables(names: &[&str]) -> Result<(), OpError> {
+    match names.iter().find(|name| variable(name).is_some_and(|value| value != "false")) {
+        Some(name) => {
+            Err(OpError::Failed(format!("Splitbrain cannot honor the variable {name}; unset it")))
+        }
+        None => Ok(()),
+    }
 }
 
 /// Returns the refusal of a server that accepts no writes. It closes the connection, because behind a
@@ -160,6 +186,7 @@ impl<D: Database> Connection<D> {
                 let role = if self.is_primary().await? { "primary" } else { "standby" };
                 return Ok(json!({ "role": role }));
             }
+            Operation::Identify {} => return Ok(json!(self.database.identify().await?)),
             Operation::Prepare {} => {
                 if self.is_primary().await? {
                     self.database.create().await?;

@@ -143,9 +143,9 @@ fn around(
     let mut excerpt = LogExcerpt::default();
 
     // A run against an external cluster has no logs.
-    _ = log_index::merge(&run.directory, nodes, |at, node, line| {
+    _ = log_index::merge(&run.directory, nodes, Micros(0)..=until, |at, node, line| {
         let line = String::from_utf8_lossy(line);
-        if !line.is_empty() && at <= until {
+        if !line.is_empty() {
             excerpt.add(at, node, &line, is_event(at, &line));
         }
         Ok(())

@@ -177,7 +177,7 @@ fn usual_address(
 ) -> anyhow::Result<Option<SocketAddr>> {
     let description = target.description();
     let is_local_node = description.has_own_processes() && target.is_node(node);
-    let Some(port) = description.containers.client_port.filter(|_| is_local_node) else {
+    let Some(port) = description.containers.client_port(node).filter(|_| is_local_node) else {
         return Ok(None);
     };
 

@@ -5,12 +5,14 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use anyhow::bail;
+use serde_json::json;
 use splitbrain_history::operation::NodeId;
-use splitbrain_record::Diagnostic;
+use splitbrain_record::{Diagnostic, Event, Identity};
 use tokio::time::{Instant, sleep};
 
 use super::Cluster;
 use crate::interface::Testbed as _;
+use crate::results::secret;
 use crate::target::client::driver::Driver;
 
 const RETRY_PAUSE: Duration = Duration::from_millis(250);
@@ -37,6 +39,9 @@ impl Cluster {
                     "check the address, the login and the certificate",
                 ));
             }
+            if let Some(identity) = self.identify(node).await {
+                self.events.emit(Event::Connected { node, identity });
+            }
         }
 
         self.own_tables.0.store(true, Ordering::Relaxed);
@@ -51,6 +56,14 @@ impl Cluster {
         }
 
         self.await_own_tables().await
+    }
+
+    /// Asks the server where a URL has led. A driver of the user's own may not support that.
+    async fn identify(&self, node: NodeId) -> Option<Identity> {
+        let (driver, address) = (self.topology.driver.as_ref()?, self.topology.nodes[&node].client);
+        let response =
+            driver.query(address, "identify", json!({}), self.timeouts().status).await.ok()?;
+        serde_json::from_str(&secret::masked(&response.text)).ok()
     }
 
     /// Waits until every node has the tables or keys. A standby that is promoted without them could answer

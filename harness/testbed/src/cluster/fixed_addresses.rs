@@ -110,7 +110,7 @@ impl Cluster {
 
     /// Returns the description's `client-port`, with the address of the first node.
     fn usual_port(&self) -> Option<(u16, SocketAddr)> {
-        let port = self.target.description().containers.client_port?;
+        let port = self.target.description().containers.client_port(NodeId(1))?;
         Some((port, self.topology.nodes[&self.topology.first()].client))
     }
 

@@ -10,6 +10,7 @@ mod addresses;
 pub mod agent;
 mod assertions;
 mod engine;
+pub mod guess;
 mod host;
 mod links;
 mod message;

@@ -30,7 +30,7 @@ const NETWORK_KEYS: [&str; 8] = [
 const SWITCH: &str = "switch";
 
 /// A Compose file in canonical form.
-pub struct Project(Json);
+pub struct Project(pub(super) Json);
 
 /// A service that is a node or a dependency.
 pub(super) struct Member {
@@ -39,6 +39,8 @@ pub(super) struct Member {
     pub(super) service: String,
     /// The address on this machine at which clients reach a node.
     pub(super) client: Option<SocketAddr>,
+    /// The port in the container, if the suite gives it.
+    pub(super) client_port: Option<u16>,
 }
 
 /// What distinguishes the project of one run.
@@ -50,7 +52,6 @@ pub(super) struct RunProject<'a> {
     pub(super) image: &'a str,
     pub(super) program: &'a str,
     pub(super) members: &'a [Member],
-    pub(super) client_port: Option<u16>,
 }
 
 impl RunProject<'_> {
@@ -69,7 +70,8 @@ impl RunProject<'_> {
 struct ProgramSignature<'a> {
     /// The image without its tag or digest.
     image: &'a str,
-    /// The first two words of the command, each up to any `=`.
+    /// The program and its subcommand: at most two words, up to the first option. A seed and the nodes that
+    /// join it differ only in their options.
     words: Vec<&'a str>,
     /// The ports, if the command may be a shell script.
     ports: Option<Vec<u16>>,
@@ -118,26 +120,46 @@ impl Project {
     }
 
     /// Returns whether two services look like members of one cluster: they have the same image in any
-    /// version, and their commands begin with the same two words.
+    /// version, and run the same program and subcommand.
     pub fn are_alike(&self, first: &str, second: &str) -> bool {
         self.signature(first) == self.signature(second)
     }
 
-    fn signature(&self, name: &str) -> ProgramSignature<'_> {
-        // A colon before the last slash belongs to the port of a registry.
-        let versioned = self.image(name);
-        let last_part = versioned.rsplit('/').next().unwrap_or_default();
+    /// Returns a service's image without its tag or digest.
+    pub(super) fn unversioned_image(&self, service: &str) -> &str {
+        // A colon before the last slash belongs to a registry's port.
+        let image = self.image(service);
+        let last_part = image.rsplit('/').next().unwrap_or_default();
         let version_length = last_part.find([':', '@']).map_or(0, |at| last_part.len() - at);
-        let image = &versioned[..versioned.len() - version_length];
+        &image[..image.len() - version_length]
+    }
 
+    /// Returns the words of a service's entrypoint and command.
+    pub(super) fn command(&self, service: &str) -> impl Iterator<Item = &str> {
+        let service = &self.0["services"][service];
+        items(&service["entrypoint"]).chain(items(&service["command"])).filter_map(Json::as_str)
+    }
+
+    /// Returns whether a service's command, variables or mounted files might move its port.
+    pub(super) fn may_set_port(&self, name: &str) -> bool {
         let service = &self.0["services"][name];
-        let command = items(&service["entrypoint"]).chain(items(&service["command"]));
-        let words: Vec<&str> =
-            command.filter_map(|word| word.as_str()?.split('=').next()).take(2).collect();
+        let settings =
+            format!("{} {}", Vec::from_iter(self.command(name)).join(" "), service["environment"]);
+        ["port", "listen", "addr", ".conf", ".cnf"]
+            .iter()
+            .any(|hint| settings.to_lowercase().contains(hint))
+    }
+
+    fn signature(&self, name: &str) -> ProgramSignature<'_> {
+        let words = self.command(name).take_while(|word| !word.starts_with('-')).take(2).collect();
 
         // Any program can be behind `sh -c`.
-        let ports = if words.contains(&"-c") { Some(self.ports(name)) } else { None };
-        ProgramSignature { image, words, ports }
+        let is_script = self.command(name).nth(1).is_some_and(|word| ["-c", "-ec"].contains(&word));
+        ProgramSignature {
+            image: self.unversioned_image(name),
+            words,
+            ports: is_script.then(|| self.ports(name)),
+        }
     }
 
     /// Returns the TCP ports in the container that a service publishes, or else those that it exposes.
@@ -243,7 +265,7 @@ impl Project {
             agent["ports"] = json!([{
                 "host_ip": client.ip(),
                 "published": client.port().to_string(),
-                "target": self.client_port(&member.service, run.client_port)?,
+                "target": self.client_port(&member.service, member.client_port)?,
             }]);
         }
         Ok(agent)
@@ -413,9 +435,10 @@ mod tests {
 
     fn derive(model: Json) -> anyhow::Result<Json> {
         let client = Some(([127, 1, 2, 3], 4000).into());
-        let members = &[Member { node: "n1".into(), service: "kv".into(), client }];
+        let members =
+            &[Member { node: "n1".into(), service: "kv".into(), client, client_port: None }];
         let (name, creator, image, program) = ("run", "us", "agent", "/splitbrain");
-        let run = RunProject { name, creator, image, program, members, client_port: None };
+        let run = RunProject { name, creator, image, program, members };
         Ok(Project(model).derive(&run)?.model)
     }
 

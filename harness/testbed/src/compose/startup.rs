@@ -30,7 +30,6 @@ pub(super) struct ProjectPlan {
     /// The value of [`engine::LABEL`].
     pub(super) creator: String,
     members: Vec<Member>,
-    client_port: Option<u16>,
 }
 
 /// A project whose agents run.
@@ -52,7 +51,13 @@ impl ProjectPlan {
             // A status may name the leader by its service.
             topology.learn(service.clone(), node);
             let client = if node.0 <= target.nodes() { Some(endpoints.client) } else { None };
-            members.push(Member { node: node.to_string(), service: service.clone(), client });
+            let client_port = containers.client_port(node);
+            members.push(Member {
+                node: node.to_string(),
+                service: service.clone(),
+                client,
+                client_port,
+            });
         }
 
         Ok(ProjectPlan {
@@ -61,7 +66,6 @@ impl ProjectPlan {
             name: topology.token.clone(),
             creator: engine::creator()?,
             members,
-            client_port: containers.client_port,
         })
     }
 
@@ -101,7 +105,6 @@ impl ProjectPlan {
             image: &image,
             program: &program.to_string_lossy(),
             members: &self.members,
-            client_port: self.client_port,
         };
         project.derive(&run).with_context(|| format!("cannot use {}", self.file))
     }

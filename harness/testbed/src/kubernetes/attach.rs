@@ -8,6 +8,9 @@ use std::process::{Command, Stdio};
 use std::time::Duration;
 
 use anyhow::{Context as _, bail, ensure};
+use object::Endianness;
+use object::elf::{DT_SONAME, FileHeader64};
+use object::read::elf::{Dyn as _, FileHeader as _};
 use splitbrain_record::Diagnostic;
 use tokio::task::spawn_blocking;
 
@@ -162,11 +165,19 @@ fn upload(kubectl: &Kubectl, pod: &str, container: &str) -> anyhow::Result<()> {
     Ok(())
 }
 
-/// Returns the name under which the loader looks for a library: `libgcc_s.so.1` for `libgcc_s-14.so.1`.
+/// Returns the name under which the loader looks for a library, or `None` for any other file.
+///
+/// That is often a link to the mapped file: up to glibc 2.33, `libc.so.6` points to `libc-2.31.so`.
 fn library_name(path: &Path) -> Option<String> {
-    let (stem, version) = path.file_name()?.to_str()?.split_once(".so.")?;
-    let stem = if stem.starts_with("ld-") { stem } else { stem.split('-').next()? };
-    Some(format!("{stem}.so.{}", version.split('.').next()?))
+    let bytes = std::fs::read(path).ok().filter(|_| path.to_string_lossy().contains(".so"))?;
+    let file = FileHeader64::<Endianness>::parse(&*bytes).ok()?;
+    let endian = file.endian().ok()?;
+    let sections = file.sections(endian, &*bytes).ok()?;
+
+    let (entries, strings) = sections.dynamic(endian, &*bytes).ok()??;
+    let strings = sections.strings(endian, &*bytes, strings).ok()?;
+    let soname = entries.iter().find(|entry| entry.tag(endian) == DT_SONAME)?;
+    String::from_utf8(soname.string(endian, strings).ok()?.to_vec()).ok()
 }
 
 /// Uses `kubectl exec`, which closes the agent's input when it dies. `kubectl debug -i` does not.
@@ -184,4 +195,22 @@ async fn connect(
 
 async fn greet(connection: Connection<PodCall>) -> anyhow::Result<Agent> {
     Ok(Agent { api_server: connection.call(PodCall::Begin).await?, connection })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_library_is_named_by_its_soname_and_not_by_its_file() {
+        let maps = std::fs::read_to_string("/proc/self/maps").unwrap();
+        let libc = maps
+            .split_whitespace()
+            .find(|path| path.contains("/libc.so") || path.contains("/libc-"));
+        let directory = tempfile::tempdir().unwrap();
+        let old_style = directory.path().join("libc-2.31.so");
+        std::fs::copy(libc.unwrap(), &old_style).unwrap();
+
+        assert_eq!(library_name(&old_style).as_deref(), Some("libc.so.6"));
+    }
 }

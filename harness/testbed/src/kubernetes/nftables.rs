@@ -169,14 +169,24 @@ fn peer_is(chain: Chain, peer: IpAddr) -> Bytes {
     .concat()
 }
 
-/// `tcp flags != syn`
+/// `tcp flags & (syn | ack) != syn`. A SYN can have other flags too, such as those for ECN.
 fn is_established() -> Bytes {
+    const SYN: u8 = 0x02;
+    const ACK: u8 = 0x10;
     [
         meta_is(libc::NFT_META_L4PROTO, libc::IPPROTO_TCP),
         load(libc::NFT_PAYLOAD_TRANSPORT_HEADER, 13, 1),
-        compare(libc::NFT_CMP_NEQ, &[2]),
+        mask(SYN | ACK),
+        compare(libc::NFT_CMP_NEQ, &[SYN]),
     ]
     .concat()
+}
+
+/// `& BITS`, for a value of one byte.
+fn mask(bits: u8) -> Bytes {
+    let [source, destination] = [1, 2].map(|kind| number(kind, libc::NFT_REG_1));
+    let [and, xor] = [(4, bits), (5, 0)].map(|(kind, byte)| nested(kind, &[attribute(1, &[byte])]));
+    expression("bitwise", &[source, destination, number(3, 1), and, xor])
 }
 
 /// `meta KEY VALUE`

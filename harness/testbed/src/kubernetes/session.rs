@@ -260,7 +260,7 @@ impl Container {
                 // Our own outage must not count as the store's.
                 if is_broken {
                     events.emit(Event::Note(format!("restarted the port-forward to {}", self.pod)));
-                    events.emit(Event::Starved(micros(last_worked.elapsed())));
+                    events.emit(Event::PortForwardBroken(micros(last_worked.elapsed())));
                 }
                 spawn_blocking(move || lines.map_while(Result::ok).count()).await?;
 

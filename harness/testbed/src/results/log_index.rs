@@ -11,6 +11,7 @@
 use std::collections::BTreeMap;
 use std::fs::File;
 use std::io::{self, BufRead as _, BufReader, Read as _, Write as _};
+use std::ops::RangeInclusive;
 use std::path::Path;
 use std::sync::mpsc::{self, RecvTimeoutError};
 use std::thread::{self, JoinHandle};
@@ -91,7 +92,8 @@ impl Drop for Indexer {
     }
 }
 
-/// Calls `visit` with each log line of `nodes` in time order, without its newline. Needs constant memory.
+/// Calls `visit` in time order with each line that `nodes` logged during `period`, without its newline. It
+/// needs constant memory, and doesn't read the logs outside the period.
 ///
 /// # Errors
 ///
@@ -99,6 +101,7 @@ impl Drop for Indexer {
 pub fn merge(
     run: &RunDirectory,
     nodes: &[NodeId],
+    period: RangeInclusive<Micros>,
     mut visit: impl FnMut(Micros, NodeId, &[u8]) -> io::Result<()>,
 ) -> io::Result<()> {
     let mut index = BufReader::new(nofollow::open(&run.log_index(), Access::Read)?).lines();
@@ -121,6 +124,12 @@ pub fn merge(
         // A killed harness can leave half an entry.
         let Some((at, node, log, length)) = parse_entry(&entry?) else { continue };
         let Some(reader) = readers.get_mut(&(node, log)) else { continue };
+        if at < *period.start() {
+            reader.skip_to(length)?;
+        } else if at > *period.end() {
+            break;
+        }
+
         while reader.position < length && reader.read_line(&mut line)? {
             visit(at, node, line.trim_ascii_end())?;
         }
@@ -142,12 +151,22 @@ struct LogReader {
 
 impl LogReader {
     fn open(path: &Path) -> io::Result<LogReader> {
-        let mut file = BufReader::new(nofollow::open(path, Access::Read)?);
+        let mut file = BufReader::with_capacity(64 << 10, nofollow::open(path, Access::Read)?);
         let position = logs::trimmed_bytes(file.fill_buf()?);
         if position.is_some() {
             file.skip_until(b'\n')?;
         }
         Ok(LogReader { file, position: position.unwrap_or(0) })
+    }
+
+    /// Skips all lines that start before the offset `length`.
+    fn skip_to(&mut self, length: u64) -> io::Result<()> {
+        if self.position < length {
+            self.file.seek_relative((length - 1 - self.position) as i64)?;
+            self.position = length - 1;
+            self.read_line(&mut Vec::new())?;
+        }
+        Ok(())
     }
 
     /// Returns `false` at the end of the file.
@@ -176,12 +195,18 @@ mod tests {
         let index = "log-index 1\n1 n2 stderr.log 4\n2 n1 stdout.log 6\n3 n2 stderr.log 8\n4 n1 stdout.log 11\n5 n";
         fs::write(run.log_index(), index).unwrap();
 
-        let mut lines = Vec::new();
-        merge(&run, &Vec::from_iter(NodeId::first(3)), |at, node, line| {
-            lines.push(format!("{} {node} {}", at.0, String::from_utf8_lossy(line)));
-            Ok(())
-        })
-        .unwrap();
-        assert_eq!(lines, ["2 n1 one", "2 n1 two", "3 n2 new", "4 n1 end"]);
+        let between = |from, to| {
+            let mut lines = Vec::new();
+            let nodes = Vec::from_iter(NodeId::first(3));
+            merge(&run, &nodes, Micros(from)..=Micros(to), |at, node, line| {
+                lines.push(format!("{} {node} {}", at.0, String::from_utf8_lossy(line)));
+                Ok(())
+            })
+            .unwrap();
+            lines
+        };
+        assert_eq!(between(0, 9), ["2 n1 one", "2 n1 two", "3 n2 new", "4 n1 end"]);
+        assert_eq!(between(3, 4), ["3 n2 new", "4 n1 end"]);
+        assert_eq!(between(3, 3), ["3 n2 new"]);
     }
 }

@@ -1,19 +1,21 @@
-//! Values that a description takes from the environment with `{env.NAME}`, and how they are kept out of
-//! messages and files.
+//! Keeps secrets out of messages and saved files.
 //!
-//! Plans hold the name, never the value. But a store or a command can print what it was given, so foreign
-//! text passes through [`masked`], and the files of a run through [`erase`].
+//! A secret is a value that a suite reads with `{env.NAME}`, or an inherited variable whose name marks it as
+//! one, such as `API_TOKEN`. Plans hold the name, never the value. But a store or a command can print what it
+//! was given, so their output passes through [`masked`], and a run's files pass through [`erase`].
 
 use std::collections::BTreeMap;
+use std::ffi::OsString;
 use std::fs::{File, Permissions};
 use std::io;
+use std::ops::Range;
 use std::os::unix::fs::{FileExt as _, PermissionsExt as _};
 use std::path::Path;
+use std::sync::LazyLock;
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD as BASE64;
 use parking_lot::RwLock;
-use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
 
 use super::nofollow::{Access, Dir};
 
@@ -23,8 +25,23 @@ const LENGTH_MIN: usize = 4;
 /// Bytes of a file that are searched at a time.
 const CHUNK: usize = 1 << 20;
 
-/// Maps each encoding of each value that this process has read to the name of its variable.
-static SPELLINGS: RwLock<BTreeMap<String, String>> = RwLock::new(BTreeMap::new());
+/// The last word in the name of a variable that holds a secret, as in `MYSQL_PWD` or `PGPASSWORD`.
+const SECRET_SUFFIXES: [&str; 9] =
+    ["TOKEN", "SECRET", "PASSWORD", "PASSWD", "PASSPHRASE", "_PASS", "_PWD", "_AUTH", "_KEY"];
+
+/// Maps each spelling of each secret to the name of its variable.
+static SPELLINGS: LazyLock<RwLock<BTreeMap<String, String>>> = LazyLock::new(|| {
+    let text = |(name, value): (OsString, OsString)| {
+        Some((name.into_string().ok()?, value.into_string().ok()?))
+    };
+    let secrets =
+        std::env::vars_os().filter_map(text).filter(|(name, value)| looks_secret(name, value));
+    RwLock::new(
+        secrets
+            .flat_map(|(name, value)| spell(&value).map(move |form| (form, name.clone())))
+            .collect(),
+    )
+});
 
 /// The variables that [`define`] has set. A process with threads cannot change its own environment.
 static DEFINED: RwLock<BTreeMap<String, String>> = RwLock::new(BTreeMap::new());
@@ -58,43 +75,114 @@ pub fn read(name: &str) -> Result<String, String> {
     Ok(value)
 }
 
-/// Masks a value from now on, as if it were that of the variable `name`.
+/// Treats `value` as a secret, and prints it as `{env.NAME}` from now on.
 pub fn remember(name: &str, value: &str) {
-    let is_known = || SPELLINGS.read().contains_key(value);
-    if value.len() < LENGTH_MIN || is_known() {
-        return;
+    let is_known = SPELLINGS.read().contains_key(value);
+    if !is_known {
+        SPELLINGS.write().extend(spell(value).map(|spelling| (spelling, name.to_string())));
     }
-
-    // The encodings that templates apply.
-    let json = serde_json::Value::from(value).to_string();
-    let spellings = [
-        value.to_string(),
-        json[1..json.len() - 1].to_string(),
-        BASE64.encode(value),
-        utf8_percent_encode(value, NON_ALPHANUMERIC).to_string(),
-        value.replace('\'', r"'\''"),
-    ];
-    let named = spellings.map(|spelling| (spelling, name.to_string()));
-    SPELLINGS.write().extend(named);
 }
 
-/// Returns the encodings, each with the name of its variable. The longest is first, because one value
-/// can be a part of another.
+/// Returns whether an inherited variable should be masked although no suite names it.
+fn looks_secret(name: &str, value: &str) -> bool {
+    let name = name.to_uppercase();
+    let is_marked = SECRET_SUFFIXES.iter().any(|suffix| name.ends_with(suffix))
+        || name.split('_').any(|word| SECRET_SUFFIXES[..3].contains(&word));
+
+    // With POSTGRES_PASSWORD=postgres or TOKEN_TTL=3600, masking would mangle every log and data file.
+    let is_word = value.len() < 12 && value.chars().all(|c| c.is_ascii_alphabetic());
+    let is_number = value.len() < 8 && value.chars().all(|c| c.is_ascii_digit());
+    let is_file = value.starts_with('/') && Path::new(value).exists();
+    is_marked && !is_word && !is_number && !is_file
+}
+
+/// Returns the forms in which programs print a value. [`find`] also sees through their URL escapes.
+fn spell(value: &str) -> impl Iterator<Item = String> + use<> {
+    let json = serde_json::Value::from(value).to_string();
+    let mut spellings = vec![
+        value.to_string(),
+        json[1..json.len() - 1].to_string(),
+        value.replace('\'', r"'\''"),
+        BASE64.encode(value),
+    ];
+
+    // In a Basic authentication header the value follows a user name, so it can start at any of three offsets
+    // in a Base64 group. Leave out the characters at both ends that also depend on its neighbors.
+    for offset in 0..3_usize {
+        let encoded = BASE64.encode(" ".repeat(offset) + value);
+        let inner = encoded.get((offset * 8).div_ceil(6)..(offset + value.len()) * 8 / 6);
+        spellings.extend(inner.map(String::from));
+    }
+
+    let is_long_enough = value.len() >= LENGTH_MIN;
+    spellings.into_iter().filter(move |_| is_long_enough)
+}
+
+/// Returns the spellings, each with its variable's name. The longest is first, because one secret can contain
+/// another.
 fn spellings() -> Vec<(String, String)> {
     let mut all: Vec<_> = SPELLINGS.read().clone().into_iter().collect();
     all.sort_by_key(|(spelling, _)| std::cmp::Reverse(spelling.len()));
     all
 }
 
-/// The text with `{env.NAME}` in place of each value that was read. Call it before the text is shortened
-/// or changed.
-pub fn masked(text: &str) -> String {
-    spellings().iter().fold(text.to_string(), |text, (spelling, name)| {
-        text.replace(spelling, &format!("{{env.{name}}}"))
-    })
+/// Returns where `spelling` occurs in `text`. Every URL encoder escapes a different set of characters, so any
+/// character but a letter or digit may appear as `%XX`.
+fn find(text: &[u8], spelling: &str) -> Vec<Range<usize>> {
+    let spelling = spelling.as_bytes();
+    let literal = spelling.iter().take_while(|byte| byte.is_ascii_alphanumeric()).count();
+    let starts: Vec<usize> = match literal {
+        0 => memchr::memchr2_iter(spelling[0], b'%', text).collect(),
+        _ => memchr::memmem::find_iter(text, &spelling[..literal]).collect(),
+    };
+
+    let mut found: Vec<Range<usize>> = Vec::new();
+    for start in starts {
+        let overlaps = found.last().is_some_and(|last| start < last.end);
+        if !overlaps && let Some(length) = match_escaped(&text[start..], spelling) {
+            found.push(start..start + length);
+        }
+    }
+    found
 }
 
-/// Overwrites each value that was read with asterisks, in these files of a directory and in all files
+/// Returns the length of the prefix of `text` that decodes to `wanted`, if there is one.
+fn match_escaped(text: &[u8], wanted: &[u8]) -> Option<usize> {
+    if text.starts_with(wanted) {
+        return Some(wanted.len());
+    }
+
+    let mut at = 0;
+    for &byte in wanted {
+        let escape = || format!("%{byte:02x}");
+        let next = *text.get(at)?;
+        if next == b'%'
+            && text
+                .get(at..at + 3)
+                .is_some_and(|three| three.eq_ignore_ascii_case(escape().as_bytes()))
+        {
+            at += 3;
+        } else if next == byte || (next, byte) == (b'+', b' ') {
+            at += 1;
+        } else {
+            return None;
+        }
+    }
+    Some(at)
+}
+
+/// Returns `text` with `{env.NAME}` in place of each secret. Call it before you shorten or change the text.
+pub fn masked(text: &str) -> String {
+    let mut text = text.to_string();
+    for (spelling, name) in spellings() {
+        for range in find(text.as_bytes(), &spelling).into_iter().rev() {
+            text.replace_range(range, &format!("{{env.{name}}}"));
+        }
+    }
+    text
+}
+
+/// Overwrites each secret with asterisks, in these files of a directory and in all files
 /// below these subdirectories. It follows no link, and a name that does not exist is no error.
 ///
 /// # Errors
@@ -142,15 +230,14 @@ fn erase_in_directory(
 fn erase_in_file(directory: &Dir, name: &Path, spellings: &[String]) -> io::Result<()> {
     let file = directory.file(name, Access::Read)?;
 
-    // Chunks overlap, so that a value on a border is found.
-    let mut chunk = vec![0; CHUNK + spellings[0].len()];
-    for offset in (0..file.metadata()?.len()).step_by(CHUNK) {
+    // Chunks overlap, so that we find a secret on a border even if all of its bytes are escaped.
+    let size = file.metadata()?.len();
+    let mut chunk = vec![0; (CHUNK + 3 * spellings[0].len()).min(size as usize)];
+    for offset in (0..size).step_by(CHUNK) {
         let length = file.read_at(&mut chunk, offset)?;
-        for spelling in spellings {
-            for at in memchr::memmem::find_iter(&chunk[..length], spelling) {
-                let writable = reopen_for_update(directory, name, &file)?;
-                writable.write_all_at(&vec![b'*'; spelling.len()], offset + at as u64)?;
-            }
+        for range in spellings.iter().flat_map(|spelling| find(&chunk[..length], spelling)) {
+            let writable = reopen_for_update(directory, name, &file)?;
+            writable.write_all_at(&vec![b'*'; range.len()], offset + range.start as u64)?;
         }
     }
     Ok(())
@@ -180,6 +267,32 @@ mod tests {
         remember("ONE", "1");
         let text = r#"1 pa"ss/wo rd "pa\"ss/wo rd" ?p=pa%22ss%2Fwo%20rd cGEic3Mvd28gcmQ="#;
         assert_eq!(masked(text), r#"1 {env.WORD} "{env.WORD}" ?p={env.WORD} {env.WORD}"#);
+    }
+
+    #[test]
+    fn any_url_escaping_and_a_basic_header_are_masked() {
+        remember("PASS", "s3cr3t-p@ss w!");
+        for escaped in ["s3cr3t-p%40ss%20w%21", "s3cr3t%2dp%40ss+w!"] {
+            assert_eq!(masked(&format!("?p={escaped}&q")), "?p={env.PASS}&q");
+        }
+        for user in ["ab", "abc", "root"] {
+            let header = masked(&BASE64.encode(format!("{user}:s3cr3t-p@ss w!")));
+            assert!(header.replace("{env.PASS}", "").len() <= 10, "{header}");
+        }
+    }
+
+    #[test]
+    fn an_inherited_variable_is_secret_if_its_name_says_so_and_its_value_is_unusual() {
+        for name in
+            ["TOKEN", "PGPASSWORD", "AWS_SECRET_ACCESS_KEY", "TOKEN_PROD", "npm_config__auth"]
+        {
+            assert!(looks_secret(name, "hunter2"), "{name}");
+        }
+        for (name, value) in
+            [("PWD", "/a"), ("PGPASSWORD", "postgres"), ("TOKEN_TTL", "3600"), ("TOKEN_DIR", "/")]
+        {
+            assert!(!looks_secret(name, value), "{name}");
+        }
     }
 
     #[test]

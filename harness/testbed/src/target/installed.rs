@@ -226,7 +226,7 @@ pub fn drivers_in(data: &Path) -> PathBuf {
 /// Returns the store's name if `program` is a shipped driver: `NAME` for `splitbrain-NAME`.
 pub fn shipped_driver(program: &str) -> Option<&str> {
     let name = program.strip_prefix(DRIVER_PREFIX)?;
-    embedded::text(&format!("drivers/src/bin/{name}.rs")).map(|_| name)
+    embedded::text(&format!("drivers/src/bin/{name}/main.rs")).map(|_| name)
 }
 
 /// Returns the path of a shipped driver that `splitbrain install` has built.

@@ -66,7 +66,7 @@ fn missed_recovery(
         }
         Some(starved) => {
             let starved = units::duration(starved);
-            let why = format!("{what}, but the machine was overloaded for {starved}");
+            let why = format!("{what}, but {} for {starved}", run.starvation().cause());
             run.unknown(Cause::Imprecise, &why)
         }
         None => run.too_slow(&what),

@@ -72,7 +72,7 @@ fn hidden_doubts(run: &Facts<'_>) -> String {
     let mut text = String::new();
     let starved = run.starvation().within(run.load());
     if starved >= OUTAGE_MIN {
-        text += &format!("; the machine was overloaded for {}", units::duration(starved));
+        text += &format!("; {} for {}", run.starvation().cause(), units::duration(starved));
     }
     if let Some(backoff) = run.faults.iter().filter_map(|fault| fault.backoff).max() {
         text += &format!("; TCP backed off for up to {}", units::duration(backoff));

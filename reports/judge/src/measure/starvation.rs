@@ -21,7 +21,7 @@ struct Period {
 impl Period {
     fn from_event(record: &EventRecord) -> Option<Period> {
         let (starved, length) = match record.event {
-            Event::Starved(length) => (length, length),
+            Event::Starved(length) | Event::PortForwardBroken(length) => (length, length),
             Event::NodeStarved { waited, during, .. } => (waited, during),
             _ => return None,
         };
@@ -43,15 +43,28 @@ pub struct Starvation {
     periods: Vec<Period>,
     /// The length of the longest.
     longest: Micros,
+    /// Whether a broken port-forward caused any of them.
+    has_broken_forward: bool,
 }
 
 impl Starvation {
+    /// Says what held us up, as the start of a sentence that ends in "for 3 s".
+    pub fn cause(&self) -> &'static str {
+        if self.has_broken_forward {
+            "our port-forward was broken or the machine was overloaded"
+        } else {
+            "the machine was overloaded"
+        }
+    }
+
     /// Collects the periods that end after `since`.
     pub fn from_events(events: &[EventRecord], since: Micros) -> Starvation {
         let later = events.iter().filter(|record| record.us > since);
-        let periods: Vec<Period> = later.filter_map(Period::from_event).collect();
+        let periods: Vec<Period> = later.clone().filter_map(Period::from_event).collect();
         let longest = periods.iter().map(|period| period.window.length()).max();
-        Starvation { periods, longest: longest.unwrap_or_default() }
+        let has_broken_forward =
+            later.into_iter().any(|record| matches!(record.event, Event::PortForwardBroken(_)));
+        Starvation { periods, longest: longest.unwrap_or_default(), has_broken_forward }
     }
 
     /// Returns the starved time within a wait that timed out, if it is enough that the store may have

@@ -52,7 +52,7 @@ pub struct Counterexample {
     pub is_minimal: bool,
 }
 
-/// The limit on calls examined for one counterexample over all attempts, about a second of work.
+/// The limit on calls and configurations examined for one counterexample over all attempts, about a second of work.
 const EFFORT_MAX: usize = 2_000_000;
 
 /// The number of nearest anchors that are tried. Beyond them, one is tried at each power of two.
@@ -142,7 +142,7 @@ struct Context<'c, M: Model + ?Sized> {
     calls: &'c [CallOf<M>],
     /// The calls of the illegal partition, in order of invocation.
     part: &'c [usize],
-    /// The number of calls examined so far.
+    /// The number of calls and configurations examined so far.
     effort: &'c Cell<usize>,
     /// The budget of each search.
     budget: Budget<'c>,
@@ -329,7 +329,7 @@ pub(super) fn refute_near<M: Model + ?Sized>(
         let Some(initial) = context.revealed_state(anchor) else { continue };
         let (nearby, indices) = between(context, Some(anchor), until);
         let all: Vec<usize> = (0..nearby.len()).collect();
-        if let Some(dead_end) = refute(model, &nearby, &all, initial, budget) {
+        if let Some(dead_end) = refute(model, &nearby, &all, initial, budget, context.effort) {
             return Some(dead_end.with_original_indices(&indices));
         }
     }
@@ -444,8 +444,9 @@ impl<'c, M: Model + ?Sized> Refutation<'c, M> {
     fn is_impossible(&mut self, kept: &[usize]) -> bool {
         self.context.effort.update(|effort| effort + kept.len());
 
-        let Context { model, budget, .. } = self.context;
-        let Some(dead_end) = refute(model, &self.calls, kept, self.initial(), budget) else {
+        let Context { model, budget, effort, .. } = self.context;
+        let Some(dead_end) = refute(model, &self.calls, kept, self.initial(), budget, effort)
+        else {
             return false;
         };
         self.dead_end = dead_end;

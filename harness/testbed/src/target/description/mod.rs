@@ -44,7 +44,7 @@ use splitbrain_record::{Invariant, Leaders, Restart};
 
 pub use self::admin::Administration;
 pub use self::client::{ClientSpec, Routing};
-pub use self::containers::Containers;
+pub use self::containers::{ClientPort, Containers};
 pub use self::external::External;
 pub use self::general::{General, Quantity, Setting};
 pub use self::kubernetes::Kubernetes;

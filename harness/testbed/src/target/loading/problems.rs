@@ -14,6 +14,7 @@ use super::spec::TargetSpec;
 use crate::config::{self, Problem};
 use crate::results::nofollow;
 use crate::target::COMMANDS;
+use crate::target::description::ClientPort;
 use crate::target::description::network_needs::RealAddress;
 use crate::target::description::request::Request;
 use crate::target::description::{
@@ -455,7 +456,16 @@ impl Validator<'_> {
             self.add(&["services"], message);
         }
 
-        let Containers { dependencies, .. } = &description.containers;
+        let Containers { dependencies, client_port, .. } = &description.containers;
+        if let Some(ClientPort::PerNode(ports)) = client_port
+            && ports.len() != nodes
+        {
+            self.add(
+                &["client-port"],
+                format!("expected one port for each of {nodes} nodes, got {}", ports.len()),
+            );
+        }
+
         let mut seen = BTreeSet::new();
         for name in services.iter().chain(dependencies) {
             if !seen.insert(name) {

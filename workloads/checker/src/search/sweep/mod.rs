@@ -30,6 +30,7 @@ mod expansion;
 mod limits;
 mod piggyback;
 
+use std::cell::Cell;
 use std::collections::{BTreeSet, VecDeque};
 
 use rustc_hash::FxHashMap;
@@ -113,17 +114,21 @@ pub(super) fn order<M: Model + ?Sized>(
     Ok(order)
 }
 
-/// Returns a dead end if an exhaustive search from `initial` proves that no order exists.
+/// Returns a dead end if an exhaustive search from `initial` proves that no order exists. Adds the number of
+/// configurations that it visited to `effort`.
 pub(super) fn refute<M: Model + ?Sized>(
     model: &M,
     calls: &[CallOf<M>],
     part: &[usize],
     initial: M::State,
     budget: Budget<'_>,
+    effort: &Cell<usize>,
 ) -> Option<DeadEnd> {
     let mut search = Search::new(model, calls, part, initial, budget, PathLog::default());
     search.precompute(part);
-    search.refute_exhaustively()
+    let dead_end = search.refute_exhaustively();
+    effort.update(|effort| effort + search.visited as usize);
+    dead_end
 }
 
 /// Like [`refute`], but without pruning by later calls, so that the dead end lists every reachable

@@ -19,7 +19,8 @@ use rustls::pki_types::ServerName;
 use serde_json::{Value as Json, json};
 use splitbrain_drivers::tls::Files;
 use splitbrain_drivers::url::{
-    Database, describe, failed, invalid, password, steps, unsupported, variable,
+    Database, Identity, describe, failed, invalid, password, refuse_variables, steps, unsupported,
+    variable,
 };
 use splitbrain_drivers::{Consistency, OpError, Operation, Step, integer};
 use tokio::io::{AsyncRead, AsyncWrite};
@@ -44,26 +45,29 @@ pub struct Session {
     sender: SendRequest<Full<Bytes>>,
     /// The host and the port.
     address: String,
-    token: Option<String>,
+    encrypted: bool,
+    /// The user and the token from its login.
+    login: Option<(String, String)>,
     needs_new_login: bool,
     name: String,
 }
 
 impl Database for Session {
     async fn connect(url: &str, name: &str) -> Result<Session, OpError> {
-        let url = Url::parse(url).map_err(invalid)?;
+        let url = parse_endpoint(url)?;
         let mut session = Session {
             sender: open(&url).await?,
             address: url[Position::BeforeHost..Position::AfterPort].to_string(),
-            token: None,
+            encrypted: url.scheme() == "https",
+            login: None,
             needs_new_login: false,
             name: name.to_string(),
         };
 
         if let Some((user, password)) = login(&url)? {
             let body = json!({ "name": user, "password": password });
-            session.token = match session.post("auth/authenticate", body).await {
-                Ok(answer) => answer["token"].as_str().map(str::to_string),
+            session.login = match session.post("auth/authenticate", body).await {
+                Ok(answer) => answer["token"].as_str().map(|token| (user, token.to_string())),
                 // etcd's own client also goes on.
                 Err(OpError::Unknown(why)) if why == "authentication is not enabled" => None,
                 Err(error) => return Err(error),
@@ -74,6 +78,20 @@ impl Database for Session {
 
     fn is_closed(&self) -> bool {
         self.needs_new_login || self.sender.is_closed()
+    }
+
+    async fn identify(&mut self) -> Result<Identity, OpError> {
+        let marker = json!({ "key": encoded(&self.pair_key(MARKER)), "serializable": true });
+        let header = self.post("kv/range", marker).await?["header"].take();
+        // etcdctl prints IDs in hexadecimal.
+        let id = |name| header[name].as_str().and_then(|id| id.parse::<u64>().ok()).unwrap_or(0);
+
+        Ok(Identity {
+            host: format!("member {:x}", id("member_id")),
+            database: format!("{:x}", id("cluster_id")),
+            user: self.login.as_ref().map_or("anonymous", |(user, _)| user).to_string(),
+            encrypted: self.encrypted,
+        })
     }
 
     /// Every member accepts writes, so this only checks the login.
@@ -205,7 +223,7 @@ impl Session {
 
     async fn post(&mut self, path: &str, body: Json) -> Result<Json, OpError> {
         let mut request = Request::post(format!("/v3/{path}")).header("Host", &self.address);
-        if let Some(token) = &self.token {
+        if let Some((_, token)) = &self.login {
             request = request.header("Authorization", token);
         }
         let request = request.body(body.to_string().into())?;
@@ -282,6 +300,27 @@ fn apply_step<'k>(
     })
 }
 
+/// Parses one of etcdctl's `--endpoints`, which may also have a login.
+fn parse_endpoint(text: &str) -> Result<Url, OpError> {
+    refuse_variables(&[
+        "ETCDCTL_DISCOVERY_SRV",
+        "ETCDCTL_AUTH_JWT_TOKEN",
+        "ETCDCTL_INSECURE_SKIP_TLS_VERIFY",
+    ])?;
+    if text.rsplit('@').next().is_some_and(|address| address.contains(',')) {
+        return Err(invalid("it lists several endpoints; give each its own --url"));
+    }
+    if text.contains("://") {
+        return Url::parse(text).map_err(invalid);
+    }
+
+    // Without a scheme, etcdctl uses TLS if any setting asks for it.
+    let wants_tls = variable("ETCDCTL_CACERT").or(variable("ETCDCTL_CERT")).is_some()
+        || variable("ETCDCTL_INSECURE_TRANSPORT")
+            .is_some_and(|value| ["false", "0"].contains(&&*value));
+    Url::parse(&format!("{}://{text}", if wants_tls { "https" } else { "http" })).map_err(invalid)
+}
+
 async fn open(url: &Url) -> Result<SendRequest<Full<Bytes>>, OpError> {
     let is_supported = matches!(url.scheme(), "http" | "https") && url.query().is_none();
     let (host, port) = match url.host_str().zip(url.port_or_known_default()) {
@@ -315,17 +354,22 @@ async fn speak_http(
     Ok(sender)
 }
 
-/// Returns the user and the password, if the URL has a user.
+/// Returns the user and the password from the URL, or else from etcdctl's variables.
 fn login(url: &Url) -> Result<Option<(String, String)>, OpError> {
-    if url.username().is_empty() {
-        return Ok(None);
-    }
-
     let decode = |text| percent_decode_str(text).decode_utf8_lossy().into_owned();
-    match url.password().map(decode).or_else(|| password("ETCDCTL_PASSWORD")) {
-        Some(password) => Ok(Some((decode(url.username()), password))),
-        None => Err(OpError::Failed("the URL has a user, but no password was given".to_string())),
-    }
+    let from_environment = password("ETCDCTL_PASSWORD");
+
+    let (user, password) = match (url.username(), variable("ETCDCTL_USER")) {
+        ("", None) => return Ok(None),
+        // ETCDCTL_USER can be `user:password`, unless there is a separate password.
+        ("", Some(login)) => match login.split_once(':').filter(|_| from_environment.is_none()) {
+            Some((user, password)) => (user.to_string(), Some(password.to_string())),
+            None => (login, from_environment),
+        },
+        (user, _) => (decode(user), url.password().map(decode).or(from_environment)),
+    };
+    let missing = || OpError::Failed("there is a user, but no password was given".to_string());
+    Ok(Some((user, password.ok_or_else(missing)?)))
 }
 
 fn put(key: &str, text: &str) -> Json {

@@ -1,9 +1,15 @@
 //! The mode `--name`, with the tables `NAME_pairs` and `NAME_lists`.
 
+use std::path::PathBuf;
+
 use mysql_async::prelude::{FromValue, Queryable};
-use mysql_async::{Conn, Error, Opts, OptsBuilder, Params, SslOpts, params};
+use mysql_async::{
+    ClientIdentity, Conn, DriverError, Error, Opts, OptsBuilder, Params, SslOpts, params,
+};
 use serde_json::{Value as Json, json};
-use splitbrain_drivers::url::{Database, invalid, password, standby, steps, unsupported};
+use splitbrain_drivers::url::{
+    Database, Identity, invalid, password, standby, steps, unsupported, variable,
+};
 use splitbrain_drivers::{Consistency, OpError, Operation, Step, result, tls};
 use url::Url;
 
@@ -30,9 +36,29 @@ pub struct Session {
 
 impl Database for Session {
     async fn connect(url: &str, name: &str) -> Result<Session, OpError> {
-        let server =
-            Conn::new(options(url)?).await.map_err(|error| OpError::Failed(cause(&error)))?;
+        let (options, mode) = options(url)?;
+        let connected = match Conn::new(options.clone()).await {
+            Err(Error::Driver(DriverError::NoClientSslFlagFromServer))
+                if mode == TlsMode::Preferred =>
+            {
+                Conn::new(options.ssl_opts(None)).await
+            }
+            connected => connected,
+        };
+
+        let server = connected.map_err(|error| OpError::Failed(cause(&error)))?;
         Ok(Session { server, pairs: format!("{name}_pairs"), lists: format!("{name}_lists") })
+    }
+
+    async fn identify(&mut self) -> Result<Identity, OpError> {
+        let query = "SELECT CONCAT(@@hostname, ':', @@port), DATABASE(), CURRENT_USER()";
+        let row = self.server.query_first(query).await.map_err(classify)?;
+        let (host, database, user) = row.ok_or_else(|| OpError::Malformed("no row".to_string()))?;
+
+        let cipher = self.server.query_first("SHOW SESSION STATUS LIKE 'Ssl_cipher'").await;
+        let cipher: Option<(String, String)> = cipher.map_err(classify)?;
+        let encrypted = cipher.is_some_and(|(_, cipher)| !cipher.is_empty());
+        Ok(Identity { host, database, user, encrypted })
     }
 
     async fn require_primary(&mut self) -> Result<(), OpError> {
@@ -181,55 +207,94 @@ impl Session {
 }
 
 /// Parses a URL of the client library, which may also have `ssl-mode` and `ssl-ca` of MySQL's clients.
-fn options(url: &str) -> Result<OptsBuilder, OpError> {
+/// A value of `ssl-mode`. The client library always checks the host name along with the chain, so
+/// `VERIFY_CA` is as strict as `VERIFY_IDENTITY`.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum TlsMode {
+    Disabled,
+    Preferred,
+    Required,
+    Verified,
+}
+
+/// Parses a URL, with the TLS options and defaults of `mysql --no-defaults`.
+fn options(url: &str) -> Result<(OptsBuilder, TlsMode), OpError> {
     let mut url = Url::parse(url).map_err(invalid)?;
     let mut pairs: Vec<(String, String)> = url.query_pairs().into_owned().collect();
-    // Remove the options that the library does not know. If one is repeated, its last value counts.
-    let mut remove = |wanted: &str| {
-        pairs.extract_if(.., |(key, _)| key == wanted).last().map(|(_, value)| value)
-    };
-    let mode = remove("ssl-mode");
-    let ca = remove("ssl-ca");
+    // Take out the options that the library doesn't know. If one is repeated, its last value counts.
+    let [mode, ca, certificate, key] =
+        ["ssl-mode", "ssl-ca", "ssl-cert", "ssl-key"].map(|wanted| {
+            pairs.extract_if(.., |(key, _)| key == wanted).last().map(|(_, value)| value)
+        });
+    // The library's other options could contradict `ssl-mode`.
+    if let Some((key, _)) = pairs.iter().find(|(key, _)| key != "socket") {
+        let known = "ssl-mode, ssl-ca, ssl-cert, ssl-key and socket";
+        return Err(invalid(format!("`{key}` is not supported; the options are {known}")));
+    }
     url.query_pairs_mut().clear().extend_pairs(pairs);
 
     let parsed = Opts::from_url(url.as_str()).map_err(invalid)?;
-    if parsed.db_name().is_none() {
-        return Err(invalid("it names no database, as in mysql://user@host/database"));
+    if parsed.db_name().is_none() || parsed.user().is_none() {
+        return Err(invalid("it needs a user and a database, as in mysql://user@host/database"));
     }
-    let library_tls = parsed.ssl_opts();
-    if library_tls.is_some_and(|tls| tls.accept_invalid_certs() || tls.skip_domain_validation()) {
-        return Err(invalid("certificates are always verified; name the CA with ssl-ca=FILE"));
+    let port = match variable("MYSQL_TCP_PORT").filter(|_| url.port().is_none()) {
+        Some(port) => port.parse().map_err(|_| invalid("MYSQL_TCP_PORT is not a port"))?,
+        None => parsed.tcp_port(),
+    };
+    // To `mysql`, localhost without a port means the Unix socket.
+    let means_socket = url.host_str() == Some("localhost") && url.port().is_none();
+    let socket =
+        parsed.socket().map(String::from).or(variable("MYSQL_UNIX_PORT").filter(|_| means_socket));
+    if means_socket && socket.is_none() {
+        return Err(invalid("localhost without a port is ambiguous; add the port, or socket=FILE"));
     }
 
-    let uses_tls = wants_tls(mode.as_deref(), ca.is_some())? || library_tls.is_some();
-    let tls = if uses_tls { Some(verified(ca.as_deref())?) } else { None };
+    let mode = if socket.is_some() { TlsMode::Disabled } else { tls_mode(mode, ca.is_some())? };
+    let identity = certificate.map(|certificate| {
+        let key = PathBuf::from(key.as_ref().unwrap_or(&certificate));
+        ClientIdentity::new(PathBuf::from(certificate).into(), key.into())
+    });
+    let tls = tls_options(mode, ca.as_deref())?.map(|tls| tls.with_client_identity(identity));
 
     let password = parsed.pass().map(str::to_string).or_else(|| password("MYSQL_PWD"));
-    Ok(OptsBuilder::from_opts(parsed)
+    let builder = OptsBuilder::from_opts(parsed)
+        .tcp_port(port)
+        .socket(socket)
         .pass(password)
         .ssl_opts(tls)
         // The library would otherwise switch to the socket of a local server, which may be another one.
         .prefer_socket(false)
         // Count matched rows, not changed ones, or a compare-and-set to the same value would seem refused.
         .client_found_rows(true)
-        .init(vec!["SET autocommit = 1"]))
+        .init(vec!["SET autocommit = 1"]);
+    Ok((builder, mode))
 }
 
-/// Whether the option `ssl-mode` asks for TLS. Without that option, naming a CA does.
-fn wants_tls(mode: Option<&str>, names_ca: bool) -> Result<bool, OpError> {
-    match mode.map(str::to_uppercase).as_deref() {
-        None => Ok(names_ca),
-        Some("DISABLED") => Ok(false),
-        Some("REQUIRED" | "VERIFY_CA" | "VERIFY_IDENTITY") => Ok(true),
-        Some(_) => {
-            Err(invalid("ssl-mode must be DISABLED, REQUIRED, VERIFY_CA or VERIFY_IDENTITY"))
-        }
+fn tls_mode(name: Option<String>, names_ca: bool) -> Result<TlsMode, OpError> {
+    match name.map(|name| name.to_uppercase()).as_deref() {
+        None if names_ca => Ok(TlsMode::Verified),
+        Some("DISABLED") => Ok(TlsMode::Disabled),
+        Some("PREFERRED") | None => Ok(TlsMode::Preferred),
+        Some("REQUIRED") => Ok(TlsMode::Required),
+        Some("VERIFY_CA" | "VERIFY_IDENTITY") => Ok(TlsMode::Verified),
+        Some(_) => Err(invalid(
+            "ssl-mode must be DISABLED, PREFERRED, REQUIRED, VERIFY_CA or VERIFY_IDENTITY",
+        )),
     }
 }
 
-fn verified(ca: Option<&str>) -> Result<SslOpts, OpError> {
-    let roots = tls::roots(ca)?.iter().map(|root| root.to_vec().into()).collect();
-    Ok(SslOpts::default().with_disable_built_in_roots(true).with_root_certs(roots))
+fn tls_options(mode: TlsMode, ca: Option<&str>) -> Result<Option<SslOpts>, OpError> {
+    let options = SslOpts::default();
+    Ok(match mode {
+        TlsMode::Disabled => None,
+        TlsMode::Preferred | TlsMode::Required => {
+            Some(options.with_danger_accept_invalid_certs(true))
+        }
+        TlsMode::Verified => {
+            let roots = tls::roots(ca)?.iter().map(|root| root.to_vec().into()).collect();
+            Some(options.with_disable_built_in_roots(true).with_root_certs(roots))
+        }
+    })
 }
 
 /// Returns the innermost source of an error. The outer ones only repeat "Input/output error".

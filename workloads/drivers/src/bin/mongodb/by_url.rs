@@ -16,7 +16,7 @@ use mongodb::options::{
 };
 use mongodb::{Client, ClientSession, Collection};
 use serde_json::{Value as Json, json};
-use splitbrain_drivers::url::{Database, invalid, standby, steps, unsupported, variable};
+use splitbrain_drivers::url::{Database, Identity, invalid, standby, steps, unsupported, variable};
 use splitbrain_drivers::{Consistency, OpError, Operation, Step, result};
 
 use super::{CommandError, to_json};
@@ -38,6 +38,7 @@ pub struct Session {
     lists: Collection<Document>,
     /// Whether the library sends everything to one server, even if that is a secondary.
     is_direct: bool,
+    encrypted: bool,
     /// The reason, while the library reaches no server.
     outage: Arc<Mutex<Option<String>>>,
 }
@@ -46,6 +47,7 @@ impl Database for Session {
     async fn connect(url: &str, name: &str) -> Result<Session, OpError> {
         let mut options = options(url).await?;
         let is_direct = options.direct_connection == Some(true);
+        let encrypted = matches!(options.tls, Some(Tls::Enabled(_)));
         let outage = Arc::default();
         options.sdam_event_handler = Some(record_outages(Arc::clone(&outage)));
 
@@ -55,7 +57,7 @@ impl Database for Session {
             .ok_or_else(|| invalid("it names no database, as in mongodb://host/database"))?;
         let pairs = database.collection(&format!("{name}_pairs"));
         let lists = database.collection(&format!("{name}_lists"));
-        let session = Session { client, pairs, lists, is_direct, outage };
+        let session = Session { client, pairs, lists, is_direct, encrypted, outage };
 
         // The library connects in the background, and logs in for the first command.
         loop {
@@ -65,6 +67,25 @@ impl Database for Session {
                 Err(error) => return Err(OpError::Failed(error.kind.to_string())),
             }
         }
+    }
+
+    async fn identify(&mut self) -> Result<Identity, OpError> {
+        let admin = self.client.database("admin");
+        let any_server =
+            SelectionCriteria::ReadPreference(ReadPreference::PrimaryPreferred { options: None });
+        let ask = |command| admin.run_command(command).selection_criteria(any_server.clone());
+        let hello = ask(doc! { "isMaster": 1 }).await.map_err(classify)?;
+        let status = ask(doc! { "connectionStatus": 1 }).await.map_err(classify)?;
+
+        let users = status.get_document("authInfo")?.get_array("authenticatedUsers")?;
+        let user = users.first().and_then(|user| user.as_document()?.get_str("user").ok());
+        Ok(Identity {
+            // Only a member of a replica set reports its address.
+            host: hello.get_str("me").unwrap_or("a standalone server or router").to_string(),
+            database: self.pairs.namespace().db,
+            user: user.unwrap_or("anonymous").to_string(),
+            encrypted: self.encrypted,
+        })
     }
 
     async fn require_primary(&mut self) -> Result<(), OpError> {
@@ -248,11 +269,6 @@ async fn options(url: &str) -> Result<ClientOptions, OpError> {
     }
 
     if let Some(Tls::Enabled(tls)) = &mut options.tls {
-        if tls.allow_invalid_certificates == Some(true) {
-            return Err(invalid(
-                "certificates are always verified; name the CA with tlsCAFile=FILE",
-            ));
-        }
         // Default to the system's CA file. The library would use roots that are compiled into it.
         tls.ca_file_path = tls.ca_file_path.take().or_else(|| openssl_probe::probe().cert_file);
     }

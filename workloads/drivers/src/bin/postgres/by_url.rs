@@ -1,16 +1,13 @@
 //! The mode `--name`, with the tables `NAME_pairs` and `NAME_lists`.
 
-#[path = "connection_string.rs"]
-mod connection_string;
-
 use serde_json::{Value as Json, json};
-use splitbrain_drivers::url::{Database, describe, failed, standby, steps, unsupported};
+use splitbrain_drivers::url::{Database, Identity, describe, failed, standby, steps, unsupported};
 use splitbrain_drivers::{Consistency, OpError, Operation, Step, result};
 use tokio_postgres::error::SqlState;
 use tokio_postgres::types::{ToSql, Type};
 use tokio_postgres::{Client, GenericClient, IsolationLevel, Row};
 
-use super::{APPEND, CREATE, Connection, DELETE, SWAP, WRITE};
+use super::{APPEND, CREATE, Connection, DELETE, SWAP, WRITE, libpq};
 
 /// Managed services also make a primary read-only, such as before a switchover.
 const IS_STANDBY: &str = "pg_is_in_recovery() OR current_setting('transaction_read_only')::bool";
@@ -18,6 +15,12 @@ const IS_STANDBY: &str = "pg_is_in_recovery() OR current_setting('transaction_re
 /// The server looks for a deadlock only after a second, in which every client would wait. An ordinary
 /// user cannot shorten that time.
 const LOCK_TIMEOUT: &str = "SET LOCAL lock_timeout = '100ms'";
+
+const IDENTITY: &str = "SELECT
+    coalesce(host(inet_server_addr()), 'local') || ':' || current_setting('port'),
+    current_database()::text,
+    current_user::text,
+    coalesce((SELECT ssl FROM pg_stat_ssl WHERE pid = pg_backend_pid()), false)";
 
 pub struct Session {
     connection: Connection,
@@ -31,9 +34,7 @@ struct Tables {
 
 impl Database for Session {
     async fn connect(url: &str, name: &str) -> Result<Session, OpError> {
-        let (config, tls) = connection_string::parse(url)?;
-        let (client, messages) = config.connect(tls).await.map_err(failed)?;
-        let connection = Connection::new(client, messages);
+        let connection = libpq::connect(url).await?;
 
         // A warning at the login, such as about a collation, says nothing about the first operation.
         connection.client.check_connection().await.map_err(failed)?;
@@ -45,6 +46,17 @@ impl Database for Session {
 
     fn is_closed(&self) -> bool {
         self.connection.client.is_closed()
+    }
+
+    async fn identify(&mut self) -> Result<Identity, OpError> {
+        let transaction = begin_at_any_server(&mut self.connection.client).await?;
+        let row = query(&transaction, IDENTITY, &[]).await?.remove(0);
+        Ok(Identity {
+            host: row.get(0),
+            database: row.get(1),
+            user: row.get(2),
+            encrypted: row.get(3),
+        })
     }
 
     async fn require_primary(&mut self) -> Result<(), OpError> {

@@ -10,13 +10,17 @@
 
 use std::collections::HashMap;
 
+use percent_encoding::percent_decode_str;
 use redis::aio::MultiplexedConnection;
 use redis::{
-    AsyncConnectionConfig, Client, Cmd, IntoConnectionInfo, Pipeline, RedisError, TlsCertificates,
-    Value, cmd, from_redis_value_ref, pipe,
+    AsyncConnectionConfig, Client, ClientTlsConfig, Cmd, ConnectionAddr, ConnectionInfo,
+    IntoConnectionInfo, Pipeline, RedisError, TlsCertificates, Value, cmd, from_redis_value_ref,
+    pipe,
 };
 use serde_json::{Value as Json, json};
-use splitbrain_drivers::url::{Database, failed, invalid, password, standby, steps, unsupported};
+use splitbrain_drivers::url::{
+    Database, Identity, failed, invalid, password, standby, steps, unsupported,
+};
 use splitbrain_drivers::{Consistency, OpError, Operation, Step, result, tls};
 use url::Url;
 
@@ -28,6 +32,7 @@ const BATCH: usize = 500;
 
 pub struct Session {
     redis: MultiplexedConnection,
+    encrypted: bool,
     name: String,
 }
 
@@ -37,7 +42,26 @@ impl Database for Session {
             AsyncConnectionConfig::new().set_response_timeout(None).set_connection_timeout(None);
         let client = client(url)?;
         let redis = client.get_multiplexed_async_connection_with_config(&config).await;
-        Ok(Session { redis: redis.map_err(failed)?, name: name.to_string() })
+        let encrypted =
+            matches!(client.get_connection_info().addr(), ConnectionAddr::TcpTls { .. });
+        Ok(Session { redis: redis.map_err(failed)?, encrypted, name: name.to_string() })
+    }
+
+    async fn identify(&mut self) -> Result<Identity, OpError> {
+        let info = cmd("CLIENT").arg("INFO").query_async::<String>(&mut self.redis).await;
+        let info = info.map_err(classify)?;
+        let field = |name: &str| {
+            let value = info.split_whitespace().find_map(|field| field.strip_prefix(name));
+            value.unwrap_or("unknown").to_string()
+        };
+
+        let encrypted = self.encrypted;
+        Ok(Identity {
+            host: field("laddr="),
+            database: field("db="),
+            user: field("user="),
+            encrypted,
+        })
     }
 
     async fn require_primary(&mut self) -> Result<(), OpError> {
@@ -220,42 +244,62 @@ fn field(hello: &Value, name: &str) -> Result<String, OpError> {
 }
 
 /// Parses a URL of the client library, which may also have `cacert`, like the option of redis-cli.
-fn client(url: &str) -> Result<Client, OpError> {
-    let url = Url::parse(url).map_err(invalid)?;
-    let mut ca = None;
-    for (key, value) in url.query_pairs() {
-        match &*key {
-            "cacert" => ca = Some(value.into_owned()),
-            "protocol" => {}
-            // The library would silently ignore any other option, even `ssl=true`. Only the URL of a Unix
-            // socket, which has no host, has more options.
-            _ if url.has_host() => {
-                return Err(invalid("its options are cacert and protocol; for TLS, use rediss://"));
+/// Parses a URL as `redis-cli -u` does. Its options stand for the flags `--cacert`, `--cert` and `--key`.
+fn client(text: &str) -> Result<Client, OpError> {
+    let url = Url::parse(text).map_err(invalid)?;
+    let options: HashMap<_, _> = url.query_pairs().into_owned().collect();
+    // The library would silently ignore any other option, even `ssl=true`. Only the URL of a Unix socket,
+    // which has no host, has more options.
+    let is_known = |key: &String| ["cacert", "cert", "key", "protocol"].contains(&key.as_str());
+    if url.has_host() && !options.keys().all(is_known) {
+        return Err(invalid(
+            "its options are cacert, cert, key and protocol; for TLS, use rediss://",
+        ));
+    }
+
+    let info = with_login(url.into_connection_info().map_err(invalid)?, text)?;
+    if !options.contains_key("cacert") && !options.contains_key("cert") {
+        return Client::open(info).map_err(invalid);
+    }
+
+    let read = |option: &str| {
+        let read = |path| {
+            std::fs::read(path)
+                .map_err(|error| OpError::Failed(format!("cannot read {path}: {error}")))
+        };
+        options.get(option).map(read).transpose()
+    };
+    // The library would accept a CA file without certificates.
+    tls::roots(options.get("cacert").map(String::as_str))?;
+    let client_tls = read("cert")?.zip(read("key")?.or(read("cert")?));
+    let client_tls =
+        client_tls.map(|(client_cert, client_key)| ClientTlsConfig { client_cert, client_key });
+    let certificates = TlsCertificates { client_tls, root_cert: read("cacert")? };
+    Client::build_with_tls(info, certificates).map_err(invalid)
+}
+
+/// Sets the user and the password. To redis-cli, `redis://word@host` has a password and no user.
+fn with_login(info: ConnectionInfo, url: &str) -> Result<ConnectionInfo, OpError> {
+    let login =
+        url.split_once("://").and_then(|(_, rest)| rest.split('/').next()?.rsplit_once('@'));
+    let mut settings = info.redis_settings().clone();
+
+    if let Some((word, _)) = login.filter(|(login, _)| !login.is_empty() && !login.contains(':')) {
+        let password = percent_decode_str(word).decode_utf8_lossy();
+        settings = settings.set_username("default").set_password(password);
+    } else if settings.password().is_none() {
+        match password("REDISCLI_AUTH") {
+            Some(password) => settings = settings.set_password(password),
+            // The library would skip the login, and so act as the user `default`.
+            None if settings.username().is_some() => {
+                return Err(OpError::Failed(
+                    "the URL has a user, but no password was given".to_string(),
+                ));
             }
-            _ => {}
+            None => {}
         }
     }
-
-    let mut info = url.into_connection_info().map_err(invalid)?;
-    if info.redis_settings().password().is_none()
-        && let Some(password) = password("REDISCLI_AUTH")
-    {
-        let login = info.redis_settings().clone().set_password(password);
-        info = info.set_redis_settings(login);
-    }
-    // Without a password the library would skip the login, and so act as the user `default`.
-    let login = info.redis_settings();
-    if login.username().is_some() && login.password().is_none() {
-        return Err(OpError::Failed("the URL has a user, but no password was given".to_string()));
-    }
-
-    let Some(ca) = ca else {
-        return Client::open(info).map_err(invalid);
-    };
-    // Called only for its errors: they name the file, and one without certificates is refused.
-    tls::roots(Some(&ca))?;
-    let certificates = TlsCertificates { client_tls: None, root_cert: Some(std::fs::read(ca)?) };
-    Client::build_with_tls(info, certificates).map_err(invalid)
+    Ok(info.set_redis_settings(settings))
 }
 
 fn classify(error: RedisError) -> OpError {

@@ -4,7 +4,6 @@
 //! It sends OP_MSG itself ("MongoDB Wire Protocol" in the manual), because a client library connects to
 //! the addresses that the members announce, and retries reads and writes.
 
-#[path = "mongodb/by_url.rs"]
 mod by_url;
 
 use std::cmp::Reverse;

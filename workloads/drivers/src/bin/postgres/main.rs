@@ -1,7 +1,7 @@
 //! A driver for PostgreSQL. The store's setup script creates the tables `pairs` and `lists`.
 
-#[path = "postgres/by_url.rs"]
 mod by_url;
+mod libpq;
 
 use std::future::poll_fn;
 use std::mem::take;

@@ -10,7 +10,6 @@
 //!
 //! A client that is not the first leaves the queue at once. With `--election` it waits for its turn.
 
-#[path = "zookeeper/election.rs"]
 mod election;
 
 use std::time::Duration;

@@ -4,11 +4,8 @@
 //! With `--cluster` the nodes are those of Redis Cluster. The driver keeps no map of the slots: it asks the
 //! client's own node first, and follows MOVED and ASK.
 
-#[path = "redis/by_url.rs"]
 mod by_url;
-#[path = "redis/cluster.rs"]
 mod cluster;
-#[path = "redis/locks.rs"]
 mod locks;
 
 use redis::aio::MultiplexedConnection;

@@ -7,9 +7,7 @@
 //! g0 = 00000000000000000412/7   the value 7, written with token 412
 //! ```
 
-#[path = "etcd/by_url.rs"]
 mod by_url;
-#[path = "etcd/lists.rs"]
 mod lists;
 
 use base64::prelude::{BASE64_STANDARD, Engine};

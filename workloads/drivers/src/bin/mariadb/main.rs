@@ -1,7 +1,6 @@
 //! A driver for MariaDB and MySQL. The store's SQL files create the tables `pairs`, `lists` and
 //! `promotions`. Transactions use the server's isolation level.
 
-#[path = "mariadb/by_url.rs"]
 mod by_url;
 
 use std::collections::HashSet;
