@@ -18,6 +18,8 @@ pub(super) fn build(
 ) -> anyhow::Result<()> {
     // The build directory stays, so that an interrupted build continues, and drivers share their libraries.
     let sources = runner.cache().join("drivers");
+    // Cargo would compile the leftover sources of another version too.
+    super::create_empty(&sources.join("src"))?;
     embedded::unpack("drivers", &sources)
         .with_context(|| format!("cannot write to {}", sources.display()))?;
 

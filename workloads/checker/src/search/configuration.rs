@@ -92,6 +92,8 @@ pub(super) struct Frontier {
     /// The configurations, by their state and their completed updates.
     best: FxHashMap<(StateId, Slots), Vec<Variant>>,
     len: usize,
+    /// How many pairs of variants were compared. With many unanswered calls, that is most of a search's work.
+    pub(super) comparisons: usize,
 }
 
 /// The part in which configurations with the same state and updates differ.
@@ -110,7 +112,7 @@ impl Variant {
 
 impl Frontier {
     pub(super) fn new(reads: Slots) -> Frontier {
-        Frontier { reads, best: FxHashMap::default(), len: 0 }
+        Frontier { reads, best: FxHashMap::default(), len: 0, comparisons: 0 }
     }
 
     /// Inserts a configuration unless another dominates it. Returns whether it was inserted.
@@ -123,6 +125,7 @@ impl Frontier {
             used: configuration.used.clone(),
             trail: configuration.trail,
         };
+        self.comparisons += variants.len();
         if variants.iter().any(|old| old.dominates(&new)) {
             return false;
         }

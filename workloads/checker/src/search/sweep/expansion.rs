@@ -98,6 +98,7 @@ impl<M: Model + ?Sized> Search<'_, M> {
                 None => self.try_unanswered_calls(&mut expansion)?,
             }
         }
+        self.comparisons += expansion.seen.comparisons + expansion.found.comparisons;
         Ok(expansion)
     }
 

@@ -75,6 +75,9 @@ const CHECKPOINTS_MAX: usize = 128;
 /// The number of dead ends at one point after which the search looks for a proof near it.
 const DEAD_ENDS_MAX: u32 = 2;
 
+/// About how many comparisons between configurations take as long as visiting one.
+const COMPARISONS_PER_VISIT: usize = 4;
+
 /// Decides one partition. `part` has the indices of its calls in order of invocation.
 pub(super) fn search<M: Model + ?Sized>(
     model: &M,
@@ -114,8 +117,8 @@ pub(super) fn order<M: Model + ?Sized>(
     Ok(order)
 }
 
-/// Returns a dead end if an exhaustive search from `initial` proves that no order exists. Adds the number of
-/// configurations that it visited to `effort`.
+/// Returns a dead end if an exhaustive search from `initial` proves that no order exists. Adds its work to
+/// `effort`, in visited configurations.
 pub(super) fn refute<M: Model + ?Sized>(
     model: &M,
     calls: &[CallOf<M>],
@@ -127,7 +130,7 @@ pub(super) fn refute<M: Model + ?Sized>(
     let mut search = Search::new(model, calls, part, initial, budget, PathLog::default());
     search.precompute(part);
     let dead_end = search.refute_exhaustively();
-    effort.update(|effort| effort + search.visited as usize);
+    effort.update(|effort| effort + search.visited as usize + search.comparisons / COMPARISONS_PER_VISIT);
     dead_end
 }
 
@@ -331,6 +334,8 @@ struct Search<'c, M: Model + ?Sized> {
     /// The number of visited configurations, now and at the start of the current window.
     visited: u64,
     window_start: u64,
+    /// The comparisons between configurations at all earlier completions.
+    comparisons: usize,
     explained: ExplainedPrefix,
     /// The writes that can piggyback at the current completion.
     piggyback: Vec<Piggyback>,
@@ -384,6 +389,7 @@ impl<'c, M: Model + ?Sized> Search<'c, M> {
             is_helper: false,
             visited: 0,
             window_start: 0,
+            comparisons: 0,
             explained: ExplainedPrefix::default(),
             piggyback: Vec::new(),
             successors: FxHashMap::default(),
