@@ -114,6 +114,7 @@ suites_step "conformance of the drivers" 3 "${conformance[@]}"
 suites_step "stores" 3 "${suites[@]}"
 suites_step "stores that run alone" 1 "${alone[@]}"
 step "commands in the README" cargo test --workspace --locked --test harness -- --ignored --test-threads 1 readme::
+step "MySQL's connection strings" scripts/dev/compare-clients.py "$SPLITBRAIN" mysql
 step "ticket shop" try_ticket_shop
 step "job queue" try_job_queue
 step "mutation matrix" scripts/dev/matrix.sh --covering --out "$out/matrix"

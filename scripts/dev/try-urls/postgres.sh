@@ -35,7 +35,7 @@ SQL
 }
 
 url() {
-  echo "postgres://$1@localhost:$2/shop?sslmode=verify-full${ca:+&sslrootcert=$ca}"
+  echo "postgres://$1@localhost:$2/shop?sslmode=verify-full&sslrootcert=${ca:-system}"
 }
 
 contents() {

@@ -27,7 +27,9 @@ CONF
 }
 
 url() {
-  echo "rediss://$1@localhost:$2${ca:+?cacert=$ca}"
+  local login=$1
+  [[ $login == *:* ]] || login+=:
+  echo "rediss://$login@localhost:$2${ca:+?cacert=$ca}"
 }
 
 contents() {
