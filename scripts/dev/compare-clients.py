@@ -150,7 +150,8 @@ class Postgres(Store):
         yield Case(self.URL + "?sslmode=require&ssl_max_protocol_version=TLSv1.2")
         for mode in ("prefer", "require", "verify-ca", "verify-full"):
             yield Case(f"{self.URL}?sslmode={mode}&sslrootcert={{dir}}/{ca}.crt")
-            yield Case(f"{self.URL}?sslmode={mode}&sslrootcert={{dir}}/other.crt")
+            # With `prefer`, psql goes on without TLS.
+            yield Case(f"{self.URL}?sslmode={mode}&sslrootcert={{dir}}/other.crt", refusal="no trusted CA")
             yield Case(f"{by_address}?sslmode={mode}&sslrootcert={{dir}}/{ca}.crt")
 
     def other_cases(self):

@@ -223,12 +223,11 @@ fn compose_target(file: &str, args: &Args) -> Result<Json, Failure> {
     }
 
     let kinds = target::kinds()?;
-    let names = Vec::from_iter(
-        kinds
-            .iter()
-            .map(|kind| kind.name())
-            .filter(|name| name != target::loading::catalog::BUILTIN),
-    );
+    // A target with several kinds of nodes, such as Kafka's brokers and controller, needs more than a name.
+    let inheritable =
+        kinds.iter().filter(|kind| target::description::to_json(*kind)["kinds"].is_null());
+    let mut names = Vec::from_iter(inheritable.map(|kind| kind.name()));
+    names.retain(|name| name != target::loading::catalog::BUILTIN);
     let known = args.like.as_ref().or(guess::target_for_image(project.image(&nodes[0]), &names));
     let known_kind = kinds.iter().find(|kind| Some(&kind.name()) == known);
     let usual_port = known_kind.and_then(|kind| kind.containers.client_port(NodeId(1)));
@@ -238,16 +237,27 @@ fn compose_target(file: &str, args: &Args) -> Result<Json, Failure> {
         [port] => vec![port; nodes.len()],
         _ if args.client_port.len() == nodes.len() => args.client_port.clone(),
         _ => {
-            return Err(Failure::usage(format!("--client-port needs one port, or {}", nodes.len())));
+            return Err(Failure::usage(format!(
+                "--client-port needs one port, or {}",
+                nodes.len()
+            )));
         }
     };
-    print(&describe_services(&project, &nodes, &ports));
+    // A member that serves no clients, such as an arbiter, must still be cut off with the nodes.
+    let mut dependencies = project.services();
+    dependencies.retain(|other| {
+        !nodes.contains(other) && nodes.iter().any(|node| project.are_alike(node, other))
+    });
+    print(&describe_services(&project, &nodes, &ports, &dependencies));
 
     let port =
         if ports.iter().all(|port| *port == ports[0]) { json!(ports[0]) } else { json!(ports) };
     let path = path_in_suite(Path::new(file), args)?;
     let mut target =
         json!({ "compose": path, "services": nodes, "nodes": nodes.len(), "client-port": port });
+    if !dependencies.is_empty() {
+        target["dependencies"] = json!(dependencies);
+    }
     if let Some(known) = known.filter(|_| args.read.is_none() && args.driver.is_none()) {
         target["like"] = json!(known);
     }
@@ -255,13 +265,23 @@ fn compose_target(file: &str, args: &Args) -> Result<Json, Failure> {
 }
 
 /// Says which services became nodes, and which did not.
-fn describe_services(project: &Project, nodes: &[String], ports: &[u16]) -> String {
+fn describe_services(
+    project: &Project,
+    nodes: &[String],
+    ports: &[u16],
+    dependencies: &[String],
+) -> String {
     let mut text = String::new();
     for (number, (service, port)) in (1..).zip(nodes.iter().zip(ports)) {
         text += &format!("n{number} is the service `{service}`, with clients on port {port}\n");
     }
     for other in project.services().iter().filter(|service| !nodes.contains(service)) {
-        text += &format!("`{other}` is not a node, so no fault will hit it\n");
+        let role = if dependencies.contains(other) {
+            "is a dependency: faults can hit it, but it gets no clients"
+        } else {
+            "is not a node, so no fault will hit it"
+        };
+        text += &format!("`{other}` {role}\n");
     }
     text
 }

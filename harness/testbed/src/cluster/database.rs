@@ -12,7 +12,6 @@ use tokio::time::{Instant, sleep};
 
 use super::Cluster;
 use crate::interface::Testbed as _;
-use crate::results::secret;
 use crate::target::client::driver::Driver;
 
 const RETRY_PAUSE: Duration = Duration::from_millis(250);
@@ -63,7 +62,7 @@ impl Cluster {
         let (driver, address) = (self.topology.driver.as_ref()?, self.topology.nodes[&node].client);
         let response =
             driver.query(address, "identify", json!({}), self.timeouts().status).await.ok()?;
-        serde_json::from_str(&secret::masked(&response.text)).ok()
+        serde_json::from_str(&response.text).ok()
     }
 
     /// Waits until every node has the tables or keys. A standby that is promoted without them could answer

@@ -41,7 +41,17 @@ pub fn nodes(project: &Project) -> Result<Vec<String>, Diagnostic> {
     if let Some(other) = group.iter().find(|other| !project.are_alike(&group[0], other)) {
         let why =
             format!("`{}` and `{other}` share an image, but run different commands", group[0]);
-        return Err(ask_for_services(&why, project, &[group]));
+        return Err(ask_for_services(&why, project, &[&largest_alike(project, group)]));
+    }
+
+    // Controllers and arbiters often run the servers' image, but publish no port.
+    let (published, hidden): (Vec<_>, Vec<_>) =
+        group.iter().cloned().partition(|service| !project.ports(service).is_empty());
+    if let (Some(first), Some(second)) = (published.first(), hidden.first()) {
+        let why = format!(
+            "`{first}` publishes a port and `{second}` does not, so their roles may differ"
+        );
+        return Err(ask_for_services(&why, project, &[group, &published]));
     }
 
     // A primary often has its own image, and the same ports as its replicas.
@@ -52,6 +62,14 @@ pub fn nodes(project: &Project) -> Result<Vec<String>, Diagnostic> {
         return Err(ask_for_services(&why, project, &[group]));
     }
     Ok(group.clone())
+}
+
+/// Returns the largest subset of `services` that run the same program.
+fn largest_alike(project: &Project, services: &[String]) -> Vec<String> {
+    let alike = |first| {
+        Vec::from_iter(services.iter().filter(|other| project.are_alike(first, other)).cloned())
+    };
+    services.iter().map(|first| alike(first)).max_by_key(Vec::len).unwrap_or_default()
 }
 
 fn ask_for_services(why: &str, project: &Project, candidates: &[&Vec<String>]) -> Diagnostic {
@@ -154,6 +172,7 @@ mod tests {
             [("a", "kv", "start", &[1]), ("b", "kv", "start", &[1])];
         for (others, expected) in [
             (&[("init", "kv", "init", &[][..])][..], "run different commands"),
+            (&[("controller", "kv", "start", &[])], "roles may differ"),
             (&[("primary", "kv-primary", "", &[1])], "the same ports"),
             (&[("x", "keeper", "", &[]), ("y", "keeper", "", &[])], "several groups"),
         ] {

@@ -131,7 +131,9 @@ impl Project {
         let image = self.image(service);
         let last_part = image.rsplit('/').next().unwrap_or_default();
         let version_length = last_part.find([':', '@']).map_or(0, |at| last_part.len() - at);
-        &image[..image.len() - version_length]
+        image[..image.len() - version_length]
+            .trim_start_matches("docker.io/")
+            .trim_start_matches("library/")
     }
 
     /// Returns the words of a service's entrypoint and command.

@@ -22,6 +22,9 @@ use super::nofollow::{Access, Dir};
 /// Shorter values are not masked: they occur in ordinary text, and are too short for a password.
 const LENGTH_MIN: usize = 4;
 
+/// The shortest line of a longer secret that is masked by itself.
+const LINE_LENGTH_MIN: usize = 8;
+
 /// Bytes of a file that are searched at a time.
 const CHUNK: usize = 1 << 20;
 
@@ -106,6 +109,10 @@ fn spell(value: &str) -> impl Iterator<Item = String> + use<> {
         BASE64.encode(value),
     ];
 
+    // Output is masked line by line, which would never match a private key or a value that ends in a newline.
+    let lines = value.lines().map(str::trim).filter(|line| line.len() >= LINE_LENGTH_MIN);
+    spellings.extend(lines.map(String::from));
+
     // In a Basic authentication header the value follows a user name, so it can start at any of three offsets
     // in a Base64 group. Leave out the characters at both ends that also depend on its neighbors.
     for offset in 0..3_usize {
@@ -126,49 +133,58 @@ fn spellings() -> Vec<(String, String)> {
     all
 }
 
-/// Returns where `spelling` occurs in `text`. Every URL encoder escapes a different set of characters, so any
-/// character but a letter or digit may appear as `%XX`.
+/// Returns where `spelling` occurs in `text`. Each URL or JSON encoder escapes a different set of characters, so
+/// any character but an ASCII letter or digit may appear escaped.
 fn find(text: &[u8], spelling: &str) -> Vec<Range<usize>> {
-    let spelling = spelling.as_bytes();
-    let literal = spelling.iter().take_while(|byte| byte.is_ascii_alphanumeric()).count();
-    let starts: Vec<usize> = match literal {
-        0 => memchr::memchr2_iter(spelling[0], b'%', text).collect(),
-        _ => memchr::memmem::find_iter(text, &spelling[..literal]).collect(),
+    let bytes = spelling.as_bytes();
+    let literal = bytes.iter().take_while(|byte| byte.is_ascii_alphanumeric()).count();
+    let finder = memchr::memmem::Finder::new(&bytes[..literal]);
+    let next_candidate = |rest: &[u8]| match literal {
+        0 => memchr::memchr3(bytes[0], b'%', b'\\', rest),
+        _ => finder.find(rest),
     };
 
-    let mut found: Vec<Range<usize>> = Vec::new();
-    for start in starts {
-        let overlaps = found.last().is_some_and(|last| start < last.end);
-        if !overlaps && let Some(length) = match_escaped(&text[start..], spelling) {
-            found.push(start..start + length);
-        }
+    let mut found = Vec::new();
+    let mut at = 0;
+    while let Some(skipped) = next_candidate(&text[at..]) {
+        at += skipped;
+        let length = match_escaped(&text[at..], spelling);
+        found.extend(length.map(|length| at..at + length));
+        at += length.unwrap_or(1);
     }
     found
 }
 
 /// Returns the length of the prefix of `text` that decodes to `wanted`, if there is one.
-fn match_escaped(text: &[u8], wanted: &[u8]) -> Option<usize> {
-    if text.starts_with(wanted) {
+fn match_escaped(text: &[u8], wanted: &str) -> Option<usize> {
+    if text.starts_with(wanted.as_bytes()) {
         return Some(wanted.len());
     }
 
-    let mut at = 0;
-    for &byte in wanted {
-        let escape = || format!("%{byte:02x}");
-        let next = *text.get(at)?;
-        if next == b'%'
-            && text
-                .get(at..at + 3)
-                .is_some_and(|three| three.eq_ignore_ascii_case(escape().as_bytes()))
-        {
-            at += 3;
-        } else if next == byte || (next, byte) == (b'+', b' ') {
-            at += 1;
-        } else {
-            return None;
-        }
+    let mut rest = text;
+    for character in wanted.chars() {
+        let plain = character.to_string();
+        let after_escape = match rest.first()? {
+            b'%' | b'\\' => strip_escape(rest, character),
+            b'+' if character == ' ' => Some(&rest[1..]),
+            _ => None,
+        };
+        rest = after_escape.or_else(|| rest.strip_prefix(plain.as_bytes()))?;
     }
-    Some(at)
+    Some(text.len() - rest.len())
+}
+
+/// Strips a URL or JSON escape for `character`, such as `%2F`, `\u002f` or `\/`.
+fn strip_escape(text: &[u8], character: char) -> Option<&[u8]> {
+    let url = String::from_iter(character.to_string().bytes().map(|byte| format!("%{byte:02x}")));
+    let json = String::from_iter(
+        character.encode_utf16(&mut [0; 2]).iter().map(|unit| format!("\\u{unit:04x}")),
+    );
+
+    [url, json, format!("\\{character}")].iter().find_map(|escape| {
+        let (start, rest) = text.split_at_checked(escape.len())?;
+        start.eq_ignore_ascii_case(escape.as_bytes()).then_some(rest)
+    })
 }
 
 /// Returns `text` with `{env.NAME}` in place of each secret. Call it before you shorten or change the text.
@@ -232,7 +248,7 @@ fn erase_in_file(directory: &Dir, name: &Path, spellings: &[String]) -> io::Resu
 
     // Chunks overlap, so that we find a secret on a border even if all of its bytes are escaped.
     let size = file.metadata()?.len();
-    let mut chunk = vec![0; (CHUNK + 3 * spellings[0].len()).min(size as usize)];
+    let mut chunk = vec![0; (CHUNK + 6 * spellings[0].len()).min(size as usize)];
     for offset in (0..size).step_by(CHUNK) {
         let length = file.read_at(&mut chunk, offset)?;
         for range in spellings.iter().flat_map(|spelling| find(&chunk[..length], spelling)) {
@@ -272,7 +288,9 @@ mod tests {
     #[test]
     fn any_url_escaping_and_a_basic_header_are_masked() {
         remember("PASS", "s3cr3t-p@ss w!");
-        for escaped in ["s3cr3t-p%40ss%20w%21", "s3cr3t%2dp%40ss+w!"] {
+        remember("KEY", "BEGIN\n11-long-line\n");
+        assert_eq!(masked("111-long-line"), "1{env.KEY}");
+        for escaped in ["s3cr3t-p%40ss%20w%21", "s3cr3t%2dp%40ss+w!", r"s3cr3t-p\u0040ss w!"] {
             assert_eq!(masked(&format!("?p={escaped}&q")), "?p={env.PASS}&q");
         }
         for user in ["ab", "abc", "root"] {

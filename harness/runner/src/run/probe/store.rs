@@ -282,7 +282,7 @@ pub fn first_suite(target: &Json) -> String {
 
 /// Returns the lines below `target:` in a suite. The values are written as JSON, which is valid YAML.
 fn target_as_yaml(target: &Json) -> String {
-    let keys = "like compose services client-port run driver nodes leaders status leader role epoch applied committed";
+    let keys = "like compose services dependencies client-port run driver nodes leaders status leader role epoch applied committed";
 
     let mut yaml = String::new();
     for key in keys.split(' ') {

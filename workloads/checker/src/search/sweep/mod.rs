@@ -130,7 +130,9 @@ pub(super) fn refute<M: Model + ?Sized>(
     let mut search = Search::new(model, calls, part, initial, budget, PathLog::default());
     search.precompute(part);
     let dead_end = search.refute_exhaustively();
-    effort.update(|effort| effort + search.visited as usize + search.comparisons / COMPARISONS_PER_VISIT);
+    effort.update(|effort| {
+        effort + search.visited as usize + search.comparisons / COMPARISONS_PER_VISIT
+    });
     dead_end
 }
 

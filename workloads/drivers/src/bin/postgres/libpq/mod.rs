@@ -12,6 +12,7 @@ use std::time::Duration;
 
 use splitbrain_drivers::OpError;
 use splitbrain_drivers::url::{describe, failed, invalid, variable};
+use tokio::time::timeout;
 use tokio_postgres::config::{ChannelBinding, SslMode, SslNegotiation};
 use tokio_postgres::error::SqlState;
 use tokio_postgres::{Client, Config};
@@ -24,11 +25,17 @@ use crate::Connection;
 pub async fn connect(text: &str) -> Result<Connection, OpError> {
     let options = Options::parse(text, variable)?;
     let servers = options.servers()?;
+    let seconds = options.number("connect_timeout")?.filter(|seconds| *seconds > 0);
+    let limit = seconds.map_or(Duration::MAX, |seconds| Duration::from_secs(seconds.into()));
 
     let mut errors = Vec::new();
     for requirement in requirements(options.get("target_session_attrs"))? {
         for server in &servers {
-            match log_in(&options, server).await? {
+            let Ok(login) = timeout(limit, log_in(&options, server)).await else {
+                errors.push(format!("{} did not respond within connect_timeout", server.host));
+                continue;
+            };
+            match login? {
                 Ok(connection) if satisfies(&connection.client, requirement).await? => {
                     return Ok(connection);
                 }
@@ -82,7 +89,8 @@ async fn log_in(
     let mode = if server.is_unix_socket() { TlsMode::Disable } else { options.tls_mode()? };
     let tls = MakeRustlsConnect::new(certificate::config(options, mode)?);
 
-    // `prefer` and `allow` try the other way if the server rejects the first.
+    // `prefer` and `allow` try the other way if the server rejects the login. libpq also drops TLS after a
+    // failed handshake, but ours can fail where OpenSSL's would not, and we'd then be less secure than psql.
     let (first, fallback) = match mode {
         TlsMode::Disable => (SslMode::Disable, None),
         TlsMode::Allow => (SslMode::Disable, Some(SslMode::Require)),
@@ -91,7 +99,7 @@ async fn log_in(
     };
     let mut attempt = config.ssl_mode(first).connect(tls.clone()).await;
     if let (Err(error), Some(fallback)) = (&attempt, fallback)
-        && !is_unreachable(error)
+        && error.as_db_error().is_some()
         && let Ok(connected) = config.ssl_mode(fallback).connect(tls).await
     {
         attempt = Ok(connected);
@@ -134,7 +142,10 @@ fn config(options: &Options, server: &Server) -> Result<Config, OpError> {
     });
     config.ssl_negotiation(match options.get("sslnegotiation") {
         Some("postgres") | None => SslNegotiation::Postgres,
-        Some("direct") => SslNegotiation::Direct,
+        Some("direct") if options.tls_mode()? >= TlsMode::Require => SslNegotiation::Direct,
+        Some("direct") => {
+            return Err(invalid("sslnegotiation=direct needs sslmode=require or stricter"));
+        }
         Some(other) => return Err(invalid(format!("sslnegotiation cannot be `{other}`"))),
     });
 
@@ -155,9 +166,6 @@ fn set_timeouts(config: &mut Config, options: &Options) -> Result<(), OpError> {
     }
     if let Some(count) = positive("keepalives_count")? {
         config.keepalives_retries(count);
-    }
-    if let Some(seconds) = positive("connect_timeout")? {
-        config.connect_timeout(Duration::from_secs(seconds.into()));
     }
     if let Some(milliseconds) = positive("tcp_user_timeout")? {
         config.tcp_user_timeout(Duration::from_millis(milliseconds.into()));

@@ -143,7 +143,7 @@ impl Options {
                 )));
             }
         }
-        Ok(Options { values, home: variable("HOME").map(PathBuf::from) })
+        Ok(Options { values, home: std::env::home_dir() })
     }
 
     /// Returns an option's value. An empty value selects libpq's built-in default.
@@ -169,7 +169,7 @@ impl Options {
     }
 
     pub fn tls_mode(&self) -> Result<TlsMode, OpError> {
-        match self.get("sslmode") {
+        match self.values.get("sslmode").map(String::as_str) {
             Some("verify-full") => Ok(TlsMode::VerifyFull),
             // Anyone can get a certificate from a public CA, so only its name proves anything.
             None if self.trusts_system_roots() => Ok(TlsMode::VerifyFull),

@@ -14,7 +14,10 @@ pub fn look_up(file: &Path, server: &Server, database: &str, user: &str) -> Opti
 
     let is_default_socket = ["/var/run/postgresql", "/run/postgresql"].contains(&&*server.host);
     let host = if is_default_socket { "localhost" } else { &server.host };
-    find(&std::fs::read_to_string(file).ok()?, [host, &server.port.to_string(), database, user])
+    find(
+        &String::from_utf8_lossy(&std::fs::read(file).ok()?),
+        [host, &server.port.to_string(), database, user],
+    )
 }
 
 fn find(text: &str, wanted: [&str; 4]) -> Option<String> {
