@@ -49,7 +49,8 @@ def run(rate):
             time.sleep(0.1)
     assert harness.returncode == 0, "the run did not pass"
 
-    operations = json.loads(Path("runs/latest/summary.json").read_text())["runs"][0]["operations"]["ok"]
+    kinds = json.loads(Path("runs/latest/summary.json").read_text())["runs"][0]["operations"]
+    operations = sum(kind["ok"] for kind in kinds)
     driver = sum(time for (name, _), time in seconds.items() if name == "splitbrain-redis")
     return operations, sum(seconds.values()) - driver, driver
 

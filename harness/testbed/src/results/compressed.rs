@@ -1,4 +1,4 @@
-//! Compresses histories with gzip, to about a sixth of their size. All commands read both forms.
+//! Compresses histories with gzip. All commands read both forms.
 
 use std::fs::{self, File};
 use std::io::{self, BufRead, BufReader, Write};
@@ -29,7 +29,8 @@ fn compressed_path(path: &Path) -> PathBuf {
 pub fn compress(path: &Path) -> io::Result<()> {
     nofollow::remove(&compressed_path(path))?;
     let file = nofollow::open(&compressed_path(path), Access::Create)?;
-    let mut compressed = GzEncoder::new(file, Compression::default());
+    // The default level made compression an eighth of the harness's own work in a fast run.
+    let mut compressed = GzEncoder::new(file, Compression::fast());
     io::copy(&mut File::open(path)?, &mut compressed)?;
     compressed.finish()?.flush()?;
     fs::remove_file(path)
