@@ -39,17 +39,6 @@ select_suites() {
   done
 }
 
-# Runs the unit tests of the crates that have random cases. Selecting these crates with `--package` would
-# change the features of their dependencies, and compile them again.
-try_all_random_cases() {
-  local programs program
-  mapfile -t programs < <(grep -F src/lib.rs "$SPLITBRAIN_CI_JOB/compilation.log" |
-    grep -oE 'target/debug/deps/(consistency_checker|splitbrain_(import|node|runner|workloads))-[0-9a-f]+')
-  [ "${#programs[@]}" = 5 ] || { echo "expected five test programs, got ${programs[*]}"; return 1; }
-
-  for program in "${programs[@]}"; do SPLITBRAIN_LONG_TESTS=1 "$program" --quiet || return; done
-}
-
 # The drivers and the benchmarks are workspaces of their own.
 lint_other_workspaces() {
   local workspace
@@ -58,7 +47,7 @@ lint_other_workspaces() {
       -- -D warnings || return
   done
 }
-export -f try_all_random_cases lint_other_workspaces
+export -f lint_other_workspaces
 
 try_ticket_shop() {
   local shop=workloads/examples/ticket-shop
@@ -104,10 +93,10 @@ try_release() {
 
 # These two need only processor time, and the steps beside them mostly wait.
 start "other lints" bash -c 'beside_step "long tests" bash -c lint_other_workspaces'
-start "all random cases" bash -c 'beside_step "long tests" bash -c try_all_random_cases'
+start "all random cases" bash -c 'beside_step "long tests" env SPLITBRAIN_LONG_TESTS=1 cargo test --workspace --locked --lib'
 
-mapfile -t long_tests < <(sed -n 's/^test \(.*\) \.\.\. ignored, long$/\1/p' "$out/tests.log")
-step "long tests" cargo test --workspace --locked --no-fail-fast --tests -- --ignored --exact "${long_tests[@]}"
+# The skipped tests need an idle machine, and have their own steps.
+step "long tests" cargo test --workspace --locked --test harness -- --ignored --skip readme:: --skip the_release_gate
 
 select_suites
 suites_step "conformance of the drivers" 3 "${conformance[@]}"

@@ -6,8 +6,9 @@ trap 'rm -rf "$out"' EXIT
 chmod 755 "$out" # Servers and unprivileged users read and write here as their own users.
 # Every process of this job inherits it, so that the job can tell its own from those of other users.
 export SPLITBRAIN_CI_JOB=$out
-# Public histories are not part of the repository.
-may_skip=" histories ${SPLITBRAIN_MAY_SKIP:-} "
+# While this is set, a test fails if the machine lacks something that isn't listed (harness/tests/machine.rs).
+export SPLITBRAIN_MAY_SKIP=${SPLITBRAIN_MAY_SKIP:-}
+may_skip=" $SPLITBRAIN_MAY_SKIP "
 
 summary=()
 failures=()
@@ -58,15 +59,6 @@ skip() { # name of what is missing, reason
     summary+=("FAILED   $1 was skipped, and SPLITBRAIN_MAY_SKIP does not name it: $2")
     failed=$((failed + 1))
   fi
-}
-
-# Runs `cargo test` as a step. The tests that skip themselves are copied into the summary.
-test_step() { # name, command...
-  local name reason
-  step "$@"
-  while read -r name reason; do
-    skip "${name%:}" "$reason"
-  done < <(sed -n 's/.* ignored, needs \([a-z]*: \)/\1/p' "$out/$1.log" | sort -u)
 }
 
 # Runs suites of real stores as one step.

@@ -10,8 +10,8 @@ use clap::Parser;
 use splitbrain_node::NodeArgs;
 use splitbrain_runner::run::images::sandbox;
 use splitbrain_testbed::file_layer::{self, DiskArgs};
-use splitbrain_testbed::ssh::agent;
-use splitbrain_testbed::{compose, kubernetes};
+use splitbrain_testbed::host::ssh::agent;
+use splitbrain_testbed::host::{compose, kubernetes};
 
 /// Run one node of the built-in store.
 #[derive(Parser)]
@@ -31,7 +31,7 @@ struct Disk {
 
 fn main() -> ExitCode {
     // The reaper and the launcher are this same program, and must start before any thread does.
-    if let Some(code) = splitbrain_testbed::local::reaper::main() {
+    if let Some(code) = splitbrain_testbed::process::reaper::main() {
         return code;
     }
 

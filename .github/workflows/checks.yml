@@ -39,3 +39,6 @@ jobs:
         run: .ci/run
       - if: github.event_name == 'schedule' || github.event_name == 'workflow_dispatch'
         run: .ci/run --all
+        env:
+          # Our test cluster needs cgroup v1, and these runners have v2.
+          SPLITBRAIN_MAY_SKIP: kubernetes

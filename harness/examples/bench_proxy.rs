@@ -18,7 +18,7 @@ use std::time::{Duration, Instant};
 use splitbrain_history::operation::NodeId;
 use splitbrain_record::Link;
 use splitbrain_testbed::LinkChange::{AddProfile, RemoveProfile};
-use splitbrain_testbed::local::RunAddress;
+use splitbrain_testbed::linux::RunAddress;
 use splitbrain_testbed::network::{LinkProfile, Links as _, Proxies};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 

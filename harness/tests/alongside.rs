@@ -12,7 +12,7 @@ fn with_alongside(workloads: &str) -> Toy {
 }
 
 #[test]
-#[cfg_attr(not(long_tests), ignore = "long")]
+#[ignore = "long"]
 fn three_workloads_pass_on_a_correct_cluster_under_a_fault() {
     with_alongside("set, append")
         .nodes(3)
@@ -32,7 +32,7 @@ fn a_flaw_that_only_a_further_workload_meets_fails_the_run() {
 }
 
 #[test]
-#[cfg_attr(not(long_tests), ignore = "long")]
+#[ignore = "long"]
 fn a_flaw_that_only_the_first_workload_meets_fails_the_run() {
     let toy = with_alongside("counter").flaw("drops-rewrites=r.*");
 
@@ -40,7 +40,7 @@ fn a_flaw_that_only_the_first_workload_meets_fails_the_run() {
 }
 
 #[test]
-#[cfg_attr(not(long_tests), ignore = "long")]
+#[ignore = "long"]
 fn a_run_does_not_pass_again_without_the_files_of_a_workload() {
     let directory = tempfile::tempdir().unwrap();
     with_alongside("set").ends_in(&directory, PASS, &[]);

@@ -15,7 +15,7 @@ fn writes_that_are_dropped_only_after_the_planned_duration_are_lost() {
 }
 
 #[test]
-#[cfg_attr(not(long_tests), ignore = "long")]
+#[ignore = "long"]
 fn a_write_to_a_retired_key_must_take_effect() {
     for workload in ["register", "counter"] {
         let toy = Toy::new().target("timeouts: { settle: 5s }").workload(workload);
@@ -32,7 +32,7 @@ fn one_stale_read_of_the_audit_fails_a_linearizable_store() {
 }
 
 #[test]
-#[cfg_attr(not(long_tests), ignore = "long")]
+#[ignore = "long"]
 fn a_write_of_the_audit_does_not_repair_a_key_for_another_kind_of_write() {
     for (workload, kind) in [("register", "compare-and-set"), ("deletes", "delete")] {
         let toy = killed_until_the_end(1).workload(workload);
@@ -42,7 +42,7 @@ fn a_write_of_the_audit_does_not_repair_a_key_for_another_kind_of_write() {
 }
 
 #[test]
-#[cfg_attr(not(long_tests), ignore = "long")]
+#[ignore = "long"]
 fn a_replica_that_is_behind_while_another_node_is_down_is_no_divergence() {
     for toy in [Toy::new(), Toy::new().with_positions()] {
         let toy = toy.nodes(3).flaw("slow-replica=1.5").flaw("panic-after-pause");
@@ -54,7 +54,7 @@ fn a_replica_that_is_behind_while_another_node_is_down_is_no_divergence() {
 }
 
 #[test]
-#[cfg_attr(not(long_tests), ignore = "long")]
+#[ignore = "long"]
 fn an_append_of_the_audit_must_keep_the_older_elements() {
     let toy = killed_until_the_end(1).workload("append").flaw("replaces-in-audit");
 
@@ -62,7 +62,7 @@ fn an_append_of_the_audit_must_keep_the_older_elements() {
 }
 
 #[test]
-#[cfg_attr(not(long_tests), ignore = "long")]
+#[ignore = "long"]
 fn a_store_that_can_create_no_more_keys_does_not_serve() {
     let toy = Toy::new().target("timeouts: { settle: 5s }").flaw("keys-max=14");
 
@@ -70,7 +70,7 @@ fn a_store_that_can_create_no_more_keys_does_not_serve() {
 }
 
 #[test]
-#[cfg_attr(not(long_tests), ignore = "long")]
+#[ignore = "long"]
 fn one_element_that_has_moved_to_another_key_does_not_pass() {
     killed_until_the_end(1)
         .workload("{ set: { by-key: true } }")
@@ -84,7 +84,7 @@ fn with_a_follower_that_hides_a_key() -> Toy {
 }
 
 #[test]
-#[cfg_attr(not(long_tests), ignore = "long")]
+#[ignore = "long"]
 fn a_follower_must_return_each_element_by_its_key() {
     with_a_follower_that_hides_a_key()
         .workload("{ set: { by-key: true, elements: 30 } }")
@@ -92,13 +92,13 @@ fn a_follower_must_return_each_element_by_its_key() {
 }
 
 #[test]
-#[cfg_attr(not(long_tests), ignore = "long")]
+#[ignore = "long"]
 fn a_follower_must_end_with_the_answers_of_the_leader_even_if_stale_reads_are_allowed() {
     with_a_follower_that_hides_a_key().run("consistency: sequential").ends(FAIL, &[]);
 }
 
 #[test]
-#[cfg_attr(not(long_tests), ignore = "long")]
+#[ignore = "long"]
 fn a_follower_must_serve_every_key_also_in_a_run_without_faults() {
     with_a_follower_that_hides_a_key()
         .flaw("hides-with=corrupt")
@@ -106,7 +106,7 @@ fn a_follower_must_serve_every_key_also_in_a_run_without_faults() {
 }
 
 #[test]
-#[cfg_attr(not(long_tests), ignore = "long")]
+#[ignore = "long"]
 fn a_usual_refusal_does_not_excuse_an_unreadable_key() {
     with_a_follower_that_hides_a_key()
         .flaw("throttles")
@@ -115,7 +115,7 @@ fn a_usual_refusal_does_not_excuse_an_unreadable_key() {
 }
 
 #[test]
-#[cfg_attr(not(long_tests), ignore = "long")]
+#[ignore = "long"]
 fn followers_may_refuse_everything_by_design() {
     let toy = Toy::new().nodes(2).with_positions().flaw("refuse");
 
@@ -129,13 +129,13 @@ fn with_short_lists_after(refusals: u32) -> Toy {
 }
 
 #[test]
-#[cfg_attr(not(long_tests), ignore = "long")]
+#[ignore = "long"]
 fn a_follower_that_refuses_a_final_read_at_first_is_asked_again() {
     with_short_lists_after(5).ends(FAIL, &[]);
 }
 
 #[test]
-#[cfg_attr(not(long_tests), ignore = "long")]
+#[ignore = "long"]
 fn a_follower_that_cannot_read_a_retired_key_does_not_serve() {
     killed_until_the_end(2)
         .with_positions()
@@ -144,7 +144,7 @@ fn a_follower_that_cannot_read_a_retired_key_does_not_serve() {
 }
 
 #[test]
-#[cfg_attr(not(long_tests), ignore = "long")]
+#[ignore = "long"]
 fn followers_are_not_blamed_for_a_refusal_that_the_description_does_not_list() {
     killed_until_the_end(3)
         .workload("{ register: { keys: 2 } }")
@@ -157,7 +157,7 @@ fn followers_are_not_blamed_for_a_refusal_that_the_description_does_not_list() {
 }
 
 #[test]
-#[cfg_attr(not(long_tests), ignore = "long")]
+#[ignore = "long"]
 fn a_compare_and_set_of_the_audit_must_take_effect() {
     let toy = Toy::new().workload("{ register: { compare-and-sets: 50 } }");
 
@@ -165,7 +165,7 @@ fn a_compare_and_set_of_the_audit_must_take_effect() {
 }
 
 #[test]
-#[cfg_attr(not(long_tests), ignore = "long")]
+#[ignore = "long"]
 fn a_node_that_serves_one_request_in_eight_does_not_serve() {
     killed_until_the_end(2).flaw("flaky-after-restart").ends(FAIL, &["n2 served", "broken-pipe"]);
 }
@@ -178,7 +178,7 @@ fn the_final_restart_shows_writes_that_are_only_in_memory() {
 }
 
 #[test]
-#[cfg_attr(not(long_tests), ignore = "long")]
+#[ignore = "long"]
 fn a_cluster_must_recover_from_the_final_restart() {
     let toy = Toy::new().target("survives: kill").target("timeouts: { start: 10s, settle: 5s }");
 
@@ -186,14 +186,14 @@ fn a_cluster_must_recover_from_the_final_restart() {
 }
 
 #[test]
-#[cfg_attr(not(long_tests), ignore = "long")]
+#[ignore = "long"]
 fn only_a_run_with_the_final_restart_is_called_durable() {
     Toy::new().target("survives: kill").ends(PASS, &["durable held"]);
     Toy::new().flaw("memory-only=15-20").ends(PASS, &["NOT CHECKED durable"]);
 }
 
 #[test]
-#[cfg_attr(not(long_tests), ignore = "long")]
+#[ignore = "long"]
 fn a_follower_may_learn_of_a_commit_from_the_next_entry() {
     for toy in [Toy::new(), Toy::new().with_positions()] {
         toy.nodes(2).flaw("lazy-replica").ends(PASS, &["agreement pass"]);
@@ -201,7 +201,7 @@ fn a_follower_may_learn_of_a_commit_from_the_next_entry() {
 }
 
 #[test]
-#[cfg_attr(not(long_tests), ignore = "long")]
+#[ignore = "long"]
 fn a_duration_that_is_too_short_for_the_evidence_is_extended() {
     Toy::new().run("rate: 10").run("duration: 1s").ends(PASS, &[]);
 }

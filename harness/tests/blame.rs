@@ -16,20 +16,20 @@ fn streaming(fault: &str, victim: &str) -> Toy {
 }
 
 #[test]
-#[cfg_attr(not(long_tests), ignore = "long")]
+#[ignore = "long"]
 fn a_response_that_a_kill_cuts_short_is_unknown() {
     streaming("kill", "node: n1").ends(PASS, &["connection-lost"]);
 }
 
 #[test]
-#[cfg_attr(not(long_tests), ignore = "long")]
+#[ignore = "long"]
 fn a_response_that_a_stop_or_a_reset_cuts_short_is_unknown() {
     streaming("stop", "node: n1").ends(PASS, &["connection-lost"]);
     streaming("reset", "node: n1, scope: clients").ends(PASS, &["connection-lost"]);
 }
 
 #[test]
-#[cfg_attr(not(long_tests), ignore = "long")]
+#[ignore = "long"]
 fn a_complete_response_without_a_length_is_still_checked() {
     streaming("kill", "node: n1").flaw("stale-reads").ends(FAIL, &["stale read"]);
 }
@@ -54,15 +54,15 @@ fn a_node_is_restarted_after_a_declared_exit_that_follows_a_heal() {
 }
 
 #[test]
-#[cfg_attr(not(long_tests), ignore = "long")]
+#[ignore = "long"]
 fn an_undeclared_exit_after_a_heal_is_a_crash() {
     exiting_after_pause(4).ends(FAIL, &["no-crash", "exit code 4"]);
 }
 
 #[test]
-#[cfg_attr(not(has_namespaces), ignore = "needs namespaces: user namespaces")]
-#[cfg_attr(not(long_tests), ignore = "long")]
+#[ignore = "long"]
 fn an_exit_on_a_full_results_disk_is_not_a_crash() {
+    needs!(Namespaces);
     // When the store is stopped, its wrapper fills the disk and exits at once.
     let fill_blocks = "fallocate -l 190M full";
     let fill_inodes = "i=0; while true >full$i; do i=$((i+1)); done; rm full?";
@@ -105,12 +105,12 @@ fn a_description_that_cannot_work_is_rejected_before_the_run() {
 }
 
 #[test]
-#[cfg_attr(not(long_tests), ignore = "long")]
+#[ignore = "long"]
 fn a_second_disk_is_destroyed_only_when_the_first_node_has_caught_up() {
     for fault in ["wipe", "disk-truncate"] {
         let directory = tempfile::tempdir().unwrap();
         let suite = format!(
-            "suite: twice\ntarget: store\nruns: [{{ name: only, workload: set, rate: 100, duration: 10s, \
+            "suite: twice\ntarget: store\ntests: [{{ name: only, workload: set, rate: 100, duration: 10s, \
              faults: [{{ {fault}: {{ node: n1, at: 2s, for: 200ms }} }}, \
              {{ {fault}: {{ node: n2, at: 2200ms, for: 200ms }} }}] }}]"
         );

@@ -140,7 +140,7 @@ impl Toy {
         format!(
             "suite: toy\ntarget:\n  nodes: {nodes}\n  run: {command}{http}{target}\n\
              defaults: {{ clients: 3, rate: 80, duration: 2s, timeout: 1s }}\n\
-             runs:\n- name: only\n  workload: {workload}{run}\n"
+             tests:\n- name: only\n  workload: {workload}{run}\n"
         )
     }
 }
@@ -206,7 +206,7 @@ fn a_value_that_is_no_integer_is_a_phantom() {
 }
 
 #[test]
-#[cfg_attr(not(long_tests), ignore = "long")]
+#[ignore = "long"]
 fn a_value_of_the_wrong_type_is_a_phantom_in_a_list_and_in_a_sum() {
     Toy::new().workload("set").flaw(r#"answer-list={"values": [1, {}]}"#).ends(FAIL, &["phantom"]);
     let counter = Toy::new().workload("counter");
@@ -214,7 +214,7 @@ fn a_value_of_the_wrong_type_is_a_phantom_in_a_list_and_in_a_sum() {
 }
 
 #[test]
-#[cfg_attr(not(long_tests), ignore = "long")]
+#[ignore = "long"]
 fn broken_json_with_status_200_is_a_malformed_answer() {
     let broken = |kind: &str| Toy::new().flaw(&format!(r#"answer-{kind}={{"value": 1"#));
     broken("read").ends(FAIL, &["malformed response", r#"sent {"value": 1."#]);
@@ -223,7 +223,7 @@ fn broken_json_with_status_200_is_a_malformed_answer() {
 }
 
 #[test]
-#[cfg_attr(not(long_tests), ignore = "long")]
+#[ignore = "long"]
 fn a_missing_or_mistyped_field_is_a_malformed_answer() {
     let counter = || Toy::new().workload("counter").flaw("answer-increment={}");
     counter().ends(FAIL, &["malformed response"]);
@@ -235,27 +235,27 @@ fn a_missing_or_mistyped_field_is_a_malformed_answer() {
 }
 
 #[test]
-#[cfg_attr(not(long_tests), ignore = "long")]
+#[ignore = "long"]
 fn non_http_bytes_are_a_malformed_answer_but_a_closed_connection_is_not() {
     Toy::new().flaw("raw=+PONG\r\n\r\n").ends(FAIL, &["bytes that are not HTTP"]);
     Toy::new().flaw("raw=HTTP/1.0 200 OK\r\n\r\n").ends(PASS, &["connection-lost"]);
 }
 
 #[test]
-#[cfg_attr(not(long_tests), ignore = "long")]
+#[ignore = "long"]
 fn integers_that_come_back_as_doubles_pass() {
     Toy::new().flaw("doubles").ends(PASS, &["linearizable pass"]);
 }
 
 #[test]
-#[cfg_attr(not(long_tests), ignore = "long")]
+#[ignore = "long"]
 fn empty_bodies_pass_if_the_description_reads_no_field_from_them() {
     let toy = Toy::new().workload("{ register: { keys: 2 } }").flaw("terse");
     toy.instead_of("      done: { /swapped: true }\n", "").ends(PASS, &[]);
 }
 
 #[test]
-#[cfg_attr(not(long_tests), ignore = "long")]
+#[ignore = "long"]
 fn a_pointer_that_never_finds_its_field_is_not_charged_to_the_store() {
     let toy = Toy::new().workload("counter");
     toy.instead_of(r#""{by}" }, value: /value"#, r#""{by}" }, value: /sum"#)
@@ -264,7 +264,7 @@ fn a_pointer_that_never_finds_its_field_is_not_charged_to_the_store() {
 }
 
 #[test]
-#[cfg_attr(not(long_tests), ignore = "long")]
+#[ignore = "long"]
 fn a_description_that_misreads_absent_keys_is_not_charged_to_the_store() {
     Toy::new()
         .flaw("absent=no such key")
@@ -273,14 +273,14 @@ fn a_description_that_misreads_absent_keys_is_not_charged_to_the_store() {
 }
 
 #[test]
-#[cfg_attr(not(long_tests), ignore = "long")]
+#[ignore = "long"]
 fn a_driver_keeps_its_connection_after_an_unknown_outcome() {
     let report = Toy::new().flaw("unsure-writes").with_driver().ends(PASS, &["unconfirmed"]);
     assert!(!report.contains("disconnected"), "{report}");
 }
 
 #[test]
-#[cfg_attr(not(long_tests), ignore = "long")]
+#[ignore = "long"]
 fn a_failed_backup_hides_no_violation() {
     let failing = || Toy::new().target("backup: \"false\"").run("backup: 1s");
     failing().flaw("stale-reads").ends(FAIL, &["stale read"]);
@@ -289,7 +289,7 @@ fn a_failed_backup_hides_no_violation() {
 }
 
 #[test]
-#[cfg_attr(not(long_tests), ignore = "long")]
+#[ignore = "long"]
 fn a_backup_waits_until_the_store_acknowledges_writes() {
     let directory = tempfile::tempdir().unwrap();
     // The command reports whether n1 is stopped (state T in proc_pid_stat(5)).
@@ -309,21 +309,21 @@ fn a_backup_waits_until_the_store_acknowledges_writes() {
 }
 
 #[test]
-#[cfg_attr(not(long_tests), ignore = "long")]
+#[ignore = "long"]
 fn a_store_that_promises_progress_and_becomes_read_only_fails_in_a_short_run() {
     let toy = Toy::new().workload("{ register: { keys: 2 } }").target("progress: true");
     toy.flaw("read-only-after=30").ends(FAIL, &["progress BROKEN", "serving BROKEN"]);
 }
 
 #[test]
-#[cfg_attr(not(long_tests), ignore = "long")]
+#[ignore = "long"]
 fn a_long_outage_breaks_the_default_bound_of_progress_even_if_it_ends() {
     let toy = Toy::new().target("progress: true").run("duration: 12s").run("rate: 40");
     toy.flaw("outage=1-10").ends(FAIL, &["progress BROKEN", "serving held"]);
 }
 
 #[test]
-#[cfg_attr(not(long_tests), ignore = "long")]
+#[ignore = "long"]
 fn a_store_that_is_read_only_after_a_restart_fails() {
     let killed = || {
         let toy = Toy::new().flaw("read-only-after-restart");
@@ -334,7 +334,7 @@ fn a_store_that_is_read_only_after_a_restart_fails() {
 }
 
 #[test]
-#[cfg_attr(not(long_tests), ignore = "long")]
+#[ignore = "long"]
 fn a_store_that_serves_nothing_around_a_fault_is_undecided() {
     Toy::new()
         .flaw("outage=1-5")
@@ -344,20 +344,20 @@ fn a_store_that_serves_nothing_around_a_fault_is_undecided() {
 }
 
 #[test]
-#[cfg_attr(not(long_tests), ignore = "long")]
+#[ignore = "long"]
 fn a_lag_that_falls_to_zero_settles() {
     Toy::new().flaw("lingering-lag").target("lag: /lag").ends(PASS, &["settled held"]);
 }
 
 #[test]
-#[cfg_attr(not(long_tests), ignore = "long")]
+#[ignore = "long"]
 fn a_slow_replica_is_no_divergence_without_positions() {
     let slow = Toy::new().nodes(2).flaw("slow-replica=1.5");
     slow.ends(PASS, &["none reports a log", "2 nodes hold the same data"]);
 }
 
 #[test]
-#[cfg_attr(not(long_tests), ignore = "long")]
+#[ignore = "long"]
 fn a_replica_that_never_catches_up_breaks_settled_and_is_no_divergence() {
     let stuck = Toy::new().nodes(2).with_positions().flaw("stuck-replica");
     let report = stuck.ends(FAIL, &["gate settled", "n2 has applied"]);
@@ -365,7 +365,7 @@ fn a_replica_that_never_catches_up_breaks_settled_and_is_no_divergence() {
 }
 
 #[test]
-#[cfg_attr(not(long_tests), ignore = "long")]
+#[ignore = "long"]
 fn recovery_is_not_measured_without_positions() {
     Toy::new()
         .nodes(2)
@@ -375,7 +375,7 @@ fn recovery_is_not_measured_without_positions() {
 }
 
 #[test]
-#[cfg_attr(not(long_tests), ignore = "long")]
+#[ignore = "long"]
 fn a_starved_harness_is_not_charged_to_the_store() {
     Toy::new()
         .flaw("starve-harness=2")
@@ -386,9 +386,9 @@ fn a_starved_harness_is_not_charged_to_the_store() {
 }
 
 #[test]
-#[cfg_attr(not(long_tests), ignore = "long")]
+#[ignore = "long"]
 fn a_short_pause_is_not_charged_for_a_long_one_that_overlaps_it() {
-    let suite = "suite: overlap\ntarget: { store: { nodes: 5, profile: raft } }\nruns:\n\
+    let suite = "suite: overlap\ntarget: { store: { nodes: 5, profile: raft } }\ntests:\n\
                  - name: only\n  workload: register\n  clients: 5\n  rate: 50\n  duration: 9s\n  \
                  timeout: 300ms\n  gates: { recovery: <= 4s }\n  faults:\n  \
                  - pause: { node: follower, at: 800ms, for: 400ms }\n  \
@@ -397,7 +397,7 @@ fn a_short_pause_is_not_charged_for_a_long_one_that_overlaps_it() {
 }
 
 #[test]
-#[cfg_attr(not(long_tests), ignore = "long")]
+#[ignore = "long"]
 fn an_error_field_that_reports_no_error_hides_no_answer() {
     Toy::new().flaw("error-field=false").ends(PASS, &[]);
     for none in ["0", r#""""#, "[]"] {
@@ -407,7 +407,7 @@ fn an_error_field_that_reports_no_error_hides_no_answer() {
 }
 
 #[test]
-#[cfg_attr(not(long_tests), ignore = "long")]
+#[ignore = "long"]
 fn a_broken_chunk_is_a_malformed_answer_and_a_cut_chunk_is_not() {
     let chunked = |body: &str| {
         Toy::new().flaw(&format!("raw=HTTP/1.1 200 OK\r\nTransfer-Encoding: chunked\r\n\r\n{body}"))
@@ -417,7 +417,7 @@ fn a_broken_chunk_is_a_malformed_answer_and_a_cut_chunk_is_not() {
 }
 
 #[test]
-#[cfg_attr(not(long_tests), ignore = "long")]
+#[ignore = "long"]
 fn a_typo_in_the_pointer_of_a_list_is_no_loss_of_writes() {
     for workload in ["set", "append"] {
         let toy = Toy::new().workload(workload).instead_of("/values", "/valeus");
@@ -426,14 +426,14 @@ fn a_typo_in_the_pointer_of_a_list_is_no_loss_of_writes() {
 }
 
 #[test]
-#[cfg_attr(not(long_tests), ignore = "long")]
+#[ignore = "long"]
 fn a_store_is_named_after_its_script_and_not_after_an_option_of_the_interpreter() {
     let command = COMMAND.replace("python3", "python3 -u");
     Toy::new().command(&command).ends(PASS, &["test on toy_store.py"]);
 }
 
 #[test]
-#[cfg_attr(not(long_tests), ignore = "long")]
+#[ignore = "long"]
 fn a_write_that_a_follower_misses_after_its_catch_up_is_not_overwritten() {
     Toy::new()
         .nodes(3)

@@ -89,7 +89,7 @@ impl Drop for Session {
 }
 
 #[test]
-#[cfg_attr(not(long_tests), ignore = "long")]
+#[ignore = "long"]
 fn a_terminal_completes_and_recalls_lines_and_both_keys_stop_the_cluster() {
     for (key, code) in [("\x04", 0), ("\x03", 130)] {
         let directory = tempfile::tempdir().unwrap();

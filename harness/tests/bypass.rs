@@ -27,25 +27,25 @@ fn a_long_lived_connection_past_the_proxies_is_reported() {
 }
 
 #[test]
-#[cfg_attr(not(long_tests), ignore = "long")]
+#[ignore = "long"]
 fn short_connections_past_the_proxies_are_found() {
     with_side_channel("instant", "{n1.peer}").run(CUT).ends(UNDECIDED, &["bypassing the proxies"]);
 }
 
 #[test]
-#[cfg_attr(not(long_tests), ignore = "long")]
+#[ignore = "long"]
 fn a_unix_socket_between_nodes_is_found() {
     with_side_channel("unix", "-").run(CUT).ends(UNDECIDED, &["n2 talked to n1 directly (Unix"]);
 }
 
 #[test]
-#[cfg_attr(not(long_tests), ignore = "long")]
+#[ignore = "long"]
 fn udp_past_the_proxies_is_found() {
     with_side_channel("udp", "{n1.peer}").run(CUT).ends(UNDECIDED, &["accepts UDP", "only TCP"]);
 }
 
 #[test]
-#[cfg_attr(not(long_tests), ignore = "long")]
+#[ignore = "long"]
 fn udp_to_a_proxy_is_reported_instead_of_other_advice() {
     let report = with_side_channel("udp", "{n1.dial}")
         .target("timeouts: { settle: 3s }")
@@ -55,7 +55,7 @@ fn udp_to_a_proxy_is_reported_instead_of_other_advice() {
 }
 
 #[test]
-#[cfg_attr(not(long_tests), ignore = "long")]
+#[ignore = "long"]
 fn calls_within_a_node_and_an_idle_connection_are_no_bypass() {
     let own = format!("python3 \"{SCRIPT}\" short {{node}} {{n1.dial}}");
     let idle = format!("python3 \"{SCRIPT}\" idle {{node}} {{n1.client}}");
@@ -72,9 +72,9 @@ fn calls_within_a_node_and_an_idle_connection_are_no_bypass() {
 }
 
 #[test]
-#[cfg_attr(not(has_namespaces), ignore = "needs namespaces: user namespaces")]
-#[cfg_attr(not(long_tests), ignore = "long")]
+#[ignore = "long"]
 fn a_daemon_that_a_command_leaves_behind_is_a_bypass() {
+    needs!(Namespaces);
     // The first connects while its command still runs. Only a proxy can see the connections of the second.
     let cases = [(pair(), "lasting"), (Toy::new().nodes(2).run("duration: 3s"), "short")];
     for (toy, way) in cases {
@@ -87,7 +87,7 @@ fn a_daemon_that_a_command_leaves_behind_is_a_bypass() {
 }
 
 #[test]
-#[cfg_attr(not(long_tests), ignore = "long")]
+#[ignore = "long"]
 fn a_bypass_is_irrelevant_without_network_faults() {
     with_side_channel("lasting", "{n1.peer}")
         .run("faults: [{ pause: { node: n2, at: 1s, for: 300ms } }]")
@@ -95,7 +95,7 @@ fn a_bypass_is_irrelevant_without_network_faults() {
 }
 
 #[test]
-#[cfg_attr(not(long_tests), ignore = "long")]
+#[ignore = "long"]
 fn a_driver_that_calls_a_node_directly_evades_a_cut_of_clients() {
     pair()
         .target(&format!("driver: 'python3 \"{SCRIPT}\" driver - {{n1.client}}'"))
@@ -104,7 +104,7 @@ fn a_driver_that_calls_a_node_directly_evades_a_cut_of_clients() {
 }
 
 #[test]
-#[cfg_attr(not(long_tests), ignore = "long")]
+#[ignore = "long"]
 fn a_fault_on_several_nodes_must_affect_each() {
     Toy::new()
         .nodes(3)

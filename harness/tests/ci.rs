@@ -21,22 +21,22 @@ fn example(text: &str) -> Value {
 const STORES: [(&str, i32); 4] = [
     (
         "target: store
-runs: [{ name: a, workload: set, rate: 100, duration: 3s, faults: [{ kill: { node: leader, at: 1s, for: 500ms } }] }]",
+tests: [{ name: a, workload: set, rate: 100, duration: 3s, faults: [{ kill: { node: leader, at: 1s, for: 500ms } }] }]",
         0,
     ),
     (
         "target: { store: { profile: async } }
-runs: [{ name: a, workload: set, rate: 100, duration: 5s, faults: [{ partition: { isolate: leader, at: 1s, for: 3s } }] }]",
+tests: [{ name: a, workload: set, rate: 100, duration: 5s, faults: [{ partition: { isolate: leader, at: 1s, for: 3s } }] }]",
         1,
     ),
     (
         "target: store
-runs: [{ name: a, workload: register, duration: 1s, checks: { slow: { command: sleep 9, timeout: 100ms } } }]",
+tests: [{ name: a, workload: register, duration: 1s, checks: { slow: { command: sleep 9, timeout: 100ms } } }]",
         3,
     ),
     (
         "target: { run: ./kv, http: { read: { GET: /a }, write: { PUT: /a } } }
-runs: [{ name: a, workload: { register: { compare-and-sets: 0 } } }]",
+tests: [{ name: a, workload: { register: { compare-and-sets: 0 } } }]",
         4,
     ),
 ];
@@ -171,14 +171,16 @@ fn the_github_action_exits_with_the_verdict_and_writes_a_summary() {
 }
 
 #[test]
-#[cfg_attr(not(long_tests), ignore = "long")]
+#[ignore = "long"]
 fn the_github_action_summarizes_a_search() {
     let mut runner = Runner::with(STORES[1].0);
     let (code, log) = runner.run_action("explore 'my-store.yaml' --budget 10s --no-shrink");
 
-    // This is about the summary. So short a search may not reach a verdict.
-    assert!([0, 1, 3].contains(&code), "{log}");
+    // So short a search may not reach a verdict, but the job must exit with whichever it reports.
     let report = runner.read("runs/latest/report.txt");
+    let verdicts = [("PASS", 0), ("FAIL", 1), ("UNDECIDED", 3)];
+    let verdict = |line: &str| verdicts.iter().find(|(word, _)| line.starts_with(word));
+    assert_eq!(report.lines().rev().find_map(verdict).map(|(_, code)| *code), Some(code), "{log}");
     assert!(!report.is_empty() && runner.read("summary").contains(report.trim()), "{log}");
 }
 
@@ -193,7 +195,7 @@ fn the_github_action_refuses_a_damaged_archive() {
 }
 
 #[test]
-#[cfg_attr(not(long_tests), ignore = "long")]
+#[ignore = "long"]
 fn an_empty_part_counts_as_done() {
     let runner = Runner::with(STORES[0].0);
     let splitbrain = |arguments: &str| {
@@ -212,7 +214,7 @@ fn an_empty_part_counts_as_done() {
 }
 
 #[test]
-#[cfg_attr(not(long_tests), ignore = "long")]
+#[ignore = "long"]
 fn the_gitlab_job_exits_with_the_verdict_and_writes_a_junit_report() {
     let job = &example("after_script:")["splitbrain"];
     let lines = |key: &str| {
@@ -234,7 +236,7 @@ fn the_gitlab_job_exits_with_the_verdict_and_writes_a_junit_report() {
 }
 
 #[test]
-#[cfg_attr(not(long_tests), ignore = "long")]
+#[ignore = "long"]
 fn the_parts_of_the_kubernetes_job_merge_and_a_missing_one_is_detected() {
     let job = example("completionMode: Indexed");
     let container = &job["spec"]["template"]["spec"]["containers"][0];
@@ -242,7 +244,7 @@ fn the_parts_of_the_kubernetes_job_merge_and_a_missing_one_is_detected() {
     let argv = argv.into_iter().flat_map(|item| item.as_sequence().unwrap());
     let pods = job["spec"]["completions"].as_u64().unwrap();
     let runs = (0..pods).map(|run| format!("{{ name: r{run}, workload: set, duration: 1s }}"));
-    let suite = format!("target: store\nruns: [{}]", runs.collect::<Vec<_>>().join(", "));
+    let suite = format!("target: store\ntests: [{}]", runs.collect::<Vec<_>>().join(", "));
     let runner = Runner::with(&suite);
     let results = runner.directory.path().join("results");
     let argv: Vec<String> = argv

@@ -13,7 +13,7 @@ use std::time::{Duration, Instant};
 
 use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
-use splitbrain_testbed::local::process_table::ProcessTable;
+use splitbrain_testbed::linux::ProcessTable;
 
 use crate::broken_stores::Toy;
 
@@ -26,7 +26,7 @@ const WITH_SERVICE: &str = "{ store: { set: { election: lease } } }";
 /// Returns a suite that kills constantly, so that a node is restarting at most moments.
 fn busy(target: &str) -> String {
     format!(
-        "suite: busy\ntarget: {target}\nruns:\n  - name: busy\n    workload: set\n    \
+        "suite: busy\ntarget: {target}\ntests:\n  - name: busy\n    workload: set\n    \
          duration: 6s\n    faults:\n      - kill: {{ node: follower, every: 700ms, for: 200ms }}\n      \
          - pause: {{ node: leader, at: 1500ms, for: 1s }}\n"
     )
@@ -58,7 +58,7 @@ fn family(root: u32) -> BTreeSet<(u32, u64)> {
 }
 
 fn alive(processes: &BTreeSet<(u32, u64)>) -> Vec<u32> {
-    let entry = |pid| splitbrain_testbed::local::process_table::ProcessStat::read(pid);
+    let entry = |pid| splitbrain_testbed::linux::ProcessStat::read(pid);
     let same = |(pid, started): &&(u32, u64)| {
         entry(*pid).is_some_and(|entry| entry.started == *started && !entry.is_dead())
     };
@@ -97,7 +97,7 @@ fn nothing_survives(signal: Signal, pattern: &str, times: usize) -> Option<i32> 
 }
 
 #[test]
-#[cfg_attr(not(long_tests), ignore = "long")]
+#[ignore = "long"]
 fn nothing_survives_a_killed_harness_at_any_moment() {
     for (pattern, times) in [
         // As soon as there is a process.
@@ -116,7 +116,7 @@ fn nothing_survives_a_killed_harness_at_any_moment() {
 }
 
 #[test]
-#[cfg_attr(not(long_tests), ignore = "long")]
+#[ignore = "long"]
 fn a_server_behind_a_shell_dies_even_if_the_harness_and_the_reaper_are_killed() {
     let directory = tempfile::tempdir().unwrap();
     let suite = Toy::new()
@@ -140,7 +140,7 @@ fn a_server_behind_a_shell_dies_even_if_the_harness_and_the_reaper_are_killed() 
 
 /// Starts a run in which one node is stalled and has a slow clock.
 fn start_traced(directory: &Path) -> KillOnDrop {
-    let suite = "suite: busy\ntarget: store\nruns: [{ name: busy, workload: set, duration: 110s, faults: [\
+    let suite = "suite: busy\ntarget: store\ntests: [{ name: busy, workload: set, duration: 110s, faults: [\
         { clock-drift: { node: all, rate: 50%, at: 500ms, for: 100s } }, \
         { stall: { node: leader, function: 'splitbrain_node::', within: 10s, at: 1s, for: 100s } }] }]";
     let harness = KillOnDrop(start_suite(directory, suite));
@@ -150,9 +150,9 @@ fn start_traced(directory: &Path) -> KillOnDrop {
 }
 
 #[test]
-#[cfg_attr(not(has_ptrace), ignore = "needs ptrace: x86-64, and permission to trace")]
-#[cfg_attr(not(long_tests), ignore = "long")]
+#[ignore = "long"]
 fn no_traced_process_survives_a_killed_harness() {
+    needs!(Ptrace);
     let directory = tempfile::tempdir().unwrap();
     let mut harness = start_traced(directory.path());
 
@@ -162,9 +162,9 @@ fn no_traced_process_survives_a_killed_harness() {
 }
 
 #[test]
-#[cfg_attr(not(has_ptrace), ignore = "needs ptrace: x86-64, and permission to trace")]
-#[cfg_attr(not(long_tests), ignore = "long")]
+#[ignore = "long"]
 fn a_killed_tracer_ends_the_run_and_is_not_blamed_on_the_store() {
+    needs!(Ptrace);
     let directory = tempfile::tempdir().unwrap();
     let mut harness = start_traced(directory.path());
 
@@ -182,13 +182,13 @@ fn a_killed_tracer_ends_the_run_and_is_not_blamed_on_the_store() {
 }
 
 #[test]
-#[cfg_attr(not(long_tests), ignore = "long")]
+#[ignore = "long"]
 fn a_command_fault_is_healed_once_even_if_the_harness_is_killed() {
     for (lasts, signal) in [("100s", Some(Signal::SIGKILL)), ("500ms", None)] {
         let directory = tempfile::tempdir().unwrap();
         let duration = if signal.is_some() { "110s" } else { "2s" };
         let suite = format!(
-            "suite: busy\ntarget: store\nruns: [{{ name: busy, workload: set, duration: {duration}, \
+            "suite: busy\ntarget: store\ntests: [{{ name: busy, workload: set, duration: {duration}, \
              faults: [{{ command: {{ node: n1, at: 500ms, for: {lasts}, inject: touch rule, \
              proof: test -e rule, heal: \"sh -c 'echo >>heals; kill -0 {{pid}} && rm rule'\" }} }}] }}]"
         );
@@ -231,9 +231,9 @@ fn an_external_node_is_resumed_if_the_harness_is_killed() {
 }
 
 #[test]
-#[cfg_attr(not(has_namespaces), ignore = "needs namespaces: user namespaces")]
-#[cfg_attr(not(long_tests), ignore = "long")]
+#[ignore = "long"]
 fn no_network_namespace_outlives_the_harness() {
+    needs!(Namespaces);
     let directory = tempfile::tempdir().unwrap();
     let target = "{ like: store, links: namespaces }";
     let mut harness = KillOnDrop(start(directory.path(), target));
@@ -289,11 +289,11 @@ fn a_service_exits_with_the_harness() {
 }
 
 #[test]
-#[cfg_attr(not(long_tests), ignore = "long")]
+#[ignore = "long"]
 fn the_service_of_a_run_exits_before_that_of_the_next_starts() {
     let directory = tempfile::tempdir().unwrap();
     let text = format!(
-        "suite: two\ntarget: {WITH_SERVICE}\ndefaults: {{ duration: 1s }}\nruns:\n  \
+        "suite: two\ntarget: {WITH_SERVICE}\ndefaults: {{ duration: 1s }}\ntests:\n  \
          - {{ name: first, workload: set }}\n  - {{ name: second, workload: set }}\n"
     );
     std::fs::write(directory.path().join("two.yaml"), text).unwrap();
@@ -315,7 +315,7 @@ fn the_service_of_a_run_exits_before_that_of_the_next_starts() {
 }
 
 #[test]
-#[cfg_attr(not(long_tests), ignore = "long")]
+#[ignore = "long"]
 fn the_data_of_a_killed_harness_is_swept_by_the_next_one() {
     let directory = tempfile::tempdir().unwrap();
     let mut harness = KillOnDrop(start(directory.path(), "store"));
@@ -366,7 +366,7 @@ fn report_in(directory: &Path) -> String {
 
 /// A closed terminal sends SIGHUP, and nothing can be printed afterwards.
 #[test]
-#[cfg_attr(not(long_tests), ignore = "long")]
+#[ignore = "long"]
 fn a_closed_terminal_interrupts_the_run_and_the_report_is_written() {
     let directory = tempfile::tempdir().unwrap();
     std::fs::write(directory.path().join("busy.yaml"), busy("store")).unwrap();
@@ -393,9 +393,9 @@ fn a_closed_terminal_interrupts_the_run_and_the_report_is_written() {
 /// Uses a small tmpfs in a mount namespace, which needs no privilege where user namespaces are
 /// allowed.
 #[test]
-#[cfg_attr(not(has_namespaces), ignore = "needs namespaces: user namespaces")]
-#[cfg_attr(not(long_tests), ignore = "long")]
+#[ignore = "long"]
 fn a_full_disk_ends_the_run_as_environment_and_nothing_survives() {
+    needs!(Namespaces);
     let own_mounts = ["--user", "--map-root-user", "--mount"];
     let directory = tempfile::tempdir().unwrap();
     std::fs::create_dir(directory.path().join("runs")).unwrap();
@@ -444,10 +444,10 @@ impl Drop for KillOnDrop {
 }
 
 #[test]
-#[cfg_attr(not(long_tests), ignore = "long")]
+#[ignore = "long"]
 fn cluster_up_serves_until_it_is_interrupted() {
     let directory = tempfile::tempdir().unwrap();
-    let suite = "suite: left\ntarget: store\nruns:\n  - { name: first, workload: set }\n  \
+    let suite = "suite: left\ntarget: store\ntests:\n  - { name: first, workload: set }\n  \
                  - { name: second, workload: set }\n";
     std::fs::write(directory.path().join("left.yaml"), suite).unwrap();
     let harness = Command::new(env!("CARGO_BIN_EXE_splitbrain"))
@@ -510,7 +510,7 @@ fn a_signal_before_the_first_run_ends_the_command_with_its_exit_code() {
         let program = directory.path().join("etcd");
         std::fs::write(&program, SLOW_TO_START).unwrap();
         std::fs::set_permissions(&program, std::fs::Permissions::from_mode(0o755)).unwrap();
-        let suite = "suite: slow\ntarget: { like: etcd, package: null }\nruns:\n  - { name: it, workload: set }\n";
+        let suite = "suite: slow\ntarget: { like: etcd, package: null }\ntests:\n  - { name: it, workload: set }\n";
         std::fs::write(directory.path().join("slow.yaml"), suite).unwrap();
         let path = std::env::var("PATH").unwrap();
         let harness = Command::new(env!("CARGO_BIN_EXE_splitbrain"))

@@ -31,8 +31,8 @@ fn ways_that_ended(server: &Server) -> BTreeSet<String> {
 }
 
 #[test]
-#[cfg_attr(not(has_ptrace), ignore = "needs ptrace: x86-64, and permission to trace")]
 fn the_wall_clock_jumps_in_a_static_program_behind_a_script_without_an_environment() {
+    needs!(Ptrace);
     let server = Server::compile("clock_server.c", &["-static"]);
     let server = server.with("env -i setsid -w ./server $1 $2 read; exit", HOUR_BACK);
 
@@ -41,9 +41,9 @@ fn the_wall_clock_jumps_in_a_static_program_behind_a_script_without_an_environme
 }
 
 #[test]
-#[cfg_attr(not(has_ptrace), ignore = "needs ptrace: x86-64, and permission to trace")]
-#[cfg_attr(not(long_tests), ignore = "long")]
+#[ignore = "long"]
 fn a_wrong_clock_stays_wrong_across_a_pause_and_a_restart() {
+    needs!(Ptrace);
     let healed = |label| format!("trigger: {{ event: fault-healed, label: {label}, delay: 1s }}");
     let faults = format!(
         "{{ clock-jump: {{ node: n1, by: 1h, at: 1s, until: {{ {} }}, at-most: 50s }} }}, \
@@ -59,9 +59,9 @@ fn a_wrong_clock_stays_wrong_across_a_pause_and_a_restart() {
 }
 
 #[test]
-#[cfg_attr(not(has_ptrace), ignore = "needs ptrace: x86-64, and permission to trace")]
-#[cfg_attr(not(long_tests), ignore = "long")]
+#[ignore = "long"]
 fn a_strobe_steps_the_wall_clock_many_times() {
+    needs!(Ptrace);
     let strobe = "{ clock-strobe: { node: n1, by: 1h, period: 70ms, at: 1s, for: 3s } }";
     let server = server("exec ./server $1 $2 read", strobe);
 
@@ -70,9 +70,9 @@ fn a_strobe_steps_the_wall_clock_many_times() {
 }
 
 #[test]
-#[cfg_attr(not(has_ptrace), ignore = "needs ptrace: x86-64, and permission to trace")]
-#[cfg_attr(not(long_tests), ignore = "long")]
+#[ignore = "long"]
 fn a_fast_clock_ends_waits_that_began_before_it() {
+    needs!(Ptrace);
     // Without the fault, none of these waits ends within the run.
     let fast = "{ clock-drift: { node: n1, rate: 10000%, at: 1s, for: 5s } }";
     let server = server("exec ./server $1 $2 90000", fast);
@@ -82,9 +82,9 @@ fn a_fast_clock_ends_waits_that_began_before_it() {
 }
 
 #[test]
-#[cfg_attr(not(has_ptrace), ignore = "needs ptrace: x86-64, and permission to trace")]
-#[cfg_attr(not(long_tests), ignore = "long")]
+#[ignore = "long"]
 fn no_wait_ends_early_by_a_slow_clock() {
+    needs!(Ptrace);
     let slow = "{ clock-drift: { node: n1, rate: 20%, at: 1s, for: 3s } }";
     let server = server("exec ./server $1 $2 100", slow);
     server.run(PASS, "n1 read both clocks at 20 %");
@@ -97,32 +97,32 @@ fn no_wait_ends_early_by_a_slow_clock() {
 }
 
 #[test]
-#[cfg_attr(not(has_ptrace), ignore = "needs ptrace: x86-64, and permission to trace")]
-#[cfg_attr(not(long_tests), ignore = "long")]
+#[ignore = "long"]
 fn a_wrong_clock_that_only_a_helper_reads_has_no_effect() {
+    needs!(Ptrace);
     let script = "while date >/dev/null; do sleep 0.1; done & ./server $1 $2 idle";
     server(script, HOUR_BACK).run(UNDECIDED, "n1's server never read a skewed clock");
 }
 
 #[test]
-#[cfg_attr(not(has_ptrace), ignore = "needs ptrace: x86-64, and permission to trace")]
-#[cfg_attr(not(long_tests), ignore = "long")]
+#[ignore = "long"]
 fn a_wrong_clock_that_only_short_lived_children_read_has_an_effect() {
+    needs!(Ptrace);
     server("exec ./server $1 $2 children", HOUR_BACK).run(PASS, "n1 read its wall clock");
 }
 
 #[test]
-#[cfg_attr(not(has_ptrace), ignore = "needs ptrace: x86-64, and permission to trace")]
-#[cfg_attr(not(long_tests), ignore = "long")]
+#[ignore = "long"]
 fn a_server_whose_first_thread_has_exited_is_not_down() {
+    needs!(Ptrace);
     let stop_and_go = "{ pause: { node: n1, at: 1s, for: 200ms } }";
     server("exec ./server $1 $2 no-main", &format!("{HOUR_BACK}, {stop_and_go}"))
         .run(UNDECIDED, "reported n1 as stopped");
 }
 
 #[test]
-#[cfg_attr(not(has_ptrace), ignore = "needs ptrace: x86-64, and permission to trace")]
 fn the_tick_counter_and_the_uptime_follow_the_steady_clock() {
+    needs!(Ptrace);
     let server = server("exec ./server $1 $2 uptime", STEADY_JUMP);
 
     server.run(PASS, "n1 read its steady clock 3600s ahead");
@@ -130,9 +130,9 @@ fn the_tick_counter_and_the_uptime_follow_the_steady_clock() {
 }
 
 #[test]
-#[cfg_attr(not(has_ptrace), ignore = "needs ptrace: x86-64, and permission to trace")]
-#[cfg_attr(not(long_tests), ignore = "long")]
+#[ignore = "long"]
 fn a_clock_that_cannot_be_shifted_is_named() {
+    needs!(Ptrace);
     for reader in ["exec 9</proc/uptime;", "while cat /proc/uptime; do sleep 0.1; done &"] {
         server(&format!("{reader} exec ./server $1 $2 uptime"), STEADY_JUMP)
             .run(UNDECIDED, "n1 read the real time from /proc/uptime");

@@ -11,10 +11,8 @@ use nix::unistd::Pid;
 use splitbrain_history::operation::NodeId;
 use splitbrain_record::ExitCause;
 use splitbrain_testbed::ExitStatus;
-use splitbrain_testbed::local::process::{
-    Process, ProcessError, ProcessSpec, Processes, Purpose, Reaper,
-};
-use splitbrain_testbed::local::process_table::{ProcessStat, ProcessTable};
+use splitbrain_testbed::linux::{ProcessStat, ProcessTable};
+use splitbrain_testbed::process::{Process, ProcessError, ProcessSpec, Processes, Purpose, Reaper};
 use tempfile::TempDir;
 
 /// The timeout of every wait, generous enough for a busy machine.

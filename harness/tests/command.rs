@@ -9,7 +9,7 @@ use std::process::{Command, Output, Stdio};
 use std::sync::OnceLock;
 
 use rustix::process::{Pid, Resource, Rlimit, getrlimit, prlimit};
-use splitbrain_testbed::results::compressed;
+use splitbrain_results::compressed;
 
 /// The shared run of the smoke suite.
 struct Smoke {
@@ -76,7 +76,7 @@ fn an_upgrade_to_a_non_executable_file_is_refused_before_anything_starts() {
         ("text", "it is not an executable file"),
     ] {
         let suite = format!(
-            "suite: s\ntarget: store\nruns:\n- name: a\n  workload: set\n  faults:\n  - upgrade: \
+            "suite: s\ntarget: store\ntests:\n- name: a\n  workload: set\n  faults:\n  - upgrade: \
              {{ node: n1, to: {program}, at: 2s, for: 1s }}\n"
         );
         fs::write(directory.path().join("s.yaml"), suite).unwrap();
@@ -93,14 +93,14 @@ fn an_upgrade_to_a_non_executable_file_is_refused_before_anything_starts() {
 
 /// A valid suite on an unsuitable machine is not a usage error.
 #[test]
-#[cfg_attr(not(has_namespaces), ignore = "needs namespaces: user namespaces")]
 fn disk_faults_without_the_device_they_need_end_as_environment() {
+    needs!(Namespaces);
     let own_mounts = ["--user", "--map-root-user", "--mount"];
     let directory = tempfile::tempdir().unwrap();
     let target = "run: sleep 100 {client} {peer} {data}\nhttp:\n  read: { GET: \"/{key}\" }\n  \
                   write: { PUT: \"/{key}\", body: \"{value}\" }\n";
-    let suite = "suite: s\ntarget: kv.yaml\nruns:\n- name: a\n  workload: { register: { \
-                 compare-and-sets: 0 } }\n  faults:\n  - disk-loss: { node: n1, at: 2s, for: 1s }\n";
+    let suite = "suite: s\ntarget: kv.yaml\ntests:\n- name: a\n  workload: { register: { \
+                 compare-and-sets: 0 } }\n  faults:\n  - power-failure: { node: n1, at: 2s, for: 1s }\n";
     fs::write(directory.path().join("kv.yaml"), target).unwrap();
     fs::write(directory.path().join("s.yaml"), suite).unwrap();
     // A read-only device has the same effect as a missing one.
@@ -112,7 +112,7 @@ fn disk_faults_without_the_device_they_need_end_as_environment() {
     command.args(own_mounts).args(["sh", "-c", script, env!("CARGO_BIN_EXE_splitbrain")]);
     let (code, stdout, stderr) = run_to_end(command.current_dir(directory.path()));
     assert_eq!(code, 4, "{stderr}");
-    let why = "a: cannot inject disk-loss: it needs /dev/fuse";
+    let why = "a: cannot inject power-failure: it needs /dev/fuse";
     let warning = format!("\nbut it cannot run on this machine: {why}");
     assert!(stdout.starts_with("ok: s, 1 run") && stdout.contains(&warning), "{stdout}");
     assert!(stderr.starts_with(&format!("error: {why}")), "{stderr}");
@@ -124,7 +124,7 @@ fn disk_faults_without_the_device_they_need_end_as_environment() {
 }
 
 #[test]
-#[cfg_attr(not(long_tests), ignore = "long")]
+#[ignore = "long"]
 fn a_closed_pipe_does_not_change_the_exit_code_but_a_full_disk_does() {
     let smoke = Smoke::get();
     let report = |stdout: std::process::Stdio| {
@@ -322,7 +322,7 @@ fn the_history_of_a_run_with_one_read_altered_fails() {
 #[test]
 fn an_invalid_suite_is_reported_with_its_line_and_not_run() {
     let directory = tempfile::tempdir().unwrap();
-    let suite = "suite: bad\ntarget: store\nruns:\n  - name: it\n    workload: set\n    \
+    let suite = "suite: bad\ntarget: store\ntests:\n  - name: it\n    workload: set\n    \
                  faults:\n      - kill: { node: n7, at: 2s, for: 1s }\n";
     fs::write(directory.path().join("bad.yaml"), suite).unwrap();
     let (code, stdout, stderr) = run_to_end(splitbrain(directory.path()).args(["run", "bad.yaml"]));
@@ -343,7 +343,7 @@ fn a_suite_can_be_piped_in_and_is_then_called_stdin() {
         let output = child.wait_with_output().unwrap();
         (output.status.code(), String::from_utf8(output.stdout).unwrap(), output.stderr)
     };
-    let suite = "suite: piped\ntarget: store\nruns:\n  - { name: it, workload: set }\n";
+    let suite = "suite: piped\ntarget: store\ntests:\n  - { name: it, workload: set }\n";
     let (code, stdout, _) = validated(suite);
     assert_eq!((code, stdout.as_str()), (Some(0), "ok: piped, 1 run\n"));
     let (code, stdout, stderr) =
@@ -354,10 +354,10 @@ fn a_suite_can_be_piped_in_and_is_then_called_stdin() {
 }
 
 #[test]
-#[cfg_attr(not(long_tests), ignore = "long")]
+#[ignore = "long"]
 fn settings_without_failover_leave_a_failover_test_undecided() {
     let directory = tempfile::tempdir().unwrap();
-    let suite = "suite: s\ntarget: store\nruns:\n- { name: paused, workload: set, rate: 100, duration: 4s, \
+    let suite = "suite: s\ntarget: store\ntests:\n- { name: paused, workload: set, rate: 100, duration: 4s, \
                  faults: [{ pause: { node: leader, at: 1s, until: { other-leader: true }, at-most: 1s } }] }";
     fs::write(directory.path().join("s.yaml"), suite).unwrap();
     // With this profile only an operator promotes a follower.
@@ -370,10 +370,10 @@ fn settings_without_failover_leave_a_failover_test_undecided() {
 }
 
 #[test]
-#[cfg_attr(not(long_tests), ignore = "long")]
+#[ignore = "long"]
 fn the_report_on_own_settings_names_their_losses_and_the_setting_that_prevents_them() {
     let directory = tempfile::tempdir().unwrap();
-    let suite = "suite: s\ntarget: store\nruns:\n- { name: late-holders, workload: { lock: { late: 50 } }, \
+    let suite = "suite: s\ntarget: store\ntests:\n- { name: late-holders, workload: { lock: { late: 50 } }, \
                  rate: 200, duration: 8s }";
     fs::write(directory.path().join("s.yaml"), suite).unwrap();
     let arguments = ["run", "s.yaml", "--set", "resource-tokens=ignored"];
@@ -398,7 +398,7 @@ target:
   files: { kv.conf: "id = {id}", sync.conf: "sync = {sync}" }
   after-each: [{ command: "echo join {node}" }]
   driver: cat
-runs: [{ name: a, workload: { register: { compare-and-sets: 0 } } }]
+tests: [{ name: a, workload: { register: { compare-and-sets: 0 } } }]
 "#;
     fs::write(directory.path().join("s.yaml"), suite).unwrap();
     let (code, stdout, stderr) =
@@ -421,7 +421,7 @@ fn a_profile_or_switch_that_the_store_does_not_have_is_refused() {
     let directory = tempfile::tempdir().unwrap();
     for target in ["{ profile: rafft }", "{ set: { fencinng: off } }"] {
         let suite = format!(
-            "suite: bad\ntarget:\n  store: {target}\nruns:\n  - name: it\n    workload: set\n"
+            "suite: bad\ntarget:\n  store: {target}\ntests:\n  - name: it\n    workload: set\n"
         );
         fs::write(directory.path().join("bad.yaml"), suite).unwrap();
         let (code, _, stderr) =
@@ -440,7 +440,7 @@ fn settings_that_the_store_rejects_are_refused_before_anything_starts() {
         ("{ set: { replication: semi-sync, replicas: 3 } }", "at most 2"),
     ] {
         let suite = format!(
-            "suite: bad\ntarget:\n  store: {target}\nruns:\n  - name: it\n    workload: set\n"
+            "suite: bad\ntarget:\n  store: {target}\ntests:\n  - name: it\n    workload: set\n"
         );
         fs::write(directory.path().join("bad.yaml"), suite).unwrap();
         let (code, _, stderr) = run_to_end(splitbrain(directory.path()).args(["run", "bad.yaml"]));
@@ -544,7 +544,7 @@ fn the_further_suites_of_a_store_are_listed_only_after_its_name() {
 fn with_open_files(limits: &str) -> (i32, String, String, tempfile::TempDir) {
     let directory = tempfile::tempdir().unwrap();
     let suite = "suite: many\ntarget: store\ndefaults: { clients: 100, rate: 100, duration: 4s }\n\
-                 runs:\n  - { name: it, workload: { register: { keys: 4, compare-and-sets: 0 } } }\n";
+                 tests:\n  - { name: it, workload: { register: { keys: 4, compare-and-sets: 0 } } }\n";
     fs::write(directory.path().join("many.yaml"), suite).unwrap();
     let script = format!("{limits} && exec \"$0\" run many.yaml --quiet");
     let mut shell = Command::new("sh");
@@ -554,7 +554,7 @@ fn with_open_files(limits: &str) -> (i32, String, String, tempfile::TempDir) {
 }
 
 #[test]
-#[cfg_attr(not(long_tests), ignore = "long")]
+#[ignore = "long"]
 fn a_low_soft_limit_of_open_files_is_raised() {
     let (code, stdout, stderr, _directory) = with_open_files("ulimit -S -n 200");
     assert_eq!(code, 0, "{stdout}{stderr}");
@@ -583,11 +583,11 @@ fn limit_open_files(pid: u32, soft: Option<u64>) {
 }
 
 #[test]
-#[cfg_attr(not(long_tests), ignore = "long")]
+#[ignore = "long"]
 fn running_out_of_file_descriptors_is_an_environment_error() {
     let directory = tempfile::tempdir().unwrap();
     // The clients reconnect constantly, and a failed connection would break the gate.
-    let suite = "suite: few\ntarget: store\ndefaults: { rate: 200, duration: 10s }\nruns:\n  \
+    let suite = "suite: few\ntarget: store\ndefaults: { rate: 200, duration: 10s }\ntests:\n  \
                  - name: it\n    workload: { register: { keys: 4 } }\n    faults:\n      \
                  - reset: { node: all, scope: clients, again: 50ms, at: 1s, for: 8s }\n    \
                  gates: { availability: \">= 100%\" }\n";
@@ -614,7 +614,7 @@ fn running_out_of_file_descriptors_is_an_environment_error() {
 }
 
 #[test]
-#[cfg_attr(not(long_tests), ignore = "long")]
+#[ignore = "long"]
 fn every_heading_of_a_report_can_be_explained() {
     let samples = fs::read_dir(root().join("reports/samples")).unwrap();
     let samples = samples.map(|sample| fs::read_to_string(sample.unwrap().path()).unwrap());

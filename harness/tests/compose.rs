@@ -94,7 +94,7 @@ impl Drop for Engine {
 }
 
 fn children(pid: u32) -> Vec<u32> {
-    let table = splitbrain_testbed::local::process_table::ProcessTable::read();
+    let table = splitbrain_testbed::linux::ProcessTable::read();
     table.children(pid).map(|child| child.pid).collect()
 }
 
@@ -132,7 +132,7 @@ services:
 const SUITE: &str = r#"
 suite: containers
 target: { like: etcd, compose: sender.yaml, services: [etcd1, etcd2, etcd3], dependencies: [sender] }
-runs:
+tests:
   - name: faults
     workload: register
     clients: 12
@@ -151,8 +151,8 @@ runs:
 "#;
 
 #[test]
-#[cfg_attr(not(has_compose), ignore = "needs compose: see scripts/dev/engine.sh")]
 fn faults_hit_containers_and_only_our_leftovers_are_removed() {
+    needs!(Compose);
     let engine = Engine::start();
     fs::write(engine.path("sender.yaml"), WITH_SENDER).unwrap();
     fs::write(engine.path("suite.yaml"), SUITE).unwrap();
@@ -173,9 +173,9 @@ fn faults_hit_containers_and_only_our_leftovers_are_removed() {
 }
 
 #[test]
-#[cfg_attr(not(has_compose), ignore = "needs compose: see scripts/dev/engine.sh")]
-#[cfg_attr(not(long_tests), ignore = "long")]
+#[ignore = "long"]
 fn an_address_that_a_container_gives_itself_makes_a_cut_undecided() {
+    needs!(Compose);
     let engine = Engine::start();
     let (only_the_cut, _) = SUITE.split_once("      - kill").unwrap();
     fs::write(engine.path("sender.yaml"), WITH_VIRTUAL_IP).unwrap();
@@ -187,18 +187,18 @@ fn an_address_that_a_container_gives_itself_makes_a_cut_undecided() {
 }
 
 #[test]
-#[cfg_attr(not(has_compose), ignore = "needs compose: see scripts/dev/engine.sh")]
-#[cfg_attr(not(long_tests), ignore = "long")]
+#[ignore = "long"]
 fn the_switch_between_containers_behaves_like_a_bridge() {
+    needs!(Compose);
     let engine = Engine::start();
     crate::probes::write_to(engine.directory.path());
     engine.output("/usr/bin/python3 compare.py compose ./splitbrain");
 }
 
 #[test]
-#[cfg_attr(not(has_compose), ignore = "needs compose: see scripts/dev/engine.sh")]
-#[cfg_attr(not(long_tests), ignore = "long")]
+#[ignore = "long"]
 fn nothing_is_left_after_the_harness_is_killed() {
+    needs!(Compose);
     let engine = Engine::start();
     let written = engine.output("./splitbrain init --compose compose.yaml");
     assert!(written.contains("3 nodes started"), "{written}");
@@ -233,7 +233,7 @@ fn the_examples_are_valid_and_impossible_faults_are_refused() {
         assert_eq!(validate(example, "", ""), (true, String::new()));
     }
     for (example, from, to, expected) in [
-        ("compose", "kill:", "disk-loss:", "its nodes are containers"),
+        ("compose", "kill:", "power-failure:", "its nodes are containers"),
         (
             "compose",
             "reads: linearizable }\n  when",
@@ -241,7 +241,7 @@ fn the_examples_are_valid_and_impossible_faults_are_refused() {
             "would have no effect",
         ),
         ("compose", "like: etcd", "like: etcd\n  first: --new", "cannot be used with `compose`"),
-        ("kubernetes", "kill:", "disk-loss:", "its nodes are pods"),
+        ("kubernetes", "kill:", "power-failure:", "its nodes are pods"),
         ("kubernetes", "kill:", "reset:", "can only be partitioned"),
         ("kubernetes", "context: staging, ", "", "`context`"),
         ("kubernetes", "app=etcd", "' '", "`pods` cannot be empty"),
@@ -261,9 +261,9 @@ fn the_examples_are_valid_and_impossible_faults_are_refused() {
 }
 
 #[test]
-#[cfg_attr(not(has_compose), ignore = "needs compose: see scripts/dev/engine.sh")]
-#[cfg_attr(not(long_tests), ignore = "long")]
+#[ignore = "long"]
 fn commands_reach_a_container_and_its_assertions_come_back() {
+    needs!(Compose);
     let engine = Engine::start();
     let project = serde_json::json!({ "services": { "db": {
         "image": "etcd-example",

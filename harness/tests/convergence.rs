@@ -37,14 +37,14 @@ fn gossip(arguments: &str, target: &str, run: &[&str], code: i32, expected: &[&s
     let suite = format!(
         "suite: gossip\ntarget:\n  run: {COMMAND} {arguments}\n  {HTTP}\n  {target}\n\
          consistency: eventual\ndefaults: {{ clients: 3, rate: 30, duration: 6s, timeout: 1s }}\n\
-         runs:\n- name: only\n  {}\n",
+         tests:\n- name: only\n  {}\n",
         run.join("\n  ")
     );
     ends(directory().path(), &suite, code, expected)
 }
 
 #[test]
-#[cfg_attr(not(long_tests), ignore = "long")]
+#[ignore = "long"]
 fn a_correct_store_passes_although_it_replicates_slowly() {
     let run = [REGISTER, CUT_OFF, "conflicts: last-writer-wins", "gates: { convergence: <= 30s }"];
     let report = gossip("3 none", MANY, &run, PASS, &["convergence held", "keys differ"]);
@@ -52,7 +52,7 @@ fn a_correct_store_passes_although_it_replicates_slowly() {
 }
 
 #[test]
-#[cfg_attr(not(long_tests), ignore = "long")]
+#[ignore = "long"]
 fn writes_that_leave_a_queue_late_delay_the_convergence_and_are_not_lost() {
     let report = gossip("0.2 queued", MANY, &[SET], PASS, &["lost-write pass"]);
 
@@ -64,7 +64,7 @@ fn writes_that_leave_a_queue_late_delay_the_convergence_and_are_not_lost() {
 }
 
 #[test]
-#[cfg_attr(not(long_tests), ignore = "long")]
+#[ignore = "long"]
 fn nodes_that_never_agree_have_diverged_and_lost_nothing() {
     gossip(
         "0.2 isolated",
@@ -77,7 +77,7 @@ fn nodes_that_never_agree_have_diverged_and_lost_nothing() {
 }
 
 #[test]
-#[cfg_attr(not(long_tests), ignore = "long")]
+#[ignore = "long"]
 fn a_write_that_no_node_has_is_lost() {
     let target = "leaders: many\n  timeouts: { settle: 8s }";
     let report = gossip("0.2 drops", target, &[SET, CUT_OFF], FAIL, &["acknowledged writes lost"]);
@@ -85,7 +85,7 @@ fn a_write_that_no_node_has_is_lost() {
 }
 
 #[test]
-#[cfg_attr(not(long_tests), ignore = "long")]
+#[ignore = "long"]
 fn a_leader_must_accept_writes_while_it_is_cut_off() {
     let run = [SET, "duration: 9s", "faults: [{ partition: { isolate: n1, at: 1s, for: 8s } }]"];
     gossip("0.2 needs-peers", MANY, &run, FAIL, &["gate progress", "no write succeeded at n1 in"]);
@@ -93,39 +93,39 @@ fn a_leader_must_accept_writes_while_it_is_cut_off() {
 }
 
 #[test]
-#[cfg_attr(not(long_tests), ignore = "long")]
+#[ignore = "long"]
 fn a_node_whose_ordinary_reads_stay_old_fails() {
     let suite = format!(
         "suite: gossip\ntarget:\n  run: {COMMAND} 0.2 cached\n  {}\n  {IMPATIENT}\n  \
          consistency: {{ linearizable: any, local: local }}\nconsistency: eventual\n\
-         runs:\n- name: only\n  rate: 30\n  duration: 4s\n  {REGISTER}\n",
+         tests:\n- name: only\n  rate: 30\n  duration: 4s\n  {REGISTER}\n",
         HTTP.replacen("{key}", "{key}?{consistency}", 1)
     );
-    ends(directory().path(), &suite, FAIL, &["n3"]);
+    ends(directory().path(), &suite, FAIL, &["n3", "lost"]);
 }
 
 #[test]
-#[cfg_attr(not(long_tests), ignore = "long")]
+#[ignore = "long"]
 fn a_leader_that_fills_up_without_any_fault_fails() {
     let run = [SET, "liveness: 4s", "duration: 10s"];
     gossip("0.2 full", MANY, &run, FAIL, &["progress BROKEN"]);
 }
 
 #[test]
-#[cfg_attr(not(long_tests), ignore = "long")]
+#[ignore = "long"]
 fn discarded_writes_can_be_limited() {
     let run = [REGISTER, CUT_OFF, "gates: { discarded-writes: = 0 }"];
     gossip("0.2 none", MANY, &run, FAIL, &["gate discarded-writes: required = 0"]);
 }
 
 #[test]
-#[cfg_attr(not(long_tests), ignore = "long")]
+#[ignore = "long"]
 fn without_local_reads_convergence_is_not_measured() {
     gossip("0.2 none", "leaders: none", &[SET], UNDECIDED, &["replicas not applicable"]);
 }
 
 #[test]
-#[cfg_attr(not(long_tests), ignore = "long")]
+#[ignore = "long"]
 fn a_wiped_node_gets_its_data_from_the_others() {
     // Writes that only n2 had are overwritten by the end of the load.
     let run = [REGISTER, "duration: 10s", "faults: [{ wipe: { node: n2, at: 2s, for: 1s } }]"];
@@ -133,7 +133,7 @@ fn a_wiped_node_gets_its_data_from_the_others() {
 }
 
 #[test]
-#[cfg_attr(not(long_tests), ignore = "long")]
+#[ignore = "long"]
 fn a_node_can_be_wiped_while_its_clients_are_cut_off() {
     let faults = "faults:
       - partition: { isolate: all, scope: clients, at: 1s, until: { trigger: { event: fault-active, match: wipe } }, at-most: 8s }
@@ -143,7 +143,7 @@ fn a_node_can_be_wiped_while_its_clients_are_cut_off() {
 }
 
 #[test]
-#[cfg_attr(not(long_tests), ignore = "long")]
+#[ignore = "long"]
 fn a_description_that_expects_one_leader_is_told_of_leaders_many() {
     let target = "status: { GET: /status }\n  role: /role";
     let expected = ["3 nodes claim to be the leader", "add `leaders: many`"];

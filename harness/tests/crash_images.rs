@@ -31,7 +31,7 @@ fn search(toy: Toy, options: &str, code: i32) -> (tempfile::TempDir, String) {
 }
 
 /// The toy store never syncs.
-const KILLS_ONLY: &str = "refuses: { disk-loss: it never syncs }";
+const KILLS_ONLY: &str = "refuses: { power-failure: it never syncs }";
 
 fn toy() -> Toy {
     let toy = Toy::new().flaw("data-directory").target("env: { DATA: '{data}' }");
@@ -39,9 +39,8 @@ fn toy() -> Toy {
 }
 
 #[test]
-#[cfg_attr(not(has_fuse), ignore = "needs fuse: access to /dev/fuse")]
-#[cfg_attr(all(has_fuse, not(has_namespaces)), ignore = "needs namespaces: user namespaces")]
 fn a_search_finds_the_one_moment_after_which_a_node_does_not_start() {
+    needs!(Fuse, Namespaces);
     let (directory, report) = search(toy().flaw("empty-identity"), "--first", FAIL);
     assert!(report.contains("a crash on recovery from a"), "{report}");
 
@@ -55,26 +54,23 @@ fn a_search_finds_the_one_moment_after_which_a_node_does_not_start() {
 }
 
 #[test]
-#[cfg_attr(not(has_fuse), ignore = "needs fuse: access to /dev/fuse")]
-#[cfg_attr(all(has_fuse, not(has_namespaces)), ignore = "needs namespaces: user namespaces")]
-#[cfg_attr(not(long_tests), ignore = "long")]
+#[ignore = "long"]
 fn a_crash_can_interrupt_a_shutdown() {
+    needs!(Fuse, Namespaces);
     let (_, report) = search(toy().flaw("rewrites-on-stop"), "--first", FAIL);
     assert!(report.contains("state"), "{report}");
 }
 
 #[test]
-#[cfg_attr(not(has_fuse), ignore = "needs fuse: access to /dev/fuse")]
-#[cfg_attr(all(has_fuse, not(has_namespaces)), ignore = "needs namespaces: user namespaces")]
-#[cfg_attr(not(long_tests), ignore = "long")]
+#[ignore = "long"]
 fn a_correct_store_passes_and_the_report_counts_its_classes() {
+    needs!(Fuse, Namespaces);
     let (_, report) = search(toy(), "--budget 10m", PASS);
     assert!(report.contains("Crash images: all"), "{report}");
 }
 
 #[test]
-#[cfg_attr(not(has_fuse), ignore = "needs fuse: access to /dev/fuse")]
-#[cfg_attr(all(has_fuse, not(has_namespaces)), ignore = "needs namespaces: user namespaces")]
 fn a_recording_that_is_cut_short_leaves_the_search_undecided() {
+    needs!(Fuse, Namespaces);
     search(toy(), "--budget 1s", UNDECIDED);
 }

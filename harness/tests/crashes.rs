@@ -19,7 +19,7 @@ fn death_by_another_signal_is_a_crash() {
 }
 
 #[test]
-#[cfg_attr(not(long_tests), ignore = "long")]
+#[ignore = "long"]
 fn an_unlisted_exit_code_in_a_rolling_restart_is_a_crash() {
     Toy::new()
         .flaw("on-stop=7")
@@ -29,7 +29,7 @@ fn an_unlisted_exit_code_in_a_rolling_restart_is_a_crash() {
 }
 
 #[test]
-#[cfg_attr(not(long_tests), ignore = "long")]
+#[ignore = "long"]
 fn a_very_long_crash_line_in_a_log_is_still_a_crash() {
     behind(r#"(printf FATAL; head -c 1200000 /dev/zero | tr "\0" x; echo) >&2; exec "$@""#)
         .target("crash: [FATAL]")
@@ -37,13 +37,13 @@ fn a_very_long_crash_line_in_a_log_is_still_a_crash() {
 }
 
 #[test]
-#[cfg_attr(not(long_tests), ignore = "long")]
+#[ignore = "long"]
 fn a_crash_is_detected_even_if_the_wrapping_shell_dies_first() {
     behind(r#""$@"; echo ended"#).flaw("on-stop=SIGSEGV").ends(FAIL, &["no-crash", "SIGSEGV"]);
 }
 
 #[test]
-#[cfg_attr(not(long_tests), ignore = "long")]
+#[ignore = "long"]
 fn a_crash_that_a_shell_reports_as_its_exit_code_is_detected() {
     behind(r#"trap : TERM; "$@"; exit $?"#)
         .flaw("on-stop=SIGABRT")
@@ -51,19 +51,19 @@ fn a_crash_that_a_shell_reports_as_its_exit_code_is_detected() {
 }
 
 #[test]
-#[cfg_attr(not(long_tests), ignore = "long")]
+#[ignore = "long"]
 fn an_orderly_exit_behind_a_shell_with_a_helper_passes() {
     behind(r#"sleep 100 & "$@"; echo ended"#).target("exits: [0]").ends(PASS, &[]);
 }
 
 #[test]
-#[cfg_attr(not(long_tests), ignore = "long")]
+#[ignore = "long"]
 fn a_server_that_the_stop_does_not_reach_is_not_blamed() {
     behind(r#"setsid "$@" & wait"#).ends(ENVIRONMENT, &["n1 still responds after SIGTERM"]);
 }
 
 #[test]
-#[cfg_attr(not(long_tests), ignore = "long")]
+#[ignore = "long"]
 fn a_server_that_its_supervisor_had_to_restart_does_not_pass() {
     let script = r#"while :; do "$@" & echo $! >server; wait; done"#;
     let task = r#"{ steps: ['sh -c "kill -KILL $(cat {folder}/server)"'], observe: 'cat {folder}/server' }"#;

@@ -8,12 +8,12 @@ use std::process::Command;
 
 use splitbrain_history::operation::OpKind;
 use splitbrain_runner::suite;
-use splitbrain_testbed::target::description::{Description, Links};
+use splitbrain_targets::description::{Description, Links};
 use tempfile::TempDir;
 
 const SPLITBRAIN: &str = env!("CARGO_BIN_EXE_splitbrain");
 
-const RUNS: &str = "runs: [{ name: calm, workload: { register: { compare-and-sets: 0, keys: 2 } }, \
+const RUNS: &str = "tests: [{ name: calm, workload: { register: { compare-and-sets: 0, keys: 2 } }, \
                     clients: 2, rate: 100, duration: 2s, timeout: 2s }]";
 
 /// The keys of a minimal valid description.
@@ -57,7 +57,7 @@ impl Project {
     }
 
     fn parse(&self) -> Result<suite::Suite, String> {
-        let kinds = splitbrain_testbed::target::kinds_of(Path::new(SPLITBRAIN)).unwrap();
+        let kinds = splitbrain_targets::kinds_of(Path::new(SPLITBRAIN)).unwrap();
         let file = self.directory.join("suite.yaml").display().to_string();
         suite::parse(&file, &self.read("suite.yaml"), &kinds).map_err(|error| error.to_string())
     }
@@ -333,7 +333,7 @@ fn a_failed_start_shows_its_cause() {
 }
 
 #[test]
-#[cfg_attr(not(long_tests), ignore = "long")]
+#[ignore = "long"]
 fn a_driver_without_writes_is_explained_before_the_load() {
     let driver = Project::with_target("{ like: store, nodes: 1, driver: sh refusing.sh }");
     driver.write("refusing.sh", REFUSING);
@@ -351,14 +351,13 @@ done"#;
 #[tokio::test(flavor = "multi_thread")]
 async fn the_error_of_a_driver_is_passed_on_and_its_pipes_are_closed() {
     use splitbrain_history::operation::NodeId;
-    use splitbrain_testbed::local::command::Commands;
-    use splitbrain_testbed::local::process::Reaper;
-    use splitbrain_testbed::target::client::driver::Driver;
-    use splitbrain_testbed::target::{Endpoints, Topology};
+    use splitbrain_targets::client::Driver;
+    use splitbrain_targets::{Endpoints, Topology};
+    use splitbrain_testbed::process::Commands;
+    use splitbrain_testbed::process::Reaper;
 
     let project = Project::with_target("{ driver: sh, run: sh, status: { driver: status } }");
-    let target =
-        splitbrain_testbed::target::open(&project.parse().unwrap().target.unwrap()).unwrap();
+    let target = splitbrain_targets::open(&project.parse().unwrap().target.unwrap()).unwrap();
     let processes = Reaper::start_program(Path::new(SPLITBRAIN)).unwrap().into_async().unwrap();
     let words = ["sh", "-c", REFUSING].map(str::to_string);
     let processes = std::sync::Arc::new(processes);
@@ -390,11 +389,11 @@ async fn the_error_of_a_driver_is_passed_on_and_its_pipes_are_closed() {
 }
 
 #[test]
-#[cfg_attr(not(long_tests), ignore = "long")]
+#[ignore = "long"]
 fn a_password_that_a_secret_script_prints_is_not_saved() {
     let project = Project::with_target("store");
     let fault = r#"{ command: { node: n1, at: 500ms, for: 100ms, inject: 'env s={env.SCRIPT} sh -c ''eval "$s"''' } }"#;
-    project.write("suite.yaml", &format!("suite: s\ntarget: store\nruns: [{{ name: a, workload: set, duration: 2s, faults: [{fault}] }}]"));
+    project.write("suite.yaml", &format!("suite: s\ntarget: store\ntests: [{{ name: a, workload: set, duration: 2s, faults: [{fault}] }}]"));
 
     let text =
         project.call(&["run", "suite.yaml"], &[("SCRIPT", "set -x; false -a tiger-lily")], 4);

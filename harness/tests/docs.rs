@@ -11,7 +11,7 @@ use splitbrain_history::operation::NodeId;
 use splitbrain_history::seed::Seed;
 use splitbrain_runner::suite;
 use splitbrain_runner::suite::settings::{self, Assignment};
-use splitbrain_testbed::target::installed::Package;
+use splitbrain_targets::installed::Package;
 
 /// Ten minutes of reading. The details of a longer guide belong on a reference page.
 const GUIDE_WORDS_MAX: usize = 2000;
@@ -176,7 +176,7 @@ fn text_of_suite(name: &str) -> Option<String> {
 
 /// These commands are only planned, because not every machine has the stores.
 #[test]
-#[cfg_attr(not(long_tests), ignore = "long")]
+#[ignore = "long"]
 fn every_suite_that_the_documents_run_by_name_exists_and_takes_their_options() {
     let kinds = crate::suites::kinds();
     let mut parsed = BTreeMap::new();
@@ -298,20 +298,20 @@ fn execute(page: &str) -> usize {
 }
 
 #[test]
-#[cfg_attr(not(long_tests), ignore = "long")]
+#[ignore = "long"]
 fn the_tutorial_does_what_it_says() {
     let checked = execute(&fs::read_to_string(root().join("docs/tutorial.md")).unwrap());
     assert!(checked >= 3, "only {checked} outputs were compared");
 }
 
 #[test]
-#[cfg_attr(not(long_tests), ignore = "long")]
+#[ignore = "long"]
 fn a_split_brain_by_hand_loses_a_write_as_its_page_says() {
     assert_eq!(execute(&fs::read_to_string(root().join("docs/guides/by-hand.md")).unwrap()), 2);
 }
 
 #[test]
-#[cfg_attr(not(long_tests), ignore = "long")]
+#[ignore = "long"]
 fn a_script_gets_its_verdict_as_its_page_says() {
     assert_eq!(
         execute(&fs::read_to_string(root().join("docs/guides/your-workload.md")).unwrap()),
@@ -371,7 +371,7 @@ fn printed(report: &str) -> BTreeSet<String> {
 }
 
 #[test]
-#[cfg_attr(not(long_tests), ignore = "long")]
+#[ignore = "long"]
 fn every_word_of_the_reports_is_explained() {
     let samples = fs::read_dir(root().join("reports/samples")).unwrap();
     let texts = samples.map(|file| fs::read_to_string(file.unwrap().path()).unwrap());
@@ -381,7 +381,7 @@ fn every_word_of_the_reports_is_explained() {
     let source = |file: &str| fs::read_to_string(root().join(file)).unwrap();
     words.extend(splitbrain_history::operation::OpKind::ALL.map(|kind| kind.to_string()));
     for client in ["answer", "driver", "http", "response", "exchange"] {
-        let client = source(&format!("harness/testbed/src/target/client/{client}.rs"));
+        let client = source(&format!("harness/targets/src/client/{client}.rs"));
         let without_tests = client.split("#[cfg(test)]").next().unwrap();
         let reasons = without_tests.split("Reason::new(\"").skip(1);
         words.extend(reasons.filter_map(|rest| Some(rest.split_once('"')?.0.to_string())));

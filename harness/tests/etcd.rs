@@ -4,7 +4,7 @@ use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-use splitbrain_testbed::target::installed::Package;
+use splitbrain_targets::installed::Package;
 
 /// Returns the etcd that `splitbrain install` has unpacked, or else the one on `PATH`.
 pub(crate) fn program() -> Option<PathBuf> {
@@ -14,9 +14,9 @@ pub(crate) fn program() -> Option<PathBuf> {
 }
 
 #[test]
-#[cfg_attr(not(has_etcd), ignore = "needs etcd: run `splitbrain install etcd`")]
-#[cfg_attr(not(long_tests), ignore = "long")]
+#[ignore = "long"]
 fn etcd_survives_a_partition_of_its_leader_and_its_status_shows_it() {
+    needs!(Etcd);
     let directory = tempfile::tempdir().unwrap();
     let root = Path::new(env!("CARGO_MANIFEST_DIR"));
     let output = Command::new(env!("CARGO_BIN_EXE_splitbrain"))
@@ -56,9 +56,9 @@ fn etcd_survives_a_partition_of_its_leader_and_its_status_shows_it() {
 }
 
 #[test]
-#[cfg_attr(not(has_etcd), ignore = "needs etcd: run `splitbrain install etcd`")]
-#[cfg_attr(not(long_tests), ignore = "long")]
+#[ignore = "long"]
 fn a_store_is_reached_over_tls_and_with_a_login() {
+    needs!(Etcd);
     let directory = tempfile::tempdir().unwrap();
     let mut command = Command::new(env!("CARGO_BIN_EXE_splitbrain"));
     let output = command.args(["run", "etcd-tls"]).current_dir(directory.path()).output().unwrap();

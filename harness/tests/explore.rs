@@ -39,7 +39,7 @@ fn explore(toy: Toy, arguments: &str, code: i32, expected: &[&str]) -> tempfile:
 }
 
 #[test]
-#[cfg_attr(not(long_tests), ignore = "long")]
+#[ignore = "long"]
 fn three_unrelated_bugs_are_three_findings_with_a_page_each() {
     let toy = Toy::new().flaw("drops-after-restart").flaw("on-stop=101").flaw("panic-after-pause");
 
@@ -63,7 +63,7 @@ fn three_unrelated_bugs_are_three_findings_with_a_page_each() {
 }
 
 #[test]
-#[cfg_attr(not(long_tests), ignore = "long")]
+#[ignore = "long"]
 fn two_bugs_in_one_run_get_separate_pages() {
     let toy = Toy::new().flaw("drops-after-restart").flaw("on-stop=101");
 
@@ -79,7 +79,7 @@ fn two_bugs_in_one_run_get_separate_pages() {
 }
 
 #[test]
-#[cfg_attr(not(long_tests), ignore = "long")]
+#[ignore = "long"]
 fn a_search_sees_wrong_answers_that_come_after_the_timeouts_of_the_store() {
     let toy = Toy::new().nodes(3).with_positions().flaw("late-fallback");
 
@@ -96,7 +96,7 @@ fn a_known_bug_does_not_fail_a_search() {
 }
 
 #[test]
-#[cfg_attr(not(long_tests), ignore = "long")]
+#[ignore = "long"]
 fn a_plan_that_waits_in_vain_for_another_leader_is_incomplete() {
     explore(
         Toy::new().nodes(3).with_positions(),
@@ -107,7 +107,7 @@ fn a_plan_that_waits_in_vain_for_another_leader_is_incomplete() {
 }
 
 #[test]
-#[cfg_attr(not(long_tests), ignore = "long")]
+#[ignore = "long"]
 fn a_plan_is_incomplete_if_only_the_fault_beside_its_mix_took_effect() {
     explore(
         Toy::new(),
@@ -118,7 +118,7 @@ fn a_plan_is_incomplete_if_only_the_fault_beside_its_mix_took_effect() {
 }
 
 #[test]
-#[cfg_attr(not(long_tests), ignore = "long")]
+#[ignore = "long"]
 fn a_plan_with_a_known_crash_goes_on_to_compare_the_replicas() {
     let known = "explore: { known: [{ symptoms: [no-crash, came-back, settled], log: lease, issue: number-7 }] }";
     let toy = Toy::new().nodes(3).with_positions().flaw("slow-replica=1.5");
@@ -132,7 +132,7 @@ fn a_plan_with_a_known_crash_goes_on_to_compare_the_replicas() {
 }
 
 #[test]
-#[cfg_attr(not(long_tests), ignore = "long")]
+#[ignore = "long"]
 fn a_node_that_does_not_start_without_its_data_is_no_finding() {
     let toy = Toy::new().nodes(3).with_positions().flaw("data-directory").flaw("needs-data");
 
@@ -145,7 +145,7 @@ fn a_node_that_does_not_start_without_its_data_is_no_finding() {
 }
 
 #[test]
-#[cfg_attr(not(long_tests), ignore = "long")]
+#[ignore = "long"]
 fn a_run_that_did_not_start_keeps_its_logs() {
     let toy = Toy::new().command("python3 toy_store.py {client}");
 
@@ -155,7 +155,7 @@ fn a_run_that_did_not_start_keeps_its_logs() {
 }
 
 #[test]
-#[cfg_attr(not(long_tests), ignore = "long")]
+#[ignore = "long"]
 fn parts_that_had_other_programs_or_known_bugs_are_not_merged() {
     let directory =
         explore(Toy::new(), "--shape own-pause -n 1 --part 1/2 --seed 1 --out first", PASS, &[]);

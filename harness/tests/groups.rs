@@ -21,7 +21,7 @@ fn sharded(bug: &str, edit: (&str, &str), run: &[&str], code: i32, expected: &[&
     assert!(is_edited, "the example has no `{}`", edit.0);
     let suite = format!(
         "suite: sharded\ntarget: {{ target.yaml: {{ bug: {bug} }} }}\n\
-         defaults: {{ clients: 8, rate: 40, duration: 8s, timeout: 1s }}\nruns:\n- name: only\n  {}\n",
+         defaults: {{ clients: 8, rate: 40, duration: 8s, timeout: 1s }}\ntests:\n- name: only\n  {}\n",
         run.join("\n  ")
     );
     ends(directory.path(), &suite, code, expected)
@@ -32,7 +32,7 @@ const REGISTER: &str = "workload: { register: { compare-and-sets: 0 } }";
 const MOVE: &str = "faults: [{ task: { name: move-slot, at: 500ms, for: 7s } }]";
 
 #[test]
-#[cfg_attr(not(long_tests), ignore = "long")]
+#[ignore = "long"]
 fn a_correct_store_passes_while_keys_move_and_a_group_is_down() {
     let faults = "faults: [{ task: { name: move-slot, at: 500ms, for: 7s } }, \
                   { pause: { node: leader of r0, at: 4s, for: 2s } }]";
@@ -45,7 +45,7 @@ fn a_correct_store_passes_while_keys_move_and_a_group_is_down() {
 }
 
 #[test]
-#[cfg_attr(not(long_tests), ignore = "long")]
+#[ignore = "long"]
 fn writes_that_stay_behind_in_a_move_are_lost_in_the_former_group() {
     // A sixth of the elements is in the slot that moves, and a long copy makes a loss certain.
     let slow = ("run: python3", "env: { COPY_SECONDS: '4' }\nrun: python3");
@@ -54,7 +54,7 @@ fn writes_that_stay_behind_in_a_move_are_lost_in_the_former_group() {
 }
 
 #[test]
-#[cfg_attr(not(long_tests), ignore = "long")]
+#[ignore = "long"]
 fn a_dead_group_fails_liveness_while_the_others_serve() {
     // The group keeps a sixth of the keys, and must get writes without a break. On a busy machine, the
     // move alone takes half of the default duration.
@@ -65,14 +65,14 @@ fn a_dead_group_fails_liveness_while_the_others_serve() {
 }
 
 #[test]
-#[cfg_attr(not(long_tests), ignore = "long")]
+#[ignore = "long"]
 fn a_pointer_that_finds_no_group_is_reported_before_the_load() {
     let typo = ("replicas: /replicas", "replicas: /shards");
     sharded("none", typo, &[REGISTER], ENVIRONMENT, &["`replicas: /shards` finds no replica"]);
 }
 
 #[test]
-#[cfg_attr(not(long_tests), ignore = "long")]
+#[ignore = "long"]
 fn a_slot_that_stays_frozen_fails_liveness_while_its_group_serves() {
     let one_slot = ("if frozen:", "if frozen or slot[\"moves\"] > 0:");
     let run = ["workload: { register: { keys: 40, compare-and-sets: 0 } }", MOVE, "liveness: 3s"];
@@ -80,7 +80,7 @@ fn a_slot_that_stays_frozen_fails_liveness_while_its_group_serves() {
 }
 
 #[test]
-#[cfg_attr(not(long_tests), ignore = "long")]
+#[ignore = "long"]
 fn a_node_that_restarts_without_its_replica_does_not_pass() {
     let forgets = (
         "slots = json.load(file)",

@@ -6,8 +6,8 @@ use std::process::Command;
 use crate::own_workload::{ASSERTING_NODE, BARE_TARGET, RUNS_WITH_RESTART};
 
 #[test]
-#[cfg_attr(not(has_ssh), ignore = "needs ssh: root, sshd and ip")]
 fn faults_work_on_hosts_and_nothing_outlives_a_run() {
+    needs!(Ssh);
     let directory = tempfile::tempdir().unwrap();
     let script = concat!(env!("CARGO_MANIFEST_DIR"), "/harness/tests/hosts.sh");
     on_hosts(directory.path(), &[script, env!("CARGO_BIN_EXE_splitbrain")]);
@@ -26,9 +26,9 @@ pub(crate) fn on_hosts(directory: &Path, command: &[&str]) {
 }
 
 #[test]
-#[cfg_attr(not(has_ssh), ignore = "needs ssh: root, sshd and ip")]
-#[cfg_attr(not(long_tests), ignore = "long")]
+#[ignore = "long"]
 fn commands_reach_a_host_and_its_assertions_come_back() {
+    needs!(Ssh);
     let directory = tempfile::tempdir().unwrap();
     let files = serde_json::json!({ "node.sh": ASSERTING_NODE });
     let target =

@@ -35,7 +35,7 @@ cat >faults.yaml <<END
 suite: faults
 hosts: [a, b, c]
 target: { store: { profile: async } }
-runs:
+tests:
   - name: lossy
     workload: set
     clients: 3
@@ -43,14 +43,14 @@ runs:
     duration: 7s
     faults:
       - partition: { isolate: leader, scope: peers, at: 500ms, until: { acknowledged-by-victim: 5, other-leader: true }, at-most: 5s }
-      - disk-loss: { node: follower, at: 4s, for: 300ms }
+      - power-failure: { node: follower, at: 4s, for: 300ms }
 END
 rule=/var/tmp/rule
 cat >long.yaml <<END
 suite: long
 hosts: [a, b, c]
 target: store
-runs:
+tests:
   - name: long
     workload: set
     clients: 3
@@ -74,7 +74,7 @@ cat >traced.yaml <<'END'
 suite: traced
 hosts: [a, b, c]
 target: store
-runs:
+tests:
   - name: traced
     workload: set
     rate: 50
@@ -97,7 +97,7 @@ target:
   like: store
   copies: { daemon.sh: $PWD/daemon.sh }
   after: ["sh {folder}/daemon.sh {n2.client.host} {n2.client.port}"]
-runs:
+tests:
   - { name: cut, workload: set, clients: 3, rate: 50, duration: 2s, faults: [{ partition: { isolate: n2, at: 500ms, for: 500ms } }] }
 END
 run 3 "which belongs to no node, talked to n2" daemon.yaml

@@ -22,9 +22,9 @@ fn with_data_channel(host: &str, fault: &str, check: &str) -> Toy {
 }
 
 #[test]
-#[cfg_attr(not(has_namespaces), ignore = "needs namespaces: user namespaces")]
-#[cfg_attr(not(long_tests), ignore = "long")]
+#[ignore = "long"]
 fn data_that_goes_directly_to_another_node_is_partitioned() {
+    needs!(Namespaces);
     for host in ["{client.host}", "{client.ipv6}"] {
         with_data_channel(host, CUT, "silent")
             .ends(PASS, &["nothing passed", "network packet switch"]);
@@ -32,17 +32,17 @@ fn data_that_goes_directly_to_another_node_is_partitioned() {
 }
 
 #[test]
-#[cfg_attr(not(has_namespaces), ignore = "needs namespaces: user namespaces")]
-#[cfg_attr(not(long_tests), ignore = "long")]
+#[ignore = "long"]
 fn lost_packets_make_the_sender_retransmit() {
+    needs!(Namespaces);
     let loss = "packet: { links: [n2->n1], loss: 20%, duplicate: 20%, at: 500ms, for: 2500ms }";
     with_data_channel("{client.host}", loss, "retransmitted").ends(PASS, &["TCP packets: "]);
 }
 
 #[test]
-#[cfg_attr(not(has_namespaces), ignore = "needs namespaces: user namespaces")]
-#[cfg_attr(not(long_tests), ignore = "long")]
+#[ignore = "long"]
 fn a_store_that_needs_a_service_of_the_machine_gets_proxies_or_the_cause() {
+    needs!(Namespaces);
     let service = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
     let port = service.local_addr().unwrap().port();
     let code = format!(
@@ -58,9 +58,9 @@ fn a_store_that_needs_a_service_of_the_machine_gets_proxies_or_the_cause() {
 }
 
 #[test]
-#[cfg_attr(not(has_namespaces), ignore = "needs namespaces: user namespaces")]
-#[cfg_attr(not(long_tests), ignore = "long")]
+#[ignore = "long"]
 fn a_packet_fault_without_packets_has_no_effect() {
+    needs!(Namespaces);
     // The followers talk only to n1.
     Toy::new()
         .nodes(3)
@@ -69,9 +69,9 @@ fn a_packet_fault_without_packets_has_no_effect() {
 }
 
 #[test]
-#[cfg_attr(not(has_namespaces), ignore = "needs namespaces: user namespaces")]
-#[cfg_attr(not(long_tests), ignore = "long")]
+#[ignore = "long"]
 fn a_node_that_looks_for_its_peer_at_localhost_is_not_blamed() {
+    needs!(Namespaces);
     for host in ["127.0.0.1", "::1"] {
         Toy::new()
             .nodes(2)
@@ -84,9 +84,9 @@ fn a_node_that_looks_for_its_peer_at_localhost_is_not_blamed() {
 }
 
 #[test]
-#[cfg_attr(not(has_namespaces), ignore = "needs namespaces: user namespaces")]
-#[cfg_attr(not(long_tests), ignore = "long")]
+#[ignore = "long"]
 fn nodes_can_be_given_the_real_addresses_of_their_peers() {
+    needs!(Namespaces);
     Toy::new()
         .nodes(2)
         .command(&COMMAND.replace("others.dial", "others.peer"))
@@ -96,8 +96,8 @@ fn nodes_can_be_given_the_real_addresses_of_their_peers() {
 }
 
 #[test]
-#[cfg_attr(not(has_namespaces), ignore = "needs namespaces: user namespaces")]
 fn datagrams_are_lost_duplicated_and_reordered() {
+    needs!(Namespaces);
     let script = concat!(env!("CARGO_MANIFEST_DIR"), "/harness/tests/packets.py");
     let fault = "links: [n2->n1], loss: 15%, duplicate: 15%, reorder: 15%, hold: 50ms";
     Toy::new()
@@ -113,9 +113,9 @@ fn datagrams_are_lost_duplicated_and_reordered() {
 }
 
 #[test]
-#[cfg_attr(not(has_namespaces), ignore = "needs namespaces: user namespaces")]
-#[cfg_attr(not(long_tests), ignore = "long")]
+#[ignore = "long"]
 fn nodes_that_call_each_other_at_abstract_sockets_get_the_cause() {
+    needs!(Namespaces);
     const LISTEN_AND_CALL: &str = r"
 import socket, sys, time
 own = socket.socket(socket.AF_UNIX)

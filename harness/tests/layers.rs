@@ -6,7 +6,7 @@ use crate::architecture::sources;
 
 /// The top-level modules of each crate, highest layer first. Modules of one layer are independent.
 const LAYERS: [(&str, &[&str]); 3] = [
-    ("harness/runner", &["run", "suite", "faults"]),
+    ("harness/runner", &["run", "suite"]),
     (
         "workloads/checker",
         &[

@@ -9,12 +9,12 @@ use splitbrain_history::Micros;
 use splitbrain_history::operation::OpKind;
 use splitbrain_history::seed::Seed;
 use splitbrain_record::{Event, Phase, RunRecord, RunResult, TargetRecord};
+use splitbrain_results::directory::SuiteDirectory;
 use splitbrain_runner::run::evaluate::evaluate;
 use splitbrain_runner::run::{RunContext, execute, setup};
 use splitbrain_runner::suite::{self, plan};
-use splitbrain_testbed::local::process::Reaper;
-use splitbrain_testbed::results::directory::SuiteDirectory;
-use splitbrain_testbed::target::{self, KnownTargets};
+use splitbrain_targets::KnownTargets;
+use splitbrain_testbed::process::Reaper;
 
 /// Executes and judges a run against `memory_driver.py`, which answers after `delay_ms`. When the load ends,
 /// the driver gets the flaw of the given name.
@@ -37,14 +37,14 @@ target:
   status: {{ driver: status }}
   leader: /leader
   {redirect}
-runs: [{{ name: it, {run} }}]",
+tests: [{{ name: it, {run} }}]",
         flaws.display()
     );
     let suite = suite::parse("load.yaml", &text, &KnownTargets::default()).unwrap();
     let plan = plan::expand(&suite, &KnownTargets::default(), Seed(1), None).unwrap().remove(0);
     let context = RunContext {
         prompt: None,
-        target: target::open(&plan.target).unwrap(),
+        target: splitbrain_targets::open(&plan.target).unwrap(),
         processes: processes.clone(),
         directory: directory.clone(),
         listener: Box::new(move |_, event, _| {
@@ -66,7 +66,7 @@ runs: [{{ name: it, {run} }}]",
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[cfg_attr(not(long_tests), ignore = "long")]
+#[ignore = "long"]
 async fn arrivals_after_the_last_operation_of_the_workload_are_not_shed() {
     let run = "workload: { set: { elements: 50, lists: 5 } }, rate: 500, duration: 2s";
     let record = run_and_judge(0, run, None).await;
@@ -94,7 +94,7 @@ async fn waiting_for_a_free_client_counts_as_latency() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[cfg_attr(not(long_tests), ignore = "long")]
+#[ignore = "long"]
 async fn the_run_ends_even_if_the_final_reads_get_no_answer() {
     let run = "workload: { register: { keys: 30, compare-and-sets: 0 } }, duration: 2s, timeout: 1s, \
          liveness: 1s";
@@ -109,7 +109,7 @@ async fn the_run_ends_even_if_the_final_reads_get_no_answer() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[cfg_attr(not(long_tests), ignore = "long")]
+#[ignore = "long"]
 async fn final_watches_and_polls_of_a_driver_are_continued_to_the_end() {
     for workload in ["watch: { deletes: 0 }", "log: { logs: 1 }"] {
         let run = format!("workload: {{ {workload} }}, rate: 100, duration: 3s, timeout: 3s");
@@ -119,7 +119,7 @@ async fn final_watches_and_polls_of_a_driver_are_continued_to_the_end() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[cfg_attr(not(long_tests), ignore = "long")]
+#[ignore = "long"]
 async fn watches_that_end_at_once_must_still_show_new_changes_at_each_node() {
     let run = "workload: { watch: { deletes: 0 } }, rate: 100, duration: 2s, liveness: 1s";
 

@@ -1,9 +1,7 @@
 //! Tests of the harness against real processes, files and sockets.
 
-#![allow(
-    unused_attributes,
-    reason = "a test can be ignored for several reasons; the first is shown"
-)]
+#[macro_use]
+mod machine;
 
 mod alongside;
 mod architecture;

@@ -21,7 +21,7 @@ fn assert_untouched(test: impl FnOnce(&str)) {
 const FLIP: &str = "faults: [{ disk-flip: { node: n1, at: 700ms, for: 100ms } }]";
 
 #[test]
-#[cfg_attr(not(long_tests), ignore = "long")]
+#[ignore = "long"]
 fn a_data_directory_that_is_a_link_is_not_damaged() {
     assert_untouched(|outside| {
         Toy::new()
@@ -32,7 +32,7 @@ fn a_data_directory_that_is_a_link_is_not_damaged() {
 }
 
 #[test]
-#[cfg_attr(not(long_tests), ignore = "long")]
+#[ignore = "long"]
 fn damage_does_not_reach_a_file_through_links_in_the_data() {
     assert_untouched(|outside| {
         let links = format!("'ln -s {outside} {{data}}/a', 'ln {outside}/file {{data}}/hard'");
@@ -93,7 +93,7 @@ fn wiped() -> Toy {
 }
 
 #[test]
-#[cfg_attr(not(long_tests), ignore = "long")]
+#[ignore = "long"]
 fn a_wipe_of_a_node_without_data_has_no_effect() {
     wiped().ends(UNDECIDED, &["n2 had no data to delete"]);
 }

@@ -30,7 +30,7 @@ exec "$@"
 
 /// The runs of a suite that passes only if its command reaches n1, and [`ASSERTING_NODE`] is heard.
 pub(crate) const RUNS_WITH_RESTART: &str = r#"
-runs:
+tests:
   - name: r
     workload: { commands: { run: 'bash -c "(echo GET / HTTP/1.0; echo; sleep 0.2) >/dev/tcp/{n1.client.host}/{n1.client.port}; true"', repeat: true } }
     duration: 3s
@@ -58,7 +58,7 @@ impl Project {
     #[track_caller]
     fn run(&self, target: &str, keys: &str, code: i32, expected: &[&str]) {
         let suite = format!(
-            "suite: s\ntarget: {target}\ndefaults: {{ clients: 2, duration: 2s }}\nruns: [{{ name: r, {keys} }}]"
+            "suite: s\ntarget: {target}\ndefaults: {{ clients: 2, duration: 2s }}\ntests: [{{ name: r, {keys} }}]"
         );
         fs::write(self.path("suite.yaml"), suite).unwrap();
         self.splitbrain("run suite.yaml", code, expected);
@@ -167,8 +167,8 @@ fn the_commands_can_be_killed_paused_and_cut_off() {
 }
 
 #[test]
-#[cfg_attr(not(has_fuse), ignore = "needs fuse: access to /dev/fuse")]
 fn the_sqlite_example_loses_commits_only_without_syncs() {
+    needs!(Fuse);
     let project = Project::new(&[]);
     project.splitbrain("init --example sqlite", 0, &[]);
     project.splitbrain(
@@ -214,7 +214,7 @@ fn a_command_that_never_reaches_the_store_is_a_setup_error() {
 }
 
 #[test]
-#[cfg_attr(not(long_tests), ignore = "long")]
+#[ignore = "long"]
 fn a_quiet_period_heals_the_faults_and_assertions_count_in_any_file() {
     let script = r#"while ask; do sleep 0.02; done 2>/dev/null
         "$ANTITHESIS_STOP_FAULTS" 30
@@ -236,7 +236,7 @@ const WORKER: &str =
     "echo working; while sleep 0.05; do (SPLITBRAIN_NODES=$1 ask); done 2>/dev/null";
 
 #[test]
-#[cfg_attr(not(long_tests), ignore = "long")]
+#[ignore = "long"]
 fn an_application_can_lose_a_worker_its_link_and_its_databases_leader() {
     let driver = "while sleep 0.02; do for node in ${DB//,/ }; do (SPLITBRAIN_NODES=$node ask); done; done 2>/dev/null";
     let project = Project::new(&[
@@ -258,8 +258,8 @@ fn an_application_can_lose_a_worker_its_link_and_its_databases_leader() {
 }
 
 #[test]
-#[cfg_attr(not(has_namespaces), ignore = "needs namespaces: user namespaces")]
 fn host_names_and_usual_ports_lead_to_the_nodes() {
+    needs!(Namespaces);
     let script = "set -e; for round in 1 2 3 4; do for node in localhost db db-2 db3; do SPLITBRAIN_NODES=$node:7379 ask; done; done
                   getent hosts n2 worker1";
     let project = Project::new(&[("worker.sh", WORKER), ("test.sh", script)]);

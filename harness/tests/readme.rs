@@ -106,7 +106,7 @@ fn snapshot_isolation_allows_the_write_skew() {
 }
 
 #[test]
-#[cfg_attr(not(long_tests), ignore = "long")]
+#[ignore = "long"]
 fn the_cluster_that_is_broken_by_hand_loses_a_write() {
     verify(BY_HAND);
 }

@@ -20,7 +20,7 @@ use super::search::{newest, splitbrain};
 const SUITE: &str = "\
 suite: many
 target: store
-runs:
+tests:
   - name: many
     workload: register
     clients: 4
@@ -61,7 +61,7 @@ fn row(text: &str, word: &str) -> String {
 }
 
 #[test]
-#[cfg_attr(not(long_tests), ignore = "long")]
+#[ignore = "long"]
 fn a_replay_keeps_the_order_of_many_faults_and_reports_their_offsets() {
     let directory = tempfile::tempdir().unwrap();
     let directory = directory.path();

@@ -27,7 +27,7 @@ fn most_operations_succeed_if_only_the_leader_serves() {
 }
 
 #[test]
-#[cfg_attr(not(long_tests), ignore = "long")]
+#[ignore = "long"]
 fn the_history_names_the_node_that_answered_a_redirected_operation() {
     for toy in [
         Toy::new().flaw("refuse").target("redirect: /leader"),
@@ -42,7 +42,7 @@ fn the_history_names_the_node_that_answered_a_redirected_operation() {
 }
 
 #[test]
-#[cfg_attr(not(long_tests), ignore = "long")]
+#[ignore = "long"]
 fn a_partition_of_the_clients_stops_redirected_operations() {
     let toy = Toy::new().flaw("redirect").target("redirect: location").run("duration: 4s");
     let cut = "faults: [{ partition: { isolate: n1, scope: clients, at: 1s, for: 2s } }]";
@@ -70,7 +70,7 @@ fn a_session_that_changes_its_node_shows_that_its_token_is_ignored() {
 }
 
 #[test]
-#[cfg_attr(not(long_tests), ignore = "long")]
+#[ignore = "long"]
 fn a_session_takes_its_token_to_the_other_node() {
     with_sessions("waits").ends(PASS, &[]);
 }

@@ -21,7 +21,7 @@ fn a_store_that_refuses_writes_after_the_final_restart_fails() {
 }
 
 #[test]
-#[cfg_attr(not(long_tests), ignore = "long")]
+#[ignore = "long"]
 fn a_store_that_refuses_reads_after_the_final_restart_fails() {
     let toy = Toy::new().flaw("refuse-after-restart=.*").target("survives: kill");
     toy.target("timeouts: { settle: 2s }")
@@ -29,7 +29,7 @@ fn a_store_that_refuses_reads_after_the_final_restart_fails() {
 }
 
 #[test]
-#[cfg_attr(not(long_tests), ignore = "long")]
+#[ignore = "long"]
 fn nodes_restart_in_the_order_of_their_first_start() {
     let toy = Toy::new().nodes(3).flaw("needs-seed").target("one-by-one: true");
     toy.target("survives: kill")
@@ -38,7 +38,7 @@ fn nodes_restart_in_the_order_of_their_first_start() {
 }
 
 #[test]
-#[cfg_attr(not(long_tests), ignore = "long")]
+#[ignore = "long"]
 fn a_final_read_that_matches_a_known_bug_is_repeated() {
     let toy = Toy::new().flaw("stale-reads").target("survives: kill");
     toy.run("known: { symptoms: [stale-read, flip-flop], issue: '7' }")
@@ -46,7 +46,7 @@ fn a_final_read_that_matches_a_known_bug_is_repeated() {
 }
 
 #[test]
-#[cfg_attr(not(long_tests), ignore = "long")]
+#[ignore = "long"]
 fn the_run_goes_on_after_a_known_crash() {
     let toy = |log: &str| {
         Toy::new()
@@ -60,7 +60,7 @@ fn the_run_goes_on_after_a_known_crash() {
 }
 
 #[test]
-#[cfg_attr(not(long_tests), ignore = "long")]
+#[ignore = "long"]
 fn the_others_are_judged_without_a_node_that_refuses_to_run_on_a_wiped_disk() {
     let toy = Toy::new().nodes(3).with_positions().flaw("data-directory").flaw("needs-data");
     toy.target("survives: kill")
@@ -69,7 +69,7 @@ fn the_others_are_judged_without_a_node_that_refuses_to_run_on_a_wiped_disk() {
 }
 
 #[test]
-#[cfg_attr(not(long_tests), ignore = "long")]
+#[ignore = "long"]
 fn a_pass_says_that_no_node_took_over() {
     let toy = Toy::new().nodes(3).with_positions();
     toy.run("faults: [{ partition: { isolate: leader, scope: peers, at: 300ms, for: 1s } }]")
@@ -77,7 +77,7 @@ fn a_pass_says_that_no_node_took_over() {
 }
 
 #[test]
-#[cfg_attr(not(long_tests), ignore = "long")]
+#[ignore = "long"]
 fn parts_merges_and_checks_agree_on_a_required_assertion() {
     let directory = suite(Toy::new(), "require-assertions: [a retry happened]\n");
     let ends = |arguments, code, text| ends(directory.path(), arguments, code, &[text]);
@@ -95,7 +95,7 @@ fn parts_merges_and_checks_agree_on_a_required_assertion() {
 }
 
 #[test]
-#[cfg_attr(not(long_tests), ignore = "long")]
+#[ignore = "long"]
 fn parts_that_tested_different_scripts_do_not_merge() {
     let directory = suite(Toy::new(), "- { name: other, workload: set }\n");
     let store = directory.path().join("toy_store.py");
@@ -107,7 +107,7 @@ fn parts_that_tested_different_scripts_do_not_merge() {
 }
 
 #[test]
-#[cfg_attr(not(long_tests), ignore = "long")]
+#[ignore = "long"]
 fn explore_check_and_replay_agree_on_a_known_bug() {
     let known = "explore: { known: [{ symptoms: [stale-read, flip-flop], issue: '7' }] }";
     let directory = suite(Toy::new().flaw("stale-reads").target(known), "");
@@ -122,7 +122,7 @@ fn explore_check_and_replay_agree_on_a_known_bug() {
 }
 
 #[test]
-#[cfg_attr(not(long_tests), ignore = "long")]
+#[ignore = "long"]
 fn a_run_that_the_machine_left_undecided_is_repeated_once() {
     let toy = Toy::new().flaw("starve-harness=2").run("duration: 4s").run("timeout: 3s");
     toy.run("liveness: 1500ms").ends(UNDECIDED, &["BUSY only", "only ran a second time, alone"]);

@@ -17,7 +17,7 @@ use nix::unistd::Pid;
 const SUITE: &str = "\
 suite: unsafe
 target: { store: { nodes: 3, profile: async } }
-runs:
+tests:
   - name: cut-off
     workload: set
     clients: 6
@@ -81,7 +81,7 @@ fn a_replay_has_the_recorded_order_and_the_same_binary() {
 }
 
 #[test]
-#[cfg_attr(not(long_tests), ignore = "long")]
+#[ignore = "long"]
 fn a_replay_needs_no_summary() {
     // Copy only two files of the run, as if they came from another machine.
     let copy = tempfile::tempdir().unwrap();
@@ -120,9 +120,9 @@ fn junit_names_the_anomaly_and_gate_fails_for_a_failed_suite() {
 }
 
 #[test]
-#[cfg_attr(not(long_tests), ignore = "long")]
+#[ignore = "long"]
 fn a_suite_can_be_repeated_split_into_parts_and_merged() {
-    let suite = "suite: two\ntarget: store\ndefaults: { duration: 1s, rate: 100 }\nruns:\n\
+    let suite = "suite: two\ntarget: store\ndefaults: { duration: 1s, rate: 100 }\ntests:\n\
                  - { name: one, workload: set }\n- { name: two, workload: register }\n";
     fs::write(directory().join("two.yaml"), suite).unwrap();
     let run = ["run", "two.yaml", "--quiet", "--part"];
@@ -163,7 +163,7 @@ fn a_suite_can_be_repeated_split_into_parts_and_merged() {
 }
 
 #[test]
-#[cfg_attr(not(long_tests), ignore = "long")]
+#[ignore = "long"]
 fn a_path_without_a_recorded_run_is_refused_with_help() {
     let directory = directory();
     let (code, _, stderr) = splitbrain(directory, &["replay", "."]);
@@ -176,7 +176,7 @@ fn a_path_without_a_recorded_run_is_refused_with_help() {
 }
 
 #[test]
-#[cfg_attr(not(long_tests), ignore = "long")]
+#[ignore = "long"]
 fn parallel_replays_give_a_failure_rate_and_all_are_saved() {
     let arguments = ["replay", "first/latest", "-n", "3", "-j", "2", "--out", "rate", "--fresh"];
     let (code, stdout, stderr) = splitbrain(directory(), &arguments);
@@ -206,7 +206,7 @@ fn parallel_replays_give_a_failure_rate_and_all_are_saved() {
 }
 
 #[test]
-#[cfg_attr(not(long_tests), ignore = "long")]
+#[ignore = "long"]
 fn a_failing_run_shrinks_to_the_fault_that_breaks_it_and_the_search_can_be_resumed() {
     // With this budget only the recorded plan is run.
     let shrink = ["shrink", "first/latest", "-j", "2", "--out", "small", "--budget"];
@@ -266,7 +266,7 @@ fn a_run_that_did_not_fail_is_not_shrunk() {
 }
 
 #[test]
-#[cfg_attr(not(long_tests), ignore = "long")]
+#[ignore = "long"]
 fn interrupted_replays_print_the_rate_so_far() {
     let mut command = Command::new(env!("CARGO_BIN_EXE_splitbrain"));
     command.args(["replay", "first/latest", "-n", "100", "--out", "stopped"]);
@@ -287,7 +287,7 @@ fn interrupted_replays_print_the_rate_so_far() {
 }
 
 #[test]
-#[cfg_attr(not(long_tests), ignore = "long")]
+#[ignore = "long"]
 fn explore_confirms_a_finding_and_its_parts_can_be_resumed_and_merged() {
     let explore = |more: &[&str]| {
         // With the delay, the bug shows in every plan that reads.

@@ -17,33 +17,33 @@ fn stall(function: &str) -> String {
 }
 
 #[test]
-#[cfg_attr(not(has_ptrace), ignore = "needs ptrace: x86-64, and permission to trace")]
 fn only_a_thread_that_is_late_between_a_check_and_its_use_shows_the_race() {
+    needs!(Ptrace);
     server(&stall("act_in")).run(FAIL, "SIGABRT");
     server(&stall("prepare")).run(PASS, "stopped on entering prepare, and 1 of 1 other threads");
 }
 
 #[test]
-#[cfg_attr(not(has_ptrace), ignore = "needs ptrace: x86-64, and permission to trace")]
-#[cfg_attr(not(long_tests), ignore = "long")]
+#[ignore = "long"]
 fn a_function_that_does_not_run_has_no_effect_and_an_unknown_one_is_an_error() {
+    needs!(Ptrace);
     server(&stall("never_called")).run(UNDECIDED, "no thread of n1 entered never_called");
     server(&stall("misspelled")).run(ENVIRONMENT, "has no function `misspelled`");
 }
 
 #[test]
-#[cfg_attr(not(has_ptrace), ignore = "needs ptrace: x86-64, and permission to trace")]
-#[cfg_attr(not(long_tests), ignore = "long")]
+#[ignore = "long"]
 fn a_kill_ends_a_stall() {
+    needs!(Ptrace);
     let stall = "{ stall: { node: n1, function: act_in, at: 1s, for: 50s } }";
     let kill = "{ kill: { node: n1, trigger: { event: fault-active, match: stall }, for: 100ms } }";
     server(&format!("{stall}, {kill}")).run(PASS, "then fault");
 }
 
 #[test]
-#[cfg_attr(not(has_ptrace), ignore = "needs ptrace: x86-64, and permission to trace")]
-#[cfg_attr(not(long_tests), ignore = "long")]
+#[ignore = "long"]
 fn a_sweep_names_the_function_of_the_race_and_a_replay_aims_at_it() {
+    needs!(Ptrace);
     let server = server("");
     let sweep = "explore suite.yaml --stall-points --first --jobs 2";
     ends(
@@ -60,9 +60,9 @@ fn a_sweep_names_the_function_of_the_race_and_a_replay_aims_at_it() {
 }
 
 #[test]
-#[cfg_attr(not(has_ptrace), ignore = "needs ptrace: x86-64, and permission to trace")]
-#[cfg_attr(not(long_tests), ignore = "long")]
+#[ignore = "long"]
 fn a_sweep_passes_only_if_it_has_tried_a_function() {
+    needs!(Ptrace);
     let server = server("");
     let sweep =
         |pattern| format!("explore suite.yaml --stall-points --rounds 1 --functions {pattern}");
@@ -77,9 +77,9 @@ fn a_sweep_passes_only_if_it_has_tried_a_function() {
 }
 
 #[test]
-#[cfg_attr(not(has_ptrace), ignore = "needs ptrace: x86-64, and permission to trace")]
-#[cfg_attr(not(long_tests), ignore = "long")]
+#[ignore = "long"]
 fn a_part_without_points_passes_if_another_part_has_them() {
+    needs!(Ptrace);
     let server = server("");
     let sweep = "explore suite.yaml --stall-points --rounds 1 --functions prepare --seed 1";
 
@@ -88,9 +88,9 @@ fn a_part_without_points_passes_if_another_part_has_them() {
 }
 
 #[test]
-#[cfg_attr(not(has_ptrace), ignore = "needs ptrace: x86-64, and permission to trace")]
-#[cfg_attr(not(long_tests), ignore = "long")]
+#[ignore = "long"]
 fn a_store_in_python_is_refused() {
+    needs!(Ptrace);
     let directory = tempfile::tempdir().unwrap();
     fs::write(directory.path().join("suite.yaml"), Toy::new().write_to(&directory)).unwrap();
     ends(directory.path(), "explore suite.yaml --stall-points", ENVIRONMENT, &["runs on Python"]);

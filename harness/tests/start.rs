@@ -9,18 +9,18 @@ use std::sync::Arc;
 use splitbrain_history::operation::NodeId;
 use splitbrain_history::seed::Seed;
 use splitbrain_record::{Event, ProcessChange, RunRecord, RunResult, TargetRecord};
+use splitbrain_results::directory::SuiteDirectory;
 use splitbrain_runner::run::evaluate::evaluate;
 use splitbrain_runner::run::recording::Listener;
 use splitbrain_runner::run::{RunContext, execute, setup};
 use splitbrain_runner::suite;
 use splitbrain_runner::suite::plan::{self, PlannedRun};
+use splitbrain_targets::KnownTargets;
 use splitbrain_testbed::clock::Clock;
 use splitbrain_testbed::cluster::Cluster;
 use splitbrain_testbed::events::EventLog;
-use splitbrain_testbed::local::process::Reaper;
-use splitbrain_testbed::local::process_table::ProcessStat;
-use splitbrain_testbed::results::directory::SuiteDirectory;
-use splitbrain_testbed::target::{self, KnownTargets};
+use splitbrain_testbed::linux::ProcessStat;
+use splitbrain_testbed::process::Reaper;
 use tokio::sync::watch::{self, Receiver};
 
 #[tokio::test(flavor = "multi_thread")]
@@ -37,7 +37,7 @@ async fn a_failed_start_of_one_node_leaves_no_process() {
     let (_stop, interrupt) = watch::channel(false);
     let plan = planned("sleep 60");
     let cluster = Cluster::start(
-        target::open(&plan.target).unwrap(),
+        splitbrain_targets::open(&plan.target).unwrap(),
         plan.cluster_spec(),
         processes.clone(),
         directory,
@@ -70,7 +70,7 @@ target:
   run: sh -c '{script}'
   after: [{{ POST: /join }}]
   http: {{ read: {{ GET: /key }}, write: {{ PUT: /key }} }}
-runs: [{{ name: it, workload: {{ register: {{ compare-and-sets: 0 }} }} }}]"
+tests: [{{ name: it, workload: {{ register: {{ compare-and-sets: 0 }} }} }}]"
     );
     let suite = suite::parse("start.yaml", &text, &KnownTargets::default()).unwrap();
     plan::expand(&suite, &KnownTargets::default(), Seed(1), None).unwrap().remove(0)
@@ -88,7 +88,7 @@ async fn run_and_judge(
     let plan = planned(script);
     let context = RunContext {
         prompt: None,
-        target: target::open(&plan.target).unwrap(),
+        target: splitbrain_targets::open(&plan.target).unwrap(),
         processes: processes.clone(),
         directory: SuiteDirectory::at(scratch.path()).run("it"),
         listener,
@@ -138,7 +138,7 @@ exec \"$SPLITBRAIN\" \"$@\"
 ";
 
 #[test]
-#[cfg_attr(not(long_tests), ignore = "long")]
+#[ignore = "long"]
 fn a_hang_after_a_restart_fails_the_run_and_every_fault_is_recorded() {
     let scratch = tempfile::tempdir().unwrap();
     let program = scratch.path().join("starts-once");
@@ -148,7 +148,7 @@ fn a_hang_after_a_restart_fails_the_run_and_every_fault_is_recorded() {
 suite: hangs
 target: { like: store, timeouts: { start: 15s } }
 defaults: { clients: 3, rate: 20, duration: 30s, timeout: 500ms }
-runs:
+tests:
   - name: it
     workload: { register: { keys: 1 } }
     faults:

@@ -29,7 +29,7 @@ fn run(suite: &str, more: &[&str]) -> (tempfile::TempDir, i32, String, Value) {
 const STALE: &str = "\
 suite: stale
 target: { store: { nodes: 3, profile: raft, set: { reads: any } } }
-runs:
+tests:
   - name: any-node
     workload: { register: { keys: 2, reads: 70, compare-and-sets: 0 } }
     duration: 60s
@@ -84,12 +84,12 @@ fn a_stopped_run_keeps_a_copy_of_the_data_and_reports_what_it_skipped() {
 }
 
 #[test]
-#[cfg_attr(not(long_tests), ignore = "long")]
+#[ignore = "long"]
 fn a_canary_stops_at_its_anomaly_but_its_control_runs_to_the_end() {
     // The live check has the lowest priority, so it is slow while other tests run.
     let suite = "\
 suite: canary
-runs:
+tests:
   - name: any-node
     target: { store: { nodes: 3, profile: raft, set: { reads: any } } }
     workload: { register: { keys: 2, reads: 70, compare-and-sets: 0 } }

@@ -4,12 +4,12 @@ use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
+use splitbrain_config::units::Time;
 use splitbrain_history::seed::Seed;
 use splitbrain_runner::suite::{conformance, plan, scenarios, settings};
-use splitbrain_testbed::config::units::Time;
-use splitbrain_testbed::target::description::Description;
-use splitbrain_testbed::target::loading::spec::TargetSpec;
-use splitbrain_testbed::target::{KnownTargets, kinds_of};
+use splitbrain_targets::description::Description;
+use splitbrain_targets::loading::TargetSpec;
+use splitbrain_targets::{KnownTargets, kinds_of};
 
 /// Returns the kinds of target of the program under test.
 pub(crate) fn kinds() -> KnownTargets {
@@ -53,7 +53,7 @@ pub(crate) fn store_pages() -> impl Iterator<Item = PathBuf> {
 #[test]
 fn every_fault_has_a_suite_that_requires_its_effect() {
     let kinds = kinds();
-    for fault in splitbrain_runner::faults::KINDS {
+    for fault in splitbrain_faults::KINDS {
         let file = format!("{}.yaml", fault.name);
         let text = fs::read_to_string(suites().join("faults").join(&file)).unwrap_or_else(|error| {
             panic!(
@@ -65,7 +65,7 @@ fn every_fault_has_a_suite_that_requires_its_effect() {
         });
         let suite = splitbrain_runner::suite::parse(&file, &text, &kinds)
             .unwrap_or_else(|error| panic!("{error}"));
-        for run in &suite.runs {
+        for run in &suite.tests {
             let insists = run.require.iter().any(|required| required.fault == fault.name);
             assert!(
                 insists,
@@ -190,7 +190,7 @@ fn every_store_directory_is_embedded_and_equals_its_description_on_disk() {
         if name == "builtin" {
             continue;
         }
-        let text = "suite: s\ntarget: target.yaml\nruns: [{ name: a, workload: { register: { compare-and-sets: 0 } } }]";
+        let text = "suite: s\ntarget: target.yaml\ntests: [{ name: a, workload: { register: { compare-and-sets: 0 } } }]";
         let suite = splitbrain_runner::suite::parse(
             &directory.join("s").display().to_string(),
             text,

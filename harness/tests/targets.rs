@@ -96,7 +96,7 @@ const REQUESTS: &str = r#"
 "#;
 
 #[test]
-#[cfg_attr(not(long_tests), ignore = "long")]
+#[ignore = "long"]
 fn an_external_cluster_is_cut_off_from_clients_killed_and_paused() {
     let cluster = ExternalCluster::start();
     let host = &cluster.host;
@@ -108,7 +108,7 @@ target:
   kill: sh cluster.sh KILL {{node}}
   pause: sh cluster.sh STOP {{node}}
   resume: sh cluster.sh CONT {{node}}{REQUESTS}
-runs:
+tests:
 - name: everything-it-allows
   workload: {{ register: {{ keys: 8 }} }}
   clients: 9
@@ -152,7 +152,7 @@ fn with_driver(directory: &Path, driver: &str) -> String {
 }
 
 #[test]
-#[cfg_attr(not(long_tests), ignore = "long")]
+#[ignore = "long"]
 fn drivers_in_python_run_registers_and_transactions_on_lists() {
     let directory = tempfile::tempdir().unwrap();
     for (driver, can, workload) in [
@@ -163,7 +163,7 @@ fn drivers_in_python_run_registers_and_transactions_on_lists() {
         let suite = format!(
             r#"suite: driver
 target: {{ like: store, driver: "{driver}", can: [{can}] }}
-runs:
+tests:
 - name: leader-killed
   workload: {workload}
   clients: 9
@@ -186,7 +186,7 @@ fn final_reads_are_marked_for_the_driver() {
     let script = format!("tee '{}' | python3 '{}'\n", requests.display(), register.display());
     let driver = with_driver(directory.path(), &script);
     let suite = format!(
-        "suite: driver\ntarget: {{ like: store, driver: {driver} }}\nruns:\n- name: calm\n  \
+        "suite: driver\ntarget: {{ like: store, driver: {driver} }}\ntests:\n- name: calm\n  \
          workload: {{ register: {{ keys: 4, compare-and-sets: 0 }} }}\n  duration: 2s\n"
     );
     run(directory.path(), &suite, 0, &["PASS"]);
@@ -204,7 +204,7 @@ fn final_reads_are_marked_for_the_driver() {
 }
 
 #[test]
-#[cfg_attr(not(long_tests), ignore = "long")]
+#[ignore = "long"]
 fn a_broken_driver_is_blamed_and_not_the_store() {
     let directory = tempfile::tempdir().unwrap();
     for (driver, expected) in [
@@ -217,7 +217,7 @@ fn a_broken_driver_is_blamed_and_not_the_store() {
     ] {
         let driver = with_driver(directory.path(), driver);
         let suite = format!(
-            "suite: driver\ntarget: {{ like: store, driver: {driver} }}\nruns:\n- name: broken\n  \
+            "suite: driver\ntarget: {{ like: store, driver: {driver} }}\ntests:\n- name: broken\n  \
              workload: {{ register: {{ compare-and-sets: 0 }} }}\n  duration: 2s\n  timeout: 100ms\n"
         );
         run(directory.path(), &suite, 4, &["the driver is broken", expected]);
@@ -289,7 +289,7 @@ fn init_writes_a_valid_suite() {
 }
 
 #[test]
-#[cfg_attr(not(long_tests), ignore = "long")]
+#[ignore = "long"]
 fn the_suite_of_init_sees_wrong_answers_that_come_late() {
     let read = r#"POST /read {"key":"{key}"}"#;
     let write = r#"POST /write {"key":"{key}","value":"{value}"}"#;
@@ -327,7 +327,7 @@ fn init_writes_a_driver_that_works_and_never_replaces_it() {
 }
 
 #[test]
-#[cfg_attr(not(long_tests), ignore = "long")]
+#[ignore = "long"]
 fn init_says_that_the_driver_must_be_edited_for_another_store() {
     let directory = tempfile::tempdir().unwrap();
     let run = "python3 -m http.server --bind {client.host} {client.port}";
@@ -367,12 +367,12 @@ fn init_refuses_a_missing_directory_before_it_starts_a_node() {
 }
 
 #[test]
-#[cfg_attr(not(long_tests), ignore = "long")]
+#[ignore = "long"]
 fn a_known_anomaly_passes_and_one_that_is_gone_fails() {
     let directory = tempfile::tempdir().unwrap();
     for (bug, code) in [("stale-follower-read", 0), ("", 1)] {
         let suite = format!(
-            "suite: known\ntarget: {{ store: {{ bug: \"{bug}\" }} }}\nruns:\n- name: reads\n  \
+            "suite: known\ntarget: {{ store: {{ bug: \"{bug}\" }} }}\ntests:\n- name: reads\n  \
              workload: {{ set: {{ by-key: true }} }}\n  duration: 8s\n  rate: 100\n  \
              faults: [{{ delay: {{ node: follower, by: 120ms, at: 1s, for: 6s }} }}]\n  \
              known: {{ symptoms: stale-read, issue: \"https://example.org/issues/7\" }}\n"
@@ -382,12 +382,12 @@ fn a_known_anomaly_passes_and_one_that_is_gone_fails() {
 }
 
 #[test]
-#[cfg_attr(not(long_tests), ignore = "long")]
+#[ignore = "long"]
 fn a_service_that_exits_during_the_start_is_named() {
     let directory = tempfile::tempdir().unwrap();
     let description = "like: store\nservices: { cache: { run: 'false' } }\n";
     fs::write(directory.path().join("with-cache.yaml"), description).unwrap();
-    let suite = "suite: beside\ntarget: with-cache.yaml\nruns: [{ name: any, workload: { register: {} } }]\n";
+    let suite = "suite: beside\ntarget: with-cache.yaml\ntests: [{ name: any, workload: { register: {} } }]\n";
     run(directory.path(), suite, 4, &["it was `cache`"]);
 }
 
@@ -396,7 +396,7 @@ fn a_sidecar_and_a_service_can_be_hit_alone() {
     let directory = tempfile::tempdir().unwrap();
     let description = "like: store\nsidecars: { agent: sleep 1000 }\n";
     fs::write(directory.path().join("with-agent.yaml"), description).unwrap();
-    let suite = "suite: beside\ntarget: { with-agent.yaml: { set: { election: lease } } }\nruns:\n\
+    let suite = "suite: beside\ntarget: { with-agent.yaml: { set: { election: lease } } }\ntests:\n\
                  - name: locks-and-agent\n  workload: { register: { keys: 4 } }\n  duration: 30s\n  \
                  stop: after-faults\n  clients: 6\n  rate: 100\n  faults:\n  \
                  - kill: { node: n4, at: 1s, for: 1s }\n  \
@@ -411,12 +411,12 @@ fn a_sidecar_and_a_service_can_be_hit_alone() {
 
 /// `n4` is the sidecar of `n1`, `n5` that of `n2`, and `n6` that of `n3`.
 #[test]
-#[cfg_attr(not(long_tests), ignore = "long")]
+#[ignore = "long"]
 fn faults_on_a_node_and_on_its_sidecar_follow_each_other() {
     let directory = tempfile::tempdir().unwrap();
     let description = "like: store\nsidecars: { agent: sleep 1000 }\n";
     fs::write(directory.path().join("with-agent.yaml"), description).unwrap();
-    let suite = "suite: beside\ntarget: with-agent.yaml\nruns:\n\
+    let suite = "suite: beside\ntarget: with-agent.yaml\ntests:\n\
                  - name: both\n  workload: { register: { keys: 4 } }\n  duration: 30s\n  \
                  stop: after-faults\n  clients: 6\n  rate: 100\n  faults:\n  \
                  - kill: { node: n4, at: 1s, for: 1s }\n  \
@@ -444,14 +444,14 @@ fn without_namespaces(directory: &Path) -> (i32, String) {
 
 /// The nodes know each other by their listen addresses, and all use the same ports.
 #[test]
-#[cfg_attr(not(has_namespaces), ignore = "needs namespaces: user namespaces")]
-#[cfg_attr(not(long_tests), ignore = "long")]
+#[ignore = "long"]
 fn links_between_nodes_in_namespaces_can_be_cut() {
+    needs!(Namespaces);
     let directory = tempfile::tempdir().unwrap();
     let command = "\"{splitbrain}\" node --id {node} --cluster {cluster} --profile raft --data-dir {data} \
                    --client-listen {client} --peer-listen {peer} --peer={others.node}={others.peer}...";
     let suite = format!(
-        "suite: apart\ntarget:\n  run: '{command}'\n  links: namespaces\n{}\nruns:\n  \
+        "suite: apart\ntarget:\n  run: '{command}'\n  links: namespaces\n{}\ntests:\n  \
          - name: links\n    workload: {{ register: {{ keys: 4 }} }}\n    duration: 6s\n    clients: 6\n    \
          rate: 100\n    faults:\n    \
          - partition: {{ links: [n1->n2, n2->n1, n1->n3, n3->n1], at: 1s, for: 2s }}\n    \

@@ -99,8 +99,9 @@ fn with_suite(text: &str) -> tempfile::TempDir {
 
 #[test]
 fn a_pass_ends_with_its_verdict() {
-    let directory =
-        with_suite("target: store\nruns: [{ name: calm, workload: set, duration: 1s, rate: 100 }]");
+    let directory = with_suite(
+        "target: store\ntests: [{ name: calm, workload: set, duration: 1s, rate: 100 }]",
+    );
     let summary = "\
 Results for built-in raft store after ... operations and 0 faults:
   ✓ no anomalies (consistency: linearizable)
@@ -117,7 +118,7 @@ PASS  1 test passed in ... (seed 0x7)";
 fn a_failure_tells_its_story_and_leaves_logs_and_plots() {
     let directory = with_suite(
         "target: { store: { profile: async } }
-runs:
+tests:
   - name: cut
     workload: set
     rate: 100
@@ -164,7 +165,7 @@ fn a_search_ends_with_its_verdict() {
 fn ctrl_c_leaves_a_screen_that_shows_the_progress_of_the_suite() {
     let directory = with_suite(
         "target: store\ndefaults: { clients: 2, rate: 50, duration: 10m }\n\
-         runs: [{ name: first, workload: set }, { name: second, workload: set }]\n",
+         tests: [{ name: first, workload: set }, { name: second, workload: set }]\n",
     );
     let mut session = Session::start(directory.path(), "run suite.yaml --color never");
 

@@ -21,7 +21,7 @@ fn a_node_without_clients_and_data_runs_its_own_command() {
 }
 
 #[test]
-#[cfg_attr(not(long_tests), ignore = "long")]
+#[ignore = "long"]
 fn a_service_has_the_named_ports_too() {
     let service = "{ run: 'python3 -m http.server {admin.port} --bind {admin.host} -d {folder}', \
                    ready: { command: 'bash -c \"exec 3<>/dev/tcp/{admin.host}/{admin.port}\"' } }";
@@ -50,25 +50,25 @@ fn with_datagrams(fault: &str, at_n1: &str, at_n2: &str, expected: &[&str]) {
 }
 
 #[test]
-#[cfg_attr(not(has_namespaces), ignore = "needs namespaces: user namespaces")]
-#[cfg_attr(not(long_tests), ignore = "long")]
+#[ignore = "long"]
 fn a_one_way_partition_drops_datagrams_in_one_direction() {
+    needs!(Namespaces);
     let fault = "{ partition: { links: [n2->n1], at: 1s, for: 1500ms } }";
     with_datagrams(fault, "gap", "complete", &["packets, nothing passed"]);
 }
 
 #[test]
-#[cfg_attr(not(has_namespaces), ignore = "needs namespaces: user namespaces")]
-#[cfg_attr(not(long_tests), ignore = "long")]
+#[ignore = "long"]
 fn a_delay_makes_datagrams_late_and_loses_none() {
+    needs!(Namespaces);
     let fault = "{ delay: { node: n2, by: 300ms, at: 1s, for: 1500ms } }";
     with_datagrams(fault, "late", "late", &[]);
 }
 
 #[test]
-#[cfg_attr(not(has_namespaces), ignore = "needs namespaces: user namespaces")]
-#[cfg_attr(not(long_tests), ignore = "long")]
+#[ignore = "long"]
 fn a_packet_fault_drops_datagrams_in_one_direction() {
+    needs!(Namespaces);
     let fault = "{ packet: { links: [n2->n1], loss: 40%, at: 1s, for: 1500ms } }";
     with_datagrams(fault, "gap", "complete", &["UDP packets: "]);
 }

@@ -34,7 +34,7 @@ target:
   run: sh {path}/start.sh {{client.host}} {{client.port}}
   driver: python3 {driver} 0 /nowhere
   can: [atomic-list]
-runs: [{{ name: only, workload: set, duration: 60s, stop: after-faults, rate: 50, faults: [{faults}] }}]"
+tests: [{{ name: only, workload: set, duration: 60s, stop: after-faults, rate: 50, faults: [{faults}] }}]"
         );
         fs::write(self.path().join("suite.yaml"), suite).unwrap();
         self

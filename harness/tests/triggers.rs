@@ -10,9 +10,9 @@ fn with_faults(faults: &str) -> Toy {
 }
 
 #[test]
-#[cfg_attr(not(has_seccomp), ignore = "needs seccomp: Linux 5.19")]
-#[cfg_attr(not(long_tests), ignore = "long")]
+#[ignore = "long"]
 fn a_kill_at_a_held_write_finds_a_store_that_acknowledges_first() {
+    needs!(Seccomp);
     let trigger = "{ event: file-write, match: 'log.*', nth: 3, delay: 1s }";
     let kill = format!("kill: {{ node: source, trigger: {trigger}, for: 100ms }}");
     with_faults(&kill).ends(PASS, &["trigger: n1 began the write of log.jsonl at"]);
@@ -20,23 +20,23 @@ fn a_kill_at_a_held_write_finds_a_store_that_acknowledges_first() {
 }
 
 #[test]
-#[cfg_attr(not(has_seccomp), ignore = "needs seccomp: Linux 5.19")]
-#[cfg_attr(not(long_tests), ignore = "long")]
+#[ignore = "long"]
 fn a_system_call_can_be_delayed() {
+    needs!(Seccomp);
     with_faults("syscall: { trigger: { event: file-write }, for: 300ms }")
         .ends(PASS, &["effect: the write of log.jsonl waited for"]);
 }
 
 #[test]
-#[cfg_attr(not(has_seccomp), ignore = "needs seccomp: Linux 5.19")]
-#[cfg_attr(not(long_tests), ignore = "long")]
+#[ignore = "long"]
 fn a_trigger_that_never_fires_makes_the_run_undecided() {
+    needs!(Seccomp);
     with_faults("kill: { node: n1, trigger: { event: file-write, match: other }, for: 1s }")
         .ends(UNDECIDED, &["on file-write `other`, but saw 0 matching events"]);
 }
 
 #[test]
-#[cfg_attr(not(long_tests), ignore = "long")]
+#[ignore = "long"]
 fn a_trigger_that_never_fires_is_undecided_beside_other_faults_and_in_a_replay() {
     let directory = tempfile::tempdir().unwrap();
     let trigger =
@@ -57,9 +57,9 @@ fn a_trigger_that_never_fires_is_undecided_beside_other_faults_and_in_a_replay()
 }
 
 #[test]
-#[cfg_attr(not(has_seccomp), ignore = "needs seccomp: Linux 5.19")]
-#[cfg_attr(not(long_tests), ignore = "long")]
+#[ignore = "long"]
 fn a_node_can_be_crashed_during_its_first_start() {
+    needs!(Seccomp);
     let trigger = "{ during: first-start, event: file-write }";
     let kill = format!("kill: {{ node: source, trigger: {trigger}, for: 100ms }}");
     with_faults(&kill).run("stop: after-faults").ends(PASS, &["began the write of log.jsonl"]);
@@ -67,8 +67,8 @@ fn a_node_can_be_crashed_during_its_first_start() {
 }
 
 #[test]
-#[cfg_attr(not(has_seccomp), ignore = "needs seccomp: Linux 5.19")]
 fn a_before_command_that_fails_after_a_crash_is_not_the_stores_fault() {
+    needs!(Seccomp);
     let trigger = "{ during: first-start, event: file-write }";
     let await_crash = "until grep -q in-force {folder}/../../events.jsonl; do sleep 0.05; done";
 
@@ -81,10 +81,9 @@ fn a_before_command_that_fails_after_a_crash_is_not_the_stores_fault() {
 
 /// The results go to a small tmpfs in a mount namespace, and a second process fills it.
 #[test]
-#[cfg_attr(not(has_namespaces), ignore = "needs namespaces: user namespaces")]
-#[cfg_attr(not(has_seccomp), ignore = "needs seccomp: Linux 5.19")]
-#[cfg_attr(not(long_tests), ignore = "long")]
+#[ignore = "long"]
 fn a_fault_of_the_first_start_keeps_its_record_if_the_disk_fills_up() {
+    needs!(Namespaces, Seccomp);
     let directory = tempfile::tempdir().unwrap();
     let trigger = "{ during: first-start, event: file-write }";
     let kill = format!("kill: {{ node: source, trigger: {trigger}, for: 3s }}");

@@ -24,7 +24,7 @@ shutil.copy(f'{run}/history.jsonl', copy)";
 }
 
 #[test]
-#[cfg_attr(not(long_tests), ignore = "long")]
+#[ignore = "long"]
 fn any_nonzero_exit_code_fails_the_run() {
     for (command, code, expected) in [
         (r#"sh -c "echo two rows differ >&2; exit 1""#, FAIL, "| two rows differ"),
@@ -37,7 +37,7 @@ fn any_nonzero_exit_code_fails_the_run() {
 }
 
 #[test]
-#[cfg_attr(not(long_tests), ignore = "long")]
+#[ignore = "long"]
 fn a_check_that_hangs_is_killed_with_its_children() {
     let directory = tempfile::tempdir().unwrap();
     let pid = directory.path().join("pid");
@@ -51,7 +51,7 @@ fn a_check_that_hangs_is_killed_with_its_children() {
 }
 
 #[test]
-#[cfg_attr(not(long_tests), ignore = "long")]
+#[ignore = "long"]
 fn a_failed_check_is_expected_by_a_canary_and_found_again_by_check_and_replay() {
     let directory = tempfile::tempdir().unwrap();
     let suite = "suite: s
@@ -60,7 +60,7 @@ defaults:
   duration: 2s
   rate: 50
   checks: { one-node: 'sh -c \"echo found {nodes}; test {nodes} = 1\"' }
-runs:
+tests:
   - { name: canary, workload: set, target: { store: { nodes: 3 } },
       expect: { fail-check: one-node }, control: { store: { nodes: 1 } } }
   - { name: plain, workload: set, target: { store: { nodes: 3 } } }";

@@ -21,7 +21,7 @@ fn a_command_fault_is_proven_before_during_and_after() {
 }
 
 #[test]
-#[cfg_attr(not(long_tests), ignore = "long")]
+#[ignore = "long"]
 fn a_failing_injection_is_no_evidence_and_is_healed() {
     let outside = tempfile::tempdir().unwrap();
     let flag = outside.path().join("flag").display().to_string();
@@ -33,7 +33,7 @@ fn a_failing_injection_is_no_evidence_and_is_healed() {
 }
 
 #[test]
-#[cfg_attr(not(long_tests), ignore = "long")]
+#[ignore = "long"]
 fn a_heal_that_fails_or_heals_nothing_is_not_the_fault_of_the_store() {
     with_fault(SET, "false", IS_SET).ends(ENVIRONMENT, &["`heal: false` failed for n1"]);
     with_fault(SET, "true", IS_SET)
@@ -42,14 +42,14 @@ fn a_heal_that_fails_or_heals_nothing_is_not_the_fault_of_the_store() {
 }
 
 #[test]
-#[cfg_attr(not(long_tests), ignore = "long")]
+#[ignore = "long"]
 fn a_fault_that_is_over_before_its_heal_had_no_effect() {
     // The proof consumes the flag, so it succeeds once.
     with_fault(SET, CLEAR, "rm {folder}/flag").ends(UNDECIDED, &["before the heal"]);
 }
 
 #[test]
-#[cfg_attr(not(long_tests), ignore = "long")]
+#[ignore = "long"]
 fn a_failing_promote_command_is_not_the_fault_of_the_store() {
     Toy::new()
         .nodes(2)
@@ -74,7 +74,7 @@ fn a_task_counts_if_it_changes_what_is_observed() {
 }
 
 #[test]
-#[cfg_attr(not(long_tests), ignore = "long")]
+#[ignore = "long"]
 fn a_task_that_fails_or_changes_nothing_had_no_effect() {
     with_task("true", SHOW).ends(UNDECIDED, &[r#"still returns "clear""#]);
     with_task("false", SHOW).ends(UNDECIDED, &["the task did not finish in time"]);
@@ -82,7 +82,7 @@ fn a_task_that_fails_or_changes_nothing_had_no_effect() {
 }
 
 #[test]
-#[cfg_attr(not(long_tests), ignore = "long")]
+#[ignore = "long"]
 fn a_task_that_cannot_be_run_is_not_the_fault_of_the_store() {
     with_task("sh -c reshrad", SHOW).ends(ENVIRONMENT, &["fault 1 (task)", "exit code 127"]);
 }

@@ -101,7 +101,7 @@ BUGS = [
     Published("etcd-3.4.3/22340", f"{OLD_ETCD} --posix", ("no-crash",), why="snapshot file|slice bounds out of range", only_crash_points=True),
     Published("nats/8475", "nats@2.12.1 --shape sync-always", ("lost-write",), plan="value-size", only_crash_points=True),
     Published("zookeeper/2354", "zookeeper@3.9.6", ("no-crash",), why="older than the last zxid", only_crash_points=True),
-    Published("nats/7567", "nats@2.12.1", ("lost-write",), plan="disk-(loss|torn):"),
+    Published("nats/7567", "nats@2.12.1", ("lost-write",), plan="(power-failure|disk-torn):"),
     Published("postgres-12.3/write-skew", "postgres@12.3", ("g2",)),
     Published("postgres/long-fork", "postgres", ("g-nonadjacent",), plan="clients: stay"),
     Published("pysyncobj/166", "pysyncobj", ("monotonic-commit",), unless=(*LOST, "monotonic-epoch", "election-safety")),

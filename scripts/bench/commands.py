@@ -23,7 +23,7 @@ PROGRAM = Path(sys.argv[1]).resolve()
 def run(directory, commands):
     """Runs a workload. Returns its events, and the peak memory in MB."""
     load = {"name": "bench", "workload": {"commands": commands}, "clients": 1, "rate": "max", "duration": "3s"}
-    suite = {"suite": "bench", "target": {"store": {"nodes": 1}}, "runs": [load]}
+    suite = {"suite": "bench", "target": {"store": {"nodes": 1}}, "tests": [load]}
     (directory / "suite.yaml").write_text(json.dumps(suite))
 
     child = subprocess.Popen([PROGRAM, "run", "suite.yaml", "--quiet"], cwd=directory, stdout=subprocess.DEVNULL)

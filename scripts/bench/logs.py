@@ -16,7 +16,7 @@ PROGRAM = Path(sys.argv[1]).resolve()
 SUITE = """
 suite: bench
 target: { store: { set: { reads: any } } }
-runs: [{ name: logs, workload: register, duration: 3s, faults: [{ partition: { isolate: follower, at: 1s, for: 1s } }] }]
+tests: [{ name: logs, workload: register, duration: 3s, faults: [{ partition: { isolate: follower, at: 1s, for: 1s } }] }]
 """
 
 

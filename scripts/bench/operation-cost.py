@@ -23,7 +23,7 @@ REQUESTS = 200_000
 SUITE = """
 suite: cost
 target: {{ like: redis, nodes: 1 }}
-runs: [{{ name: load, workload: {{ register: {{ compare-and-sets: 0 }} }}, clients: 10, rate: {rate}, duration: 10s }}]
+tests: [{{ name: load, workload: {{ register: {{ compare-and-sets: 0 }} }}, clients: 10, rate: {rate}, duration: 10s }}]
 """
 
 

@@ -15,7 +15,7 @@ cd "$folder"
 cat >many.yaml <<'SUITE'
 suite: many
 target: store
-runs:
+tests:
   - name: many
     workload: register
     rate: 200

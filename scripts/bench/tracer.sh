@@ -25,7 +25,7 @@ target:
   run: $scratch/tracer 2 {client.host} {client.port}
   driver: python3 $root/harness/tests/memory_driver.py 0 /nowhere
   can: [atomic-list]
-runs:
+tests:
   - { name: drift, workload: set, rate: 10, duration: 10s, faults: [{ clock-drift: { node: n1, rate: 200%, at: 0s, for: 9s } }] }
 END
 "$program" run suite.yaml --quiet >/dev/null

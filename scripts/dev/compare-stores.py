@@ -30,7 +30,7 @@ FAULTS = {
     "kill": [{"kill": {"node": victim, **SCHEDULE}} for victim in ("leader", "n1")],
     "pause": [{"pause": {"node": victim, **SCHEDULE}} for victim in ("leader", "n1")],
     "partition": [{"partition": {"isolate": victim, **SCHEDULE}} for victim in ("leader", "n1")],
-    "power-cut": [{"disk-loss": {"node": "all", "at": "4s", "for": "1s"}}],
+    "power-failure": [{"power-failure": {"node": "all", "at": "4s", "for": "1s"}}],
 }
 # The words for the most common anomalies. Any other has its own name.
 SHORT_NAMES = {"lost-write": "**lost**", "divergence": "**diverged**", "stale-read": "stale"}
@@ -41,7 +41,7 @@ def base_name(store):
 
 
 def suite(store, runs):
-    return json.dumps({"suite": base_name(store), "target": store, "defaults": LOAD, "runs": runs})
+    return json.dumps({"suite": base_name(store), "target": store, "defaults": LOAD, "tests": runs})
 
 
 def supported_runs(store):

@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 """Turns the runs of the cluster tests into cases for the judge, which then need no cluster.
 
-Usage: SPLITBRAIN_RECORD_RUNS=DIRECTORY SPLITBRAIN_LONG_TESTS=1 cargo test --test harness
+Usage: SPLITBRAIN_RECORD_RUNS=DIRECTORY cargo test --test harness -- --include-ignored --skip readme::
        scripts/dev/record-toy-runs.py DIRECTORY
 
 A case is one gzip file: the events, an empty line, and the history. Its name ends with the exit code that the

@@ -46,7 +46,7 @@ def suite():
             target = {"store": {"profile": profile}}
             runs.append({"name": f"{profile}-{name}", "target": target, "consistency": promise, **keys})
     defaults = {"clients": 30, "rate": 60, "duration": "8s", "timeout": "1s"}
-    return json.dumps({"suite": "replication-models", "defaults": defaults, "runs": runs})
+    return json.dumps({"suite": "replication-models", "defaults": defaults, "tests": runs})
 
 
 def write_latency(run):

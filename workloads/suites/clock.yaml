@@ -5,7 +5,7 @@ suite: clock
 target:
   store: { nodes: 3, profile: raft }
 defaults: { clients: 9, rate: 450, duration: 7s, timeout: 1s }
-runs:
+tests:
   # The leader's clock is 10 % too slow, so its lease of 500 ms lasts 556 ms. Its followers have promised
   # not to vote for another node for 600 ms. The margin covers the drift.
   - name: drift-within-the-margin-of-a-lease

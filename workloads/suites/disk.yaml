@@ -5,7 +5,7 @@ suite: disk
 target:
   store: { nodes: 3, profile: raft }
 defaults: { clients: 9, rate: 300, duration: 6s, timeout: 1s }
-runs:
+tests:
   # The leader's disk fails in every possible way, one after the other.
   - name: one-after-the-other
     workload: set
@@ -25,7 +25,7 @@ runs:
     duration: 7s
     faults:
       - disk-torn: { node: majority, at: 1500ms, for: 300ms }
-      - disk-loss: { node: all, at: 4s, for: 300ms }
+      - power-failure: { node: all, at: 4s, for: 300ms }
     gates: { recovery: "<= 5s", lost-writes: "= 0" }
 
   # Syncs fail on all nodes, and the nodes restart. Then the power fails. After a failed sync the
@@ -36,7 +36,7 @@ runs:
     duration: 8s
     faults:
       - disk-error: { node: all, on: syncs, at: 1s, for: 1500ms }
-      - disk-loss: { node: all, at: 5s, for: 300ms }
+      - power-failure: { node: all, at: 5s, for: 300ms }
     gates: { recovery: "<= 5s", lost-writes: "= 0" }
 
   # Files of followers are damaged in every possible way. A node rejects them, or fetches the missing data
@@ -74,7 +74,7 @@ runs:
     workload: set
     duration: 8s
     faults:
-      - disk-loss: { node: all, at: 2s, until: { acknowledged: 40 }, at-most: 3s }
+      - power-failure: { node: all, at: 2s, until: { acknowledged: 40 }, at-most: 3s }
     expect: { fail: lost-write }
     control: { store: { nodes: 3, profile: raft } }
 
@@ -83,7 +83,7 @@ runs:
     target: { store: { nodes: 3, profile: raft, set: { fsync: interval 1s } } }
     workload: set
     faults:
-      - disk-loss: { node: all, at: 2s, until: { acknowledged: 20 }, at-most: 1s }
+      - power-failure: { node: all, at: 2s, until: { acknowledged: 20 }, at-most: 1s }
     expect: { fail: lost-write }
     control: { store: { nodes: 3, profile: raft } }
 
@@ -93,7 +93,7 @@ runs:
     workload: set
     duration: 8s
     faults:
-      - disk-loss: { node: all, at: 2s, until: { acknowledged: 40 }, at-most: 3s }
+      - power-failure: { node: all, at: 2s, until: { acknowledged: 40 }, at-most: 3s }
     expect: { fail: lost-write }
     control: { store: { nodes: 3, profile: raft } }
 
@@ -104,7 +104,7 @@ runs:
     workload: set
     duration: 8s
     faults:
-      - disk-loss: { node: all, at: 2s, until: { acknowledged: 40 }, at-most: 3s }
+      - power-failure: { node: all, at: 2s, until: { acknowledged: 40 }, at-most: 3s }
     expect: { fail: lost-write }
     control: { store: { nodes: 3, profile: raft } }
 
@@ -114,7 +114,7 @@ runs:
     target: { store: { nodes: 3, profile: kafka-isr } }
     workload: set
     faults:
-      - disk-loss: { node: all, at: 2s, until: { acknowledged: 20 }, at-most: 1s }
+      - power-failure: { node: all, at: 2s, until: { acknowledged: 20 }, at-most: 1s }
     expect: { fail: lost-write }
     control: { store: { nodes: 3, profile: raft } }
 
@@ -123,5 +123,5 @@ runs:
     target: { store: { nodes: 3, profile: postgres-sync } }
     workload: set
     faults:
-      - disk-loss: { node: all, at: 2s, until: { acknowledged: 20 }, at-most: 1s }
+      - power-failure: { node: all, at: 2s, until: { acknowledged: 20 }, at-most: 1s }
     gates: { lost-writes: "= 0" }

@@ -4,7 +4,7 @@ suite: ladder
 target:
   store: { nodes: 3, profile: raft }
 defaults: { clients: 3, duration: 60s }
-runs:
+tests:
   - name: async
     target: { store: { set: { replication: async } } }
     workload: set

@@ -7,7 +7,7 @@ suite: leaderless
 target: { store: { profile: leaderless } }
 consistency: regular
 defaults: { clients: 6, rate: 100, duration: 4s, timeout: 1s }
-runs:
+tests:
   # --- all protections on ---
 
   - name: quorums-are-regular

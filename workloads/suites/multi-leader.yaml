@@ -6,7 +6,7 @@
 suite: multi-leader
 target: { store: { profile: multi-leader } }
 defaults: { clients: 6, rate: 100, duration: 4s, timeout: 1s }
-runs:
+tests:
   # --- all protections on ---
 
   - name: all-to-all

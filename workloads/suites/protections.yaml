@@ -9,7 +9,7 @@ suite: protections
 target:
   store: { nodes: 3, profile: raft }
 defaults: { clients: 9, rate: 450, duration: 5s, timeout: 1s }
-runs:
+tests:
   # --- when a write is acknowledged ---
 
   # A leader that is cut off acknowledges writes alone until it notices. The others elect a new
@@ -209,7 +209,7 @@ runs:
     duration: 9s
     faults:
       - kill: { node: n3, at: 0s, for: 500ms }
-      - disk-loss: { node: n1, at: 1500ms, for: 2s }
+      - power-failure: { node: n1, at: 1500ms, for: 2s }
       - partition: { isolate: n2, at: 1600ms, when: { leader-is: n2 }, for: 2900ms, at-most: 1s }
       - partition: { isolate: n3, at: 2900ms, for: 3600ms }
     expect: { fail: lost-write }

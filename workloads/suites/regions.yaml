@@ -5,7 +5,7 @@ regions:
   nodes: { eu: [n1, n2], us: [n3, n4], asia: [n5] }
   round-trip: { eu-us: 80ms, eu-asia: 160ms, us-asia: 120ms }
 defaults: { clients: 10, rate: 40, duration: 10s, timeout: 2s }
-runs:
+tests:
   - name: calm
     workload: { register: { keys: 8 } }
   - name: region-cut-off

@@ -8,7 +8,7 @@ suite: release
 target:
   store: { nodes: 3, profile: raft }
 defaults: { clients: 9, rate: 300, duration: 5s, timeout: 1s }
-runs:
+tests:
   # The leader crashes. Another node takes over, and the old leader comes back as a follower.
   - name: leader-killed
     workload: { register: { keys: 8 } }

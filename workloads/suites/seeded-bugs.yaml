@@ -7,7 +7,7 @@ suite: seeded-bugs
 target:
   store: { nodes: 3, profile: raft }
 defaults: { clients: 9, rate: 450, duration: 5s, timeout: 1s }
-runs:
+tests:
   # A leader that is cut off continues to acknowledge writes alone.
   - name: acknowledge-before-replication
     target: { store: { bug: acknowledge-before-replication } }

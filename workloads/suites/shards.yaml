@@ -7,7 +7,7 @@
 suite: shards
 target: { store: { profile: sharded } }
 defaults: { clients: 6, rate: 60, duration: 4s, timeout: 2s }
-runs:
+tests:
   # --- all protections on ---
 
   - name: bank-across-shards

@@ -4,7 +4,7 @@ suite: smoke
 target:
   store: { nodes: 3, profile: raft }
 defaults: { clients: 6, rate: 300, duration: 5s, timeout: 1s }
-runs:
+tests:
   - name: leader-killed-once
     workload: { register: { keys: 4 } }
     faults:

@@ -2,12 +2,12 @@
 suite: triggers
 target: { store: { nodes: 3, profile: raft, set: { snapshot-entries: 600 } } }
 defaults: { clients: 9, rate: 300, duration: 6s, timeout: 1s }
-runs:
+tests:
   # Each node renames its first snapshot after two seconds, when the trigger is already waiting.
-  - name: power-cut-before-a-rename
+  - name: power-failure-before-a-rename
     workload: set
     faults:
-      - disk-loss: { node: source, trigger: { event: file-rename }, for: 500ms }
+      - power-failure: { node: source, trigger: { event: file-rename }, for: 500ms }
     gates: { lost-writes: "= 0" }
 
   - name: the-next-leader-is-killed-too

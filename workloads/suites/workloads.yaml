@@ -8,7 +8,7 @@ suite: workloads
 target:
   store: { nodes: 3, profile: raft }
 defaults: { clients: 9, rate: 300, duration: 5s, timeout: 500ms }
-runs:
+tests:
   - name: append
     workload: append
     faults:

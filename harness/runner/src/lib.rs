@@ -3,7 +3,6 @@
 //! [`suite`] reads, validates and plans a suite. [`run`] takes each planned run through its phases, and [`faults`]
 //! breaks the cluster meanwhile. Start with `run/phases.rs`; `faults/process/kill.rs` is a short, complete fault.
 
-pub mod faults;
 pub mod run;
 pub mod suite;
 

@@ -7,7 +7,7 @@ use splitbrain_judge as judge;
 use splitbrain_judge::measure::regression;
 use splitbrain_record::{Diagnostic, SuiteRecord};
 use splitbrain_reports::text::{self, RegressionReport};
-use splitbrain_testbed::results::summary;
+use splitbrain_results::summary;
 
 use super::style::{self, StyleArgs};
 use super::{CommandResult, Failure, number, print};

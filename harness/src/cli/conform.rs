@@ -8,9 +8,9 @@ use splitbrain_judge::ExitCode;
 use splitbrain_record::Diagnostic;
 use splitbrain_runner::run::batch::Targets;
 use splitbrain_runner::suite::{conformance, plan};
-use splitbrain_testbed::target::loading::spec::TargetSpec;
-use splitbrain_testbed::target::loading::standalone;
-use splitbrain_testbed::target::{self, KnownTargets};
+use splitbrain_targets::KnownTargets;
+use splitbrain_targets::loading::TargetSpec;
+use splitbrain_targets::loading::standalone;
 
 use super::output::Output;
 use super::{CommandResult, Failure, sources, with_pool};
@@ -30,7 +30,7 @@ pub(super) struct Args {
 }
 
 pub(super) fn main(args: &Args, verbose: bool) -> CommandResult {
-    let kinds = target::kinds()?;
+    let kinds = splitbrain_targets::kinds()?;
     let target = load_target(&args.target, &kinds)?;
     let suite = conformance::suite(&target, &kinds).map_err(|why| {
         Failure::usage(Diagnostic::new(
@@ -65,6 +65,6 @@ fn load_target(path: &Path, kinds: &KnownTargets) -> Result<TargetSpec, Failure>
     }
 
     let (mut suite, _) = sources::load_one(Some(path), None)?;
-    let target = suite.target.or(suite.runs.swap_remove(0).target);
+    let target = suite.target.or(suite.tests.swap_remove(0).target);
     Ok(target.expect("every run of a valid suite has a target"))
 }

@@ -5,18 +5,18 @@ use std::sync::Arc;
 
 use anyhow::Context as _;
 use percent_encoding::percent_decode_str;
+use splitbrain_config::units::Time;
 use splitbrain_history::Micros;
 use splitbrain_history::seed::Seed;
 use splitbrain_judge::ExitCode;
 use splitbrain_judge::measure::database::summarize;
 use splitbrain_record::{DatabaseRecord, Diagnostic, Event, SuiteRecord, TargetRecord};
+use splitbrain_results::directory::SuiteDirectory;
+use splitbrain_results::secret;
 use splitbrain_runner::run::batch::{Progress, Targets};
 use splitbrain_runner::suite::database::{self, Failover, Test};
 use splitbrain_runner::suite::plan::PlannedRun;
-use splitbrain_testbed::config::units::Time;
-use splitbrain_testbed::results::directory::SuiteDirectory;
-use splitbrain_testbed::results::secret;
-use splitbrain_testbed::{kubernetes, target};
+use splitbrain_testbed::host::kubernetes;
 
 use super::output::{Output, command_line};
 use super::{CommandResult, Failure, eprint, report, sources, with_pool};
@@ -65,7 +65,7 @@ pub(super) fn main(
     verbose: bool,
 ) -> CommandResult {
     let test = define_test(args, stores)?;
-    let suite = database::suite(&test, &target::kinds()?).map_err(Failure::usage)?;
+    let suite = database::suite(&test, &splitbrain_targets::kinds()?).map_err(Failure::usage)?;
     let seed = seed.unwrap_or_else(sources::random_seed);
     let plan = sources::plan_one(&suite, seed, None)?;
 

@@ -5,17 +5,16 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use consistency_checker::check::table;
 use serde_json::{Value, json};
+use splitbrain_faults::{KINDS, Kind};
 use splitbrain_history::level::Level;
 use splitbrain_history::verdict::AnomalyKind;
 use splitbrain_judge::{ExitCode, wording};
 use splitbrain_record::{Cause, Diagnostic, Metric};
 use splitbrain_reports::text;
-use splitbrain_runner::faults::{KINDS, Kind};
 use splitbrain_runner::suite::{self, manual};
-use splitbrain_testbed::config;
-use splitbrain_testbed::target::KnownTargets;
-use splitbrain_testbed::target::description::Description;
-use splitbrain_testbed::target::loading::catalog::{self, Bug, Profile, StoreMetadata, Switch};
+use splitbrain_targets::KnownTargets;
+use splitbrain_targets::description::Description;
+use splitbrain_targets::loading::{Bug, Profile, StoreMetadata, Switch, catalog};
 use splitbrain_workloads::{WORKLOADS, WorkloadSpec};
 
 use super::{CommandResult, Failure, list, print, terms};
@@ -211,7 +210,7 @@ fn explain_fault(kind: &Kind) -> String {
 fn explain_workload(name: &str, summary: &str) -> String {
     let mut text = paragraph(&format!("workload {name}: "), summary) + "\n";
     // Every parameter has a default, so the empty map gives the default workload.
-    if let Ok(spec) = config::from_json::<WorkloadSpec>(&json!({ name: {} })) {
+    if let Ok(spec) = splitbrain_config::from_json::<WorkloadSpec>(&json!({ name: {} })) {
         if spec.is_commands() {
             return text
                 + "  workload: { commands: { in: DIRECTORY } }\n  workload: { commands: { run: pytest tests } }\n\nGuide: docs/guides/your-workload.md\n";

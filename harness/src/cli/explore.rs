@@ -2,6 +2,7 @@
 
 use std::path::{Path, PathBuf};
 
+use splitbrain_config::units::Time;
 use splitbrain_history::seed::Seed;
 use splitbrain_judge::ExitCode;
 use splitbrain_reports::text::{self, ExploreStep, Finding, Waiver};
@@ -10,8 +11,6 @@ use splitbrain_runner::run::batch::{Batch, Targets};
 use splitbrain_runner::run::pool::Pool;
 use splitbrain_runner::run::pool::parallelism::Parallelism;
 use splitbrain_runner::suite::plan::PlannedRun;
-use splitbrain_testbed::config::units::Time;
-use splitbrain_testbed::target;
 use splitbrain_tracer::FunctionPattern;
 
 use super::output::Output;
@@ -33,7 +32,7 @@ const SHRINK_MAX: Time = Time::from_secs(600);
 Examples:
   splitbrain explore my-store.yaml --budget 8h
   splitbrain explore my-store.yaml --crash-points
-  splitbrain explore store --shape power-cut --shape follow-up --workload watch
+  splitbrain explore store --shape power-failure --shape follow-up --workload watch
   splitbrain explore store --set bug=vote-twice --first
   splitbrain explore store --stall-points --functions single_leader")]
 pub(super) struct Args {
@@ -48,7 +47,7 @@ pub(super) struct Args {
     /// Stop at the first finding
     #[arg(long)]
     first: bool,
-    /// Use only plans with a shape or part of this name, such as 'power-cut'; can be repeated
+    /// Use only plans with a shape or part of this name, such as 'power-failure'; can be repeated
     #[arg(long, value_name = "GLOB")]
     shape: Vec<String>,
     /// Use only these workloads
@@ -108,7 +107,7 @@ fn function_pattern(text: &str) -> Result<FunctionPattern, String> {
 
 pub(super) fn main(args: &Args) -> CommandResult {
     with_pool(args.jobs.unwrap_or_else(Parallelism::workers_max), &|pool| {
-        let (subject, seed) = args.subject.load(args.seed, &target::kinds()?)?;
+        let (subject, seed) = args.subject.load(args.seed, &splitbrain_targets::kinds()?)?;
         let jobs = if subject.allows_parallel_runs() { args.jobs } else { args.jobs.or(Some(1)) };
         let search = Search {
             args,
@@ -198,7 +197,8 @@ impl Search<'_> {
 
         let output =
             Output { out: batch.directory.path().join("shrunk"), ..self.args.output.clone() };
-        let recorded = RecordedRun::open(Path::new(&finding.directory), None, &target::kinds()?)?;
+        let recorded =
+            RecordedRun::open(Path::new(&finding.directory), None, &splitbrain_targets::kinds()?)?;
         shrink::shrink(self.pool, self.parallelism(), recorded, budget, None, &output, Some(code))
             .map(drop)
     }

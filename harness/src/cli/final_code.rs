@@ -7,7 +7,7 @@ use parking_lot::Mutex;
 use splitbrain_judge::{self as judge, ExitCode};
 use splitbrain_record::{Cause, RunResult, SuiteRecord};
 use splitbrain_reports::text::{self, Style};
-use splitbrain_testbed::results::directory::SuiteDirectory;
+use splitbrain_results::directory::SuiteDirectory;
 
 /// The directory to which this command writes its summary.
 static RESULTS: Mutex<Option<PathBuf>> = Mutex::new(None);
@@ -53,7 +53,7 @@ fn amend(summary: &mut SuiteRecord, code: ExitCode) -> ExitCode {
 
 #[cfg(test)]
 mod tests {
-    use splitbrain_testbed::results::summary::empty;
+    use splitbrain_results::summary::empty;
 
     use super::*;
 

@@ -10,12 +10,11 @@ use serde_json::{Value as Json, json};
 use splitbrain_history::operation::NodeId;
 use splitbrain_judge::ExitCode;
 use splitbrain_record::Diagnostic;
+use splitbrain_results::directory;
 use splitbrain_runner::run::probe::store::{Findings, first_suite, probe};
-use splitbrain_testbed::compose::guess;
-use splitbrain_testbed::compose::project::Project;
-use splitbrain_testbed::config::embedded;
-use splitbrain_testbed::results::directory;
-use splitbrain_testbed::target;
+use splitbrain_targets::embedded;
+use splitbrain_testbed::host::compose::guess;
+use splitbrain_testbed::host::compose::project::Project;
 
 use super::{CommandResult, Failure, eprint, number, print, with_pool};
 
@@ -222,12 +221,13 @@ fn compose_target(file: &str, args: &Args) -> Result<Json, Failure> {
         )));
     }
 
-    let kinds = target::kinds()?;
+    let kinds = splitbrain_targets::kinds()?;
     // A target with several kinds of nodes, such as Kafka's brokers and controller, needs more than a name.
-    let inheritable =
-        kinds.iter().filter(|kind| target::description::to_json(*kind)["kinds"].is_null());
+    let inheritable = kinds
+        .iter()
+        .filter(|kind| splitbrain_targets::description::to_json(*kind)["kinds"].is_null());
     let mut names = Vec::from_iter(inheritable.map(|kind| kind.name()));
-    names.retain(|name| name != target::loading::catalog::BUILTIN);
+    names.retain(|name| name != splitbrain_targets::loading::BUILTIN);
     let known = args.like.as_ref().or(guess::target_for_image(project.image(&nodes[0]), &names));
     let known_kind = kinds.iter().find(|kind| Some(&kind.name()) == known);
     let usual_port = known_kind.and_then(|kind| kind.containers.client_port(NodeId(1)));

@@ -4,14 +4,13 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use indicatif::{ProgressBar, ProgressStyle};
+use splitbrain_config::similar;
+use splitbrain_config::usage::UsageError;
 use splitbrain_judge::ExitCode;
 use splitbrain_record::Diagnostic;
 use splitbrain_runner::run::pool::{Aborted, Pool};
 use splitbrain_runner::suite::{self, Suite};
-use splitbrain_testbed::config::similar;
-use splitbrain_testbed::config::usage::UsageError;
-use splitbrain_testbed::target;
-use splitbrain_testbed::target::installed::Package;
+use splitbrain_targets::installed::Package;
 
 use super::{CommandResult, Failure, eprint, print, progress, sources, with_notifying_pool};
 use crate::install::{Installer, Interrupted, Plan, Scope, Step};
@@ -36,7 +35,7 @@ pub(super) struct Args {
 pub(super) fn main(args: &Args) -> CommandResult {
     let scope = if args.driver_only { Scope::DriverOnly } else { Scope::Everything };
     let make_plan = || -> Result<Plan, Failure> {
-        Ok(Plan::new(&load_suites(&args.names)?, scope, &target::kinds()?)?)
+        Ok(Plan::new(&load_suites(&args.names)?, scope, &splitbrain_targets::kinds()?)?)
     };
     let plan = make_plan()?;
 

@@ -1,16 +1,16 @@
 //! `splitbrain list`: prints the names that suites and reports use, each with a short description.
 
 use clap::ValueEnum as _;
+use splitbrain_faults::KINDS;
 use splitbrain_history::level::Level;
 use splitbrain_history::verdict::AnomalyKind;
 use splitbrain_judge::ExitCode;
 use splitbrain_record::{Diagnostic, Metric};
 use splitbrain_reports::text;
-use splitbrain_runner::faults::KINDS;
 use splitbrain_runner::suite;
-use splitbrain_testbed::config::embedded;
-use splitbrain_testbed::target::description::Description;
-use splitbrain_testbed::target::loading::catalog;
+use splitbrain_targets::description::Description;
+use splitbrain_targets::embedded;
+use splitbrain_targets::loading::catalog;
 use splitbrain_workloads::WORKLOADS;
 
 use super::{CommandResult, Failure, print};

@@ -6,16 +6,16 @@ use std::path::PathBuf;
 
 use anyhow::Context as _;
 use clap::builder::styling::{AnsiColor, Style};
+use splitbrain_config::units::Time;
 use splitbrain_history::Micros;
 use splitbrain_history::operation::NodeId;
 use splitbrain_judge::ExitCode;
 use splitbrain_judge::measure::{END, Window};
 use splitbrain_record::{Diagnostic, RunRecord};
 use splitbrain_reports::text::{self, Milestone, Subject};
+use splitbrain_results::directory::RunDirectory;
+use splitbrain_results::log_index;
 use splitbrain_testbed::clock::micros;
-use splitbrain_testbed::config::units::Time;
-use splitbrain_testbed::results::directory::RunDirectory;
-use splitbrain_testbed::results::log_index;
 
 use super::style::{self, StyleArgs};
 use super::{CommandResult, Failure, report};

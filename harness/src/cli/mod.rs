@@ -38,12 +38,12 @@ use std::ops::RangeInclusive;
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use clap::{ArgAction, CommandFactory, FromArgMatches, Parser, Subcommand};
+use splitbrain_config::DocumentError;
+use splitbrain_config::usage::UsageError;
 use splitbrain_judge::ExitCode;
 use splitbrain_record::Diagnostic;
 use splitbrain_reports::text;
 use splitbrain_runner::run::pool::{Aborted, Pool, panics};
-use splitbrain_testbed::config::DocumentError;
-use splitbrain_testbed::config::usage::UsageError;
 
 /// Tests replicated stores: injects faults into a cluster and checks the recorded history.
 #[derive(Parser)]
@@ -352,8 +352,7 @@ fn dispatch(Cli { verbose, command }: Cli) -> CommandResult {
         Command::Validate(args) => validate::main(&args),
         Command::Plan(args) => plan::main(&args),
         Command::Schema => {
-            let schema =
-                splitbrain_runner::suite::schema::schema(&splitbrain_testbed::target::kinds()?);
+            let schema = splitbrain_runner::suite::schema::schema(&splitbrain_targets::kinds()?);
             print(&format!("{:#}\n", schema.0));
             Ok(ExitCode::Pass)
         }

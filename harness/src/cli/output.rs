@@ -9,10 +9,10 @@ use splitbrain_history::seed::Seed;
 use splitbrain_record::{Diagnostic, RunRecord, RunResult, SuiteRecord};
 use splitbrain_reports::export::svg;
 use splitbrain_reports::text::{self, Style};
+use splitbrain_results::abandoned;
+use splitbrain_results::directory::{self, SuiteDirectory};
 use splitbrain_runner::run::batch::{Batch, Origin, Progress, Targets};
 use splitbrain_runner::run::pool::Pool;
-use splitbrain_testbed::results::abandoned;
-use splitbrain_testbed::results::directory::{self, SuiteDirectory};
 
 use super::style::{self, StyleArgs};
 use super::{eprint, print, progress, report};

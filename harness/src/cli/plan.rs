@@ -7,7 +7,7 @@ use splitbrain_history::seed::Seed;
 use splitbrain_judge::ExitCode;
 use splitbrain_reports::text;
 use splitbrain_runner::suite::plan::{self, PlannedRun};
-use splitbrain_testbed::target::{self, KnownTargets};
+use splitbrain_targets::KnownTargets;
 
 use super::{CommandResult, Failure, print, sources};
 
@@ -25,7 +25,7 @@ pub(super) struct Args {
 
 pub(super) fn main(args: &Args) -> CommandResult {
     let (suite, seed) = sources::load_one(args.suite.as_deref(), args.seed)?;
-    let kinds = target::kinds()?;
+    let kinds = splitbrain_targets::kinds()?;
     let runs = plan::expand(&suite, &kinds, seed, args.only.as_deref()).map_err(Failure::usage)?;
 
     let mut output = format!("seed {seed}\n{}", plan::render(&suite.suite, &runs));

@@ -4,8 +4,8 @@ use std::path::PathBuf;
 
 use splitbrain_judge::ExitCode;
 use splitbrain_record::units;
-use splitbrain_testbed::results::directory::SuiteDirectory;
-use splitbrain_testbed::results::stored::{self, Retention};
+use splitbrain_results::directory::SuiteDirectory;
+use splitbrain_results::stored::{self, Retention};
 
 use super::{CommandResult, eprint, print};
 

@@ -9,11 +9,10 @@ use splitbrain_judge::ExitCode;
 use splitbrain_judge::measure::rate;
 use splitbrain_record::{RunRecord, SuiteRecord, Symptom};
 use splitbrain_reports::text::{self, FailureRate, Repetition, Replay};
+use splitbrain_results::directory::SuiteDirectory;
 use splitbrain_runner::run::batch::Targets;
 use splitbrain_runner::run::pool::Pool;
 use splitbrain_runner::run::pool::parallelism::Parallelism;
-use splitbrain_testbed::results::directory::SuiteDirectory;
-use splitbrain_testbed::target;
 
 use super::output::Output;
 use super::{CommandResult, JobsArg, number, print, style, with_pool};
@@ -47,7 +46,8 @@ pub(super) struct Args {
 pub(super) fn main(args: &Args) -> CommandResult {
     let jobs = args.parallel.jobs.min(args.runs);
     with_pool(jobs, &|pool| {
-        let recorded = RecordedRun::open(&args.run, args.only.as_deref(), &target::kinds()?)?;
+        let recorded =
+            RecordedRun::open(&args.run, args.only.as_deref(), &splitbrain_targets::kinds()?)?;
         let replay = ReplayPlan::new(&recorded);
         let symptom = recorded.symptom();
         Replayer { args, jobs, recorded, replay, symptom }.run(pool)

@@ -8,10 +8,10 @@ use splitbrain_judge::{self as judge, ExitCode};
 use splitbrain_record::{Diagnostic, RunRecord, RunResult, SuiteRecord, json};
 use splitbrain_reports::export::{github, junit, markdown, svg};
 use splitbrain_reports::text::{self, RunDetail, UnfinishedSuite};
+use splitbrain_results::abandoned::{self, Writer};
+use splitbrain_results::directory::{RunDirectory, SuiteDirectory};
+use splitbrain_results::summary::{self, not_a_suite};
 use splitbrain_runner::run::evaluate::{read_events, read_history};
-use splitbrain_testbed::results::abandoned::{self, Writer};
-use splitbrain_testbed::results::directory::{RunDirectory, SuiteDirectory};
-use splitbrain_testbed::results::summary::{self, not_a_suite};
 
 use super::style::{self, StyleArgs};
 use super::{CommandResult, Failure, print};

@@ -8,6 +8,7 @@ use splitbrain_history::verdict::Verdict;
 use splitbrain_judge::{self as judge, ExitCode};
 use splitbrain_record::{Diagnostic, PartRecord, Purpose, RunResult, Scenario, SuiteRecord, units};
 use splitbrain_reports::text;
+use splitbrain_results::sparse::on_disk;
 use splitbrain_runner::run::batch::selection::{self, Part};
 use splitbrain_runner::run::batch::{Batch, Targets};
 use splitbrain_runner::run::pool::{Aborted, Pool};
@@ -16,9 +17,8 @@ use splitbrain_runner::suite::plan::{self, PlannedRun};
 use splitbrain_runner::suite::settings::{self, Assignment};
 use splitbrain_runner::suite::stop::Stop;
 use splitbrain_runner::suite::{Suite, scenarios};
-use splitbrain_testbed::results::sparse::on_disk;
-use splitbrain_testbed::ssh::HostName;
-use splitbrain_testbed::target::{self, KnownTargets};
+use splitbrain_targets::KnownTargets;
+use splitbrain_testbed::host::ssh::HostName;
 
 use super::output::Output;
 use super::sources::{self, HashedSuite};
@@ -103,7 +103,7 @@ fn jobs(args: &Args) -> u32 {
 /// Runs the suites one after the other, and returns the exit code of the worst result.
 fn run_suites(args: &Args, verbose: bool, pool: &Pool) -> CommandResult {
     // Report the errors of all suites before the first cluster starts.
-    let kinds = target::kinds()?;
+    let kinds = splitbrain_targets::kinds()?;
     let mut suites = Vec::new();
     for loaded in sources::load(&args.suite)? {
         suites.push(prepare(args, loaded, &kinds)?);
@@ -233,7 +233,7 @@ fn part_needs_seed(part: Part) -> Failure {
 
 /// Applies `--stop-on-violation` to the runs that would otherwise go on to their end.
 fn stop_runs_on_violation(suite: &mut Suite) {
-    for run in &mut suite.runs {
+    for run in &mut suite.tests {
         if run.stop == Stop::AtEnd {
             run.stop = Stop::OnViolation;
         }

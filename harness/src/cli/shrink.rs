@@ -2,13 +2,12 @@
 
 use std::path::{Path, PathBuf};
 
+use splitbrain_config::units::Time;
 use splitbrain_judge::ExitCode;
 use splitbrain_reports::text;
 use splitbrain_runner::run::batch::Targets;
 use splitbrain_runner::run::pool::Pool;
 use splitbrain_runner::run::pool::parallelism::Parallelism;
-use splitbrain_testbed::config::units::Time;
-use splitbrain_testbed::target;
 
 use super::output::Output;
 use super::{CommandResult, JobsArg, print, style, with_pool};
@@ -38,7 +37,8 @@ pub(super) struct Args {
 
 pub(super) fn main(args: &Args) -> CommandResult {
     with_pool(args.parallel.jobs, &|pool| {
-        let recorded = RecordedRun::open(&args.run, args.only.as_deref(), &target::kinds()?)?;
+        let recorded =
+            RecordedRun::open(&args.run, args.only.as_deref(), &splitbrain_targets::kinds()?)?;
         shrink(
             pool,
             Parallelism::fixed(pool.size()),
@@ -71,7 +71,8 @@ pub(super) fn shrink(
 
     let campaign = Campaign::new(&batch, log, parallelism)?;
     let on_progress = |progress: Progress<'_>| print_progress(progress, output);
-    let outcome = failure.shrink(campaign, &target::kinds()?, budget.duration(), &on_progress)?;
+    let outcome =
+        failure.shrink(campaign, &splitbrain_targets::kinds()?, budget.duration(), &on_progress)?;
 
     match outcome {
         Outcome::NotReproduced(runs) => {

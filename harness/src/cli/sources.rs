@@ -3,15 +3,15 @@
 use std::io::{self, Read as _};
 use std::path::{Path, PathBuf};
 
+use splitbrain_config::FILE_MAX;
 use splitbrain_history::seed::Seed;
 use splitbrain_judge::ExitCode;
 use splitbrain_record::Diagnostic;
+use splitbrain_results::hash::{hexadecimal, sha256};
 use splitbrain_runner::suite::plan::{self, PlannedRun};
 use splitbrain_runner::suite::{self, Suite, settings};
-use splitbrain_testbed::config::FILE_MAX;
-use splitbrain_testbed::results::hash::{hexadecimal, sha256};
-use splitbrain_testbed::target::installed::Package;
-use splitbrain_testbed::target::{self, KnownTargets};
+use splitbrain_targets::KnownTargets;
+use splitbrain_targets::installed::Package;
 
 use super::Failure;
 
@@ -69,7 +69,8 @@ pub(super) fn plan_one(
     seed: Seed,
     only: Option<&str>,
 ) -> Result<PlannedRun, Failure> {
-    let runs = plan::expand(suite, &target::kinds()?, seed, None).map_err(Failure::usage)?;
+    let runs =
+        plan::expand(suite, &splitbrain_targets::kinds()?, seed, None).map_err(Failure::usage)?;
     if let Some(run) = runs.iter().find(|run| only.is_none_or(|only| run.name == only)) {
         return Ok(run.clone());
     }
@@ -83,7 +84,7 @@ pub(super) fn plan_one(
 
 /// Returns the valid suites, and the errors of the others. Without any path, it loads the built-in suite.
 pub(super) fn load_valid(paths: &[PathBuf]) -> Result<LoadedSuites, Failure> {
-    let kinds = target::kinds()?;
+    let kinds = splitbrain_targets::kinds()?;
     let mut loaded = LoadedSuites::default();
 
     let default = [PathBuf::from("release")];

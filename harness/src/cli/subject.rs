@@ -3,14 +3,14 @@
 use std::path::{Path, PathBuf};
 
 use serde_json::{Value as Json, json};
+use splitbrain_config::Document;
 use splitbrain_history::level::Level;
 use splitbrain_history::seed::Seed;
 use splitbrain_record::Diagnostic;
 use splitbrain_runner::suite::settings::{self, Assignment};
 use splitbrain_runner::suite::{self, Suite};
-use splitbrain_testbed::config::Document;
-use splitbrain_testbed::target::KnownTargets;
-use splitbrain_testbed::target::loading::spec::TargetSpec;
+use splitbrain_targets::KnownTargets;
+use splitbrain_targets::loading::TargetSpec;
 
 use super::{Failure, sources};
 use crate::search::subject::{Given, Subject};
@@ -90,7 +90,7 @@ impl SubjectArgs {
     /// Applies `--set` and `--consistency` to every run.
     fn adapt(&self, suite: Suite, kinds: &KnownTargets) -> Result<Suite, Failure> {
         let (mut suite, _) = settings::apply(suite, &self.set, kinds).map_err(Failure::usage)?;
-        for run in &mut suite.runs {
+        for run in &mut suite.tests {
             run.consistency = self.consistency.or(run.consistency);
         }
 
@@ -135,7 +135,7 @@ fn suite_with_workload(
     run["name"] = json!(name);
     run["workload"] = workload;
 
-    let document = json!({ "suite": name, "target": target, "runs": [run] });
+    let document = json!({ "suite": name, "target": target, "tests": [run] });
     suite::parse("TARGET", &suite::write(&document, &[]), kinds)
         .map_err(|error| Failure::invalid_document(&error))
 }
@@ -149,7 +149,7 @@ pub(super) fn is_suite(path: &Path, kinds: &KnownTargets) -> bool {
     }
 
     let has_runs = |text: String| {
-        Document::parse(&name, &text).is_ok_and(|document| document.root.get("runs").is_some())
+        Document::parse(&name, &text).is_ok_and(|document| document.root.get("tests").is_some())
     };
     name == "-"
         || suite::named(&without_version).is_some()

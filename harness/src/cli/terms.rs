@@ -38,7 +38,7 @@ pub(super) const SPELLINGS: [(&str, &str); 15] = [
     ("downtime", "outage"),
     ("level-of-consistency", "consistency-level"),
     ("nemesis", "fault"),
-    ("power-cut", "power-failure"),
+    ("power-failure", "power-failure"),
     ("promise", "guarantee"),
     ("protection", "safeguard"),
 ];

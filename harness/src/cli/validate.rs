@@ -11,9 +11,9 @@ use splitbrain_runner::run::batch::machine;
 use splitbrain_runner::run::not_applicable;
 use splitbrain_runner::suite::Suite;
 use splitbrain_runner::suite::plan::{self, PlannedRun};
-use splitbrain_testbed::ssh::HostName;
-use splitbrain_testbed::target::loading::standalone;
-use splitbrain_testbed::target::{self, KnownTargets};
+use splitbrain_targets::KnownTargets;
+use splitbrain_targets::loading::standalone;
+use splitbrain_testbed::host::ssh::HostName;
 
 use super::sources::{self, HashedSuite};
 use super::{CommandResult, Failure, print, style};
@@ -38,7 +38,7 @@ struct ValidationReport {
 
 /// Validates each file, which is a suite or the description of a store, and reports the errors of all.
 pub(super) fn main(args: &Args) -> CommandResult {
-    let kinds = target::kinds()?;
+    let kinds = splitbrain_targets::kinds()?;
     let mut report = ValidationReport::default();
 
     let mut suite_paths = Vec::new();
@@ -88,7 +88,7 @@ impl ValidationReport {
             return Ok(());
         }
 
-        let has_controls = planned.len() > suite.runs.len();
+        let has_controls = planned.len() > suite.tests.len();
         let controls = if has_controls { ", controls and fault-free runs included" } else { "" };
         let runs = units::counted(planned.len() as u64, "run");
         self.lines.push_str(&format!("ok: {}, {runs}{controls}\n", suite.suite));
@@ -99,7 +99,7 @@ impl ValidationReport {
 
         let mut targets = planned.iter().filter_map(|run| run.target.kind_in(kinds));
         if let Some(target) = targets.find(|target| target.has_pods()) {
-            let faults = splitbrain_runner::faults::unsupported_kinds(target).join(", ");
+            let faults = splitbrain_faults::unsupported_kinds(target).join(", ");
             let faults = format!("{faults}; between pods, any network fault but partition");
             let lines = text::wrapped("  not available: ", &faults);
             self.lines.push_str(&(lines.join("\n") + "\n"));

@@ -5,8 +5,8 @@ use std::fs;
 use std::path::Path;
 
 use anyhow::Context as _;
-use splitbrain_testbed::config::embedded;
-use splitbrain_testbed::target::installed::{self, DRIVER_PREFIX};
+use splitbrain_targets::embedded;
+use splitbrain_targets::installed::{self, DRIVER_PREFIX};
 
 use super::runner::{Invocation, Runner};
 

@@ -3,7 +3,7 @@
 //! A shipped suite names what it needs: the `package` and the `driver` of its targets. [`Plan::new`] turns
 //! that into [`Step`]s without changing anything, and an [`Installer`] executes them. The last step for each
 //! store starts it, and only then does the store count as installed
-//! (see [`installed`](splitbrain_testbed::target::installed)).
+//! (see [`installed`](splitbrain_targets::installed)).
 //!
 //! - `recipe` reads each store's `install.yaml`, which says where its programs come from.
 //! - `debian` and `registry` download them, and `unpack` puts a package together.
@@ -33,7 +33,7 @@ pub use self::runner::Interrupted;
 use splitbrain_runner::run::pool::Pool;
 use splitbrain_runner::run::probe::cluster;
 use splitbrain_runner::suite::plan::PlannedRun;
-use splitbrain_testbed::target::installed::Installation;
+use splitbrain_targets::installed::Installation;
 
 use self::runner::Runner;
 

@@ -4,15 +4,15 @@ use std::collections::BTreeSet;
 use std::fmt;
 use std::path::{Path, PathBuf};
 
+use splitbrain_config::usage::usage;
 use splitbrain_history::seed::Seed;
 use splitbrain_record::Diagnostic;
 use splitbrain_runner::suite::plan::{self, PlannedRun};
 use splitbrain_runner::suite::{Suite, database};
-use splitbrain_testbed::config::usage::usage;
-use splitbrain_testbed::target::KnownTargets;
-use splitbrain_testbed::target::description::Description;
-use splitbrain_testbed::target::installed::{self, Package};
-use splitbrain_testbed::target::program::find_program;
+use splitbrain_targets::KnownTargets;
+use splitbrain_targets::description::Description;
+use splitbrain_targets::installed::{self, Package};
+use splitbrain_targets::program::find_program;
 
 use super::recipe;
 use super::tools::Tool;

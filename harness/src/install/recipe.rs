@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use schemars::JsonSchema;
 use serde::Deserialize;
-use splitbrain_testbed::config::{self, embedded};
+use splitbrain_targets::embedded;
 
 use super::registry::Registry;
 use super::tools::Tool;
@@ -40,7 +40,7 @@ pub(super) fn all() -> BTreeMap<String, Recipe> {
     let mut recipes = BTreeMap::new();
     for (path, text) in embedded::below("stores") {
         let Some(store) = path.strip_suffix("/install.yaml") else { continue };
-        let (of_store, _) = config::parse::<BTreeMap<String, Recipe>>(path, text)
+        let (of_store, _) = splitbrain_config::parse::<BTreeMap<String, Recipe>>(path, text)
             .unwrap_or_else(|error| panic!("{error}"));
 
         for (name, recipe) in of_store {
@@ -53,8 +53,8 @@ pub(super) fn all() -> BTreeMap<String, Recipe> {
 #[cfg(test)]
 mod tests {
     use splitbrain_runner::suite;
-    use splitbrain_testbed::target::installed::VERSION;
-    use splitbrain_testbed::target::loading::catalog::embedded_targets;
+    use splitbrain_targets::installed::VERSION;
+    use splitbrain_targets::loading::catalog::embedded_targets;
 
     use super::*;
 

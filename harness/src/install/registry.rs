@@ -8,9 +8,9 @@ use anyhow::Context as _;
 use schemars::JsonSchema;
 use serde::Deserialize;
 use serde_json::Value as Json;
+use splitbrain_config::usage::usage;
 use splitbrain_record::Diagnostic;
-use splitbrain_testbed::config::usage::usage;
-use splitbrain_testbed::target::installed::{Package, newest_matching, version_numbers};
+use splitbrain_targets::installed::{Package, newest_matching, version_numbers};
 
 use super::runner::{Invocation, Runner};
 use super::tools::Tool;

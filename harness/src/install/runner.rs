@@ -7,9 +7,9 @@ use std::{env, fs};
 
 use anyhow::{Context as _, bail};
 use splitbrain_runner::run::pool::Pool;
-use splitbrain_testbed::host::ExitStatus;
-use splitbrain_testbed::local::process::{Process, ProcessSpec, Purpose};
-use splitbrain_testbed::target::installed;
+use splitbrain_targets::installed;
+use splitbrain_testbed::ExitStatus;
+use splitbrain_testbed::process::{Process, ProcessSpec, Purpose};
 
 use super::{create_empty, tools};
 

@@ -8,7 +8,7 @@ use std::{fmt, fs};
 use schemars::JsonSchema;
 use serde::Deserialize;
 use splitbrain_record::Diagnostic;
-use splitbrain_testbed::target::program::find_program;
+use splitbrain_targets::program::find_program;
 
 use super::create_empty;
 use super::registry::create_conda_environment;

@@ -13,10 +13,10 @@ use std::path::{Path, PathBuf};
 use std::{fmt, fs};
 
 use anyhow::Context as _;
+use splitbrain_config::usage::UsageError;
 use splitbrain_record::Diagnostic;
-use splitbrain_testbed::config::embedded;
-use splitbrain_testbed::config::usage::UsageError;
-use splitbrain_testbed::target::installed::{Installation, Manifest, Package};
+use splitbrain_targets::embedded;
+use splitbrain_targets::installed::{Installation, Manifest, Package};
 
 use super::recipe::Recipe;
 use super::registry::Registry;

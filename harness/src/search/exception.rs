@@ -1,8 +1,8 @@
 //! The faults under which a promise does not hold, and which a search therefore leaves out.
 
 use glob::Pattern;
+use splitbrain_faults::{AnyFault, KINDS, Selector};
 use splitbrain_record::Diagnostic;
-use splitbrain_runner::faults::{AnyFault, KINDS, Selector};
 
 /// One entry of `except`.
 #[derive(Clone, Debug)]
@@ -57,7 +57,11 @@ impl Exception {
 
 /// Returns the kinds of fault under which a target can rule this one out. A failed system call is a disk error.
 pub(super) fn kinds_of(fault: &AnyFault) -> Vec<&'static str> {
-    if fault.needs().fails_call { vec![fault.kind(), "disk-error"] } else { vec![fault.kind()] }
+    if fault.needs().fails_call {
+        vec![fault.kind().name(), "disk-error"]
+    } else {
+        vec![fault.kind().name()]
+    }
 }
 
 /// Checks that no exception applies to a plan with these faults in a cluster of this size.
@@ -107,9 +111,9 @@ mod tests {
     fn two_faults_of_single_nodes_count_as_a_majority() {
         let exception = "disk-* of majority";
 
-        assert!(allows(exception, &[("disk-loss", "leader"), ("kill", "all")]));
-        assert!(!allows(exception, &[("disk-loss", "all")]));
-        assert!(!allows(exception, &[("disk-loss", "leader"), ("disk-torn", "follower")]));
+        assert!(allows(exception, &[("power-failure", "leader"), ("kill", "all")]));
+        assert!(!allows(exception, &[("power-failure", "all")]));
+        assert!(!allows(exception, &[("power-failure", "leader"), ("disk-torn", "follower")]));
     }
 
     #[test]

@@ -12,12 +12,12 @@ pub mod shrink;
 pub mod stall_points;
 pub mod subject;
 
+use splitbrain_config::usage::usage;
 use splitbrain_history::seed::Seed;
+use splitbrain_results::hash::{hexadecimal, sha256};
 use splitbrain_runner::suite;
 use splitbrain_runner::suite::plan::{self, PlannedRun};
-use splitbrain_testbed::config::usage::usage;
-use splitbrain_testbed::results::hash::{hexadecimal, sha256};
-use splitbrain_testbed::target::KnownTargets;
+use splitbrain_targets::KnownTargets;
 
 /// Returns a short hash of plain data.
 fn fingerprint(data: &impl serde::Serialize) -> String {

@@ -3,6 +3,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use anyhow::Context as _;
+use splitbrain_config::from_json;
+use splitbrain_config::usage::usage;
 use splitbrain_history::level::Conflicts;
 use splitbrain_record::{Diagnostic, Expect, Purpose};
 use splitbrain_runner::run::batch::inputs;
@@ -10,12 +12,10 @@ use splitbrain_runner::suite::gates::Gates;
 use splitbrain_runner::suite::limits::NODES_MAX;
 use splitbrain_runner::suite::plan::PlannedRun;
 use splitbrain_runner::suite::stop::Stop;
-use splitbrain_testbed::config::from_json;
-use splitbrain_testbed::config::usage::usage;
-use splitbrain_testbed::target::KnownTargets;
-use splitbrain_testbed::target::description::Description;
-use splitbrain_testbed::target::description::exploration::{Exploration, Promise};
-use splitbrain_testbed::target::loading::spec::{DEFAULT_NODES, TargetSpec};
+use splitbrain_targets::KnownTargets;
+use splitbrain_targets::description::Description;
+use splitbrain_targets::description::{Exploration, Promise};
+use splitbrain_targets::loading::{DEFAULT_NODES, TargetSpec};
 use splitbrain_workloads::WorkloadSpec;
 
 use super::exception::Exception;

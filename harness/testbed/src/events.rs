@@ -17,7 +17,7 @@ use splitbrain_record::{Event, EventRecord, json};
 use tokio::sync::mpsc;
 
 use super::clock::Clock;
-use crate::results::write_behind::WriteBehind;
+use splitbrain_results::write_behind::WriteBehind;
 
 /// All events of a run, in the order of the file. It is unbounded, so a slow subscriber delays nothing.
 pub type Subscription = mpsc::UnboundedReceiver<EventRecord>;

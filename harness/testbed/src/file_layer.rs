@@ -24,8 +24,8 @@ use nix::sched::{CloneFlags, unshare};
 use nix::unistd::{dup2_stderr, getegid, geteuid};
 use splitbrain_file_layer::health::Log;
 
-use super::local::descriptor;
-use super::local::namespace::gain_namespace_privileges;
+use super::linux::descriptor;
+use super::linux::namespace::gain_namespace_privileges;
 
 /// The arguments of `splitbrain disk`.
 #[derive(Args, Clone, Debug)]

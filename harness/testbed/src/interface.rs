@@ -18,11 +18,11 @@ use super::host::files::{DataChange, DataDir, FileName, Listing, LogPosition};
 use super::host::{ExitStatus, ProcessInfo, ProcessSample, Program, Replacement};
 use super::network::Links;
 use super::status::ClusterStatus;
-use crate::target::description::files::{FilePattern, FileRole};
-use crate::target::description::request::Request;
-use crate::target::description::task::Task;
-use crate::target::disk::{DiskControl, DiskReport};
-use crate::target::{MemberChange, Members, RequestError, Timeouts};
+use splitbrain_targets::description::Request;
+use splitbrain_targets::description::Task;
+use splitbrain_targets::description::{FilePattern, FileRole};
+use splitbrain_targets::disk::{DiskControl, DiskReport};
+use splitbrain_targets::{MemberChange, Members, RequestError, Timeouts};
 
 /// A change to one node. Signals and starts include the node's sidecars.
 #[derive(Clone, Debug)]

@@ -3,9 +3,9 @@
 
 use splitbrain_record::{Diagnostic, NetworkPath};
 
-use super::local::namespace;
-use super::ssh::HostName;
-use crate::target::description::Description;
+use super::host::ssh::HostName;
+use super::linux::namespace;
+use splitbrain_targets::description::Description;
 
 /// Where the nodes of a run are.
 #[derive(Clone, Debug, PartialEq, Eq)]

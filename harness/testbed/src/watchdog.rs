@@ -9,7 +9,7 @@ use splitbrain_record::Event;
 
 use super::clock::micros;
 use super::events::EventLog;
-use crate::results::secret;
+use splitbrain_results::secret;
 
 /// The time between two checks.
 const INTERVAL: Duration = Duration::from_millis(200);

@@ -9,20 +9,20 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use async_trait::async_trait;
+use splitbrain_faults::{ActivePeriod, ClusterView, Evidence};
 use splitbrain_history::operation::NodeId;
-use splitbrain_runner::faults::{ActivePeriod, ClusterView, Evidence};
-use splitbrain_testbed::host::files::{NodeFile, NodeFiles as _};
-use splitbrain_testbed::local::address::RunAddress;
-use splitbrain_testbed::local::files::LocalFiles;
-use splitbrain_testbed::local::limits;
-use splitbrain_testbed::local::process::{Process, ProcessSpec, Processes, Purpose, Reaper};
-use splitbrain_testbed::local::process_table::ProcessStat;
+use splitbrain_results::directory::SuiteDirectory;
+use splitbrain_targets::description::{FilePattern, FileRole};
+use splitbrain_targets::disk::DiskReport;
+use splitbrain_targets::{MemberChange, Members};
+use splitbrain_testbed::host::LocalFiles;
+use splitbrain_testbed::host::{NodeFile, NodeFiles as _};
+use splitbrain_testbed::linux::ProcessStat;
+use splitbrain_testbed::linux::RunAddress;
+use splitbrain_testbed::linux::limits;
 use splitbrain_testbed::network::Links;
-use splitbrain_testbed::results::directory::SuiteDirectory;
+use splitbrain_testbed::process::{Process, ProcessSpec, Processes, Purpose, Reaper};
 use splitbrain_testbed::status::ClusterStatus;
-use splitbrain_testbed::target::description::files::{FilePattern, FileRole};
-use splitbrain_testbed::target::disk::DiskReport;
-use splitbrain_testbed::target::{MemberChange, Members};
 use splitbrain_testbed::{
     DataDir, ExitStatus, FileName, Listing, NodeChange, ProcessInfo, Program, Testbed,
 };
@@ -357,7 +357,7 @@ async fn run_fault(store: &Arc<StoreNode>, fault: &str) -> (Evidence, BTreeSet<u
 /// Faults, each with its expected evidence, and with the expected reason if it is a no-op. The
 /// number of failed calls varies, because separate threads write the log and the snapshot.
 const FAULTS: [(&str, &str, &str); 11] = [
-    ("disk-loss: { node: n1, at: 1s, for: 1s }", "lost that were not synced", "still process"),
+    ("power-failure: { node: n1, at: 1s, for: 1s }", "lost that were not synced", "still process"),
     ("disk-torn: { node: n1, at: 1s, for: 1s }", "sectors had reached the disk", "still process"),
     (
         "disk-full: { node: n1, at: 1s, for: 1s }",
@@ -416,7 +416,7 @@ async fn disk_faults_are_proven_and_lose_no_acknowledged_write() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[cfg_attr(not(long_tests), ignore = "long")]
+#[ignore = "long"]
 async fn no_op_disk_faults_have_no_effect() {
     for (fault, _, reason) in FAULTS {
         let store = StoreNode::start(false, true).await;
@@ -428,7 +428,7 @@ async fn no_op_disk_faults_have_no_effect() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[cfg_attr(not(long_tests), ignore = "long")]
+#[ignore = "long"]
 async fn without_a_file_layer_the_kernel_makes_writes_fail() {
     let fault = "disk-full: { node: n1, refuses: writes, at: 1s, for: 1s }";
     for (applies_changes, expected) in [

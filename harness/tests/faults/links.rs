@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use splitbrain_history::operation::NodeId;
 use splitbrain_record::Effect;
-use splitbrain_testbed::local::address::RunAddress;
+use splitbrain_testbed::linux::RunAddress;
 use tokio::io::AsyncWriteExt;
 use tokio::net::TcpStream;
 
@@ -66,7 +66,7 @@ async fn network_faults_are_proven_by_the_traffic_counters() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[cfg_attr(not(long_tests), ignore = "long")]
+#[ignore = "long"]
 async fn no_op_network_faults_have_no_effect() {
     let cluster = SleepCluster::start(false).await;
     let clients = start_client(&cluster).await;
@@ -131,7 +131,7 @@ async fn a_cut_is_proven_by_the_packets_that_it_dropped() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[cfg_attr(not(long_tests), ignore = "long")]
+#[ignore = "long"]
 async fn client_traffic_does_not_prove_a_fault_between_nodes() {
     let cluster = SleepCluster::start(true).await;
     let clients = start_client(&cluster).await;

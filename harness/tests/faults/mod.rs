@@ -12,10 +12,10 @@ mod sleep_cluster;
 use std::sync::LazyLock;
 use std::time::Duration;
 
+use splitbrain_faults::{ActivePeriod, ClusterView, KINDS};
 use splitbrain_history::seed::Seed;
-use splitbrain_runner::faults::{ActivePeriod, ClusterView, KINDS};
 use splitbrain_runner::suite::plan::{self, PlannedRun};
-use splitbrain_testbed::target::KnownTargets;
+use splitbrain_targets::KnownTargets;
 
 use sleep_cluster::{SleepCluster, start_traffic};
 
@@ -23,7 +23,7 @@ use sleep_cluster::{SleepCluster, start_traffic};
 fn plan_faults(settings: &str, faults: &str) -> PlannedRun {
     static TARGETS: LazyLock<KnownTargets> = LazyLock::new(crate::suites::kinds);
     let text = format!(
-        "suite: faults\ntarget: {{ store: {{ {settings} }} }}\nruns:\n  - name: test\n    \
+        "suite: faults\ntarget: {{ store: {{ {settings} }} }}\ntests:\n  - name: test\n    \
          workload: set\n    duration: 5s\n    faults: [{faults}]\n"
     );
     let suite = splitbrain_runner::suite::parse("faults.yaml", &text, &TARGETS).unwrap();

@@ -14,7 +14,7 @@ const FORMS: [&str; 21] = [
     "isolate: all, scope: peers+clients",
     "isolate: n1, action: reject",
     // The former name of `action: stall`.
-    "halves: random, dials: hold",
+    "halves: random, action: stall",
     "halves: [n1, n3], direction: outbound",
     "halves: redrawn, flap: { cut: 60ms, healed: 40ms }",
     "groups: [[n1, n2], [n3]]",
@@ -49,7 +49,7 @@ async fn every_form_of_partition_is_proven_by_the_traffic_counters() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[cfg_attr(not(long_tests), ignore = "long")]
+#[ignore = "long"]
 async fn every_form_of_no_op_partition_is_exposed_by_the_bytes_that_pass() {
     let cluster = SleepCluster::start(false).await;
     let _traffic = start_traffic(&cluster).await;
@@ -67,7 +67,7 @@ const SELECTORS: [&str; 7] = ["leader", "follower", "random", "minority", "major
 const KINDS: [&str; 3] = ["kill: { ", "stop: { ", "pause: { "];
 
 #[tokio::test(flavor = "multi_thread")]
-#[cfg_attr(not(long_tests), ignore = "long")]
+#[ignore = "long"]
 async fn every_selector_hits_its_victims_and_a_no_op_has_no_effect() {
     for applies_changes in [true, false] {
         let cluster = SleepCluster::start(applies_changes).await;

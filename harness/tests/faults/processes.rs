@@ -108,7 +108,7 @@ async fn process_and_admin_faults_are_proven_and_healed() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[cfg_attr(not(long_tests), ignore = "long")]
+#[ignore = "long"]
 async fn no_op_process_and_admin_faults_have_no_effect() {
     let cluster = SleepCluster::start(false).await;
     for (fault, _, reason) in PROCESS_FAULTS {
@@ -120,7 +120,7 @@ async fn no_op_process_and_admin_faults_have_no_effect() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[cfg_attr(not(long_tests), ignore = "long")]
+#[ignore = "long"]
 async fn a_promotion_is_proven_by_a_leader_in_a_later_epoch() {
     let cluster = SleepCluster::start(true).await;
     for (node, seen) in
@@ -149,7 +149,7 @@ async fn a_kill_of_all_nodes_replaces_every_process() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[cfg_attr(not(long_tests), ignore = "long")]
+#[ignore = "long"]
 async fn a_rolling_restart_that_is_cut_short_has_no_effect_and_leaves_all_nodes_up() {
     let cluster = SleepCluster::start(true).await;
     let record = inject(&cluster, "rolling-restart: { down: 2s, at: 100ms, for: 4s }").await;

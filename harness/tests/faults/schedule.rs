@@ -75,7 +75,7 @@ async fn follow_heals_the_old_leader_and_hits_the_new_one() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[cfg_attr(not(long_tests), ignore = "long")]
+#[ignore = "long"]
 async fn keep_majority_skips_a_fault_that_would_leave_none() {
     let cluster = SleepCluster::start(true).await;
     let faults = "pause: { node: n1, at: 1s, for: 3s }, \

@@ -8,22 +8,22 @@ use std::time::Duration;
 
 use async_trait::async_trait;
 use nix::sys::signal::Signal;
+use splitbrain_faults::{Injection, Injector};
 use splitbrain_history::operation::NodeId;
 use splitbrain_record::{Effect, FaultRecord, Link, NetworkFinding, Role};
-use splitbrain_runner::faults::{Injection, Injector};
+use splitbrain_results::directory::SuiteDirectory;
 use splitbrain_runner::suite::plan::PlannedRun;
+use splitbrain_targets::disk::DiskReport;
+use splitbrain_targets::{MemberChange, Members, Replica};
 use splitbrain_testbed::clock::Clock;
 use splitbrain_testbed::events::EventLog;
-use splitbrain_testbed::host::files::{NodeFile, NodeFiles as _};
-use splitbrain_testbed::local::address::RunAddress;
-use splitbrain_testbed::local::files::LocalFiles;
-use splitbrain_testbed::local::process::{Process, ProcessSpec, Processes, Purpose, Reaper};
-use splitbrain_testbed::local::process_table::{ProcessStat, Root};
+use splitbrain_testbed::host::LocalFiles;
+use splitbrain_testbed::host::{NodeFile, NodeFiles as _};
+use splitbrain_testbed::linux::RunAddress;
+use splitbrain_testbed::linux::{ProcessStat, Root};
 use splitbrain_testbed::network::{LinkEvidence, Links, Proxies};
-use splitbrain_testbed::results::directory::SuiteDirectory;
+use splitbrain_testbed::process::{Process, ProcessSpec, Processes, Purpose, Reaper};
 use splitbrain_testbed::status::ClusterStatus;
-use splitbrain_testbed::target::disk::DiskReport;
-use splitbrain_testbed::target::{MemberChange, Members, Replica};
 use splitbrain_testbed::{
     DataDir, ExitStatus, FileName, LinkChange, Listing, NodeChange, ProcessInfo, Program,
     Replacement, Testbed,

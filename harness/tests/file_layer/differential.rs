@@ -47,8 +47,8 @@ fn run_on_the_layer(directory: &Path) {
 }
 
 #[test]
-#[cfg_attr(not(has_fuse), ignore = "needs fuse: access to /dev/fuse")]
 fn a_program_cannot_tell_the_layer_from_a_plain_directory() {
+    needs!(Fuse);
     if env::var_os(ON_THE_LAYER).is_some() {
         runner().run(&(sequences(), 1..12usize), compare).unwrap();
     } else {
@@ -71,8 +71,8 @@ fn compare((operations, stride): (Vec<Operation>, usize)) -> Result<(), TestCase
 }
 
 #[test]
-#[cfg_attr(not(has_fuse), ignore = "needs fuse: access to /dev/fuse")]
 fn a_power_failure_restores_the_state_of_the_last_sync() {
+    needs!(Fuse);
     if env::var_os(ON_THE_LAYER).is_some() {
         return change_after_a_sync();
     }
@@ -83,7 +83,7 @@ fn a_power_failure_restores_the_state_of_the_last_sync() {
     let observe = |root| Program::new(&directory.join(root)).observe();
     assert_ne!(observe("data/cases"), observe("synced"));
 
-    fs::write(directory.join("orders/orders"), r#"{"version":1,"power-cut":{"number":1}}"#)
+    fs::write(directory.join("orders/orders"), r#"{"version":1,"power-failure":{"number":1}}"#)
         .unwrap();
     script(directory, "true");
 

@@ -12,20 +12,20 @@ fn unsynced_store(line: &str) -> Toy {
         .flaw("data-directory")
         .command("sh {folder}/start.sh python3 toy_store.py {node} {client} {peer}")
         .target(&format!("files: {{ start.sh: {script} }}"))
-        .run("faults: [{ disk-loss: { node: n1, at: 1s, for: 100ms } }]")
+        .run("faults: [{ power-failure: { node: n1, at: 1s, for: 100ms } }]")
 }
 
 #[test]
-#[cfg_attr(not(has_fuse), ignore = "needs fuse: access to /dev/fuse")]
 fn a_killed_layer_is_not_a_crash_of_the_store() {
+    needs!(Fuse);
     let on_restart = "[ ! -e started ] || kill -9 $(ls -t disk/layer-*.log | head -n 1 | tr -dc 0-9); touch started";
 
     unsynced_store(on_restart).ends(ENVIRONMENT, &["the file layer of n1 failed: it was killed"]);
 }
 
 #[test]
-#[cfg_attr(not(has_fuse), ignore = "needs fuse: access to /dev/fuse")]
 fn an_error_of_the_layer_goes_to_its_own_log() {
+    needs!(Fuse);
     let directory = tempfile::tempdir().unwrap();
     fs::write(directory.path().join("orders"), "not JSON").unwrap();
 
@@ -41,10 +41,9 @@ fn an_error_of_the_layer_goes_to_its_own_log() {
 }
 
 #[test]
-#[cfg_attr(not(has_fuse), ignore = "needs fuse: access to /dev/fuse")]
-#[cfg_attr(not(has_seccomp), ignore = "needs seccomp: Linux 5.19")]
-#[cfg_attr(not(long_tests), ignore = "long")]
+#[ignore = "long"]
 fn a_failure_after_an_unsupported_call_names_the_call() {
+    needs!(Fuse, Seccomp);
     unsynced_store("fallocate -l 8192 data/x").ends(FAIL, &["lost-write"]);
     unsynced_store("fallocate -l 8192 data/x; fallocate --collapse-range -l 4096 data/x")
         .ends(ENVIRONMENT, &["does not support fallocate(FALLOC_FL_COLLAPSE_RANGE)"]);
@@ -52,16 +51,16 @@ fn a_failure_after_an_unsupported_call_names_the_call() {
 }
 
 #[test]
-#[cfg_attr(not(has_fuse), ignore = "needs fuse: access to /dev/fuse")]
 fn a_power_cut_does_not_count_if_the_data_is_behind_a_link() {
+    needs!(Fuse);
     // The store works in `volume`, while something else keeps changing the real data directory.
     let line = "mkdir -p volume; ln -sfn ../volume data/volume; while date >>data/log; do sleep 0.1; done & cd volume";
     unsynced_store(line).ends(UNDECIDED, &["the load wrote to nodes/n1/volume/"]);
 }
 
 #[test]
-#[cfg_attr(not(has_fuse), ignore = "needs fuse: access to /dev/fuse")]
 fn a_store_may_have_more_files_than_the_layer_has_descriptors() {
+    needs!(Fuse);
     let directory = tempfile::tempdir().unwrap();
     let script = "cd data; exec 3>held; seq 500 | xargs touch; echo kept >&3; cat * && rm *";
 

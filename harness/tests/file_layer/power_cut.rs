@@ -12,8 +12,8 @@ use super::script;
 use crate::broken_stores::{FAIL, Toy, UNDECIDED};
 
 #[test]
-#[cfg_attr(not(has_fuse), ignore = "needs fuse: access to /dev/fuse")]
 fn a_power_failure_loses_unsynced_changes() {
+    needs!(Fuse);
     let temporary = tempfile::tempdir().unwrap();
     let directory = temporary.path();
     fs::create_dir(directory.join("orders")).unwrap();
@@ -29,16 +29,15 @@ fn a_power_failure_loses_unsynced_changes() {
     let mounts = fs::read_to_string("/proc/mounts").unwrap();
     assert!(!mounts.contains(directory.to_str().unwrap()), "{mounts}");
 
-    let cut = r#"{"version":1,"power-cut":{"number":1}}"#;
+    let cut = r#"{"version":1,"power-failure":{"number":1}}"#;
     fs::write(directory.join("orders/orders"), cut).unwrap();
     let found = script(directory, "ls a; cat a/kept a/log");
     assert_eq!(String::from_utf8_lossy(&found.stdout), "kept\nlink\nlog\nkeptone");
 }
 
 #[test]
-#[cfg_attr(not(has_fuse), ignore = "needs fuse: access to /dev/fuse")]
-#[cfg_attr(not(has_seccomp), ignore = "needs seccomp: Linux 5.19")]
 fn a_node_creates_its_data_directory_and_keeps_what_syncfs_has_synced() {
+    needs!(Fuse, Seccomp);
     let initialize = "mkdir data && echo kept >data/meta && sync -f data/meta";
     let script = format!(r#"[ -e data ] || ({initialize}); grep kept data/meta && exec "$@""#);
 
@@ -47,17 +46,17 @@ fn a_node_creates_its_data_directory_and_keeps_what_syncfs_has_synced() {
         .target(&format!("files: {{ start.sh: '{script}' }}"))
         .run("duration: 4s")
         .run("sync-before-load: false")
-        .run("faults: [{ disk-loss: { node: n1, at: 1s, for: 100ms } }]")
+        .run("faults: [{ power-failure: { node: n1, at: 1s, for: 100ms } }]")
         .ends(UNDECIDED, &["no-crash held", "all data had been synced"]);
 }
 
 #[test]
-#[cfg_attr(not(has_fuse), ignore = "needs fuse: access to /dev/fuse")]
-#[cfg_attr(not(long_tests), ignore = "long")]
+#[ignore = "long"]
 fn a_sync_before_the_load_keeps_the_files_of_the_first_start_but_not_those_of_the_load() {
+    needs!(Fuse);
     let toy = || {
         let toy = Toy::new().flaw("data-directory").flaw("empty-identity");
-        toy.run("duration: 4s").run("faults: [{ disk-loss: { node: n1, at: 1s, for: 100ms } }]")
+        toy.run("duration: 4s").run("faults: [{ power-failure: { node: n1, at: 1s, for: 100ms } }]")
     };
 
     toy().ends(FAIL, &["lost-write", "no-crash held"]);
@@ -65,11 +64,11 @@ fn a_sync_before_the_load_keeps_the_files_of_the_first_start_but_not_those_of_th
 }
 
 #[test]
-#[cfg_attr(not(has_fuse), ignore = "needs fuse: access to /dev/fuse")]
-#[cfg_attr(not(long_tests), ignore = "long")]
+#[ignore = "long"]
 fn a_power_cut_that_begins_during_a_restart_does_not_cancel_the_previous_one() {
-    let first = "{ disk-loss: { node: n1, at: 1s, for: 200ms } }";
-    let second = "{ disk-loss: { node: n1, at: 1100ms, for: 3s } }";
+    needs!(Fuse);
+    let first = "{ power-failure: { node: n1, at: 1s, for: 200ms } }";
+    let second = "{ power-failure: { node: n1, at: 1100ms, for: 3s } }";
 
     Toy::new()
         .flaw("data-directory")
@@ -79,8 +78,8 @@ fn a_power_cut_that_begins_during_a_restart_does_not_cancel_the_previous_one() {
 }
 
 #[test]
-#[cfg_attr(not(has_fuse), ignore = "needs fuse: access to /dev/fuse")]
 fn a_program_on_the_file_layer_can_listen_on_a_unix_socket() {
+    needs!(Fuse);
     const LISTENING: &str = "SPLITBRAIN_TEST_LISTENS_UNDER_THE_LAYER";
     if std::env::var_os(LISTENING).is_some() {
         let listener = UnixListener::bind("socket").unwrap();
@@ -92,7 +91,7 @@ fn a_program_on_the_file_layer_can_listen_on_a_unix_socket() {
         let this = std::env::current_exe().unwrap();
         let listen = format!("{LISTENING}=1 '{}' can_listen_on_a_unix_socket", this.display());
         script(temporary.path(), &format!("{listen}; rm socket; {listen}; test -S socket"));
-        let cut = r#"{"version":1,"power-cut":{"number":1}}"#;
+        let cut = r#"{"version":1,"power-failure":{"number":1}}"#;
         fs::write(temporary.path().join("orders/orders"), cut).unwrap();
         script(temporary.path(), &format!("rm -f socket; {listen}"));
     }
@@ -102,9 +101,9 @@ fn a_program_on_the_file_layer_can_listen_on_a_unix_socket() {
 const UNDER_THE_LAYER: &str = "SPLITBRAIN_TEST_UNDER_THE_LAYER";
 
 #[test]
-#[cfg_attr(not(has_fuse), ignore = "needs fuse: access to /dev/fuse")]
-#[cfg_attr(not(long_tests), ignore = "long")]
+#[ignore = "long"]
 fn a_write_is_visible_while_other_threads_open_the_file() {
+    needs!(Fuse);
     if std::env::var_os(UNDER_THE_LAYER).is_some() {
         return write_while_others_open_and_read(Path::new("data/log"));
     }

@@ -45,7 +45,7 @@ test_timing() {
   deploy etcd.yaml etcd suite.yaml
   sed -i '/^runs:/,$d' suite.yaml
   cat >>suite.yaml <<YAML
-runs:
+tests:
   - name: timing
     workload: register
     duration: 19s

@@ -17,7 +17,7 @@ use nix::sys::socket::{
 use splitbrain_history::operation::NodeId;
 use splitbrain_record::Link;
 use splitbrain_testbed::LinkChange::*;
-use splitbrain_testbed::local::process_table::Root;
+use splitbrain_testbed::linux::Root;
 use splitbrain_testbed::network::{CutAction, LinkProfile, Links as _};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;

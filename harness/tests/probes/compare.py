@@ -166,7 +166,7 @@ def write_suite(network):
         "faults": [{kind: keys | schedule} for kind, keys in faults_of(network).values()],
     }
     hosts = ["a", "b", "c"] if network == "hosts" else []
-    Path("suite.yaml").write_text(json.dumps({"suite": "probes", "hosts": hosts, "target": target, "runs": [run]}))
+    Path("suite.yaml").write_text(json.dumps({"suite": "probes", "hosts": hosts, "target": target, "tests": [run]}))
 
 
 def events():

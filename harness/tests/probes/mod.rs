@@ -35,28 +35,28 @@ fn in_namespaces() -> Command {
 }
 
 #[test]
-#[cfg_attr(not(has_bridge), ignore = "needs bridge: user namespaces, ip and nft")]
-#[cfg_attr(not(long_tests), ignore = "long")]
+#[ignore = "long"]
 fn the_table_is_that_of_a_real_bridge() {
+    needs!(Bridge);
     succeeds(in_namespaces().args(["python3", "compare.py", "bridge"]));
 }
 
 #[test]
-#[cfg_attr(not(has_namespaces), ignore = "needs namespaces: user namespaces")]
 fn the_switch_behaves_like_a_bridge() {
+    needs!(Namespaces);
     succeeds(Command::new("python3").args(["compare.py", "switch", SPLITBRAIN]));
 }
 
 #[test]
-#[cfg_attr(not(long_tests), ignore = "long")]
+#[ignore = "long"]
 fn the_proxies_behave_like_a_bridge_or_say_where_they_do_not() {
     succeeds(Command::new("python3").args(["compare.py", "proxies", SPLITBRAIN]));
 }
 
 #[test]
-#[cfg_attr(not(has_ssh), ignore = "needs ssh: root, sshd and ip")]
-#[cfg_attr(not(long_tests), ignore = "long")]
+#[ignore = "long"]
 fn hosts_behave_like_a_bridge_or_say_where_they_do_not() {
+    needs!(Ssh);
     let directory = tempfile::tempdir().unwrap();
     write_to(directory.path());
     on_hosts(directory.path(), &["python3", "compare.py", "hosts", SPLITBRAIN]);

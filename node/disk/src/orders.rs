@@ -4,7 +4,7 @@
 //! at once. A missing file means no faults.
 //!
 //! ```text
-//! {"version":1,"power-cut":{"number":1,"torn":77},"full":"growth","fail":"syncs",
+//! {"version":1,"power-failure":{"number":1,"torn":77},"full":"growth","fail":"syncs",
 //!  "sync-delay-ms":20,"stall-syncs":true}
 //! ```
 
@@ -127,7 +127,7 @@ mod tests {
             DiskControl::read(dir.path())
         };
         assert_eq!(DiskControl::read(dir.path()).expect("none"), DiskControl::default());
-        let all = r#"{"version":1,"power-cut":{"number":1,"torn":77},"full":"growth",
+        let all = r#"{"version":1,"power-failure":{"number":1,"torn":77},"full":"growth",
             "fail":"syncs","sync-delay-ms":20,"stall-syncs":true,"sync-all":true}"#;
         let expected = DiskControl {
             version: VERSION,

@@ -49,7 +49,7 @@ impl Machine {
     /// Orders a power failure, which the next start carries out.
     pub fn cut_power(&mut self, torn: Option<u64>) {
         self.power_cuts += 1;
-        self.order(json!({ "power-cut": { "number": self.power_cuts, "torn": torn } }));
+        self.order(json!({ "power-failure": { "number": self.power_cuts, "torn": torn } }));
     }
 
     /// A counter of the report.

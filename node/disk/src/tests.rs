@@ -155,7 +155,7 @@ fn a_power_cut_that_tears_only_contents_keeps_names_and_lengths() {
         file.write_all_at(&[b'1'; 32 * 512], 0).expect("written");
         drop((file, disk));
         let cut = json!({ "number": 1, "torn": seed, "only-contents": true });
-        machine.order(json!({ "power-cut": cut }));
+        machine.order(json!({ "power-failure": cut }));
         drop(machine.start());
         let text = machine.read("a").expect("it is there");
         assert_eq!(text.len(), 32 * 512);

@@ -6,6 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use splitbrain_history::Micros;
 use splitbrain_history::operation::NodeId;
 use splitbrain_history::verdict::{AnomalyKind, Judgement};
+use splitbrain_record::FaultKind;
 use splitbrain_record::{Convergence, FaultRecord, process_name, units};
 
 use crate::measure::main_anomaly::{is_part_of_resurrection, main_anomaly, rank};
@@ -132,21 +133,6 @@ pub fn distinct(judgements: &[Judgement]) -> Vec<(AnomalyKind, u64)> {
     counts
 }
 
-/// Returns a kind of fault as an operator calls it.
-pub fn fault_name(kind: &str) -> String {
-    match kind {
-        "disk-loss" => "power failure".to_string(),
-        "disk-torn" => "power failure with torn writes".to_string(),
-        "promote" => "promotion".to_string(),
-        "packet" => "unreliable network".to_string(),
-        "reset" => "connection reset".to_string(),
-        "slow" => "slow CPU".to_string(),
-        "disk-slow" => "slow disk".to_string(),
-        "delay" => "network delay".to_string(),
-        _ => kind.replace('-', " "),
-    }
-}
-
 /// Formats a fault for a sentence: `fault 2 (partition of the leader n3)`.
 pub fn fault(fault: &FaultRecord) -> String {
     format!("fault {} ({})", fault.id.0, fault_with_victims(fault))
@@ -154,11 +140,17 @@ pub fn fault(fault: &FaultRecord) -> String {
 
 /// Formats a fault without its number: `partition of the leader n3`.
 pub(crate) fn fault_with_victims(fault: &FaultRecord) -> String {
-    let name = fault_name(&fault.kind);
-    match fault.kind.as_str() {
-        "command" => "your command".to_string(),
+    let name = fault.kind.noun().to_string();
+    match fault.kind {
+        FaultKind::Command => "your command".to_string(),
         _ if fault.victims.is_empty() => name,
-        "kill" | "stop" | "pause" | "partition" | "promote" | "upgrade" | "wipe" => {
+        FaultKind::Kill
+        | FaultKind::Stop
+        | FaultKind::Pause
+        | FaultKind::Partition
+        | FaultKind::Promote
+        | FaultKind::Upgrade
+        | FaultKind::Wipe => {
             format!("{name} of {}", victims(fault))
         }
         _ => format!("{name} on {}", victims(fault)),

@@ -247,7 +247,7 @@ pub struct Requirement {
     pub cluster: Option<ClusterState>,
     /// The minimum number of such faults, from 1 to 1000.
     #[serde(default = "one")]
-    #[serde(rename = "at-least", alias = "at_least")]
+    #[serde(rename = "at-least")]
     pub at_least: u64,
 }
 

@@ -10,7 +10,7 @@ use splitbrain_history::Micros;
 use splitbrain_history::operation::NodeId;
 use thiserror::Error;
 
-use super::{GroupId, Interval, Link};
+use super::{FaultKind, GroupId, Interval, Link};
 
 /// The number of a fault in its plan, from one.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
@@ -24,7 +24,7 @@ pub struct FaultRecord {
     /// Its number in the plan.
     pub id: FaultId,
     /// Its kind, such as `kill`.
-    pub kind: String,
+    pub kind: FaultKind,
     /// A description of its parameters, such as "leader, for 1s".
     pub description: String,
     /// Its form, such as `isolate` for a partition; empty if the kind has only one.
@@ -117,7 +117,7 @@ impl FaultRecord {
     /// clock, may be harmless, so they cast doubt on an outage but never account for it.
     pub fn is_blocking(&self) -> bool {
         if self.links.is_empty() {
-            return !self.kind.starts_with("clock-") && !self.kind.ends_with("slow");
+            return self.kind.blocks();
         }
         matches!(self.on_links, OnLinks::Cut | OnLinks::CutByTurns)
     }
@@ -129,14 +129,14 @@ impl FaultRecord {
 
     /// Whether it is an operator's task, which may change any group and any membership.
     pub fn is_task(&self) -> bool {
-        self.kind == "task"
+        self.kind == FaultKind::Task
     }
 
     /// Returns the record of a fault that has not begun. Until it does, it counts as skipped.
-    pub fn pending(id: FaultId, kind: &str) -> FaultRecord {
+    pub fn pending(id: FaultId, kind: FaultKind) -> FaultRecord {
         FaultRecord {
             id,
-            kind: kind.to_string(),
+            kind,
             description: String::new(),
             form: String::new(),
             classes: BTreeSet::new(),
@@ -188,7 +188,7 @@ pub enum FaultClass {
     /// A node exits and restarts.
     Restart,
     /// A node loses what it has not synced.
-    PowerCut,
+    PowerFailure,
     /// File operations fail or are slow.
     DiskError,
     /// Synced data is changed or lost.

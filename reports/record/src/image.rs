@@ -2,6 +2,7 @@
 
 use std::fmt;
 
+use crate::FaultKind;
 use serde::{Deserialize, Serialize};
 use splitbrain_history::Micros;
 use splitbrain_history::operation::NodeId;
@@ -27,11 +28,11 @@ impl Crash {
         [Crash::Kill, Crash::PowerFailure, Crash::TornWrite, Crash::PosixPowerFailure];
 
     /// Returns the kind of fault that does the same to a running cluster.
-    pub fn fault(self) -> &'static str {
+    pub fn fault(self) -> FaultKind {
         match self {
-            Crash::Kill => "kill",
-            Crash::PowerFailure | Crash::PosixPowerFailure => "disk-loss",
-            Crash::TornWrite => "disk-torn",
+            Crash::Kill => FaultKind::Kill,
+            Crash::PowerFailure | Crash::PosixPowerFailure => FaultKind::PowerFailure,
+            Crash::TornWrite => FaultKind::DiskTorn,
         }
     }
 }

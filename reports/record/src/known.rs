@@ -3,7 +3,7 @@
 //! ```yaml
 //! known:
 //!   - { symptoms: stale-read, issue: "https://example.org/7", until: 2027-03-01 }
-//!   - { symptoms: [no-crash], log: bad snapshot, under: [power-cut], issue: "https://example.org/8" }
+//!   - { symptoms: [no-crash], log: bad snapshot, under: [power-failure], issue: "https://example.org/8" }
 //! ```
 
 use std::collections::BTreeSet;
@@ -24,7 +24,7 @@ use super::{CheckName, Day, FaultClass, Invariant, Metric, Symptom};
 #[serde(deny_unknown_fields)]
 pub struct KnownBug {
     /// What the bug causes: anomalies, gates, `assert:MESSAGE`, `command:NAME` or `check:NAME`.
-    #[serde(alias = "anomaly", deserialize_with = "symptoms")]
+    #[serde(deserialize_with = "symptoms")]
     #[schemars(schema_with = "symptoms_schema")]
     pub symptoms: Vec<Symptom>,
     /// The fault classes without which the bug does not occur.

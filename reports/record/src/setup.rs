@@ -133,7 +133,7 @@ pub enum Restart {
     /// SIGKILL, which loses data that is only in process memory.
     Kill,
     /// A power failure, which also loses unsynced data.
-    PowerCut,
+    PowerFailure,
 }
 
 /// The replication model of a store, by its number of leaders.

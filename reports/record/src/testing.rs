@@ -224,7 +224,7 @@ pub fn fault(id: u32, kind: &str, victims: &[u16], from: u64, to: u64) -> FaultR
         heal_requested: Some(Micros(to)),
         healed: Some(Micros(to)),
         effect: Effect::Seen("seen".into()),
-        ..FaultRecord::pending(FaultId(id), kind)
+        ..FaultRecord::pending(FaultId(id), kind.parse().expect("a kind of fault"))
     }
 }
 

@@ -126,7 +126,7 @@ pub(crate) fn faults(run: &RunRecord) -> String {
     let mut counts: Vec<FaultCount> = Vec::new();
     for fault in &run.faults {
         let name = match fault.form.as_str() {
-            "" => fault.kind.clone(),
+            "" => fault.kind.to_string(),
             form => format!("{}: {form}", fault.kind),
         };
         let seen = u64::from(fault.took_effect());

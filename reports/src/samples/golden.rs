@@ -303,7 +303,7 @@ fn the_guide_quotes_only_lines_of_the_sample_reports() {
 fn a_control_with_a_skipped_fault_says_so() {
     let (mut suite, details) = suites::release_gate();
     let control = suite.runs.iter_mut().find(|run| matches!(run.purpose, Purpose::Control { .. }));
-    let of = FaultRecord::pending(FaultId(4), "partition");
+    let of = FaultRecord::pending(FaultId(4), splitbrain_record::FaultKind::Partition);
     let skipped =
         Effect::Skipped("the condition \"n3 leads\" did not become true within 2s".into());
     let skipped = FaultRecord { description: "n3 alone".into(), effect: skipped, ..of };
@@ -353,7 +353,7 @@ fn a_canary_that_was_repeated_is_one_entry() {
         control.purpose = Purpose::Control { of: canary.name.clone() };
         control.name = format!("{}-control", canary.name);
         if number == 2 {
-            let of = FaultRecord::pending(FaultId(2), "partition");
+            let of = FaultRecord::pending(FaultId(2), splitbrain_record::FaultKind::Partition);
             control.faults.push(FaultRecord { description: "n3 alone".into(), ..of });
         }
         suite.runs.extend([canary, control]);

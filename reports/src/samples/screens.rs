@@ -63,7 +63,11 @@ fn a_search() {
         seconds: 120.0,
         offer: Default::default(),
         coverage: Default::default(),
-        faults: [("kill".into(), 20), ("disk-loss".into(), 9)].into(),
+        faults: [
+            (splitbrain_record::FaultKind::Kill, 20),
+            (splitbrain_record::FaultKind::PowerFailure, 9),
+        ]
+        .into(),
         findings: Vec::new(),
         known: Default::default(),
         remarks: Vec::new(),

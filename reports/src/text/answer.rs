@@ -16,8 +16,8 @@ use splitbrain_record::{
     units,
 };
 
-use super::words::fault_name;
 use super::{scenarios, table, words};
+use splitbrain_record::FaultKind;
 
 const NOT_MEASURED: &str = "not measured";
 
@@ -25,7 +25,8 @@ const NOT_MEASURED: &str = "not measured";
 const ALSO_FOUND: usize = 3;
 
 /// The faults that every operator must expect. One that no run injects still gets a row.
-const COMMON_FAULTS: [&str; 4] = ["kill", "pause", "partition", "disk-loss"];
+const COMMON_FAULTS: [FaultKind; 4] =
+    [FaultKind::Kill, FaultKind::Pause, FaultKind::Partition, FaultKind::PowerFailure];
 
 /// The checkers that find lost writes in workloads to which `lost-write` does not apply.
 const FIND_LOSSES: [&str; 4] = ["queue", "counter", "log", "jobs"];
@@ -97,16 +98,16 @@ fn row(run: &RunRecord, common: &TargetRecord) -> Vec<String> {
 
 /// Names a kind of fault that no run injected, or none at the leader. A fault at a follower says
 /// little about the same fault at the leader.
-fn untested(kind: &str, runs: &[&RunRecord]) -> Option<String> {
+fn untested(kind: FaultKind, runs: &[&RunRecord]) -> Option<String> {
     let faults = runs.iter().flat_map(|run| &run.faults);
     let of_kind: Vec<&FaultRecord> = faults.filter(|fault| fault.kind == kind).collect();
     if of_kind.is_empty() {
-        return Some(fault_name(kind));
+        return Some(kind.noun().to_string());
     }
 
     let has_leader = runs.iter().any(|run| run.leaders.is_one() && run.target.nodes > 1);
     let spared_leader = of_kind.iter().all(|fault| fault.leaders.is_empty());
-    (has_leader && spared_leader).then(|| format!("{} of leader", fault_name(kind)))
+    (has_leader && spared_leader).then(|| format!("{} of leader", kind.noun().to_string()))
 }
 
 /// Names the store with the settings that differ from its defaults. Those that the user has `given` with
@@ -162,11 +163,11 @@ pub(crate) fn faults(run: &RunRecord) -> String {
     let mut names = Vec::new();
     let mut named_kinds = BTreeSet::new();
     for (index, fault) in run.faults.iter().enumerate() {
-        let is_new_kind = named_kinds.insert(fault.kind.as_str());
+        let is_new_kind = named_kinds.insert(fault.kind);
         if index == 0 {
             names.push(fault_with_victims(fault, run.target.nodes));
         } else if is_new_kind {
-            names.push(fault_name(&fault.kind));
+            names.push(fault.kind.noun().to_string());
         }
     }
 
@@ -180,7 +181,7 @@ pub(crate) fn faults(run: &RunRecord) -> String {
 
 /// Formats a fault with its victims: `kill of leader`, `power failure of all nodes`.
 fn fault_with_victims(fault: &FaultRecord, cluster_size: u16) -> String {
-    let name = fault_name(&fault.kind);
+    let name = fault.kind.noun().to_string();
     let nodes = fault.victims.iter().filter(|node| !fault.sidecars.contains_key(node)).count();
     if nodes > 1 && nodes == usize::from(cluster_size) {
         return format!("{name} of all nodes");

@@ -5,6 +5,8 @@ use std::collections::BTreeMap;
 use serde::{Deserialize, Serialize};
 use splitbrain_history::verdict::AnomalyKind;
 use splitbrain_judge::wording;
+use splitbrain_record::FaultEnding;
+use splitbrain_record::FaultKind;
 use splitbrain_record::{Crash, FaultRecord, Restart, RunRecord, units};
 
 use super::{Finding, FoundImage, milestones, words};
@@ -203,7 +205,7 @@ fn steps(finding: &Finding, run: &RunRecord) -> Vec<String> {
         Some(Restart::Kill) => {
             steps.push("Kill and restart all nodes, and read again.".to_string())
         }
-        Some(Restart::PowerCut) => {
+        Some(Restart::PowerFailure) => {
             steps.push("Cut the power to all nodes, restart them, and read again.".to_string())
         }
         Some(Restart::Nothing) | None => {}
@@ -240,16 +242,15 @@ fn fault_step(fault: &FaultRecord, setup: &StoreSetup) -> String {
     text += &instruction(fault, setup);
 
     let Some(end) = fault.heal_requested.map(words::seconds) else { return text + "." };
-    match fault.kind.as_str() {
-        "task" | "syscall" | "promote" | "membership" => text + ".",
-        "stop" if !fault.killed_by.is_empty() => text + ".",
-        "kill" | "stop" | "wipe" | "disk-loss" | "disk-torn" | "disk-flip" => {
-            format!("{text}. Restart at {end}.")
-        }
-        "disk-error" | "disk-full" => {
+    match fault.kind.ending() {
+        FaultEnding::ByItself => text + ".",
+        // Another fault has killed the victim, and restarts it.
+        FaultEnding::Restart if !fault.killed_by.is_empty() => text + ".",
+        FaultEnding::Restart => format!("{text}. Restart at {end}."),
+        FaultEnding::RestartIfExited => {
             format!("{text} until {end}. Then restart any node that has exited.")
         }
-        _ => format!("{text} until {end}."),
+        FaultEnding::Heal => format!("{text} until {end}."),
     }
 }
 
@@ -258,28 +259,28 @@ fn instruction(fault: &FaultRecord, setup: &StoreSetup) -> String {
     let victims = wording::victims(fault);
     let parameters =
         milestones::parameters(fault).map(|text| format!(" ({text})")).unwrap_or_default();
-    match fault.kind.as_str() {
-        "kill" => format!("kill {victims} with SIGKILL"),
-        "stop" => format!("shut down {victims} gracefully"),
-        "pause" => format!("pause {victims} with SIGSTOP"),
-        "promote" => format!("promote {victims}"),
-        "wipe" => format!("kill {victims} and delete its data"),
-        "disk-flip" => format!("kill {victims} and flip one bit in its data"),
-        "disk-loss" => format!("cut the power to {victims}, losing all unsynced data"),
-        "disk-torn" => format!("cut the power to {victims}, losing some unsynced sectors"),
-        "disk-full" => format!("fill the disk of {victims} (ENOSPC)"),
-        "disk-error" => format!("fail all {} on {victims} with EIO", fault.form),
-        "syscall" if fault.description.contains("EIO") => {
-            "fail that system call with EIO. If the node exits, restart it".to_string()
+    match fault.kind {
+        FaultKind::Kill => format!("kill {victims} with SIGKILL"),
+        FaultKind::Stop => format!("shut down {victims} gracefully"),
+        FaultKind::Pause => format!("pause {victims} with SIGSTOP"),
+        FaultKind::Promote => format!("promote {victims}"),
+        FaultKind::Wipe => format!("kill {victims} and delete its data"),
+        FaultKind::DiskFlip => format!("kill {victims} and flip one bit in its data"),
+        FaultKind::PowerFailure => format!("cut the power to {victims}, losing all unsynced data"),
+        FaultKind::DiskTorn => format!("cut the power to {victims}, losing some unsynced sectors"),
+        FaultKind::DiskFull => format!("fill the disk of {victims} (ENOSPC)"),
+        FaultKind::DiskError => format!("fail all {} on {victims} with EIO", fault.form),
+        FaultKind::Syscall if !fault.form.is_empty() => {
+            format!("fail that system call with {}. If the node exits, restart it", fault.form)
         }
-        "partition" if fault.form == "isolate" => {
+        FaultKind::Partition if fault.form == "isolate" => {
             format!("cut {victims} off the network{parameters}")
         }
-        "partition" => format!("partition the network{parameters}"),
-        "reset" => format!("reset the TCP connections of {victims}{parameters}"),
-        "delay" => format!("delay the network traffic of {victims}{parameters}"),
-        "membership" => format!("change the membership of {victims}{parameters}"),
-        "task" => {
+        FaultKind::Partition => format!("partition the network{parameters}"),
+        FaultKind::Reset => format!("reset the TCP connections of {victims}{parameters}"),
+        FaultKind::Delay => format!("delay the network traffic of {victims}{parameters}"),
+        FaultKind::Membership => format!("change the membership of {victims}{parameters}"),
+        FaultKind::Task => {
             let name = fault.description.split(' ').next().unwrap_or_default();
             let requests = setup
                 .tasks
@@ -287,7 +288,7 @@ fn instruction(fault: &FaultRecord, setup: &StoreSetup) -> String {
                 .map(|steps| format!(" (`{}`)", steps.join("`, `").replace("{folder}/", "")));
             format!("run {name} on {victims}{}", requests.unwrap_or_default())
         }
-        kind => format!("simulate {} on {victims}{parameters}", wording::fault_name(kind)),
+        kind => format!("simulate {} on {victims}{parameters}", kind.noun().to_string()),
     }
 }
 

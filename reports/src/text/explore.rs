@@ -71,7 +71,7 @@ pub struct ExploreReport {
     /// Its crash images, if it has recorded any.
     pub crash_images: Option<ImageCoverage>,
     /// The number of plans in which each kind of fault took effect.
-    pub faults: BTreeMap<String, usize>,
+    pub faults: BTreeMap<splitbrain_record::FaultKind, usize>,
     /// One finding for each cause, the most severe first.
     pub findings: Vec<Finding>,
     /// The number of plans that showed each known bug.
@@ -108,7 +108,7 @@ pub struct Offer {
 pub struct OfferedPart {
     /// The choice, such as `harm`.
     pub dimension: String,
-    /// The option, such as `power-cut`.
+    /// The option, such as `power-failure`.
     pub name: String,
     /// Whether it is a promise, or a size that a promise names.
     pub is_promised: bool,
@@ -263,7 +263,7 @@ fn effort(report: &ExploreReport) -> Vec<String> {
 
     let mut lines = table::paragraph("", &text);
     let faults = Vec::from_iter(report.faults.iter().map(|(kind, plans)| {
-        format!("{} in {}", words::fault_name(kind), units::counted(*plans as u64, "plan"))
+        format!("{} in {}", kind.noun(), units::counted(*plans as u64, "plan"))
     }));
     if !faults.is_empty() {
         lines.extend(table::wrapped("Faults: ", &faults.join(", ")));

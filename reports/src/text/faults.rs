@@ -90,7 +90,7 @@ fn row(fault: &FaultRecord) -> Vec<String> {
     };
     vec![
         fault.id.0.to_string(),
-        fault.kind.clone(),
+        fault.kind.to_string(),
         words::victims(fault),
         in_force,
         stopped(fault),

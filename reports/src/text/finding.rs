@@ -19,7 +19,7 @@ pub struct Finding {
     pub is_unreadable: bool,
     /// All anomalies and broken gates of the run.
     pub symptoms: Vec<String>,
-    /// The classes of its faults, such as `power-cut`.
+    /// The classes of its faults, such as `power-failure`.
     pub harms: Vec<String>,
     /// The time from the start of the search until the first of these runs had ended.
     pub seconds: f64,

@@ -178,7 +178,7 @@ fn fault(canary: &RunRecord, blamed: Option<&FaultRecord>) -> String {
         return words::fault_in_short(fault);
     }
     let injected = canary.faults.iter().filter(|fault| fault.in_force.is_some());
-    let mut kinds: Vec<&str> = injected.map(|fault| fault.kind.as_str()).collect();
+    let mut kinds: Vec<&str> = injected.map(|fault| fault.kind.name()).collect();
     kinds.sort_unstable();
     kinds.dedup();
     if kinds.is_empty() { "none".to_string() } else { kinds.join(", ") }

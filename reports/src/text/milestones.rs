@@ -8,6 +8,7 @@ use splitbrain_judge::measure::cluster::{ClusterHistory, NodeState};
 use splitbrain_judge::measure::{END, Window};
 use splitbrain_judge::violation::Violation;
 use splitbrain_judge::wording;
+use splitbrain_record::FaultKind;
 use splitbrain_record::{
     Event, ExitCause, FaultId, FaultRecord, GroupId, OnData, Phase, ProcessChange, Restart,
     RunRecord, process_name, units,
@@ -86,29 +87,31 @@ pub fn milestones(run: &RunRecord, detail: &RunDetail) -> Vec<Milestone> {
 /// Says what a fault did, without its parameters: `killed the leader n1`.
 pub(crate) fn action(fault: &FaultRecord) -> String {
     let victims = wording::victims(fault);
-    match fault.kind.as_str() {
-        "kill" => format!("killed {victims}"),
-        "stop" => format!("shut down {victims}"),
-        "pause" => format!("paused {victims}"),
-        "promote" => format!("promoted {victims}"),
-        "wipe" => format!("wiped the disk of {victims}"),
-        "reset" => format!("reset the connections of {victims}"),
-        "syscall" if fault.description.starts_with("failing") => format!("I/O error on {victims}"),
-        "command" => "ran your command".to_string(),
-        "partition" if fault.form == "isolate" => format!("partition cut off {victims}"),
-        "partition" => "network partition".to_string(),
-        kind if victims.is_empty() => wording::fault_name(kind),
-        kind => format!("{} on {victims}", wording::fault_name(kind)),
+    match fault.kind {
+        FaultKind::Kill => format!("killed {victims}"),
+        FaultKind::Stop => format!("shut down {victims}"),
+        FaultKind::Pause => format!("paused {victims}"),
+        FaultKind::Promote => format!("promoted {victims}"),
+        FaultKind::Wipe => format!("wiped the disk of {victims}"),
+        FaultKind::Reset => format!("reset the connections of {victims}"),
+        FaultKind::Syscall if !fault.form.is_empty() => format!("I/O error on {victims}"),
+        FaultKind::Command => "ran your command".to_string(),
+        FaultKind::Partition if fault.form == "isolate" => format!("partition cut off {victims}"),
+        FaultKind::Partition => "network partition".to_string(),
+        kind if victims.is_empty() => kind.noun().to_string(),
+        kind => format!("{} on {victims}", kind.noun().to_string()),
     }
 }
 
 /// Returns what a fault's description adds to its [`action`]. A description has the selector, the parameters
 /// and the schedule, separated by commas.
 pub(super) fn parameters(fault: &FaultRecord) -> Option<String> {
-    let has_plain_selector = match fault.kind.as_str() {
-        "promote" | "command" | "disk-loss" | "disk-torn" => return None,
-        "task" | "membership" | "clock-drift" => false,
-        "partition" => fault.form == "isolate",
+    let has_plain_selector = match fault.kind {
+        FaultKind::Promote | FaultKind::Command | FaultKind::PowerFailure | FaultKind::DiskTorn => {
+            return None;
+        }
+        FaultKind::Task | FaultKind::Membership | FaultKind::ClockDrift => false,
+        FaultKind::Partition => fault.form == "isolate",
         _ => true,
     };
 
@@ -142,12 +145,17 @@ fn of_fault(fault: &FaultRecord) -> Vec<Milestone> {
         return vec![subject.at(fault.heal_requested.unwrap_or(began), text)];
     }
 
-    let end = match fault.kind.as_str() {
+    let end = match fault.kind {
         // A restart has its own line.
-        "kill" | "stop" | "wipe" | "promote" | "reset" | "command" => None,
-        "pause" => Some(format!("resumed {}", words::nodes(&fault.victims))),
-        "partition" => Some("partition healed".to_string()),
-        kind => Some(format!("{} ended", wording::fault_name(kind))),
+        FaultKind::Kill
+        | FaultKind::Stop
+        | FaultKind::Wipe
+        | FaultKind::Promote
+        | FaultKind::Reset
+        | FaultKind::Command => None,
+        FaultKind::Pause => Some(format!("resumed {}", words::nodes(&fault.victims))),
+        FaultKind::Partition => Some("partition healed".to_string()),
+        kind => Some(format!("{} ended", kind.noun().to_string())),
     };
     let end = fault.heal_requested.zip(end).map(|(at, text)| subject.at(at, text));
     [subject.at(began, text)].into_iter().chain(end).collect()
@@ -198,7 +206,7 @@ fn final_restart(detail: &RunDetail) -> Option<Milestone> {
     let Event::Setup(setup) = &detail.events.first()?.event else { return None };
     let restart =
         detail.events.iter().find(|record| record.event == Event::Phase(Phase::Restart))?;
-    let how = if setup.restart == Restart::PowerCut { "a power failure" } else { "a kill" };
+    let how = if setup.restart == Restart::PowerFailure { "a power failure" } else { "a kill" };
     Some(
         Subject::Cluster
             .at(restart.us, format!("durability check: restarted all nodes after {how}")),

@@ -7,9 +7,7 @@ use splitbrain_history::Micros;
 use splitbrain_history::operation::NodeId;
 use splitbrain_history::verdict::{AnomalyKind, Verdict};
 
-pub(crate) use splitbrain_judge::wording::{
-    anomalies, distinct, fault, fault_name, found, row, still_held,
-};
+pub(crate) use splitbrain_judge::wording::{anomalies, distinct, fault, found, row, still_held};
 pub(crate) use splitbrain_record::page::quoted;
 use splitbrain_record::{
     CheckEnd, CheckName, Effect, Expect, FaultRecord, Interval, Outcome, Purpose, RunRecord,
@@ -377,11 +375,11 @@ pub(super) fn nodes(nodes: &[NodeId]) -> String {
 /// A fault where there is little room: `kill of leader`, `partition of n2 and n3`.
 pub(super) fn fault_in_short(fault: &FaultRecord) -> String {
     if fault.victims.len() == 1 && fault.victims == fault.leaders {
-        return format!("{} of leader", fault_name(&fault.kind));
+        return format!("{} of leader", fault.kind.noun().to_string());
     }
     let victims = fault.victims.iter().map(|node| process_name(&fault.sidecars, *node));
     match &victims.collect::<Vec<_>>()[..] {
-        [] => fault.kind.clone(),
-        victims => format!("{} of {}", fault_name(&fault.kind), row(victims)),
+        [] => fault.kind.to_string(),
+        victims => format!("{} of {}", fault.kind.noun().to_string(), row(victims)),
     }
 }

@@ -7,7 +7,7 @@ target:
   set: { reads: linearizable }
   when: { reads: { serializable: { consistency: { linearizable: true } } } }
 defaults: { clients: 9, rate: 100, duration: 13s, timeout: 1500ms }
-runs:
+tests:
   - { name: leader-killed, workload: register, faults: [{ kill: { node: leader, at: 2s, for: 2s } }], gates: &gates { recovery: "<= 6s", lost-writes: "= 0" } }
   - { name: leader-cut-off, workload: register, faults: [{ partition: { isolate: leader, at: 2s, for: 4s } }], gates: *gates }
   - { name: leader-may-not-write, workload: register, faults: [{ disk-full: { node: leader, refuses: writes, at: 2s, for: 2s } }], gates: *gates }

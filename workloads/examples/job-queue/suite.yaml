@@ -9,6 +9,6 @@ target:
   set: { acks: late }
   env: { ACKS: "{acks}" }
 defaults: { duration: 10s }
-runs:
+tests:
   - { name: acks-late, workload: commands, faults: &crash [{ kill: { node: n1, at: 3s, for: 3s } }] }
   - { name: acks-early, workload: commands, faults: *crash, target: { set: { acks: early } } }

@@ -4,7 +4,7 @@ target:
   like: postgres
   kubernetes: { context: staging, namespace: test, pods: app=pg, port: 5432,
                 url: "postgres://postgres:{env.PGPASSWORD}@{client}/postgres" }
-runs:
+tests:
   - name: primary-cut-off
     workload: append
     clients: 9

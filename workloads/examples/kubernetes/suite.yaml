@@ -6,7 +6,7 @@ target:
   set: { reads: linearizable }
   when: { reads: { serializable: { consistency: { linearizable: true } } } }
 defaults: { clients: 9, rate: 60, duration: 12s, timeout: 2s }
-runs:
+tests:
   - name: leader-killed
     workload: register
     faults: [{ kill: { node: leader, at: 2s, for: 3s } }]

@@ -2,7 +2,7 @@
 suite: order-numbers
 target: store
 defaults: { clients: 3, rate: 12, duration: 5s }
-runs:
+tests:
   # With asynchronous replication, the old leader and its successor count on from the same number.
   - name: leader-cut-off
     target: { store: { profile: async } }

@@ -2,7 +2,7 @@
 suite: sharded-store
 target: target.yaml
 defaults: { clients: 8, rate: 40, duration: 10s, timeout: 1s }
-runs:
+tests:
   # The control of this canary is the same run without the bug.
   - name: moves
     workload: set

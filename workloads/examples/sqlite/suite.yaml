@@ -1,11 +1,11 @@
 # SQLite in a power failure. The test `synchronous-off` loses commits, and `synchronous-full` does not.
 suite: sqlite
 defaults: { duration: 3s }
-runs:
+tests:
   - name: synchronous-off
     workload: { commands: { env: { SYNCHRONOUS: "OFF" } } }
-    faults: [{ disk-loss: { node: commands, at: 1s, for: 200ms } }]
+    faults: [{ power-failure: { node: commands, at: 1s, for: 200ms } }]
 
   - name: synchronous-full
     workload: { commands: { env: { SYNCHRONOUS: FULL } } }
-    faults: [{ disk-loss: { node: commands, at: 1s, for: 200ms } }]
+    faults: [{ power-failure: { node: commands, at: 1s, for: 200ms } }]

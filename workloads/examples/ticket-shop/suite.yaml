@@ -6,7 +6,7 @@
 suite: ticket-shop
 target: postgres
 defaults: { clients: 3, duration: 10s }
-runs:
+tests:
   # The primary loses its standbys, and then dies. An operator promotes a standby.
   - name: asynchronous
     workload: { commands: { in: . } }

@@ -231,7 +231,7 @@ when:
       consistency: { session: null }
       http: { watch: null, send: null, poll: null }
   fsync:
-    always: { survives: power-cut }
+    always: { survives: power-failure }
     "*": &unsynced { survives: kill }
   profile:
     redis-sentinel: *unsynced

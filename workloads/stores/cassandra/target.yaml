@@ -63,7 +63,7 @@ conformance:
   - { set: { reads: all, writes: all, lwt: "true" }, loads: [compare-and-set], duration: 10s }
 when:
   sync:
-    batch: { survives: power-cut }
+    batch: { survives: power-failure }
   converges:
     "false": { can: [delete] }
   lwt:

@@ -19,7 +19,7 @@ set:
     default: checked
     values: [checked, ignored]
     about: "whether the resource behind a lock refuses a write with an old fencing token"
-survives: power-cut
+survives: power-failure
 run: "{program} agent -config-file {folder}/consul.hcl [-retry-join {others.gossip}]..."
 ports: [gossip]
 links: namespaces

@@ -19,7 +19,7 @@ set:
     values: [plain, for-update]
     about: "whether transactions read with `FOR UPDATE`"
   options: { about: "extra server options, such as `--innodb-snapshot-isolation=ON`" }
-survives: power-cut
+survives: power-failure
 run: sh {folder}/start.sh [{options}...]
 first: --wsrep-new-cluster
 one-by-one: first-start

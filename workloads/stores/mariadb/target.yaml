@@ -13,7 +13,7 @@ set:
     values: [plain, for-update]
     about: "whether transactions read with `FOR UPDATE`"
   options: { about: "extra server options, such as `--sync-binlog=0`" }
-survives: power-cut
+survives: power-failure
 run: sh {folder}/operator.sh start [{options}...]
 check: sh {folder}/check.sh [{options}...]
 one-by-one: first-start

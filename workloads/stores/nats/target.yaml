@@ -14,7 +14,7 @@ run: >-
   --config {folder}/nats.conf
 include: [nats.conf]
 files: { sync.conf: "jetstream: { }" }
-when: { sync: { always: { survives: power-cut, files: { sync.conf: "jetstream: { sync_interval: always }" } } } }
+when: { sync: { always: { survives: power-failure, files: { sync.conf: "jetstream: { sync_interval: always }" } } } }
 version: "{program} --version"
 on-disk: { log: "*/_js_/*.blk", data: "*/streams/*.blk", snapshot: "*/snapshots/*", metadata: "*/meta.inf" }
 package: nats
@@ -42,7 +42,7 @@ explore:
       nodes: [3]
       consistency: serializable
       except:
-        disk-loss of majority: &unsynced files are synced only every two minutes
+        power-failure of majority: &unsynced files are synced only every two minutes
         disk-torn of majority: *unsynced
     - { name: sync-always, nodes: [3], consistency: serializable, set: { sync: always } }
   known:

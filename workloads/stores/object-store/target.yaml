@@ -25,7 +25,7 @@ include: [node.py]
 
 explore:
   promises:
-    - except: { "disk-*": &stateless the nodes have no files, wipe: *stateless }
+    - except: { "disk-*": &stateless the nodes have no files, power-failure: *stateless, wipe: *stateless }
       except-parts:
         crash-point: *stateless
         io-error: *stateless

@@ -38,7 +38,7 @@ crash: ["PANIC:", "TRAP:"]
 # Since version 15, the database `postgres` has OID 5.
 on-disk: { log: "pg_wal/0*", data: "base/5/*", metadata: global/pg_control }
 refuses:
-  disk-loss: the agent starts PostgreSQL, and sidecars do not run on the file layer
+  power-failure: the agent starts PostgreSQL, and sidecars do not run on the file layer
   disk-torn: the agent starts PostgreSQL, and sidecars do not run on the file layer
   disk-full: the agent starts PostgreSQL, and sidecars do not run on the file layer
   disk-error: the agent starts PostgreSQL, and sidecars do not run on the file layer

@@ -30,7 +30,7 @@ set:
     values: [stay]
     about: "with `stay`, no client moves to the primary, so standbys get their share of the read-only transactions"
   options: { about: "extra server options, such as `-c fsync=off`" }
-survives: power-cut
+survives: power-failure
 run: sh {folder}/operator.sh start [{options}...]
 when:
   clients: { stay: { routing: stay } }

@@ -38,4 +38,4 @@ explore:
   promises:
     # Our server needs at least one peer.
     - nodes: [3, 5]
-      except: { "disk-*": the journal is a mapped file without syncs or checksums }
+      except: { "disk-*": &storage the journal is a mapped file without syncs or checksums, power-failure: *storage }

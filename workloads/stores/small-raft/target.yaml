@@ -40,4 +40,4 @@ redirect: /leader
 
 explore:
   promises:
-    - except: { "disk-*": it is an example of the protocol and has no careful storage }
+    - except: { "disk-*": &storage it is an example of the protocol and has no careful storage, power-failure: *storage }

@@ -2,7 +2,7 @@
 suite: bandwidth
 target: { store: { nodes: 3, profile: raft } }
 defaults: { clients: 9, rate: 200, duration: 5s, timeout: 1s }
-runs:
+tests:
   - name: leader-outbound
     workload: { register: { keys: 8 } }
     faults:

@@ -3,7 +3,7 @@
 suite: clock-drift
 target: { store: { nodes: 3, profile: raft } }
 defaults: { clients: 9, rate: 300, duration: 6s, timeout: 1s }
-runs:
+tests:
   # A follower with a fast clock begins elections too early. A leader with a slow clock sends its
   # heartbeats too late and is replaced.
   - name: fast-follower-then-slow-leader

@@ -2,7 +2,7 @@
 suite: clock-jump
 target: { store: { nodes: 3, profile: raft } }
 defaults: { clients: 9, rate: 300, duration: 6s, timeout: 1s }
-runs:
+tests:
   # The time of day jumps by minutes and hours.
   - name: wall-clock
     workload: { register: { keys: 5 } }

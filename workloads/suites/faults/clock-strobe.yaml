@@ -2,7 +2,7 @@
 suite: clock-strobe
 target: { store: { nodes: 3, profile: raft } }
 defaults: { clients: 9, rate: 200, duration: 5s, timeout: 1s }
-runs:
+tests:
   - name: all-nodes
     workload: { register: { keys: 8 } }
     faults:

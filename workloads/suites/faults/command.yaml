@@ -3,7 +3,7 @@
 suite: command
 target: store
 defaults: { clients: 9, rate: 300, duration: 6s, timeout: 1s }
-runs:
+tests:
   - name: leader-out-of-files
     workload: { register: { keys: 8 } }
     faults:

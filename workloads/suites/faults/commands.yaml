@@ -2,7 +2,7 @@
 suite: commands
 target: store
 defaults: { clients: 1, duration: 5s }
-runs:
+tests:
   - name: killed-paused-and-cut-off
     workload:
       commands:

@@ -2,7 +2,7 @@
 suite: delay
 target: { store: { nodes: 3, profile: raft } }
 defaults: { clients: 9, rate: 200, duration: 5s, timeout: 1s }
-runs:
+tests:
   - name: all-links
     workload: { register: { keys: 8 } }
     faults:

@@ -2,7 +2,7 @@
 suite: disk-full
 target: { store: { nodes: 3, profile: raft } }
 defaults: { clients: 9, rate: 300, duration: 6s, timeout: 1s }
-runs:
+tests:
   # The leader has no space for its snapshots. It continues with a longer log.
   - name: no-space-for-snapshots
     target: { store: { nodes: 3, profile: raft, set: { snapshot-entries: 20 } } }

@@ -3,7 +3,7 @@
 suite: disk-rollback
 target: { store: { nodes: 3, profile: raft } }
 defaults: { clients: 9, rate: 300, duration: 6s, timeout: 1s }
-runs:
+tests:
   - name: all-files
     workload: set
     faults:

@@ -2,7 +2,7 @@
 suite: disk-slow
 target: { store: { nodes: 3, profile: raft } }
 defaults: { clients: 9, rate: 300, duration: 6s, timeout: 1s }
-runs:
+tests:
   - name: leader-then-follower
     workload: { register: { keys: 8 } }
     faults:

@@ -2,7 +2,7 @@
 suite: disk-torn
 target: { store: { nodes: 3, profile: raft } }
 defaults: { clients: 9, rate: 300, duration: 6s, timeout: 1s }
-runs:
+tests:
   - name: all-at-once
     workload: { register: { keys: 8 } }
     faults:

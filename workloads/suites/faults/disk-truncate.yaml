@@ -2,7 +2,7 @@
 suite: disk-truncate
 target: { store: { nodes: 3, profile: raft } }
 defaults: { clients: 9, rate: 300, duration: 6s, timeout: 1s }
-runs:
+tests:
   - name: follower
     workload: set
     faults:

@@ -2,7 +2,7 @@
 suite: half-open
 target: { store: { nodes: 3, profile: raft } }
 defaults: { clients: 9, rate: 200, duration: 7s, timeout: 1s }
-runs:
+tests:
   - name: leader-forgets
     workload: { register: { keys: 8 } }
     faults:

@@ -4,7 +4,7 @@ suite: membership
 target: { store: { nodes: 3, spares: 1, profile: raft } }
 # A change is over when it is done, or after `for`. On a busy machine it takes seconds.
 defaults: { clients: 6, rate: 200, duration: 10s, timeout: 1s }
-runs:
+tests:
   - name: add
     workload: { register: { keys: 8 } }
     faults:

@@ -2,7 +2,7 @@
 suite: partition
 target: { store: { nodes: 3, profile: raft } }
 defaults: { clients: 9, rate: 200, duration: 8s, timeout: 1s }
-runs:
+tests:
   - name: isolate-the-leader
     workload: { register: { keys: 8 } }
     faults:

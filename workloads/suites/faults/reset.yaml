@@ -2,7 +2,7 @@
 suite: reset
 target: { store: { nodes: 3, profile: raft } }
 defaults: { clients: 9, rate: 200, duration: 6s, timeout: 1s }
-runs:
+tests:
   - name: everywhere
     workload: { register: { keys: 8 } }
     faults:

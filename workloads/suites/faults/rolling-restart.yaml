@@ -2,7 +2,7 @@
 suite: rolling-restart
 target: { store: { nodes: 3, profile: raft } }
 defaults: { clients: 9, rate: 200, duration: 9s, timeout: 1s }
-runs:
+tests:
   - name: every-node
     workload: set
     faults:

@@ -4,7 +4,7 @@
 suite: upgrade
 target: { store: { nodes: 3, profile: raft } }
 defaults: { clients: 9, rate: 200, duration: 16s, timeout: 1s }
-runs:
+tests:
   - name: all-rolling-and-back
     workload: { register: { keys: 8 } }
     faults:

@@ -2,7 +2,7 @@
 suite: wipe
 target: { store: { nodes: 3, profile: raft } }
 defaults: { clients: 9, rate: 200, duration: 6s, timeout: 1s }
-runs:
+tests:
   # The old leader gets the data from its successor.
   - name: leader
     workload: set

@@ -3,7 +3,7 @@
 suite: cassandra
 target: { store: { profile: cassandra-quorum } }
 defaults: { clients: 30, rate: 30, duration: 14s, timeout: 3s }
-runs:
+tests:
   - name: node-cut-off-at-one
     target: { store: { profile: cassandra-one } }
     consistency: eventual

@@ -4,7 +4,7 @@ suite: couchdb
 target: { store: { profile: couchdb } }
 consistency: eventual
 defaults: { clients: 6, rate: 15, duration: 8500ms, timeout: 5s }
-runs:
+tests:
   # The profile always returns all siblings. Last writer wins stands for a client that reads only the winner.
   - name: canary-conflicting-updates
     target: { set: { conflicts: last-writer-wins } }

@@ -3,7 +3,7 @@
 suite: kafka
 target: { store: { profile: kafka-isr } }
 defaults: { clients: 18, rate: 60, duration: 7s, timeout: 1s }
-runs:
+tests:
   - name: leader-killed
     workload: log
     faults: [{ kill: { node: leader, at: 2s, until: { other-leader: true }, at-most: 4s } }]
@@ -25,10 +25,10 @@ runs:
     faults:
       - partition: { isolate: n2, scope: peers, at: 1s, for: 4s }
       - partition: { isolate: n3, scope: peers, at: 1s, for: 4s }
-      - disk-loss: { node: n1, at: 3500ms, for: 500ms }
+      - power-failure: { node: n1, at: 3500ms, for: 500ms }
 
   - name: canary-power-lost
     workload: log
-    faults: [{ disk-loss: { node: all, at: 2s, until: { acknowledged: 20 }, at-most: 1s } }]
+    faults: [{ power-failure: { node: all, at: 2s, until: { acknowledged: 20 }, at-most: 1s } }]
     expect: { fail: lost-write }
     control: { store: { profile: raft } }

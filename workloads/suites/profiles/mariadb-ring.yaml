@@ -4,7 +4,7 @@ suite: mariadb-ring
 target: { store: { profile: mysql-circular } }
 consistency: eventual
 defaults: { clients: 6, rate: 60, duration: 5500ms, timeout: 2s }
-runs:
+tests:
   - name: disjoint-rows
     workload: { set: { lists: 0 } }
     faults:

@@ -3,7 +3,7 @@
 suite: mariadb
 target: { store: { profile: mysql-async } }
 defaults: { clients: 9, rate: 200, duration: 8s, timeout: 1s }
-runs:
+tests:
   - name: primary-cut-off
     workload: { set: { lists: 0 } }
     faults:

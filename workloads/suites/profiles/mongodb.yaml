@@ -3,7 +3,7 @@
 suite: mongodb
 target: { store: { profile: mongodb-majority } }
 defaults: { clients: 12, rate: 200, duration: 7s, timeout: 1s }
-runs:
+tests:
   - name: primary-killed
     workload: { set: { lists: 0 } }
     faults: [{ kill: { node: leader, at: 1500ms, for: 3s } }]
@@ -18,7 +18,7 @@ runs:
 
   - name: power-lost
     workload: { set: { lists: 0 } }
-    faults: [{ disk-loss: { node: all, at: 2s, for: 500ms } }]
+    faults: [{ power-failure: { node: all, at: 2s, for: 500ms } }]
 
   # With this election timeout, the old leader stays for as long as MongoDB's.
   - name: canary-two-primaries-read

@@ -2,7 +2,7 @@
 # is MySQL's `SYSDATE()`; it has nothing like MySQL's `NOW()`.
 suite: mysql-statements
 defaults: { clients: 4, rate: 60, duration: 5s, timeout: 1s }
-runs:
+tests:
   - name: sysdate-statements
     target: { store: { nodes: 2, profile: mysql-async, writes: timed-statements, set: { election: manual, demote: never, log-format: statement } } }
     workload: { set: { lists: 0 } }

@@ -1,6 +1,6 @@
 # The test from the `mysql-wait-point` suite on the built-in profile that imitates it.
 suite: mysql-wait-point
-runs:
+tests:
   - name: source-cut-off-and-killed
     target: { store: { nodes: 2, profile: mysql-semi-sync, set: { election: manual, demote: never, fallback: never, wait-point: after-commit } } }
     workload: { register: { keys: 16, reads: 80, compare-and-sets: 0 } }

@@ -3,7 +3,7 @@
 suite: mysql
 target: { store: { profile: mysql-async } }
 defaults: { clients: 9, rate: 100, duration: 5s, timeout: 1s }
-runs:
+tests:
   # As in the original, no replica is promoted in the first three runs.
   - name: source-killed
     target: &no-failover { store: { profile: mysql-async, set: { election: manual } } }
@@ -15,10 +15,10 @@ runs:
     workload: set
     faults: [{ pause: { node: leader, at: 1s, for: 2s } }]
 
-  - name: power-cut
+  - name: power-failure
     target: *no-failover
     workload: set
-    faults: [{ disk-loss: { node: all, at: 3500ms, for: 500ms } }]
+    faults: [{ power-failure: { node: all, at: 3500ms, for: 500ms } }]
 
   - name: source-cut-off
     workload: { set: { lists: 0 } }

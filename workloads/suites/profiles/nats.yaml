@@ -3,7 +3,7 @@
 suite: nats
 target: { store: { profile: raft, set: { reads: leader } } }
 defaults: { clients: 9, rate: 150, duration: 12s, timeout: 1500ms }
-runs:
+tests:
   - name: leader-killed
     workload: { register: { keys: 4, compare-and-sets: 0 } }
     faults: [{ kill: { node: leader, at: 2s, for: 3s } }]

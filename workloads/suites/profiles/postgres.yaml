@@ -3,7 +3,7 @@
 suite: postgres
 target: { store: { profile: postgres-sync } }
 defaults: { clients: 9, rate: 200, duration: 8s, timeout: 1s }
-runs:
+tests:
   - name: primary-cut-off
     target: { set: { replication: async } }
     workload: { set: { lists: 0 } }

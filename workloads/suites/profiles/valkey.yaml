@@ -3,7 +3,7 @@
 suite: valkey
 target: { store: { profile: redis-sentinel } }
 defaults: { clients: 9, rate: 200, duration: 12s, timeout: 1s }
-runs:
+tests:
   - name: canary-master-killed
     workload: { set: { lists: 0 } }
     faults:

@@ -37,7 +37,7 @@ pub fn cells(program: &Path) -> Vec<Cell> {
     for (flaw, fault) in [
         (Flaw::ForgetsEverything, "kill"),
         (Flaw::ForgetsTail, "kill"),
-        (Flaw::NeverSyncs, "disk-loss"),
+        (Flaw::NeverSyncs, "power-failure"),
     ] {
         cells.push(cell(program, &name(flaw), Some(flaw), on_all(fault), FAIL));
     }

@@ -169,7 +169,7 @@ fn run_with_fault(
             json!({ "partition": { "isolate": "n3", "at": "500ms", "for": "2s" } })
         }
         Some(Flaw::NeverSyncs) => {
-            json!({ "disk-loss": { "node": "all", "at": "1s", "for": "200ms" } })
+            json!({ "power-failure": { "node": "all", "at": "1s", "for": "200ms" } })
         }
         // The other flaws need only a restart. The correct store (`None`) gets this fault too.
         _ => json!({ "kill": { "node": "all", "at": "1s", "for": "200ms" } }),

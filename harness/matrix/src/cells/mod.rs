@@ -51,7 +51,7 @@ impl Cell {
             "suite": "matrix",
             "target": description(self.settings, program),
             "defaults": { "clients": 9, "rate": 100, "duration": "4s", "timeout": "1s" },
-            "runs": [self.run.clone()?],
+            "tests": [self.run.clone()?],
         }))
     }
 }

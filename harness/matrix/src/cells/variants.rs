@@ -2,7 +2,8 @@
 
 use clap::ValueEnum as _;
 use serde_json::{Value as Json, json};
-use splitbrain_runner::faults::KINDS;
+use splitbrain_faults::KINDS;
+use splitbrain_record::FaultKind;
 
 use super::{Cell, Exclusion};
 use crate::store::replica::Settings;
@@ -22,7 +23,7 @@ pub fn cells() -> Vec<Cell> {
                     variant: Some(variant),
                 },
                 exit_code: 0,
-                run: run_with_fault(kind.name, variant),
+                run: run_with_fault(kind.name.parse().expect("the name is a kind's"), variant),
             });
         }
     }
@@ -30,22 +31,20 @@ pub fn cells() -> Vec<Cell> {
 }
 
 /// Returns the run of a cell: a load of registers, and the fault once.
-fn run_with_fault(fault: &str, variant: Variant) -> Result<Json, Exclusion> {
+fn run_with_fault(fault: FaultKind, variant: Variant) -> Result<Json, Exclusion> {
     // A rolling restart must have the time to reach every node, and the load must outlast a stop.
     let seconds = match (fault, variant) {
-        ("rolling-restart", Variant::SlowStart | Variant::SlowStop) => 42,
-        ("rolling-restart" | "task", _) => 6,
-        ("stop", Variant::SlowStop) => 14,
+        (FaultKind::RollingRestart, Variant::SlowStart | Variant::SlowStop) => 42,
+        (FaultKind::RollingRestart | FaultKind::Task, _) => 6,
+        (FaultKind::Stop, Variant::SlowStop) => 14,
         _ => 2,
     };
 
-    let row = parameters().into_iter().find(|(name, _)| *name == fault);
-    let (_, parameters_or_exclusion) = row.expect("every fault has a row");
-    let mut parameters = parameters_or_exclusion?;
+    let mut parameters = parameters(fault)?;
     parameters["at"] = json!("1s");
     parameters["for"] = json!(format!("{seconds}s"));
 
-    let faults = [json!({ fault: parameters })];
+    let faults = [json!({ fault.name(): parameters })];
 
     Ok(json!({
         "name": "cell",
@@ -58,7 +57,7 @@ fn run_with_fault(fault: &str, variant: Variant) -> Result<Json, Exclusion> {
 
 /// Returns parameters under which a correct store loses nothing. Only the leader has data that no other
 /// node can replace, so damage hits a follower.
-fn parameters() -> [(&'static str, Result<Json, Exclusion>); KINDS.len()] {
+fn parameters(fault: FaultKind) -> Result<Json, Exclusion> {
     const FIXED: Exclusion = "the test store has fixed leaders and members";
 
     let on = |node: &str| Ok(json!({ "node": node }));
@@ -70,36 +69,36 @@ fn parameters() -> [(&'static str, Result<Json, Exclusion>); KINDS.len()] {
         "proof": "grep -q stopped /proc/{pid}/status",
     });
 
-    [
-        ("kill", on("leader")),
-        ("stop", on("leader")),
-        ("rolling-restart", Ok(json!({ "down": "200ms" }))),
-        ("upgrade", Ok(json!({ "node": "follower", "to": "copy" }))),
-        ("wipe", on("follower")),
-        ("pause", on("leader")),
-        ("slow", Ok(json!({ "node": "leader", "stopped": "40ms", "running": "20ms" }))),
-        ("stall", Ok(json!({ "node": "leader", "function": "store::replica::" }))),
-        ("promote", Err(FIXED)),
-        ("membership", Err(FIXED)),
-        ("partition", Ok(json!({ "isolate": "leader" }))),
-        ("delay", Ok(json!({ "node": "leader", "by": "10ms" }))),
-        ("bandwidth", Ok(json!({ "node": "leader", "limit": "2kB" }))),
-        ("reset", on("leader")),
-        ("half-open", on("leader")),
-        ("packet", Ok(json!({ "node": "leader", "loss": "10%" }))),
-        ("disk-loss", on("all")),
-        ("disk-torn", on("all")),
-        ("disk-full", on("follower")),
-        ("disk-error", Ok(json!({ "node": "follower", "on": "syncs" }))),
-        ("disk-slow", Ok(json!({ "node": "leader", "by": "10ms" }))),
-        ("disk-flip", on("follower")),
-        ("disk-truncate", on("follower")),
-        ("disk-rollback", Ok(json!({ "node": "follower", "age": "500ms" }))),
-        ("syscall", Ok(json!({ "error": "EIO", "trigger": on_sync }))),
-        ("clock-drift", Ok(json!({ "node": "follower", "rate": "200%" }))),
-        ("clock-jump", Ok(json!({ "node": "follower", "by": "1h" }))),
-        ("clock-strobe", Ok(json!({ "node": "follower", "by": "2s", "period": "10ms" }))),
-        ("task", Ok(json!({ "name": "maintain" }))),
-        ("command", Ok(pause_by_command)),
-    ]
+    match fault {
+        FaultKind::Kill => on("leader"),
+        FaultKind::Stop => on("leader"),
+        FaultKind::RollingRestart => Ok(json!({ "down": "200ms" })),
+        FaultKind::Upgrade => Ok(json!({ "node": "follower", "to": "copy" })),
+        FaultKind::Wipe => on("follower"),
+        FaultKind::Pause => on("leader"),
+        FaultKind::Slow => Ok(json!({ "node": "leader", "stopped": "40ms", "running": "20ms" })),
+        FaultKind::Stall => Ok(json!({ "node": "leader", "function": "store::replica::" })),
+        FaultKind::Promote => Err(FIXED),
+        FaultKind::Membership => Err(FIXED),
+        FaultKind::Partition => Ok(json!({ "isolate": "leader" })),
+        FaultKind::Delay => Ok(json!({ "node": "leader", "by": "10ms" })),
+        FaultKind::Bandwidth => Ok(json!({ "node": "leader", "limit": "2kB" })),
+        FaultKind::Reset => on("leader"),
+        FaultKind::HalfOpen => on("leader"),
+        FaultKind::Packet => Ok(json!({ "node": "leader", "loss": "10%" })),
+        FaultKind::PowerFailure => on("all"),
+        FaultKind::DiskTorn => on("all"),
+        FaultKind::DiskFull => on("follower"),
+        FaultKind::DiskError => Ok(json!({ "node": "follower", "on": "syncs" })),
+        FaultKind::DiskSlow => Ok(json!({ "node": "leader", "by": "10ms" })),
+        FaultKind::DiskFlip => on("follower"),
+        FaultKind::DiskTruncate => on("follower"),
+        FaultKind::DiskRollback => Ok(json!({ "node": "follower", "age": "500ms" })),
+        FaultKind::Syscall => Ok(json!({ "error": "EIO", "trigger": on_sync })),
+        FaultKind::ClockDrift => Ok(json!({ "node": "follower", "rate": "200%" })),
+        FaultKind::ClockJump => Ok(json!({ "node": "follower", "by": "1h" })),
+        FaultKind::ClockStrobe => Ok(json!({ "node": "follower", "by": "2s", "period": "10ms" })),
+        FaultKind::Task => Ok(json!({ "name": "maintain" })),
+        FaultKind::Command => Ok(pause_by_command),
+    }
 }

@@ -4,15 +4,20 @@
 //! verify that the copy has every write that was acknowledged before, and that the store was once
 //! in that state.
 
+use crate::run::Workload;
+use crate::run::load::drive::await_writes;
+use splitbrain_targets::Target;
+use splitbrain_testbed::cluster::Cluster;
 use std::collections::BTreeMap;
 use std::time::Duration;
 
 use anyhow::{Context as _, bail};
 use splitbrain_history::operation::{ClientId, Key, NodeId, Op, Outcome, Value};
 use splitbrain_history::{Micros, Origin};
-use splitbrain_testbed::target::client::backup;
+use splitbrain_record::{Backup, Event};
+use splitbrain_results::secret;
+use splitbrain_targets::client::backup;
 
-use super::ActiveRun;
 use super::load::recorder::Route;
 
 /// The time limit for a backup and its restore, which take seconds even for an empty store.
@@ -21,44 +26,61 @@ const BOUND: Duration = Duration::from_secs(60);
 /// The node on which the backup command runs.
 const OPERATOR: NodeId = NodeId(1);
 
-impl ActiveRun<'_> {
-    /// Backs up the store and records the reads of the restored copy. Returns its number of keys.
-    pub(super) async fn back_up_and_restore(&self) -> anyhow::Result<u64> {
-        let recorder = &self.clients.recorder;
-        let all_data = self.plan.workload.final_reads(&recorder.written_keys(), Default::default());
+/// Makes the planned backup at its time, if there is one, and records the result. The run continues
+/// after a failed backup, because it may still prove a violation.
+pub(super) async fn back_up_under_load(workload: &Workload<'_>) {
+    let Some(at) = workload.plan.backup else { return };
+    tokio::time::sleep(at.duration()).await;
 
-        // Each read needs its own client id, because all are open at the same time.
-        let reads: Vec<(ClientId, Op)> =
-            all_data.into_iter().map(|read| (self.clients.next_id(), read)).collect();
-        for (client, read) in &reads {
-            recorder.invoke(*client, OPERATOR, Origin::Load(Micros(0)), read);
-        }
-
-        let copy = self.restore().await?;
-
-        for (client, read) in &reads {
-            let reply = backup::answer(&copy, read)
-                .with_context(|| format!("a backup cannot serve {read}"))?;
-            recorder.complete(*client, Route::to(OPERATOR), &Outcome::Ok(reply));
-        }
-        Ok(copy.len() as u64)
+    // Without a write there is no backup under load, and the evidence says so.
+    let rest_of_load = workload.plan.duration.duration().saturating_sub(at.duration());
+    if tokio::time::timeout(rest_of_load, await_writes(&workload.clients, 1)).await.is_err() {
+        return;
     }
 
-    /// Runs the backup command, and parses the content of the restored copy from its output.
-    async fn restore(&self) -> anyhow::Result<BTreeMap<Key, Value>> {
-        let line = self.target.description().admin.backup.as_deref();
-        let line = line.context("the target has no `backup`")?;
-        let (status, output) = self.cluster.run_for(OPERATOR, line, BOUND).await?;
-        if status != 0 {
-            bail!("the backup failed with exit code {status}: {output}");
-        }
+    let backup = match back_up_and_restore(workload).await {
+        Ok(keys) => Backup::Restored { keys },
+        Err(error) => Backup::Failed(secret::masked(&format!("{error:#}"))),
+    };
+    workload.events.emit_own(Event::Backup(backup));
+}
 
-        let copy = parse_copy(&output)?;
-        let Some(prefix) = self.target.key_prefix(&self.cluster.topology()) else {
-            return Ok(copy);
-        };
-        Ok(copy.iter().filter_map(|(key, value)| Some((prefix.remove(key)?, *value))).collect())
+/// Backs up the store and records the reads of the restored copy. Returns its number of keys.
+async fn back_up_and_restore(workload: &Workload<'_>) -> anyhow::Result<u64> {
+    let recorder = &workload.clients.recorder;
+    let all_data = workload.plan.workload.final_reads(&recorder.written_keys(), Default::default());
+
+    // Each read needs its own client id, because all are open at the same time.
+    let reads: Vec<(ClientId, Op)> =
+        all_data.into_iter().map(|read| (workload.clients.next_id(), read)).collect();
+    for (client, read) in &reads {
+        recorder.invoke(*client, OPERATOR, Origin::Load(Micros(0)), read);
     }
+
+    let copy = restore(&workload.target, &workload.cluster).await?;
+
+    for (client, read) in &reads {
+        let reply =
+            backup::answer(&copy, read).with_context(|| format!("a backup cannot serve {read}"))?;
+        recorder.complete(*client, Route::to(OPERATOR), &Outcome::Ok(reply));
+    }
+    Ok(copy.len() as u64)
+}
+
+/// Runs the backup command, and parses the content of the restored copy from its output.
+async fn restore(target: &Target, cluster: &Cluster) -> anyhow::Result<BTreeMap<Key, Value>> {
+    let line = target.description().admin.backup.as_deref();
+    let line = line.context("the target has no `backup`")?;
+    let (status, output) = cluster.run_for(OPERATOR, line, BOUND).await?;
+    if status != 0 {
+        bail!("the backup failed with exit code {status}: {output}");
+    }
+
+    let copy = parse_copy(&output)?;
+    let Some(prefix) = target.key_prefix(&cluster.topology()) else {
+        return Ok(copy);
+    };
+    Ok(copy.iter().filter_map(|(key, value)| Some((prefix.remove(key)?, *value))).collect())
 }
 
 /// Parses the output of the backup command, which has a key and its value in each line.

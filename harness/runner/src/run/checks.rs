@@ -1,81 +1,83 @@
 //! Runs the user's checks on the healed cluster, and records how they ended.
 
+use crate::run::Workload;
 use anyhow::Context as _;
 use splitbrain_history::operation::NodeId;
 use splitbrain_record::{CheckEnd, Event, UserCheckRecord};
-use splitbrain_testbed::local::command::TimedOut;
-use splitbrain_testbed::results::{logs, nofollow, secret};
+use splitbrain_results::{logs, nofollow, secret};
+use splitbrain_targets::Target;
+use splitbrain_testbed::cluster::Cluster;
+use splitbrain_testbed::process::TimedOut;
 
-use super::ActiveRun;
 use crate::suite::checks::{Check, CheckSpec};
 
 /// The number of lines of output that an event keeps, and of characters in each.
 const LINES_MAX: usize = 20;
 const LINE_LENGTH_MAX: usize = 300;
 
-impl ActiveRun<'_> {
-    /// Completes the history, and runs the checks one after the other. No operation may follow.
-    pub(super) async fn run_checks(&self) -> anyhow::Result<()> {
-        if self.plan.checks.is_empty() {
-            return Ok(());
-        }
-
-        let recorder = self.clients.recorder.clone();
-        let events = self.events.clone();
-        let written = tokio::task::spawn_blocking(move || recorder.finish().and(events.flush()));
-        written.await?.context("cannot write the history and the events")?;
-
-        for (name, CheckSpec(check)) in &self.plan.checks {
-            let (end, raw_output) = self.run_check(check).await;
-            let output = secret::masked(&raw_output);
-
-            let log = self.directory.path().join(format!("check-{name}.log"));
-            nofollow::write(&log, format!("{output}\n"))
-                .with_context(|| format!("cannot write {}", log.display()))?;
-
-            let record = UserCheckRecord { name: name.clone(), end, output: last_lines(&output) };
-            self.events.emit_own(Event::Check(record));
-        }
-        Ok(())
+/// Completes the history, and runs the checks one after the other. No operation may follow.
+pub(super) async fn run_checks(workload: &Workload<'_>) -> anyhow::Result<()> {
+    if workload.plan.checks.is_empty() {
+        return Ok(());
     }
 
-    /// Runs a check, and returns how it ended and what it printed.
-    async fn run_check(&self, check: &Check) -> (CheckEnd, String) {
-        let error = match self.run_command_of(check).await {
-            Ok((code, output)) => return (CheckEnd::Exited(code), output),
-            Err(error) => error,
-        };
+    let recorder = workload.clients.recorder.clone();
+    let events = workload.events.clone();
+    let written = tokio::task::spawn_blocking(move || recorder.finish().and(events.flush()));
+    written.await?.context("cannot write the history and the events")?;
 
-        match error.downcast::<TimedOut>() {
-            Ok(TimedOut { output, .. }) => {
-                (CheckEnd::Unfinished(format!("killed after {}", check.timeout)), output)
-            }
-            Err(error) => {
-                (CheckEnd::Unfinished(secret::masked(&format!("{error:#}"))), String::new())
-            }
+    for (name, CheckSpec(check)) in &workload.plan.checks {
+        let (end, raw_output) = run_check(&workload.target, &workload.cluster, check).await;
+        let output = secret::masked(&raw_output);
+
+        let log = workload.directory.path().join(format!("check-{name}.log"));
+        nofollow::write(&log, format!("{output}\n"))
+            .with_context(|| format!("cannot write {}", log.display()))?;
+
+        let record = UserCheckRecord { name: name.clone(), end, output: last_lines(&output) };
+        workload.events.emit_own(Event::Check(record));
+    }
+    Ok(())
+}
+
+/// Runs a check, and returns how it ended and what it printed.
+async fn run_check(target: &Target, cluster: &Cluster, check: &Check) -> (CheckEnd, String) {
+    let error = match run_command_of(target, cluster, check).await {
+        Ok((code, output)) => return (CheckEnd::Exited(code), output),
+        Err(error) => error,
+    };
+
+    match error.downcast::<TimedOut>() {
+        Ok(TimedOut { output, .. }) => {
+            (CheckEnd::Unfinished(format!("killed after {}", check.timeout)), output)
         }
+        Err(error) => (CheckEnd::Unfinished(secret::masked(&format!("{error:#}"))), String::new()),
     }
+}
 
-    /// Runs the command of a check, and returns its exit code and output.
-    async fn run_command_of(&self, check: &Check) -> anyhow::Result<(u16, String)> {
-        let topology = self.cluster.topology();
-        let first = NodeId(1);
+/// Runs the command of a check, and returns its exit code and output.
+async fn run_command_of(
+    target: &Target,
+    cluster: &Cluster,
+    check: &Check,
+) -> anyhow::Result<(u16, String)> {
+    let topology = cluster.topology();
+    let first = NodeId(1);
 
-        let run = topology.run_directory();
-        let addresses: Vec<String> = NodeId::first(self.target.nodes())
-            .map(|node| topology.nodes[&node].client.to_string())
-            .collect();
-        let nodes = addresses.join(",");
+    let directory = topology.run_directory();
+    let addresses: Vec<String> = NodeId::first(target.nodes())
+        .map(|node| topology.nodes[&node].client.to_string())
+        .collect();
+    let nodes = addresses.join(",");
 
-        // The user's command may contain `{run}` too.
-        let command = &check.command;
-        let template = format!("env SPLITBRAIN_RUN={{run}} SPLITBRAIN_NODES={nodes} {command}");
-        let line = template.replace("{run}", &run.display().to_string());
-        let argv = self.target.argv(&line, first, &topology)?;
+    // The user's command may contain `{run}` too.
+    let command = &check.command;
+    let template = format!("env SPLITBRAIN_RUN={{run}} SPLITBRAIN_NODES={nodes} {command}");
+    let line = template.replace("{run}", &directory.display().to_string());
+    let argv = target.argv(&line, first, &topology)?;
 
-        let commands = topology.commands.as_ref().context("no command can be run")?;
-        commands.run(&argv, check.timeout.duration()).await
-    }
+    let commands = topology.commands.as_ref().context("no command can be run")?;
+    commands.run(&argv, check.timeout.duration()).await
 }
 
 /// Returns the end of a command's output, without characters that would control a terminal.

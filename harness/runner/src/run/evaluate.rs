@@ -8,8 +8,8 @@ use anyhow::Context as _;
 use splitbrain_history::{History, jsonl};
 use splitbrain_judge::{self as judge, Evaluation};
 use splitbrain_record::{Cause, Event, EventRecord, Phase, RunRecord, RunSetup, json};
-use splitbrain_testbed::results::directory::{RunDirectory, write};
-use splitbrain_testbed::results::{compressed, secret};
+use splitbrain_results::directory::{RunDirectory, write};
+use splitbrain_results::{compressed, secret};
 
 /// Judges a run that has just ended, and writes the minimal history of a violation.
 ///

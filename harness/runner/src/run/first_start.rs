@@ -3,24 +3,32 @@
 //! These faults have their own injector, which ends before the load. A cluster that does not become ready
 //! after one of them counts against the store, not against the environment.
 
+use crate::run::Run;
+use crate::run::injection::inject_plan;
+use crate::run::injection::pending_faults;
+use crate::run::injection::record_ended_faults;
+use crate::run::interrupt::interrupted;
+use crate::run::interrupt::unless_interrupted;
+use crate::run::preflight::preflight;
+use crate::run::ready::await_ready;
 use std::time::Duration;
 
+use splitbrain_config::units::Time;
 use splitbrain_record::{FaultRecord, TargetFailure};
+use splitbrain_results::secret;
 use splitbrain_testbed::Testbed as _;
 use splitbrain_testbed::cluster::BeforeFailed;
-use splitbrain_testbed::config::units::Time;
-use splitbrain_testbed::results::secret;
 use tokio::sync::{oneshot, watch};
 
-use super::{ActiveRun, CleanupState};
-use crate::faults::Injection;
-use crate::faults::schedule::{FaultPlan, Start};
+use super::CleanupState;
 use crate::suite::plan::PlannedRun;
+use splitbrain_faults::Injection;
+use splitbrain_faults::schedule::{FaultPlan, Start};
 
 /// How long a ready cluster may take to reach the call that a trigger still waits for.
 const GRACE: Duration = Duration::from_secs(2);
 
-/// Returns whether the nodes must not start before [`ActiveRun::start_observed`].
+/// Returns whether the nodes must not start before [`start_observed`].
 pub(super) fn is_observed(plan: &PlannedRun) -> bool {
     plan.faults.iter().any(|fault| fault.start.is_in_first_start())
 }
@@ -42,149 +50,150 @@ struct Launch {
     readiness: anyhow::Result<bool>,
 }
 
-impl ActiveRun<'_> {
-    /// Starts the nodes while faults hit their first start, and waits
-    /// until they serve. Returns `false` if there can be no load, because of an interrupt or a failure of
-    /// the store; both are recorded. The faults stay in `unfinished` until they are recorded, because this
-    /// future may be dropped at any `await`.
-    pub(super) async fn start_observed(
-        &self,
-        unfinished: &mut CleanupState,
-    ) -> anyhow::Result<bool> {
-        self.cluster.start_polling().await;
-        let Launch { healed, readiness } = self.launch_under_faults(unfinished).await;
-        healed?;
-        let faults = &mut unfinished.ended_faults;
+/// Starts the nodes while faults hit their first start, and waits
+/// until they serve. Returns `false` if there can be no load, because of an interrupt or a failure of
+/// the store; both are recorded. The faults stay in `unfinished` until they are recorded, because this
+/// future may be dropped at any `await`.
+pub(super) async fn start_observed(
+    run: &Run<'_>,
+    unfinished: &mut CleanupState,
+) -> anyhow::Result<bool> {
+    run.cluster.start_polling().await;
+    let Launch { healed, readiness } = launch_under_faults(run, unfinished).await;
+    healed?;
+    let faults = &mut unfinished.ended_faults;
 
-        let serve = async {
-            // False if the launch has not seen the cluster ready since the last fault ended.
-            let is_ready = readiness?;
-            if !is_ready {
-                self.await_ready().await?;
-            }
-            self.preflight().await
-        };
-        let mut is_serving =
-            if has_failure(faults) { Ok(false) } else { self.unless_interrupted(serve).await };
-
-        // A cluster that does not serve is normally an error of the environment. If a fault has hit it, the
-        // store has failed to recover, which is recorded with the last such fault. But a `before` command gets
-        // only one try, so one that copies the victim's data fails with any store.
-        if let Err(error) = &is_serving
-            && !error.is::<BeforeFailed>()
-            && let Some(fault) = faults.iter_mut().rfind(|fault| fault.in_force.is_some())
-        {
-            fault.failure = Some(never_served(error));
-            is_serving = Ok(false);
+    let serve = async {
+        // False if the launch has not seen the cluster ready since the last fault ended.
+        let is_ready = readiness?;
+        if !is_ready {
+            await_ready(run.first()).await?;
         }
+        preflight(run).await
+    };
+    let mut is_serving = if has_failure(faults) {
+        Ok(false)
+    } else {
+        unless_interrupted(&run.events, &run.interrupt, serve).await
+    };
 
-        // Without a load, the faults of the load never begin, so they are recorded as pending.
-        if !matches!(is_serving, Ok(true)) {
-            faults.extend(self.pending_faults());
-        }
-        self.record_ended_faults(std::mem::take(faults));
-        is_serving
+    // A cluster that does not serve is normally an error of the environment. If a fault has hit it, the
+    // store has failed to recover, which is recorded with the last such fault. But a `before` command gets
+    // only one try, so one that copies the victim's data fails with any store.
+    if let Err(error) = &is_serving
+        && !error.is::<BeforeFailed>()
+        && let Some(fault) = faults.iter_mut().rfind(|fault| fault.in_force.is_some())
+    {
+        fault.failure = Some(never_served(error));
+        is_serving = Ok(false);
     }
 
-    /// Launches the cluster, and at the same time runs the faults that are planned for its first start.
-    /// Leaves their records in `unfinished`.
-    async fn launch_under_faults(&self, unfinished: &mut CleanupState) -> Launch {
-        let injection = self.arm_faults(&mut unfinished.injection).await;
-        let ended_faults = &mut unfinished.ended_faults;
-        let progress = FaultProgress::default();
-        let (launch_guard, launch_ended) = oneshot::channel::<()>();
-
-        let launch = async {
-            // Dropping the guard completes `launch_ended`, however the launch ends.
-            let _guard = launch_guard;
-            self.launch_until_ready(&progress).await
-        };
-        // The faults are healed when they are over, or at the latest when the launch ends. `progress` tells
-        // a launch that is still running about that, so that it can give up after a failure.
-        let end_faults = async {
-            tokio::select! {
-                () = injection.ended() => {}
-                _ = launch_ended => {}
-            }
-            let (faults, healed) = injection.heal_all().await;
-            progress.have_ended.send_replace(true);
-            progress.have_failed.send_replace(healed.is_err() || has_failure(&faults));
-            ended_faults.extend(faults);
-            healed
-        };
-
-        let (readiness, healed) = tokio::join!(launch, end_faults);
-        unfinished.injection = None;
-        Launch { healed, readiness }
+    // Without a load, the faults of the load never begin, so they are recorded as pending.
+    if !matches!(is_serving, Ok(true)) {
+        faults.extend(pending_faults(run.plan));
     }
+    record_ended_faults(&run.events, std::mem::take(faults));
+    is_serving
+}
 
-    /// Starts the injector of the first start, and waits until each fault has set its breakpoint, so that
-    /// it misses no system call of a node. The injection is kept in `slot`.
-    async fn arm_faults<'s>(&self, slot: &'s mut Option<Injection>) -> &'s mut Injection {
-        let plan = self.first_start_plan();
-        let breakpoints = self.cluster.breakpoints();
-        let expected = breakpoints.map_or(0, |set| set.count() + plan.faults.len());
+/// Launches the cluster, and at the same time runs the faults that are planned for its first start.
+/// Leaves their records in `unfinished`.
+async fn launch_under_faults(run: &Run<'_>, unfinished: &mut CleanupState) -> Launch {
+    let injection = arm_faults(run, &mut unfinished.injection).await;
+    let ended_faults = &mut unfinished.ended_faults;
+    let progress = FaultProgress::default();
+    let (launch_guard, launch_ended) = oneshot::channel::<()>();
 
-        let injection = slot.insert(self.inject_plan(&plan));
-        while breakpoints.is_some_and(|set| set.count() < expected) {
-            tokio::time::sleep(Duration::from_millis(1)).await;
-        }
-        injection
-    }
-
-    /// Launches the nodes, and waits until they are ready. Returns whether that was after the end of all
-    /// faults, so that it still holds.
-    async fn launch_until_ready(&self, progress: &FaultProgress) -> anyhow::Result<bool> {
-        self.cluster.launch(self.given_up(progress)).await?;
+    let launch = async {
+        // Dropping the guard completes `launch_ended`, however the launch ends.
+        let _guard = launch_guard;
+        launch_until_ready(run, &progress).await
+    };
+    // The faults are healed when they are over, or at the latest when the launch ends. `progress` tells
+    // a launch that is still running about that, so that it can give up after a failure.
+    let end_faults = async {
         tokio::select! {
-            ready = self.await_ready() => ready?,
-            () = self.given_up(progress) => return Ok(false),
+            () = injection.ended() => {}
+            _ = launch_ended => {}
         }
+        let (faults, healed) = injection.heal_all().await;
+        progress.have_ended.send_replace(true);
+        progress.have_failed.send_replace(healed.is_err() || has_failure(&faults));
+        ended_faults.extend(faults);
+        healed
+    };
 
-        let have_faults_ended = *progress.have_ended.borrow();
-        if !have_faults_ended {
-            self.provoke_remaining_faults(progress).await;
-        }
-        Ok(have_faults_ended)
+    let (readiness, healed) = tokio::join!(launch, end_faults);
+    unfinished.injection = None;
+    Launch { healed, readiness }
+}
+
+/// Starts the injector of the first start, and waits until each fault has set its breakpoint, so that
+/// it misses no system call of a node. The injection is kept in `slot`.
+async fn arm_faults<'s>(run: &Run<'_>, slot: &'s mut Option<Injection>) -> &'s mut Injection {
+    let plan = first_start_plan(run);
+    let breakpoints = run.cluster.breakpoints();
+    let expected = breakpoints.map_or(0, |set| set.count() + plan.faults.len());
+
+    let injection = slot.insert(inject_plan(run, &plan));
+    while breakpoints.is_some_and(|set| set.count() < expected) {
+        tokio::time::sleep(Duration::from_millis(1)).await;
+    }
+    injection
+}
+
+/// Launches the nodes, and waits until they are ready. Returns whether that was after the end of all
+/// faults, so that it still holds.
+async fn launch_until_ready(run: &Run<'_>, progress: &FaultProgress) -> anyhow::Result<bool> {
+    run.cluster.launch(given_up(&run.interrupt, progress)).await?;
+    tokio::select! {
+        ready = await_ready(run.first()) => ready?,
+        () = given_up(&run.interrupt, progress) => return Ok(false),
     }
 
-    /// Gives the faults that still wait for their system call a last chance, by writing to the store.
-    /// Some stores create their files at the first write.
-    async fn provoke_remaining_faults(&self, progress: &FaultProgress) {
-        let mut have_ended = progress.have_ended.subscribe();
-        let last_chance = async {
-            // A fault may make this preflight fail.
-            self.preflight().await.ok();
-            tokio::time::sleep(GRACE).await;
-        };
+    let have_faults_ended = *progress.have_ended.borrow();
+    if !have_faults_ended {
+        provoke_remaining_faults(run, progress).await;
+    }
+    Ok(have_faults_ended)
+}
 
-        tokio::select! {
-            _ = have_ended.wait_for(|have_ended| *have_ended) => {}
-            () = last_chance => {}
-            () = self.given_up(progress) => {}
+/// Gives the faults that still wait for their system call a last chance, by writing to the store.
+/// Some stores create their files at the first write.
+async fn provoke_remaining_faults(run: &Run<'_>, progress: &FaultProgress) {
+    let mut have_ended = progress.have_ended.subscribe();
+    let last_chance = async {
+        // A fault may make this preflight fail.
+        preflight(run).await.ok();
+        tokio::time::sleep(GRACE).await;
+    };
+
+    tokio::select! {
+        _ = have_ended.wait_for(|have_ended| *have_ended) => {}
+        () = last_chance => {}
+        () = given_up(&run.interrupt, progress) => {}
+    }
+}
+
+/// Waits until the launch is pointless, because of an interrupt or a failure in a fault.
+async fn given_up(interrupt: &watch::Receiver<bool>, progress: &FaultProgress) {
+    let mut have_failed = progress.have_failed.subscribe();
+    tokio::select! {
+        () = interrupted(interrupt) => {}
+        _ = have_failed.wait_for(|have_failed| *have_failed) => {}
+    }
+}
+
+fn first_start_plan(run: &Run<'_>) -> FaultPlan {
+    let mut plan = run.plan.fault_plan();
+    plan.faults.retain(|fault| fault.start.is_in_first_start());
+    for fault in &mut plan.faults {
+        // The wait ends with the start, whose length has its own limits.
+        if let Start::When { at_most, .. } = &mut fault.start {
+            *at_most = Time::MAX;
         }
     }
-
-    /// Waits until the launch is pointless, because of an interrupt or a failure in a fault.
-    async fn given_up(&self, progress: &FaultProgress) {
-        let mut have_failed = progress.have_failed.subscribe();
-        tokio::select! {
-            () = self.interrupted() => {}
-            _ = have_failed.wait_for(|have_failed| *have_failed) => {}
-        }
-    }
-
-    fn first_start_plan(&self) -> FaultPlan {
-        let mut plan = self.plan.fault_plan();
-        plan.faults.retain(|fault| fault.start.is_in_first_start());
-        for fault in &mut plan.faults {
-            // The wait ends with the start, whose length has its own limits.
-            if let Start::When { at_most, .. } = &mut fault.start {
-                *at_most = Time::MAX;
-            }
-        }
-        plan
-    }
+    plan
 }
 
 /// Returns whether the store has failed in one of these faults.

@@ -7,9 +7,9 @@ use std::os::unix::net::{SocketAddr, UnixDatagram};
 use std::time::Duration;
 
 use anyhow::{Context as _, ensure};
+use splitbrain_targets::description::Description;
 use splitbrain_testbed::Placement;
-use splitbrain_testbed::ssh::HostName;
-use splitbrain_testbed::target::description::Description;
+use splitbrain_testbed::host::ssh::HostName;
 use tokio::sync::watch;
 
 const RETRY_INTERVAL: Duration = Duration::from_millis(200);

@@ -14,10 +14,13 @@ pub mod batch;
 pub mod by_hand;
 mod checks;
 mod commands;
+mod context;
 pub mod evaluate;
 mod first_start;
 mod fixed_ports;
 pub mod images;
+mod injection;
+mod interrupt;
 mod load;
 mod observers;
 mod owners;
@@ -25,39 +28,36 @@ mod phases;
 pub mod pool;
 mod preflight;
 pub mod probe;
+mod ready;
 pub mod recording;
 mod setup;
 mod tolerated;
 
+use crate::run::phases::run_and_stop;
 use std::sync::Arc;
 
 use anyhow::Context as _;
-use parking_lot::Mutex;
-use splitbrain_history::operation::Op;
 use splitbrain_history::{Header, History, Micros, Operations};
-use splitbrain_record::{Event, FaultRecord, Phase, RunSetup};
+use splitbrain_record::{Event, Phase, RunSetup};
 use splitbrain_workloads::WorkloadSpec;
 use tokio::sync::watch;
 
 use self::by_hand::{ByHand, Prompt};
 use self::commands::CommandLoad;
+use self::context::{CleanupState, Run, Workload};
 use self::fixed_ports::PortLock;
-use self::load::SharedGenerator;
-use self::load::clients::ClientPool;
 use self::pool::panics;
 use self::recording::{Listener, Recording};
 pub use self::setup::{not_applicable, setup};
+use splitbrain_results::directory::RunDirectory;
+use splitbrain_results::{secret, space};
+use splitbrain_targets::Target;
 use splitbrain_testbed::Replacement;
 use splitbrain_testbed::clock::Clock;
 use splitbrain_testbed::cluster::Cluster;
-use splitbrain_testbed::events::EventLog;
-use splitbrain_testbed::local::process::Processes;
-use splitbrain_testbed::local::sandbox::with_outer_paths;
-use splitbrain_testbed::results::directory::RunDirectory;
-use splitbrain_testbed::results::{secret, space};
-use splitbrain_testbed::target::Target;
+use splitbrain_testbed::linux::sandbox::with_outer_paths;
+use splitbrain_testbed::process::Processes;
 
-use crate::faults::Injection;
 use crate::suite::plan::PlannedRun;
 
 /// The resources of a run.
@@ -93,7 +93,7 @@ pub async fn execute(
 
     let (recording, started) = begin(&plans, Some(setup), context).await?;
     let result = match started {
-        Ok(run) => run.run_and_stop().await,
+        Ok(run) => run_and_stop(&run).await,
         // An interrupt makes the start fail, which is no error of the cluster.
         Err(_) if *interrupt.borrow() => {
             recording.events.emit(Event::Interrupted);
@@ -121,7 +121,7 @@ async fn begin<'a>(
     plans: &'a [PlannedRun],
     setup: Option<RunSetup>,
     context: RunContext,
-) -> anyhow::Result<(Recording, anyhow::Result<ActiveRun<'a>>)> {
+) -> anyhow::Result<(Recording, anyhow::Result<Run<'a>>)> {
     let RunContext { target, processes, directory, listener, interrupt, prompt } = context;
     let (plan, further_plans) = plans.split_first().expect("a run has a workload");
     // If faults hit the first start, or the nodes start from a crash image, they are launched only later.
@@ -157,20 +157,32 @@ async fn begin<'a>(
         Err(error) => return Ok((recording, Err(error))),
     };
 
-    // Each workload has its own `ActiveRun` on the same cluster, and the first one owns the others.
-    let mut alongside = Vec::new();
-    for (plan, recording) in further_plans.iter().zip(&recording.alongside) {
-        alongside.push(ActiveRun::new(plan, recording, &target, &cluster, clock, &interrupt));
+    let mut workloads = Vec::new();
+    for (plan, recording) in
+        plans.iter().zip(std::iter::once(&recording).chain(&recording.alongside))
+    {
+        workloads.push(Workload::new(plan, recording, &target, &cluster, clock, &interrupt));
     }
-    let first = ActiveRun::new(plan, &recording, &target, &cluster, clock, &interrupt);
-    let mut run = ActiveRun { alongside, by_hand: prompt.map(ByHand::new), _ports: ports, ..first };
-
     if let WorkloadSpec::Commands(spec) = &plan.workload {
-        match CommandLoad::new(spec, &run) {
-            Ok(commands) => run.commands = Some(commands),
+        match CommandLoad::new(spec, &workloads[0]) {
+            Ok(commands) => workloads[0].commands = Some(commands),
             Err(error) => return Ok((recording, cluster.stop().await.and(Err(error)))),
         }
     }
+
+    let (events, by_hand) = (recording.events.clone(), prompt.map(ByHand::new));
+    let run = Run {
+        plan,
+        target,
+        clock,
+        events,
+        directory,
+        interrupt,
+        cluster,
+        workloads,
+        by_hand,
+        _ports: ports,
+    };
     Ok((recording, Ok(run)))
 }
 
@@ -219,7 +231,7 @@ fn record_setups(
 }
 
 /// Locks the fixed ports, and starts the cluster. If its first start `is_observed`, the cluster is only
-/// created, and [`ActiveRun::start_observed`] launches the nodes.
+/// created, and [`first_start::start_observed`] launches the nodes.
 async fn start_cluster(
     plan: &PlannedRun,
     target: &Arc<Target>,
@@ -261,88 +273,5 @@ fn header(plan: &PlannedRun, target: &Target) -> Header {
         consistency: plan.consistency,
         without_clients: without_clients.map(|(node, _)| node).collect(),
         ..Header::new(plan.workload.kind(), target.nodes())
-    }
-}
-
-/// A run whose cluster has been started, with the state of one workload.
-struct ActiveRun<'a> {
-    plan: &'a PlannedRun,
-    target: Arc<Target>,
-    clock: Clock,
-    events: Arc<EventLog>,
-    directory: RunDirectory,
-    interrupt: watch::Receiver<bool>,
-    cluster: Arc<Cluster>,
-    clients: Arc<ClientPool>,
-    generator: SharedGenerator,
-    /// `Some` if the workload is the user's own.
-    commands: Option<CommandLoad>,
-    /// A write of the preflight, to a key outside the workload.
-    scratch_write: Mutex<Option<Op>>,
-    /// The other workloads on the same cluster. Empty except in the run that drives the phases.
-    alongside: Vec<ActiveRun<'a>>,
-    /// `Some` if commands at a prompt take the place of the load.
-    by_hand: Option<ByHand>,
-    /// Keeps other runs from using the fixed ports of the cluster.
-    _ports: Vec<PortLock>,
-}
-
-/// The state that must be wound up if an error cancels the phases.
-#[derive(Default)]
-struct CleanupState {
-    /// The faults of the first start or of the load, until they are healed.
-    injection: Option<Injection>,
-    /// The faults of the first start that have ended. They are recorded only once it is known whether the
-    /// cluster serves after them.
-    ended_faults: Vec<FaultRecord>,
-    /// Whether the load has begun, and its end is not yet recorded.
-    is_under_load: bool,
-}
-
-impl<'a> ActiveRun<'a> {
-    /// Creates the state of the workload of `plan`, which writes to `recording`.
-    fn new(
-        plan: &'a PlannedRun,
-        recording: &Recording,
-        target: &Arc<Target>,
-        cluster: &Arc<Cluster>,
-        clock: Clock,
-        interrupt: &watch::Receiver<bool>,
-    ) -> Self {
-        let recorder = recording.recorder.clone();
-        let timeout = plan.timeout.duration();
-        let clients = ClientPool::new(target.clone(), cluster.clone(), recorder, timeout);
-
-        ActiveRun {
-            plan,
-            target: target.clone(),
-            clock,
-            events: recording.events.clone(),
-            directory: recording.directory.clone(),
-            interrupt: interrupt.clone(),
-            cluster: cluster.clone(),
-            clients: Arc::new(clients),
-            generator: Arc::new(Mutex::new(plan.workload.generator(plan.seed))),
-            scratch_write: Mutex::default(),
-            alongside: Vec::new(),
-            by_hand: None,
-            commands: None,
-            _ports: Vec::new(),
-        }
-    }
-
-    /// Returns the workloads that record a history.
-    fn built_in_workloads(&self) -> impl Iterator<Item = &ActiveRun<'a>> {
-        self.workloads().filter(|workload| workload.commands.is_none())
-    }
-
-    /// Returns the workload that the live check, the backup and the faults' conditions observe.
-    fn observed(&self) -> &ActiveRun<'a> {
-        self.built_in_workloads().next().unwrap_or(self)
-    }
-
-    /// Returns this workload, and then those that run alongside it.
-    fn workloads(&self) -> impl Iterator<Item = &ActiveRun<'a>> {
-        std::iter::once(self).chain(&self.alongside)
     }
 }

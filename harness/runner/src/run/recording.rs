@@ -7,9 +7,9 @@ use anyhow::Context as _;
 use futures_util::future::join_all;
 use splitbrain_history::{History, Micros};
 use splitbrain_record::{Event, EventRecord, Phase, RunSetup};
+use splitbrain_results::directory::RunDirectory;
 use splitbrain_testbed::clock::Clock;
 use splitbrain_testbed::events::{EventLog, Subscription};
-use splitbrain_testbed::results::directory::RunDirectory;
 use tokio::task::JoinHandle;
 
 use super::load::recorder::Recorder;

@@ -6,10 +6,10 @@ use chrono::{SecondsFormat, Utc};
 use splitbrain_history::operation::{Capability, NodeId};
 use splitbrain_judge as judge;
 use splitbrain_record::{Check, Day, RunSetup, TargetRecord};
+use splitbrain_targets::description::Description;
+use splitbrain_targets::{COMMANDS, Target};
 use splitbrain_testbed::Placement;
 use splitbrain_testbed::clock::micros;
-use splitbrain_testbed::target::description::Description;
-use splitbrain_testbed::target::{COMMANDS, Target};
 use splitbrain_workloads::WorkloadSpec;
 
 use super::audit;

@@ -3,6 +3,9 @@
 //! The judge says which crashes those are. We restart such a node once, as a service manager would. If it
 //! crashes again, the rest of the cluster must carry on without it.
 
+use crate::suite::plan::PlannedRun;
+use splitbrain_testbed::cluster::Cluster;
+use splitbrain_testbed::events::EventLog;
 use std::collections::BTreeSet;
 
 use splitbrain_history::operation::NodeId;
@@ -10,56 +13,60 @@ use splitbrain_judge::ongoing;
 use splitbrain_record::{Event, TargetFailure};
 use splitbrain_testbed::{NodeChange, Testbed as _};
 
-use super::ActiveRun;
+/// Records which nodes have logged the `log` of a known bug.
+pub(super) async fn record_known_bugs(
+    plan: &PlannedRun,
+    cluster: &Cluster,
+    events: &EventLog,
+) -> anyhow::Result<()> {
+    let texts = BTreeSet::from_iter(plan.known.iter().filter_map(|bug| bug.log.as_ref()));
+    if texts.is_empty() {
+        return Ok(());
+    }
 
-impl ActiveRun<'_> {
-    /// Records which nodes have logged the `log` of a known bug.
-    pub(super) async fn record_known_bugs(&self) -> anyhow::Result<()> {
-        let texts = BTreeSet::from_iter(self.plan.known.iter().filter_map(|bug| bug.log.as_ref()));
-        if texts.is_empty() {
-            return Ok(());
-        }
-
-        self.cluster.fetch_logs().await?;
-        for node in self.cluster.all_processes() {
-            for text in &texts {
-                for start in self.cluster.starts_that_logged(node, text).await {
-                    let event = Event::KnownBugLogged { node, start, text: text.to_string() };
-                    if !self.events.contains(&event) {
-                        self.events.emit(event);
-                    }
+    cluster.fetch_logs().await?;
+    for node in cluster.all_processes() {
+        for text in &texts {
+            for start in cluster.starts_that_logged(node, text).await {
+                let event = Event::KnownBugLogged { node, start, text: text.to_string() };
+                if !events.contains(&event) {
+                    events.emit(event);
                 }
             }
         }
-        Ok(())
     }
+    Ok(())
+}
 
-    /// Restarts the nodes that are down after a tolerated crash.
-    pub(super) async fn restart_tolerated_nodes(&self) -> anyhow::Result<()> {
-        self.record_known_bugs().await?;
-        for node in ongoing::tolerably_down(&self.events.records()) {
-            // If the node crashes again, that is an event like any other crash.
-            if let Err(error) = self.cluster.change(node, NodeChange::Restart).await
-                && !error.is::<TargetFailure>()
-            {
-                return Err(error);
-            }
+/// Restarts the nodes that are down after a tolerated crash.
+pub(super) async fn restart_tolerated_nodes(
+    plan: &PlannedRun,
+    cluster: &Cluster,
+    events: &EventLog,
+) -> anyhow::Result<()> {
+    record_known_bugs(plan, cluster, events).await?;
+    for node in ongoing::tolerably_down(&events.records()) {
+        // If the node crashes again, that is an event like any other crash.
+        if let Err(error) = cluster.change(node, NodeChange::Restart).await
+            && !error.is::<TargetFailure>()
+        {
+            return Err(error);
         }
-        Ok(())
     }
+    Ok(())
+}
 
-    /// Returns the nodes that the rest of the run goes on without.
-    pub(super) fn retired_nodes(&self) -> BTreeSet<NodeId> {
-        ongoing::retired_nodes(&self.events.records())
-    }
+/// Returns the nodes that the rest of the run goes on without.
+pub(super) fn retired_nodes(events: &EventLog) -> BTreeSet<NodeId> {
+    ongoing::retired_nodes(&events.records())
+}
 
-    /// Returns the members that are down, although the run needs them.
-    pub(super) async fn missing_nodes(&self) -> Vec<NodeId> {
-        let mut exited = self.cluster.exited_nodes().await;
-        if !exited.is_empty() {
-            let retired = self.retired_nodes();
-            exited.retain(|node| !retired.contains(node));
-        }
-        exited
+/// Returns the members that are down, although the run needs them.
+pub(super) async fn missing_nodes(cluster: &Cluster, events: &EventLog) -> Vec<NodeId> {
+    let mut exited = cluster.exited_nodes().await;
+    if !exited.is_empty() {
+        let retired = retired_nodes(events);
+        exited.retain(|node| !retired.contains(node));
     }
+    exited
 }

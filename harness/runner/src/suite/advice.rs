@@ -1,10 +1,10 @@
 //! Advice on the errors that are typical of suites. It refines the general advice of `config`.
 
+use splitbrain_config::{Advice, ErrorKind, Expected, Failure, Path, Repair, Step};
 use splitbrain_history::verdict::AnomalyKind;
 use splitbrain_record::Metric;
-use splitbrain_testbed::config::{Advice, ErrorKind, Expected, Failure, Path, Repair, Step};
 
-use crate::faults::KINDS;
+use splitbrain_faults::KINDS;
 
 /// Help for a missing key, by that key.
 #[rustfmt::skip]
@@ -14,7 +14,7 @@ const MISSING: [(&str, &str); 5] = [
     ("workload", "for example, add `workload: register`; `splitbrain list workloads` lists them"),
     ("name", "for example, add `name: leader-killed`"),
     ("suite", "start the file with the suite's name, such as `suite: failover`"),
-    ("runs", "add `runs:` and below it `- name: first`, `workload: register`, and its `faults`"),
+    ("tests", "add `tests:` and below it `- name: first`, `workload: register`, and its `faults`"),
 ];
 
 /// Help for a value of the wrong type, by its key.
@@ -191,7 +191,7 @@ fn proper_place(failure: &Failure<'_>, key: &str) -> Option<String> {
     // The paths are looked up in the schema. There, index 0 stands for any item of a list, and the target
     // `store` and the fault `kill` serve as typical ones.
     let allows_key = |path: &Path| failure.schema.at(path).keys().contains(&key);
-    let run = Path::from_keys(&["runs"]).index(0);
+    let run = Path::from_keys(&["tests"]).index(0);
     let fault = run.key("faults").index(0);
 
     let workload = workload_at(failure).unwrap_or_default();
@@ -203,7 +203,7 @@ fn proper_place(failure: &Failure<'_>, key: &str) -> Option<String> {
             Path::from_keys(&["target", "store"]),
             "to the target, as in `target: { store: { nodes: 3 } }`",
         ),
-        (run.clone(), "in a test, which starts with `- name: ` under `runs`"),
+        (run.clone(), "in a test, which starts with `- name: ` under `tests`"),
         (fault.clone(), "under a test's `faults`, after `- `"),
         (run.key("gates"), "under a test's `gates`"),
         (fault.key("kill"), "in a fault, as in `kill: { node: leader, at: 2s, for: 1s }`"),

@@ -6,8 +6,8 @@
 use std::collections::BTreeMap;
 
 use splitbrain_record::Purpose;
-use splitbrain_testbed::target::KnownTargets;
-use splitbrain_testbed::target::loading::spec::TargetSpec;
+use splitbrain_targets::KnownTargets;
+use splitbrain_targets::loading::TargetSpec;
 
 use super::Suite;
 use super::gates::Gates;
@@ -30,7 +30,7 @@ pub(super) struct Prediction {
 impl Prediction {
     /// Returns the prediction for each run of a suite that `--set` has not changed yet.
     pub(super) fn of_runs(suite: &Suite, kinds: &KnownTargets) -> Vec<Option<Prediction>> {
-        let predictions = suite.runs.iter().map(|run| {
+        let predictions = suite.tests.iter().map(|run| {
             let own = run.target.as_ref().or(suite.target.as_ref())?.with_defaults(kinds);
             let safe = run.control.as_ref().unwrap_or(&own).with_defaults(kinds);
             // Another store or a single server is no setting to recommend.

@@ -7,8 +7,8 @@ use schemars::JsonSchema;
 use serde::de::value::MapAccessDeserializer;
 use serde::de::{MapAccess, Visitor};
 use serde::{Deserialize, Deserializer, Serialize};
-use splitbrain_testbed::config::Either;
-use splitbrain_testbed::config::units::Time;
+use splitbrain_config::Either;
+use splitbrain_config::units::Time;
 
 use super::limits;
 

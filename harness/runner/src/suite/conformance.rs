@@ -3,11 +3,10 @@
 //!
 //! One healthy node is rarely wrong, so an anomaly in this suite points to the driver.
 
-use splitbrain_testbed::config;
-use splitbrain_testbed::target::KnownTargets;
-use splitbrain_testbed::target::description::Description;
-use splitbrain_testbed::target::description::conformance::Configuration;
-use splitbrain_testbed::target::loading::spec::TargetSpec;
+use splitbrain_targets::KnownTargets;
+use splitbrain_targets::description::Configuration;
+use splitbrain_targets::description::Description;
+use splitbrain_targets::loading::TargetSpec;
 
 use super::validate::validate;
 use super::{Run, Suite};
@@ -21,9 +20,9 @@ use super::{Run, Suite};
 /// If a configuration names an unknown or unsupported load, or has invalid settings.
 pub fn suite(target: &TargetSpec, kinds: &KnownTargets) -> Result<Suite, String> {
     let (mut suite, _) =
-        config::parse::<Suite>("conformance.yaml", include_str!("conformance.yaml"))
+        splitbrain_config::parse::<Suite>("conformance.yaml", include_str!("conformance.yaml"))
             .expect("the embedded suite is well-formed");
-    let loads = std::mem::take(&mut suite.runs);
+    let loads = std::mem::take(&mut suite.tests);
     let kind = target.kind_in(kinds).ok_or_else(|| format!("unknown target `{}`", target.kind))?;
 
     for (number, configuration) in (1..).zip(kind.configurations()) {
@@ -36,7 +35,7 @@ pub fn suite(target: &TargetSpec, kinds: &KnownTargets) -> Result<Suite, String>
         let description = kind.with(&configured.with_defaults(kinds).all_settings())?;
 
         for load in select(&loads, &configuration, &description)? {
-            suite.runs.push(Run {
+            suite.tests.push(Run {
                 name: format!("{number}-{}", load.name),
                 target: Some(configured.clone()),
                 consistency: load.consistency.or(configuration.consistency),
@@ -88,7 +87,7 @@ mod tests {
         let description = Description::parse(&format!("run: kv\n{description}")).unwrap();
         let kinds = KnownTargets::default();
         let target = TargetSpec::named("").with_description(description, &kinds);
-        suite(&target, &kinds).map(|suite| suite.runs)
+        suite(&target, &kinds).map(|suite| suite.tests)
     }
 
     #[test]

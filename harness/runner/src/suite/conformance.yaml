@@ -1,7 +1,7 @@
 # The loads of the conformance test. Each makes many clients use the same few keys at once.
 suite: conformance
 defaults: { clients: 12, rate: max, duration: 2s, timeout: 2s }
-runs:
+tests:
   - { name: register, workload: { register: { keys: 2, compare-and-sets: 0 } } }
   # Clients race to create each key, where the store has no row or document to lock yet.
   - { name: compare-and-set, workload: { register: { keys: 16, reads: 20, compare-and-sets: 60 } }, clients: 32 }

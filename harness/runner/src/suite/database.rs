@@ -1,11 +1,11 @@
 //! The suite of `run STORE --url URL`, for a database that the user already runs.
 
 use serde_json::{Value as Json, json};
-use splitbrain_testbed::config::embedded;
-use splitbrain_testbed::config::units::Time;
-use splitbrain_testbed::target::KnownTargets;
-use splitbrain_testbed::target::description::to_json;
-pub use splitbrain_testbed::target::loading::by_url::description;
+use splitbrain_config::units::Time;
+use splitbrain_targets::KnownTargets;
+use splitbrain_targets::description::to_json;
+use splitbrain_targets::embedded;
+pub use splitbrain_targets::loading::by_url::description;
 
 use super::Suite;
 
@@ -82,7 +82,7 @@ pub fn suite(test: &Test, kinds: &KnownTargets) -> Result<Suite, String> {
         run["workload"] = json!({ "commands": { "in": directory } });
     }
 
-    let suite = json!({ "suite": test.store, "target": target(test)?, "runs": [run] });
+    let suite = json!({ "suite": test.store, "target": target(test)?, "tests": [run] });
 
     super::parse("--url", &super::write(&suite, &[]), kinds).map_err(|error| error.to_string())
 }

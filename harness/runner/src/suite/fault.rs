@@ -9,10 +9,10 @@ use schemars::{JsonSchema, Schema, SchemaGenerator, json_schema};
 use serde::de::{DeserializeSeed, Error, MapAccess, SeqAccess, Visitor};
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use serde_json::{Map, Value as Json, json};
-use splitbrain_testbed::config::from_json;
+use splitbrain_config::from_json;
 
-use crate::faults::schedule::Schedule;
-use crate::faults::{AnyFault, KINDS};
+use splitbrain_faults::schedule::Schedule;
+use splitbrain_faults::{AnyFault, KINDS};
 
 /// A fault and its schedule.
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -10,9 +10,9 @@ use schemars::{JsonSchema, Schema, SchemaGenerator, json_schema};
 use serde::de::{Error, MapAccess, Visitor};
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use serde_json::json;
+use splitbrain_config::units::{Percent, Time};
 use splitbrain_history::Micros;
 use splitbrain_record::{Bound, Comparison, Gate, Metric};
-use splitbrain_testbed::config::units::{Percent, Time};
 
 /// The gates of a run, at most one for each metric.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]

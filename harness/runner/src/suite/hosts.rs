@@ -2,11 +2,11 @@
 
 use std::collections::BTreeSet;
 
-use splitbrain_testbed::target::description::Description;
-use splitbrain_testbed::target::template;
+use splitbrain_targets::description::Description;
+use splitbrain_targets::template;
 
 use super::plan::PlannedRun;
-use crate::faults::Feature;
+use splitbrain_faults::Feature;
 
 /// The placeholders for the paths of a node.
 const PATHS: [&str; 3] = ["folder", "data", "log"];
@@ -93,14 +93,14 @@ fn reads_node_files(command: &str, description: &Description) -> bool {
 #[cfg(test)]
 mod tests {
     use splitbrain_history::seed::Seed;
-    use splitbrain_testbed::target::KnownTargets;
+    use splitbrain_targets::KnownTargets;
 
     use crate::suite::{self, plan};
 
     fn refusal(hosts: &str, target: &str, run: &str) -> Option<String> {
         let text = format!(
             "suite: s\nhosts: [{hosts}]\ntarget: {{ driver: cat, can: [atomic-list], {target} }}\n\
-             runs: [{{ name: r, workload: set, {run} }}]\n"
+             tests: [{{ name: r, workload: set, {run} }}]\n"
         );
         let kinds = KnownTargets::default();
         let suite = suite::parse("s.yaml", &text, &kinds).unwrap();

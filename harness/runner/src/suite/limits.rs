@@ -1,6 +1,6 @@
 //! The defaults and limits of a suite. A test compares them with docs/reference/suites.md.
 
-use splitbrain_testbed::config::units::{Rate, Time};
+use splitbrain_config::units::{Rate, Time};
 
 /// The default number of clients: three or four for each of three nodes.
 pub const CLIENTS: u16 = 10;

@@ -4,7 +4,7 @@
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use serde_with::skip_serializing_none;
-use splitbrain_testbed::config::units::Time;
+use splitbrain_config::units::Time;
 
 use super::fault::FaultSpec;
 
@@ -20,7 +20,7 @@ pub struct Mix {
     /// to twice this.
     pub pause: Time,
     /// The number of faults to draw, from 1 to 1000. There are fewer if the load ends first.
-    #[serde(rename = "at-most", alias = "at_most")]
+    #[serde(rename = "at-most")]
     pub at_most: u16,
     /// Recurring windows without any fault.
     pub quiet: Option<Quiet>,

@@ -40,19 +40,18 @@ use std::collections::BTreeSet;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use serde_with::skip_serializing_none;
+use splitbrain_config::units::{Rate, Time};
+use splitbrain_config::{Document, DocumentError, Either, Format, Node, Path, Step, is_default};
 use splitbrain_history::level::{Conflicts, Level};
 use splitbrain_history::operation::Capability;
 use splitbrain_history::seed::Seed;
 use splitbrain_record::{Expect, KnownBug, Requirement, Symptom};
-use splitbrain_testbed::config::units::{Rate, Time};
-use splitbrain_testbed::config::{
-    Document, DocumentError, Either, Format, Node, Path, Step, embedded, is_default,
-};
-use splitbrain_testbed::ssh::HostName;
-use splitbrain_testbed::target::KnownTargets;
-use splitbrain_testbed::target::description::Description;
-use splitbrain_testbed::target::loading::like;
-use splitbrain_testbed::target::loading::spec::{DEFAULT_NODES, TargetSpec};
+use splitbrain_targets::KnownTargets;
+use splitbrain_targets::description::Description;
+use splitbrain_targets::embedded;
+use splitbrain_targets::loading::like;
+use splitbrain_targets::loading::{DEFAULT_NODES, TargetSpec};
+use splitbrain_testbed::host::ssh::HostName;
 use splitbrain_workloads::WorkloadSpec;
 
 use checks::Checks;
@@ -62,7 +61,7 @@ use mix::Mix;
 use regions::Regions;
 use stop::Stop;
 
-pub use splitbrain_testbed::config::write;
+pub use splitbrain_config::write;
 
 /// The version of the suite format that this build reads and writes.
 pub const FORMAT_VERSION: u32 = 1;
@@ -104,7 +103,7 @@ pub struct Suite {
     #[serde(default, rename = "require-assertions", skip_serializing_if = "BTreeSet::is_empty")]
     pub require_assertions: BTreeSet<String>,
     /// The tests, at most 200, in execution order.
-    pub runs: Vec<Run>,
+    pub tests: Vec<Run>,
 }
 
 fn format_version() -> u32 {
@@ -190,16 +189,18 @@ pub struct Run {
     /// Whether a fault waits until all faults with an earlier time have begun or were skipped; `false`
     /// by default. `replay` writes this key into its plan.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
-    #[serde(rename = "in-order", alias = "in_order")]
+    #[serde(rename = "in-order")]
+    #[schemars(skip)]
     pub in_order: bool,
     /// Whether the test can pass if only some of its faults had an effect. A search sets this in its plans, and
     /// counts only those faults as tested.
     #[serde(default, rename = "optional-faults", skip_serializing_if = "std::ops::Not::not")]
+    #[schemars(skip)]
     pub optional_faults: bool,
     /// Whether all files are synced before the load, so that no power failure loses what the first
     /// start wrote; `true` by default.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[serde(rename = "sync-before-load", alias = "sync_before_load")]
+    #[serde(rename = "sync-before-load")]
     pub sync_before_load: Option<bool>,
     /// Thresholds on measured values, such as `recovery: "<= 3s"`.
     #[serde(default, skip_serializing_if = "Gates::is_empty")]
@@ -348,7 +349,7 @@ pub fn parse(file: &str, text: &str, kinds: &KnownTargets) -> Result<Suite, Docu
 /// Makes the directories of the user's commands absolute, so that a saved plan finds them from anywhere.
 fn anchor_commands(suite: &mut Suite, file: &str) {
     let parent = std::path::Path::new(file).parent().filter(|parent| parent.is_dir());
-    for run in &mut suite.runs {
+    for run in &mut suite.tests {
         if let WorkloadSpec::Commands(spec) = &mut run.workload
             && spec.service().is_none()
         {
@@ -406,8 +407,8 @@ fn complete_targets(
 ) -> Result<(), DocumentError> {
     complete_target(&mut suite.target, Path::from_keys(&["target"]), document, kinds)?;
 
-    for (index, run) in suite.runs.iter_mut().enumerate() {
-        let path = Path::from_keys(&["runs"]).index(index);
+    for (index, run) in suite.tests.iter_mut().enumerate() {
+        let path = Path::from_keys(&["tests"]).index(index);
         complete_target(&mut run.target, path.key("target"), document, kinds)?;
         complete_target(&mut run.control, path.key("control"), document, kinds)?;
 

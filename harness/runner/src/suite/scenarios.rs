@@ -2,24 +2,24 @@
 //! it left out, and which of them break a setting.
 
 use splitbrain_record::{Scenario, Weakness};
-use splitbrain_testbed::config::{self, embedded};
-use splitbrain_testbed::target::KnownTargets;
+use splitbrain_targets::KnownTargets;
+use splitbrain_targets::embedded;
 
 use super::{Run, Suite, complete_targets};
 
 /// Returns the shipped scenarios of the store that `selected` tests; none for a user's own store.
 /// `selected` has only the runs that will be executed.
 pub fn list(selected: &Suite, kinds: &KnownTargets) -> Vec<Scenario> {
-    let of_runs = selected.runs.iter().flat_map(|run| &run.target);
+    let of_runs = selected.tests.iter().flat_map(|run| &run.target);
     let Some(target) = selected.target.iter().chain(of_runs).next() else { return Vec::new() };
 
     let mut scenarios = Vec::new();
     for (file, text) in embedded::suites_beside(&target.kind) {
         let suite = read(file, text, kinds);
         let is_selected = |run: &Run| {
-            suite.suite == selected.suite && selected.runs.iter().any(|own| is_same(own, run))
+            suite.suite == selected.suite && selected.tests.iter().any(|own| is_same(own, run))
         };
-        scenarios.extend(suite.runs.iter().map(|run| Scenario {
+        scenarios.extend(suite.tests.iter().map(|run| Scenario {
             suite: suite.suite.clone(),
             run: run.name.clone(),
             is_left_out: !is_selected(run),
@@ -31,7 +31,8 @@ pub fn list(selected: &Suite, kinds: &KnownTargets) -> Vec<Scenario> {
 
 /// Reads a shipped suite without validating it, which could need programs that are not installed.
 fn read(file: &str, text: &str, kinds: &KnownTargets) -> Suite {
-    let (mut suite, document) = config::parse(file, text).expect("shipped suites are valid");
+    let (mut suite, document) =
+        splitbrain_config::parse(file, text).expect("shipped suites are valid");
     complete_targets(&mut suite, &document, kinds).expect("shipped suites are valid");
     suite
 }

@@ -6,10 +6,10 @@ use std::sync::LazyLock;
 
 use schemars::{JsonSchema, SchemaGenerator, json_schema};
 use serde_json::{Value as Json, json};
-use splitbrain_testbed::config::Schema;
-use splitbrain_testbed::target::KnownTargets;
-use splitbrain_testbed::target::description::Description;
-use splitbrain_testbed::target::loading::spec::TargetSpec;
+use splitbrain_config::Schema;
+use splitbrain_targets::KnownTargets;
+use splitbrain_targets::description::Description;
+use splitbrain_targets::loading::TargetSpec;
 use splitbrain_workloads::{WORKLOADS, WorkloadSpec};
 
 use super::Suite;

@@ -7,11 +7,11 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::mem;
 use std::str::FromStr;
 
+use splitbrain_config::{Problem, Step};
 use splitbrain_record::{Diagnostic, Expect};
-use splitbrain_testbed::config::{Problem, Step};
-use splitbrain_testbed::target::KnownTargets;
-use splitbrain_testbed::target::installed::{self, VERSION};
-use splitbrain_testbed::target::loading::spec::TargetSpec;
+use splitbrain_targets::KnownTargets;
+use splitbrain_targets::installed::{self, VERSION};
+use splitbrain_targets::loading::TargetSpec;
 
 use super::alternatives::{Alternatives, Prediction};
 use super::fault::FaultSpec;
@@ -72,7 +72,7 @@ pub fn apply(
     let change = combine(assignments).map_err(|error| error.to_string())?;
     // Sidecars and services are numbered after the nodes, so `n4` may be a sidecar in a cluster of three
     // but a node in one of five. `change.nodes` is 0 if the size stays as it is.
-    if let Some(run) = suite.runs.iter().find(|run| is_renumbered(&suite, run, change.nodes)) {
+    if let Some(run) = suite.tests.iter().find(|run| is_renumbered(&suite, run, change.nodes)) {
         let message = format!(
             "--set: the test `{}` names a sidecar or a service by a number that depends on `nodes`",
             run.name
@@ -85,7 +85,7 @@ pub fn apply(
     }
 
     let alternatives = make_canaries_ordinary(&mut suite, kinds);
-    let targets = suite.runs.iter_mut().map(|run| &mut run.target).chain([&mut suite.target]);
+    let targets = suite.tests.iter_mut().map(|run| &mut run.target).chain([&mut suite.target]);
     for target in targets.flatten() {
         *target = change.clone().over(target, kinds);
     }
@@ -104,7 +104,7 @@ pub fn select_version(
         return Err(Diagnostic::new(message, "write only numbers, as in @3.6.5"));
     }
 
-    let of_runs = suite.runs.iter_mut().flat_map(|run| [&mut run.target, &mut run.control]);
+    let of_runs = suite.tests.iter_mut().flat_map(|run| [&mut run.target, &mut run.control]);
     for target in of_runs.chain([&mut suite.target]).flatten() {
         if !target.kind_in(kinds).is_some_and(|kind| kind.general.set.contains_key(VERSION)) {
             let message = format!("only one version of {} can be installed", target.kind);
@@ -143,7 +143,7 @@ pub fn check(suite: &Suite, kinds: &KnownTargets) -> Result<(), String> {
         let what = if label.is_empty() { message.clone() } else { format!("{message}; {label}") };
         let error = match path[..] {
             [_, Step::Index(run), ..] => Diagnostic::new(
-                format!("--set: in the test `{}`, {what}", suite.runs[run].name),
+                format!("--set: in the test `{}`, {what}", suite.tests[run].name),
                 "choose other tests with --only",
             ),
             _ => Diagnostic::new(format!("--set: {what}"), help.unwrap_or_default()),
@@ -172,16 +172,16 @@ fn is_renumbered(suite: &Suite, run: &Run, nodes: u16) -> bool {
 /// Returns the predictions by the name of the run: the settings with which the suite expected it to pass.
 fn make_canaries_ordinary(suite: &mut Suite, kinds: &KnownTargets) -> Alternatives {
     let predictions = Prediction::of_runs(suite, kinds);
-    let names: BTreeSet<String> = suite.runs.iter().map(|run| run.name.clone()).collect();
+    let names: BTreeSet<String> = suite.tests.iter().map(|run| run.name.clone()).collect();
 
     let mut alternatives = Alternatives::default();
-    for (mut run, prediction) in mem::take(&mut suite.runs).into_iter().zip(predictions) {
+    for (mut run, prediction) in mem::take(&mut suite.tests).into_iter().zip(predictions) {
         let is_canary = run.expect != Expect::Pass;
         if is_canary {
             make_ordinary(&mut run, suite.target.as_ref());
 
             // If it now repeats an earlier run, it is dropped, and that run gets its prediction.
-            if let Some(earlier) = suite.runs.iter().find(|other| differ_only_in_name(other, &run))
+            if let Some(earlier) = suite.tests.iter().find(|other| differ_only_in_name(other, &run))
             {
                 alternatives.0.entry(earlier.name.clone()).or_default().extend(prediction);
                 continue;
@@ -196,7 +196,7 @@ fn make_canaries_ordinary(suite: &mut Suite, kinds: &KnownTargets) -> Alternativ
         }
 
         alternatives.0.entry(run.name.clone()).or_default().extend(prediction);
-        suite.runs.push(run);
+        suite.tests.push(run);
     }
     alternatives
 }
@@ -232,7 +232,7 @@ mod tests {
     const SUITE: &str = r#"
 suite: s
 target: { run: "kv {sync} {reads}", set: { sync: "1", reads: leader }, driver: d }
-runs:
+tests:
   - { name: killed, workload: set, faults: [{ kill: { node: n3, at: 1s, for: 1s } }] }
   - { name: canary-killed, workload: set, expect: { fail-without-faults: lost-write },
       target: { set: { sync: 0 } }, control: { set: { sync: 1 } } }

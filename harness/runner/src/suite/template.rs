@@ -7,11 +7,11 @@ use std::io::Read as _;
 use std::os::unix::fs::PermissionsExt as _;
 use std::path::{Path, PathBuf};
 
+use splitbrain_config::one_of;
 use splitbrain_record::page::quoted;
 use splitbrain_record::{CommandKind, Diagnostic};
+use splitbrain_targets::template::names as placeholders;
 use splitbrain_testbed::cluster::Place;
-use splitbrain_testbed::config::one_of;
-use splitbrain_testbed::target::template::names as placeholders;
 use splitbrain_workloads::CommandsSpec;
 
 /// One command of a workload.

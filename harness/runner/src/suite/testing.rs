@@ -1,7 +1,7 @@
 //! Small targets for the tests of suites and searches.
 
-use splitbrain_testbed::target::KnownTargets;
-use splitbrain_testbed::target::description::Description;
+use splitbrain_targets::KnownTargets;
+use splitbrain_targets::description::Description;
 
 /// Returns two kinds of target: one that supports everything, and one that supports little.
 pub fn kinds() -> KnownTargets {

@@ -5,7 +5,7 @@ use std::io::{self, IsTerminal, Write};
 use std::time::{Duration, Instant};
 
 use consistency_checker::search::{Budget, Progress};
-use splitbrain_testbed::config::units::Time;
+use splitbrain_config::units::Time;
 
 /// The time before the first update of the status line, and between updates.
 const INTERVAL: Duration = Duration::from_secs(1);

@@ -16,6 +16,7 @@ use clap::builder::PossibleValuesParser;
 use consistency_checker::check::{Assessment, LevelSummary, Options, check};
 use consistency_checker::recheck::brute_force;
 use consistency_checker::search::Budget;
+use splitbrain_config::units::Time;
 use splitbrain_history::History;
 use splitbrain_history::level::{Conflicts, Level};
 use splitbrain_history::verdict::{AnomalyKind, Judgement, Verdict};
@@ -24,8 +25,7 @@ use splitbrain_judge::measure::main_anomaly::{MainAnomaly, main_anomaly};
 use splitbrain_judge::{ExitCode, recheck, wording};
 use splitbrain_record::{Diagnostic, Opinion};
 use splitbrain_reports::text::{self, HistoryReport, ModelReport};
-use splitbrain_testbed::config::units::Time;
-use splitbrain_testbed::results::directory::SuiteDirectory;
+use splitbrain_results::directory::SuiteDirectory;
 
 use super::style::{self, StyleArgs};
 use super::{CommandResult, Failure, eprint, print};

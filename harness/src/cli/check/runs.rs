@@ -8,9 +8,9 @@ use std::time::Instant;
 use splitbrain_judge::{self as judge, ExitCode};
 use splitbrain_record::{Cause, Diagnostic, Event, EventRecord, RunRecord, RunResult, SuiteRecord};
 use splitbrain_reports::text::{self, RunDetail};
+use splitbrain_results::directory::{RunDirectory, SuiteDirectory};
+use splitbrain_results::summary;
 use splitbrain_runner::run::evaluate::{read_events, read_history};
-use splitbrain_testbed::results::directory::{RunDirectory, SuiteDirectory};
-use splitbrain_testbed::results::summary;
 
 use super::{Args, Timer};
 use crate::cli::{CommandResult, Failure, eprint, print, style};

@@ -6,9 +6,9 @@ use std::path::{Path, PathBuf};
 use splitbrain_import::{self as import, ParsedFile, ReadOptions};
 use splitbrain_judge::ExitCode;
 use splitbrain_record::Diagnostic;
-use splitbrain_testbed::config::embedded;
-use splitbrain_testbed::results::compressed;
-use splitbrain_testbed::results::directory::RunDirectory;
+use splitbrain_results::compressed;
+use splitbrain_results::directory::RunDirectory;
+use splitbrain_targets::embedded;
 
 use crate::cli::Failure;
 

@@ -8,12 +8,11 @@ pub(super) mod up;
 use std::path::{Path, PathBuf};
 
 use splitbrain_judge::ExitCode;
+use splitbrain_results::directory::SuiteDirectory;
 use splitbrain_runner::run::batch::selection;
 use splitbrain_runner::suite::Suite;
 use splitbrain_runner::suite::settings::{self, Assignment};
 use splitbrain_testbed::cluster::preview;
-use splitbrain_testbed::results::directory::SuiteDirectory;
-use splitbrain_testbed::target;
 
 use super::{CommandResult, Failure, print, sources, with_pool};
 
@@ -43,7 +42,7 @@ pub(super) fn show(args: &ShowArgs) -> CommandResult {
         let suite = apply_settings(suite, args)?;
         let plan = sources::plan_one(&suite, seed, args.only.as_deref())?;
 
-        let target = target::open(&plan.target)?;
+        let target = splitbrain_targets::open(&plan.target)?;
         let directory = SuiteDirectory::at(Path::new("runs/latest")).run(&plan.name);
         let Ok(text) = pool.block_on(preview(&target, &directory)) else {
             return Ok(ExitCode::Undecided);
@@ -56,7 +55,7 @@ pub(super) fn show(args: &ShowArgs) -> CommandResult {
 
 /// Applies `--set`, and checks the settings for the run to show.
 fn apply_settings(suite: Suite, args: &ShowArgs) -> Result<Suite, Failure> {
-    let kinds = target::kinds()?;
+    let kinds = splitbrain_targets::kinds()?;
     let (mut suite, _) = settings::apply(suite, &args.set, &kinds).map_err(Failure::usage)?;
     if args.set.is_empty() {
         return Ok(suite);
@@ -65,7 +64,7 @@ fn apply_settings(suite: Suite, args: &ShowArgs) -> Result<Suite, Failure> {
     // The settings need not suit the other runs.
     match &args.only {
         Some(name) => selection::retain_matching(&mut suite, &kinds, name)?,
-        None => suite.runs.truncate(1),
+        None => suite.tests.truncate(1),
     }
     settings::check(&suite, &kinds).map_err(Failure::usage)?;
     Ok(suite)

@@ -12,8 +12,8 @@ use splitbrain_runner::run::pool::Pool;
 use splitbrain_runner::suite::Suite;
 use splitbrain_runner::suite::plan::PlannedRun;
 use splitbrain_runner::suite::settings::{self, Assignment};
-use splitbrain_testbed::target::description::Description;
-use splitbrain_testbed::target::{self, KnownTargets};
+use splitbrain_targets::KnownTargets;
+use splitbrain_targets::description::Description;
 
 use super::editor::SavedTerminal;
 use super::prompt::{self, Exit};
@@ -46,7 +46,7 @@ pub(in crate::cli) struct Args {
 pub(in crate::cli) fn main(args: &Args, verbose: bool) -> CommandResult {
     with_pool(1, &|pool| {
         let seed = args.seed.unwrap_or_else(sources::random_seed);
-        let plan = plan(args, seed, &target::kinds()?)?;
+        let plan = plan(args, seed, &splitbrain_targets::kinds()?)?;
         let targets = Targets::open(std::slice::from_ref(&plan), 1)?;
         let output = Output { out: args.out.clone(), quiet: false, style: args.style };
         let batch = output.batch(pool, targets, "cluster".to_string(), seed, None)?;
@@ -125,7 +125,7 @@ fn cluster_keys(
     if let Some(level) = plan.consistency {
         run["consistency"] = json!(level);
     }
-    if let Some(written) = suite.runs.iter().find(|run| run.name == plan.name)
+    if let Some(written) = suite.tests.iter().find(|run| run.name == plan.name)
         && let Some(regions) = &written.regions
     {
         run["regions"] = json!(regions);

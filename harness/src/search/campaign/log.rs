@@ -7,13 +7,13 @@ use std::path::Path;
 
 use anyhow::Context as _;
 use serde::{Deserialize, Serialize};
+use splitbrain_config::usage::usage;
 use splitbrain_history::seed::Seed;
 use splitbrain_record::{Cause, Diagnostic, RunOutcome, RunRecord, RunResult, SuitePlan};
 use splitbrain_reports::text::Offer;
+use splitbrain_results::nofollow::{self, Access};
 use splitbrain_runner::run::batch::selection::Part;
 use splitbrain_runner::run::images::Cut;
-use splitbrain_testbed::config::usage::usage;
-use splitbrain_testbed::results::nofollow::{self, Access};
 
 use super::trial::Trial;
 
@@ -185,7 +185,7 @@ impl Log {
         for trial in &self.trials {
             text += &(serde_json::to_string(trial)? + "\n");
         }
-        splitbrain_testbed::results::directory::write(&directory.join(FILE), text)
+        splitbrain_results::directory::write(&directory.join(FILE), text)
     }
 
     /// Adds a run, here and in the file.

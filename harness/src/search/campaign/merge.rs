@@ -2,12 +2,12 @@
 
 use std::path::{Path, PathBuf};
 
+use splitbrain_config::usage::usage;
 use splitbrain_judge as judge;
 use splitbrain_record::{Diagnostic, RunRecord, SuitePlan, SuiteRecord};
-use splitbrain_testbed::config::usage::usage;
-use splitbrain_testbed::results::directory::SuiteDirectory;
-use splitbrain_testbed::results::sparse::{Links, copy};
-use splitbrain_testbed::results::{abandoned, summary};
+use splitbrain_results::directory::SuiteDirectory;
+use splitbrain_results::sparse::{Links, copy};
+use splitbrain_results::{abandoned, summary};
 
 use super::log::{self, Kind, Log};
 use super::trial::Trial;

@@ -19,12 +19,12 @@ use splitbrain_record::{
 use splitbrain_testbed::host::log_tail;
 
 use self::log::Log;
+use splitbrain_results::directory::{RunDirectory, SuiteDirectory};
 use splitbrain_runner::run::batch::Batch;
 use splitbrain_runner::run::evaluate::read_events;
 use splitbrain_runner::run::pool::parallelism::Parallelism;
 use splitbrain_runner::run::pool::{FinishedJob, Queue, TICK};
 use splitbrain_runner::suite::plan::PlannedRun;
-use splitbrain_testbed::results::directory::{RunDirectory, SuiteDirectory};
 
 use self::trial::Trial;
 

@@ -3,13 +3,13 @@
 use std::collections::BTreeSet;
 
 use serde::{Deserialize, Serialize};
+use splitbrain_config::units::Time;
 use splitbrain_history::Micros;
 use splitbrain_record::{
     AssertionCoverage, Effect, FaultClass, FaultRecord, RunOutcome, RunRecord, RunResult, Symptom,
 };
 use splitbrain_reports::text::{ExploreStep, StoreSetup, plan_sentence};
 use splitbrain_runner::run::images::{Cut, FileOperation};
-use splitbrain_testbed::config::units::Time;
 
 /// One run of a campaign.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
@@ -25,7 +25,7 @@ pub struct Trial {
     pub sentence: String,
     /// The kinds of fault that took effect.
     #[serde(default)]
-    pub faults: BTreeSet<String>,
+    pub faults: BTreeSet<splitbrain_record::FaultKind>,
     /// In a sweep over stall points: those that no thread reached. They are not among `parts`.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub missed: Vec<String>,
@@ -184,7 +184,7 @@ impl Trial {
             faults: faults
                 .iter()
                 .filter(|fault| fault.took_effect())
-                .map(|fault| fault.kind.clone())
+                .map(|fault| fault.kind)
                 .collect(),
             is_complete: record.load > Micros(0) && has_effect && !has_skipped,
             latency: record.latency.p50,

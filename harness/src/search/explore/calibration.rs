@@ -1,8 +1,8 @@
 //! Scales plans to the store: how long its failover takes, and how much load it can serve.
 
+use splitbrain_config::units::Time;
 use splitbrain_history::Micros;
 use splitbrain_record::{FaultRecord, RunRecord, RunResult, WaitResult};
-use splitbrain_testbed::config::units::Time;
 
 use super::template::Units;
 use crate::search::campaign::log::Log;

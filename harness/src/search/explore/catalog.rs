@@ -7,8 +7,8 @@ use std::path::Path;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use serde_json::Value as Json;
+use splitbrain_config::usage::usage;
 use splitbrain_record::Diagnostic;
-use splitbrain_testbed::config::usage::usage;
 
 use super::template::{Choices, literal};
 use crate::search::subject::Subject;
@@ -198,8 +198,8 @@ impl Catalog {
     }
 
     fn read(&mut self, name: &str, text: &str) -> anyhow::Result<()> {
-        let (file, _): (File, _) = splitbrain_testbed::config::parse(name, text)
-            .map_err(|error| usage(error.to_string()))?;
+        let (file, _): (File, _) =
+            splitbrain_config::parse(name, text).map_err(|error| usage(error.to_string()))?;
 
         self.defaults.extend(file.choose);
         for (dimension, parts) in file.parts {

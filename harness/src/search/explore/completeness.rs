@@ -1,8 +1,9 @@
 //! Checks that a run did what its plan says. Only then does it count as coverage.
 
+use splitbrain_faults::schedule::End;
 use splitbrain_history::{History, Operation};
+use splitbrain_record::FaultKind;
 use splitbrain_record::{Effect, FaultRecord};
-use splitbrain_runner::faults::schedule::End;
 use splitbrain_runner::run::evaluate::read_history;
 
 use super::calibration::Cause;
@@ -56,7 +57,8 @@ fn missed_goal(run: &FinishedRun, parts: &[&Part], space: &Space) -> Option<Stri
                 return Some("the history could not be read".to_string());
             };
 
-            let mut cuts = run.record.faults.iter().filter(|fault| fault.kind == "partition");
+            let mut cuts =
+                run.record.faults.iter().filter(|fault| fault.kind == FaultKind::Partition);
             let was_open = cuts.any(|cut| has_stale_window(&history, cut));
             (!was_open).then(|| {
                 "no client asked the cut-off node after the others had accepted a newer write"

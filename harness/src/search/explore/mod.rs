@@ -42,11 +42,11 @@ use self::catalog::Catalog;
 use self::images::ImageSearch;
 use self::planner::{Planner, Situation};
 pub use self::random::NAME as RANDOM;
+use splitbrain_config::units::Time;
+use splitbrain_config::usage::usage;
 use splitbrain_runner::run::batch::selection::Part;
 use splitbrain_runner::run::images::Imaging;
 use splitbrain_runner::suite::plan::PlannedRun;
-use splitbrain_testbed::config::units::Time;
-use splitbrain_testbed::config::usage::usage;
 
 use self::space::Space;
 use super::campaign::log::{Header, Kind, Log};

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use splitbrain_history::seed::Seed;
 use splitbrain_record::{AssertionCoverage, RunResult, SuiteRecord};
 use splitbrain_reports::text::{ExploreReport, KeptRun, PartCoverage};
-use splitbrain_testbed::results::directory::{self, SuiteDirectory};
+use splitbrain_results::directory::{self, SuiteDirectory};
 
 use super::calibration::Cause;
 use super::{goals, images, is_life};
@@ -86,10 +86,11 @@ fn assertions(log: &Log) -> AssertionCoverage {
     AssertionCoverage::sum(log.trials.iter().map(|trial| &trial.assertions))
 }
 
-fn count_each<'n>(names: impl Iterator<Item = &'n String>) -> BTreeMap<String, usize> {
-    let mut counts: BTreeMap<String, usize> = BTreeMap::new();
-    for name in names {
-        *counts.entry(name.clone()).or_default() += 1;
+/// Counts how often each item occurs.
+fn count_each<'a, T: Clone + Ord + 'a>(items: impl Iterator<Item = &'a T>) -> BTreeMap<T, usize> {
+    let mut counts = BTreeMap::new();
+    for item in items {
+        *counts.entry(item.clone()).or_default() += 1;
     }
     counts
 }

@@ -180,10 +180,10 @@ parts:
       is: [crash]
       faults: [{ kill: { node: $victim, ...: $start, for: $length } }]
 
-    - name: power-cut
+    - name: power-failure
       weight: 3
       is: [crash]
-      faults: [{ disk-loss: { node: $victim, ...: $start, for: $unsynced, down: 50ms } }]
+      faults: [{ power-failure: { node: $victim, ...: $start, for: $unsynced, down: 50ms } }]
 
     - name: torn-write
       is: [crash]
@@ -366,7 +366,7 @@ parts:
     - name: second-victim
       weight: 4
       only: { victim: [one-node], size: [cluster] }
-      choose: { crash: [kill, kill, disk-loss], second: [leader, other-follower, minority], since: [$harmed, $healed] }
+      choose: { crash: [kill, kill, power-failure], second: [leader, other-follower, minority], since: [$harmed, $healed] }
       faults: [{ $crash: { node: $second, trigger: { ...: $since, delay: 0s..1E }, for: 50ms..2E } }]
 
     - name: all-restart
@@ -381,7 +381,7 @@ parts:
 
     - name: all-lose-power
       weight: 2
-      faults: [{ disk-loss: { node: all, trigger: { ...: $healed, delay: 1E..2E }, for: 20ms, down: 50ms } }]
+      faults: [{ power-failure: { node: all, trigger: { ...: $healed, delay: 1E..2E }, for: 20ms, down: 50ms } }]
 
   # A load is `lasting` if it keeps every write, and `contended` if clients often read what others have just
   # written. Those in which a repeated write shows have the highest weights.

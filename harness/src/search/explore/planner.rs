@@ -9,12 +9,12 @@ use std::time::Duration;
 use glob::Pattern;
 use rand::RngExt as _;
 use rand::seq::SliceRandom as _;
+use splitbrain_config::usage::usage;
 use splitbrain_history::seed::{Seed, Stream};
 use splitbrain_record::Diagnostic;
 use splitbrain_reports::text::{Obstacle, Offer, OfferedPart};
 use splitbrain_runner::suite::Run;
 use splitbrain_runner::suite::stop::Stop;
-use splitbrain_testbed::config::usage::usage;
 
 use super::calibration::{Calibration, Cause, Failover};
 use super::catalog::{CRASH_POINT, Dimension, Part, SINGLE_FAULT};

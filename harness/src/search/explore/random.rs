@@ -3,12 +3,12 @@
 use rand::RngExt;
 use rand::seq::IndexedRandom;
 use serde_json::Value as Json;
+use splitbrain_config::units::Time;
+use splitbrain_faults::schedule::Schedule;
+use splitbrain_faults::{AnyFault, InRandomPlans, KINDS};
 use splitbrain_history::seed::Stream;
-use splitbrain_runner::faults::schedule::Schedule;
-use splitbrain_runner::faults::{AnyFault, InRandomPlans, KINDS};
 use splitbrain_runner::suite::fault::FaultSpec;
-use splitbrain_testbed::config::units::Time;
-use splitbrain_testbed::target::description::Description;
+use splitbrain_targets::description::Description;
 
 /// The name of the shape whose faults are random.
 pub const NAME: &str = "random";
@@ -87,7 +87,7 @@ fn with_random_victim(fault: AnyFault) -> AnyFault {
 
     let mut parameters = fault.parameters().expect("a fault is plain data");
     replace(&mut parameters);
-    AnyFault::read(fault.kind(), parameters).and_then(Result::ok).unwrap_or(fault)
+    AnyFault::read(fault.kind().name(), parameters).and_then(Result::ok).unwrap_or(fault)
 }
 
 #[cfg(test)]
@@ -111,7 +111,11 @@ mod tests {
         let faults = candidates(&Description::parse("{ run: kv, leaders: none }").unwrap(), 3);
         assert!(!faults.iter().any(AnyFault::targets_leader));
         let has = |kind| faults.iter().any(|fault| fault.kind() == kind);
-        assert!(has("pause") && has("delay") && !has("wipe"));
+        assert!(
+            has(splitbrain_record::FaultKind::Pause)
+                && has(splitbrain_record::FaultKind::Delay)
+                && !has(splitbrain_record::FaultKind::Wipe)
+        );
         assert!(faults.iter().any(|fault| fault.form() == Some("isolate")));
     }
 
@@ -120,7 +124,7 @@ mod tests {
         let candidates = candidates(kinds().get("store").unwrap(), 3);
         let rng = &mut Seed(1).stream("test");
         let plans = (0..300).map(|_| draw(&candidates, 3, rng));
-        let destroys = |spec: &FaultSpec| ["wipe", "disk-flip"].contains(&spec.fault.kind());
+        let destroys = |spec: &FaultSpec| ["wipe", "disk-flip"].contains(&spec.fault.kind().name());
         let sizes = plans.filter(|plan| plan.iter().any(destroys)).map(|plan| plan.len());
         assert_eq!(sizes.max(), Some(1));
     }

@@ -67,7 +67,7 @@ parts:
               - kill: { node: leader, for: 2E, weight: 3 }
               - kill: { node: follower, for: 1E }
               - kill: { node: all, for: 100ms }
-              - disk-loss: { node: random, for: 150ms, weight: 2 }
+              - power-failure: { node: random, for: 150ms, weight: 2 }
               - pause: { node: random, for: 2E, weight: 2 }
               - partition: { isolate: leader, scope: $scope, for: 2.5E, weight: 2 }
               - partition: { halves: random, action: reject, for: 2E, weight: 2 }
@@ -183,7 +183,7 @@ parts:
         voter:
           - kill: { node: follower, trigger: { event: became-leader }, for: $later }
           - kill: { node: follower, trigger: { event: became-leader }, for: $later }
-          - disk-loss: { node: follower, trigger: { event: became-leader }, for: 1ms, down: $later }
+          - power-failure: { node: follower, trigger: { event: became-leader }, for: 1ms, down: $later }
         duration: [12E + 14s]
       faults:
         - partition: { isolate: all, action: stall, until: { trigger: { event: fault-healed, nth: 2 } }, at-most: 1E + 3s }

@@ -4,24 +4,25 @@ use std::collections::BTreeSet;
 
 use serde::de::DeserializeOwned;
 use serde_json::{Value as Json, json};
+use splitbrain_config::from_json;
+use splitbrain_config::units::{Rate, Time};
+use splitbrain_faults::schedule::Schedule;
+use splitbrain_faults::trigger::EventKind;
+use splitbrain_faults::{AnyFault, Feature, Selector};
 use splitbrain_history::operation::NodeId;
 use splitbrain_history::seed::{Seed, Stream};
 use splitbrain_record::{Crash, Leaders, Restart};
-use splitbrain_runner::faults::schedule::Schedule;
-use splitbrain_runner::faults::trigger::EventKind;
-use splitbrain_runner::faults::{AnyFault, Feature, Selector};
 use splitbrain_runner::run::images::FileOperation;
 use splitbrain_runner::suite::fault::FaultSpec;
 use splitbrain_runner::suite::mix::Mix;
 use splitbrain_runner::suite::plan::{self, PlannedRun};
 use splitbrain_runner::suite::stop::Stop;
 use splitbrain_runner::suite::{Run, limits, validate};
-use splitbrain_testbed::config::from_json;
-use splitbrain_testbed::config::units::{Rate, Time};
-use splitbrain_testbed::local::{intercept, sandbox};
-use splitbrain_testbed::target::description::Description;
-use splitbrain_testbed::target::disk;
-use splitbrain_testbed::target::loading::spec::{SPARES, TargetSpec, VALUE_SIZE};
+use splitbrain_targets::description::Description;
+use splitbrain_targets::disk;
+use splitbrain_targets::loading::{SPARES, TargetSpec, VALUE_SIZE};
+use splitbrain_testbed::host::local::intercept;
+use splitbrain_testbed::linux::sandbox;
 use splitbrain_tracer::Skew;
 use splitbrain_workloads::WorkloadSpec;
 
@@ -124,7 +125,7 @@ impl Space {
 
     /// Validates a plan like any suite.
     pub(super) fn check(&self, plan: &PlannedRun) -> Result<(), String> {
-        self.plan(plan.to_suite(&plan.name).runs.remove(0)).map(drop)
+        self.plan(plan.to_suite(&plan.name).tests.remove(0)).map(drop)
     }
 
     /// Validates and plans a run.
@@ -133,7 +134,7 @@ impl Space {
         let mut suite = self.subject.variants[0].base.to_suite(&run.name);
         suite.consistency = None;
         suite.require_assertions.clone_from(&self.subject.variants[0].base.required_assertions);
-        suite.runs = vec![run];
+        suite.tests = vec![run];
         if let Some(problem) = validate::validate(&suite, kinds).first() {
             return Err(problem.message.clone());
         }
@@ -227,7 +228,7 @@ impl Space {
             alongside,
             faults,
             mix,
-            ..variant.base.to_suite(&variant.base.name).runs.remove(0)
+            ..variant.base.to_suite(&variant.base.name).tests.remove(0)
         })
     }
 
@@ -256,7 +257,7 @@ impl Space {
             "0s",
             draw,
         )?;
-        Ok(self.plan(Run { faults, ..life.to_suite(&life.name).runs.remove(0) })?)
+        Ok(self.plan(Run { faults, ..life.to_suite(&life.name).tests.remove(0) })?)
     }
 
     /// Returns a trigger for each recorded file operation. Until there is a recording, any write will do.
@@ -443,7 +444,7 @@ impl<'a> FaultContext<'a> {
 
         let is_promised = |crash: &Crash| {
             let spec: FaultSpec =
-                read(&json!({ crash.fault(): { "node": "all" } })).expect("this is a fault");
+                read(&json!({ crash.fault().name(): { "node": "all" } })).expect("this is a fault");
             self.check_target(&spec).is_ok()
                 && exception::check(&self.variant.exceptions, &[&spec.fault], self.nodes).is_ok()
         };

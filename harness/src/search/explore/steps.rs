@@ -9,7 +9,7 @@
 use rand::seq::SliceRandom as _;
 use serde_json::{Value as Json, json};
 use splitbrain_history::seed::Stream;
-use splitbrain_testbed::target::description::Description;
+use splitbrain_targets::description::Description;
 
 use super::template::literal;
 

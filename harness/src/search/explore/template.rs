@@ -5,8 +5,8 @@ use std::collections::BTreeMap;
 use rand::RngExt;
 use rand::seq::IndexedRandom;
 use serde_json::Value as Json;
+use splitbrain_config::units::Time;
 use splitbrain_history::seed::Stream;
-use splitbrain_testbed::config::units::Time;
 
 /// The key whose value is merged into its map.
 const SPLICE: &str = "...";

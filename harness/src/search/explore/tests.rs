@@ -5,10 +5,10 @@ use std::collections::BTreeSet;
 use splitbrain_history::Micros;
 use splitbrain_record::SuiteRecord;
 use splitbrain_reports::text::Obstacle;
+use splitbrain_results::summary;
 use splitbrain_runner::suite::testing::kinds;
-use splitbrain_testbed::results::summary;
-use splitbrain_testbed::target::KnownTargets;
-use splitbrain_testbed::target::description::Description;
+use splitbrain_targets::KnownTargets;
+use splitbrain_targets::description::Description;
 
 use super::calibration::Calibration;
 use super::*;
@@ -33,7 +33,7 @@ fn small(keys: &str) -> Description {
 
 fn subject(kind: Description, given: Given) -> Subject {
     let run = "{ name: a, workload: { register: { compare-and-sets: 0 } } }";
-    let suite = format!("{{ suite: s, target: {}, runs: [{run}] }}", kind.name());
+    let suite = format!("{{ suite: s, target: {}, tests: [{run}] }}", kind.name());
     let kinds = KnownTargets::from_iter([kind]);
     Subject::new(from_yaml("s.yaml", &suite, &kinds).unwrap(), given, &kinds).unwrap()
 }
@@ -146,7 +146,7 @@ fn a_victim_runs_each_task_restarts_and_leads() {
     let shapes = ["fresh", "pause", "follow-up", "3-nodes"].map(String::from).into();
     let plan = Search::new(full(), 1, Options { shapes, ..with_election(400) }).step(None).plan;
 
-    let kinds = Vec::from_iter(plan.faults.iter().map(|planned| planned.fault.kind()));
+    let kinds = Vec::from_iter(plan.faults.iter().map(|planned| planned.fault.kind().name()));
     assert_eq!(kinds, ["task", "kill", "partition", "partition", "pause"]);
 }
 
@@ -256,7 +256,7 @@ fn a_fault_without_a_conclusive_plan_is_repeated_and_prevents_a_pass() {
 #[test]
 fn the_users_workload_is_not_read_as_a_template() {
     let workload = "{ commands: { run: 'ls ../..', env: { A: 1..5, B: 2R, C: $x + y } } }";
-    let suite = format!("{{ suite: s, target: kv, runs: [{{ name: a, workload: {workload} }}] }}");
+    let suite = format!("{{ suite: s, target: kv, tests: [{{ name: a, workload: {workload} }}] }}");
     let kinds = KnownTargets::from_iter([small("nodes: 3")]);
     let own = from_yaml("s.yaml", &suite, &kinds).unwrap();
 
@@ -276,7 +276,11 @@ fn plans_have_the_settings_of_the_promise_and_none_of_its_exceptions() {
 
     for Proposal { plan, .. } in Search::new(kind.clone(), 1, with_election(400)).plans(20) {
         assert_eq!(plan.target.to_string(), "kv, 5 nodes, sync always");
-        assert!(plan.faults.iter().all(|planned| planned.fault.kind() != "kill"));
+        assert!(
+            plan.faults
+                .iter()
+                .all(|planned| planned.fault.kind() != splitbrain_record::FaultKind::Kill)
+        );
     }
 
     let given = Given { settings: ["sync".to_string()].into(), ..Given::default() };

@@ -9,10 +9,10 @@ use splitbrain_history::operation::NodeId;
 use splitbrain_judge::measure::END;
 use splitbrain_record::{Event, Phase};
 use splitbrain_reports::text::{self, RunDetail, StoreSetup, Subject};
+use splitbrain_results::{log_index, secret};
 use splitbrain_runner::run::evaluate::read_history;
 use splitbrain_runner::suite::plan::PlannedRun;
-use splitbrain_testbed::results::{log_index, secret};
-use splitbrain_testbed::target::KnownTargets;
+use splitbrain_targets::KnownTargets;
 
 use super::log_excerpt::{Line, LogExcerpt};
 use super::log_lines;
@@ -83,8 +83,8 @@ fn without_passwords(text: &str) -> String {
 /// Writes a plan as a suite with one line per key and per fault. `serde_yaml` has no flow style, but JSON is YAML too.
 fn compact_suite(plan: &PlannedRun) -> String {
     let run =
-        serde_json::to_value(&plan.to_suite(&plan.name).runs[0]).expect("a run is plain data");
-    let mut lines = vec!["suite: finding\nruns:\n- name: finding".to_string()];
+        serde_json::to_value(&plan.to_suite(&plan.name).tests[0]).expect("a run is plain data");
+    let mut lines = vec!["suite: finding\ntests:\n- name: finding".to_string()];
     for (key, value) in run.as_object().into_iter().flatten() {
         match (key.as_str(), value) {
             ("name", _) => {}

@@ -4,11 +4,11 @@ use std::cmp::Reverse;
 use std::collections::{HashMap, HashSet};
 
 use splitbrain_history::operation::NodeId;
+use splitbrain_results::directory::RunDirectory;
+use splitbrain_results::hash::sha256;
+use splitbrain_results::secret;
+use splitbrain_targets::LOGS;
 use splitbrain_testbed::host::log_tail::{self, is_error};
-use splitbrain_testbed::results::directory::RunDirectory;
-use splitbrain_testbed::results::hash::sha256;
-use splitbrain_testbed::results::secret;
-use splitbrain_testbed::target::LOGS;
 
 use crate::search::campaign::log::Log;
 use crate::search::campaign::trial::{LinePattern, LogLine};

@@ -18,7 +18,7 @@ use splitbrain_reports::text::{self, Finding, FoundImage, KeptRun};
 pub(super) use self::diagnosis::diagnose;
 use self::groups::{Case, Group};
 use self::symptoms::Severity;
-use splitbrain_testbed::results::directory::{self, SuiteDirectory};
+use splitbrain_results::directory::{self, SuiteDirectory};
 
 use super::campaign::log::{Kind, Log};
 use super::campaign::trial::{LogLine, Trial};

@@ -3,7 +3,7 @@
 use std::path::Path;
 
 use splitbrain_history::seed::Seed;
-use splitbrain_record::FaultClass::{self, Network, PowerCut, Restart};
+use splitbrain_record::FaultClass::{self, Network, PowerFailure, Restart};
 
 use super::*;
 use crate::search::campaign::log::Header;
@@ -66,9 +66,9 @@ fn crashes_are_grouped_by_their_fatal_line() {
 #[test]
 fn a_run_joins_only_a_finding_with_the_same_worst_symptom() {
     let trials = [
-        failed("a", "lost-write", &[Network, Restart, PowerCut]),
-        failed("b", "lost-write stale-read", &[Restart, PowerCut]),
-        failed("c", "stale-read", &[Restart, PowerCut]),
+        failed("a", "lost-write", &[Network, Restart, PowerFailure]),
+        failed("b", "lost-write stale-read", &[Restart, PowerFailure]),
+        failed("c", "stale-read", &[Restart, PowerFailure]),
         failed("d", "stale-read", &[Network]),
     ];
     assert_eq!(summary(&trials), ["b 2", "d 1", "c 1"]);

@@ -6,13 +6,13 @@
 
 use std::collections::BTreeMap;
 
+use splitbrain_config::units::Time;
 use splitbrain_history::Micros;
 use splitbrain_history::operation::NodeId;
 use splitbrain_judge::measure::schedule::FaultTiming;
 use splitbrain_record::FaultId;
 use splitbrain_runner::suite::plan::{PlannedFault, PlannedRun, Start};
 use splitbrain_testbed::clock::micros;
-use splitbrain_testbed::config::units::Time;
 
 use super::ReplayPlan;
 

@@ -16,11 +16,11 @@ use splitbrain_reports::text::ReplayedFault;
 pub use recorded::RecordedRun;
 pub use repeat::Repetitions;
 
+use splitbrain_results::directory::RunDirectory;
 use splitbrain_runner::run::batch::selection::numbered_names;
 use splitbrain_runner::run::evaluate::{read_events, read_history};
 use splitbrain_runner::suite::plan::{PlannedRun, Start};
 use splitbrain_runner::suite::stop::Stop;
-use splitbrain_testbed::results::directory::RunDirectory;
 
 /// A plan that repeats a recorded run.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -108,7 +108,7 @@ pub(super) mod tests {
     /// Plans a run on the built-in store with these faults, given as a YAML list.
     pub(crate) fn planned(faults: &str) -> PlannedRun {
         let yaml = format!(
-            "suite: s\ntarget: store\nruns:\n- name: a\n  workload: set\n  faults:\n{faults}"
+            "suite: s\ntarget: store\ntests:\n- name: a\n  workload: set\n  faults:\n{faults}"
         );
         from_yaml("s.yaml", &yaml, &kinds()).unwrap()
     }

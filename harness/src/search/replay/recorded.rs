@@ -6,15 +6,15 @@ use std::collections::BTreeMap;
 use std::fs;
 use std::path::{Path, PathBuf};
 
+use splitbrain_config::usage::usage;
 use splitbrain_judge::measure::rate;
 use splitbrain_judge::measure::schedule::{self, FaultTiming};
 use splitbrain_record::{Diagnostic, FaultId, RunRecord, RunResult, Symptom};
+use splitbrain_results::directory::{RunDirectory, SuiteDirectory};
 use splitbrain_runner::run::evaluate::read_events;
 use splitbrain_runner::run::images;
 use splitbrain_runner::suite::plan::PlannedRun;
-use splitbrain_testbed::config::usage::usage;
-use splitbrain_testbed::results::directory::{RunDirectory, SuiteDirectory};
-use splitbrain_testbed::target::KnownTargets;
+use splitbrain_targets::KnownTargets;
 
 use crate::search::from_yaml;
 

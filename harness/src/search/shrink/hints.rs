@@ -74,7 +74,7 @@ mod tests {
             heal_requested: Some(Micros(to)),
             healed: Some(Micros(to)),
             effect: Effect::Seen(String::new()),
-            ..FaultRecord::pending(FaultId(id), "kill")
+            ..FaultRecord::pending(FaultId(id), splitbrain_record::FaultKind::Kill)
         }
     }
 

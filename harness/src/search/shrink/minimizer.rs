@@ -8,9 +8,9 @@
 
 use std::collections::VecDeque;
 
+use splitbrain_config::units::Time;
 use splitbrain_record::FaultId;
 use splitbrain_runner::suite::plan::PlannedRun;
-use splitbrain_testbed::config::units::Time;
 
 use super::bisect::Bisect;
 use super::ddmin::Ddmin;

@@ -17,19 +17,19 @@ mod tests;
 use std::time::Duration;
 
 use anyhow::bail;
+use splitbrain_config::usage::usage;
 use splitbrain_judge::ExitCode;
 use splitbrain_judge::measure::rate::HitRate;
 use splitbrain_record::{Diagnostic, Symptom};
 use splitbrain_reports::text::{ShrinkReport, ShrinkStep};
+use splitbrain_results::directory::{self, RunDirectory};
 use splitbrain_runner::run::batch::Batch;
 use splitbrain_runner::suite;
 use splitbrain_runner::suite::gates::Gates;
 use splitbrain_runner::suite::plan::{PlannedFault, PlannedRun};
 use splitbrain_runner::suite::stop::Stop;
+use splitbrain_targets::KnownTargets;
 use splitbrain_testbed::clock::micros;
-use splitbrain_testbed::config::usage::usage;
-use splitbrain_testbed::results::directory::{self, RunDirectory};
-use splitbrain_testbed::target::KnownTargets;
 
 use super::campaign::Campaign;
 use super::campaign::log::{Header, Kind};

@@ -2,10 +2,10 @@
 //! fewer clients, keys and operations.
 
 use serde_json::Value;
+use splitbrain_config::units::{Rate, Time};
 use splitbrain_record::FaultId;
 use splitbrain_runner::suite::limits;
 use splitbrain_runner::suite::plan::{End, PlannedFault, PlannedRun, Start};
-use splitbrain_testbed::config::units::{Rate, Time};
 
 /// The gap between two faults after moving them together: time for an election, and for writes that
 /// the second fault can lose.
@@ -89,7 +89,7 @@ pub(super) fn keys(plan: &PlannedRun) -> Option<u64> {
 pub(super) fn with_keys(plan: &PlannedRun, keys: u64) -> Option<PlannedRun> {
     let mut workload = serde_json::to_value(&plan.workload).ok()?;
     *keys_in(&mut workload)? = Value::from(keys);
-    let workload = splitbrain_testbed::config::from_json(&workload).ok()?;
+    let workload = splitbrain_config::from_json(&workload).ok()?;
     Some(PlannedRun { workload, ..plan.clone() })
 }
 

@@ -7,8 +7,8 @@ use std::time::Duration;
 
 use splitbrain_judge::measure::rate::{self, HitRate};
 use splitbrain_record::{RunResult, Symptom};
+use splitbrain_results::directory::RunDirectory;
 use splitbrain_runner::suite::plan::PlannedRun;
-use splitbrain_testbed::results::directory::RunDirectory;
 
 use crate::search::campaign::log::Log;
 use crate::search::campaign::trial::Trial;

@@ -115,7 +115,12 @@ mod tests {
     #[test]
     fn a_test_ends_after_the_maximum_of_runs() {
         let mut test = SequentialTest::new(0.0);
-        let answers = (0..RUNS_MAX).filter_map(|_| test.observe(false));
-        assert_eq!(answers.last(), Some(false));
+        for _ in 1..RUNS_MAX {
+            // Keep the evidence balanced, so that only the limit can end the test.
+            test.log_ratio = 0.0;
+            assert_eq!(test.observe(false), None);
+        }
+        test.log_ratio = 0.0;
+        assert_eq!(test.observe(false), Some(false));
     }
 }

@@ -1,12 +1,12 @@
 //! Tests of the minimizer against deterministic and random oracles.
 
 use rand::RngExt;
+use splitbrain_config::units::Time;
 use splitbrain_history::seed::Seed;
 use splitbrain_record::FaultId;
 use splitbrain_runner::suite;
 use splitbrain_runner::suite::plan::{self, PlannedRun};
 use splitbrain_runner::suite::testing::kinds;
-use splitbrain_testbed::config::units::Time;
 
 use super::{Minimizer, SequentialTest, reduce};
 
@@ -26,7 +26,7 @@ fn thirty() -> PlannedRun {
 
 fn planned(rest: &str) -> PlannedRun {
     let text = format!(
-        "suite: s\ntarget: store\nruns:\n- name: a\n  workload: {{ register: {{ keys: 16 }} }}\n\
+        "suite: s\ntarget: store\ntests:\n- name: a\n  workload: {{ register: {{ keys: 16 }} }}\n\
          {rest}"
     );
     let suite = suite::parse("s.yaml", &text, &kinds()).unwrap_or_else(|e| panic!("{e}"));
@@ -39,7 +39,10 @@ fn is_valid(plan: &PlannedRun) -> bool {
 }
 
 fn partitions(plan: &PlannedRun) -> usize {
-    plan.faults.iter().filter(|fault| fault.fault.kind() == "partition").count()
+    plan.faults
+        .iter()
+        .filter(|fault| fault.fault.kind() == splitbrain_record::FaultKind::Partition)
+        .count()
 }
 
 /// Minimizes a plan with an oracle. Returns the result and the number of trials.

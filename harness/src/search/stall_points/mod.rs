@@ -15,14 +15,14 @@ mod stalls;
 
 use std::time::Duration;
 
+use splitbrain_config::units::Time;
 use splitbrain_history::seed::Seed;
 use splitbrain_judge::ExitCode;
 use splitbrain_record::{Cause, Goal, SuitePlan};
 use splitbrain_reports::text::{self, ExploreStep, StallOutcome, StallRow, StallSweepReport};
+use splitbrain_results::directory;
 use splitbrain_runner::run::batch::selection::Part;
 use splitbrain_runner::suite::plan::PlannedRun;
-use splitbrain_testbed::config::units::Time;
-use splitbrain_testbed::results::directory;
 use splitbrain_tracer::FunctionPattern;
 
 use self::plans::Planner;

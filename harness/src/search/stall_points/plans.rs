@@ -1,14 +1,14 @@
 //! The plans of a sweep over stall points.
 
 use serde_json::{Value as Json, json};
-use splitbrain_runner::faults::schedule::Schedule;
+use splitbrain_config::from_json;
+use splitbrain_config::units::{Rate, Time};
+use splitbrain_config::usage::usage;
+use splitbrain_faults::schedule::Schedule;
 use splitbrain_runner::suite::fault::FaultSpec;
 use splitbrain_runner::suite::plan::PlannedRun;
 use splitbrain_runner::suite::stop::Stop;
 use splitbrain_runner::suite::{self, limits};
-use splitbrain_testbed::config::from_json;
-use splitbrain_testbed::config::units::{Rate, Time};
-use splitbrain_testbed::config::usage::usage;
 use splitbrain_workloads::WorkloadSpec;
 
 use super::points::{Point, Victim};
@@ -194,7 +194,7 @@ impl<'a> Planner<'a> {
         }
 
         let mut suite = plan.to_suite(name);
-        suite.runs[0].faults = from_json(&json!(faults)).map_err(usage)?;
+        suite.tests[0].faults = from_json(&json!(faults)).map_err(usage)?;
         from_yaml(name, &suite::write(&suite, &[]), &self.subject.kinds)
     }
 

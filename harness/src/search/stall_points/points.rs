@@ -4,10 +4,10 @@ use std::collections::{BTreeSet, HashMap};
 use std::fmt;
 
 use rand::seq::SliceRandom as _;
+use splitbrain_faults::AnyFault;
 use splitbrain_history::seed::Seed;
 use splitbrain_record::{Event, EventRecord, RunResult, units};
 use splitbrain_reports::text::{StallOutcome, StallRow};
-use splitbrain_runner::faults::AnyFault;
 
 use super::Scope;
 use crate::search::campaign::log::Log;

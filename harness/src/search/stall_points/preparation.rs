@@ -1,8 +1,8 @@
 //! The first runs of a sweep: one records the functions, and some measure the failover.
 
+use splitbrain_config::units::Time;
 use splitbrain_record::{EventRecord, Goal, RunResult};
 use splitbrain_runner::run::evaluate::read_events;
-use splitbrain_testbed::config::units::Time;
 
 use super::StallSweep;
 use crate::search::campaign::log::Log;

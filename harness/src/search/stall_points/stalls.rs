@@ -1,8 +1,8 @@
 //! The strategy of a sweep: tries many points on each cluster, and each of them alone if that fails.
 
+use splitbrain_config::units::Time;
 use splitbrain_record::{Effect, FaultRecord, RunResult, Symptom};
 use splitbrain_runner::suite::plan::PlannedRun;
-use splitbrain_testbed::config::units::Time;
 
 use super::StallSweep;
 use super::points::{Attempts, IN_TURN, Point, Tally};

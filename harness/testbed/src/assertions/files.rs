@@ -11,14 +11,12 @@ use std::path::{Path, PathBuf};
 
 use serde::{Deserialize, Serialize};
 
-use crate::results::logs;
-use crate::results::nofollow::{self, Access, Dir};
+use splitbrain_results::directory::ASSERTIONS;
+use splitbrain_results::logs;
+use splitbrain_results::nofollow::{self, Access, Dir};
 
 /// The name of an assertion file.
 pub const FILE: &str = "sdk.jsonl";
-
-/// The subdirectory for the assertion files in a node's directory.
-pub(crate) const OF_NODE: &str = "assertions";
 
 /// The program for `ANTITHESIS_STOP_FAULTS`. It sleeps so that we have read its request when it returns.
 const STOP_FAULTS: &str = r#"#!/bin/sh
@@ -50,19 +48,19 @@ pub fn environment(directory: &Path) -> [(String, String); 2] {
 }
 
 fn directory_of(start: usize) -> PathBuf {
-    Path::new(OF_NODE).join(start.to_string())
+    Path::new(ASSERTIONS).join(start.to_string())
 }
 
 /// Creates the file for a node's next start, and returns its directory relative to the node's.
 pub(crate) fn create_for_start(node: &Dir) -> io::Result<PathBuf> {
-    let starts = node.create_dir_all(Path::new(OF_NODE))?.subdirectories()?.len();
+    let starts = node.create_dir_all(Path::new(ASSERTIONS))?.subdirectories()?.len();
     let directory = directory_of(starts + 1);
     let file = node.create_dir_all(&directory)?.file(FILE, Access::Append)?;
 
     // Under root, a node may switch to any other user.
     if nix::unistd::geteuid().is_root() {
         file.set_permissions(Permissions::from_mode(0o666))?;
-        let entry = node.create_dir_all(Path::new(OF_NODE))?.entry((starts + 1).to_string())?;
+        let entry = node.create_dir_all(Path::new(ASSERTIONS))?.entry((starts + 1).to_string())?;
         std::fs::set_permissions(entry.path(), Permissions::from_mode(0o1777))?;
     }
     Ok(directory)

@@ -7,7 +7,7 @@ use serde_json::Value as Json;
 use serde_json::value::RawValue;
 use splitbrain_record::{Assertion, AssertionState, Reporter};
 
-use crate::results::logs::printable;
+use splitbrain_results::logs::printable;
 
 /// The characters that are kept of a message, a location or the details.
 const TEXT_MAX: usize = 600;

@@ -6,6 +6,8 @@
 pub mod files;
 mod line;
 
+pub use self::files::{FILE, Tails};
+
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 use std::sync::Arc;
@@ -15,10 +17,9 @@ use parking_lot::Mutex;
 use splitbrain_record::{Assertion, AssertionState, Event, Reporter};
 use tokio::sync::watch;
 
-use self::files::Tails;
 use self::line::Message;
 use crate::events::EventLog;
-use crate::results::logs::printable;
+use splitbrain_results::logs::printable;
 
 /// The number of distinct messages after which only new failures are recorded.
 const MESSAGES_MAX: usize = 2_000;

@@ -16,12 +16,13 @@ use splitbrain_record::Diagnostic;
 use tempfile::TempDir;
 use tokio::task::spawn_blocking;
 
-use crate::local::namespace::Namespace;
-use crate::local::{RunAddress, sandbox};
+use crate::linux::address::RunAddress;
+use crate::linux::namespace::Namespace;
+use crate::linux::sandbox;
 use crate::network::Proxies;
 use crate::placement::{Kind, Placement};
-use crate::results::directory::RunDirectory;
-use crate::target::{Endpoints, Port, Target, Topology, template};
+use splitbrain_results::directory::RunDirectory;
+use splitbrain_targets::{Endpoints, Port, Target, Topology, template};
 
 /// What the clusters of one run share: the target's, and those of its services.
 pub(super) struct Site<'a> {

@@ -20,13 +20,13 @@ use crate::host::files::{DataChange, DataDir, FileName, Listing, LogPosition, No
 use crate::host::{ExitStatus, ProcessInfo, Program, Replacement, Signal, run_line, with_pid};
 use crate::interface::{NodeChange, Testbed};
 use crate::network::Links;
-use crate::results::secret;
 use crate::status::ClusterStatus;
-use crate::target::description::files::{FilePattern, FileRole};
-use crate::target::description::request::{Request, ResponseCheck};
-use crate::target::description::task::Task;
-use crate::target::disk::{DiskControl, DiskReport};
-use crate::target::{MemberChange, Members, RequestError, Timeouts};
+use splitbrain_results::secret;
+use splitbrain_targets::description::Task;
+use splitbrain_targets::description::{FilePattern, FileRole};
+use splitbrain_targets::description::{Request, ResponseCheck};
+use splitbrain_targets::disk::{DiskControl, DiskReport};
+use splitbrain_targets::{MemberChange, Members, RequestError, Timeouts};
 
 /// How long to wait for an exit that a fault has already set in motion.
 pub(super) const EXIT_GRACE: Duration = Duration::from_millis(200);

@@ -12,7 +12,7 @@ use tokio::time::{Instant, sleep};
 
 use super::Cluster;
 use crate::interface::Testbed as _;
-use crate::target::client::driver::Driver;
+use splitbrain_targets::client::Driver;
 
 const RETRY_PAUSE: Duration = Duration::from_millis(250);
 

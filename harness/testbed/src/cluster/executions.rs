@@ -17,10 +17,10 @@ use tokio::time::sleep;
 
 use super::Cluster;
 use crate::host::{Containers, POLL_INTERVAL, Signal};
-use crate::local::command::shell_exit_code;
-use crate::local::command_host::{CONTROL, Invocation, SOCKET};
 use crate::network::Links as _;
-use crate::target::{COMMANDS, Routes};
+use crate::process::command::shell_exit_code;
+use crate::process::command_host::{CONTROL, Invocation, SOCKET};
+use splitbrain_targets::{COMMANDS, Routes};
 
 /// Where a command runs.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -18,8 +18,8 @@ use crate::events::EventLog;
 use crate::host::exit_kind::ExitKind;
 use crate::host::log_tail::LogTail;
 use crate::host::{ExitStatus, Replacement};
-use crate::local::process::{Exit, Purpose};
-use crate::target::{ExitWatch, ExitsByDesign};
+use crate::process::handle::{Exit, Purpose};
+use splitbrain_targets::{ExitWatch, ExitsByDesign};
 
 /// A note for the exit of a node whose start the tracer has changed.
 const TRACER_NOTE: &str = "\n  = note: the nodes are traced for clock faults or stalls; if they start without \

@@ -12,8 +12,8 @@ use splitbrain_record::ExitCause;
 
 use crate::host::ExitStatus;
 use crate::host::exit_kind::ExitKind;
-use crate::local::process::{Exit, Purpose};
-use crate::target::ExitsByDesign;
+use crate::process::handle::{Exit, Purpose};
+use splitbrain_targets::ExitsByDesign;
 
 /// The C library's messages for the errors of a failing disk (strerror(3)).
 const DISK_ERRORS: [&str; 3] = ["No space left on device", "Input/output error", "File too large"];
@@ -252,7 +252,7 @@ mod tests {
 
     fn by_design(exits: &str) -> ExpectedExits {
         let text = format!("exits-by-design: {exits}");
-        let description = crate::target::description::Description::parse(&text).unwrap();
+        let description = splitbrain_targets::description::Description::parse(&text).unwrap();
         ExpectedExits::new(description.launch.exits_by_design)
     }
 

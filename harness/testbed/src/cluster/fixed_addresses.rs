@@ -12,7 +12,7 @@ use splitbrain_history::operation::NodeId;
 use super::Cluster;
 use super::services::Service;
 use crate::network::relays;
-use crate::target::{Target, Topology};
+use splitbrain_targets::{Target, Topology};
 
 /// Writes a hosts file with the names of all processes, followed by this machine's own entries. A name that
 /// stands for several nodes leads to the first.

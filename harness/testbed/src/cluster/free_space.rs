@@ -8,7 +8,7 @@ use splitbrain_record::Event;
 
 use super::Cluster;
 use crate::events::EventLog;
-use crate::results::{secret, space};
+use splitbrain_results::{secret, space};
 
 /// Remembers whether the disk has been full. A node may exit from that after the space is free again.
 pub(super) struct FreeSpace {

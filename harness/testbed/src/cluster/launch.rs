@@ -16,11 +16,11 @@ use crate::host::POLL_INTERVAL;
 use crate::host::files::NodeFile;
 use crate::host::log_tail::log_tail;
 use crate::interface::Testbed as _;
-use crate::results::nofollow::{self, Access};
-use crate::results::secret;
-use crate::target::RequestError;
-use crate::target::description::Launch;
-use crate::target::description::request::Request;
+use splitbrain_results::nofollow::{self, Access};
+use splitbrain_results::secret;
+use splitbrain_targets::RequestError;
+use splitbrain_targets::description::Launch;
+use splitbrain_targets::description::Request;
 
 /// The time after which an unanswered request of `after` is first sent again. A cluster may hold a
 /// request for ever if it arrives during an election.

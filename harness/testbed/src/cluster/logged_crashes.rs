@@ -7,7 +7,7 @@ use tokio::task::spawn_blocking;
 
 use super::Cluster;
 use crate::interface::Testbed as _;
-use crate::results::{logs, secret};
+use splitbrain_results::{logs, secret};
 
 impl Cluster {
     /// Returns each node's first log line that contains one of the description's `crash` strings. Errors

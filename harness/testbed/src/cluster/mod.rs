@@ -13,7 +13,7 @@ mod free_space;
 mod freeze;
 mod launch;
 mod logged_crashes;
-mod preview;
+pub mod preview;
 mod recovery;
 mod replication;
 mod restarts;
@@ -44,20 +44,20 @@ use splitbrain_tracer::TraceCall;
 use super::events::EventLog;
 use super::host::files::NodeFile;
 use super::host::log_tail::log_tail;
+use super::host::ssh::HostName;
 use super::host::{Host, Instrument, Replacement, run_line, run_template};
-use super::local::process::Processes;
 use super::network::{AllLinks, ClientProxy, LinkProfile, Links as _, Proxies};
-use super::ssh::HostName;
+use super::process::handle::Processes;
 use super::status::{ClusterStatus, StatusPoller};
 use super::watchdog::{self, Watchdog};
 use crate::assertions::Assertions;
 use crate::assertions::files::NodeTails;
 use crate::network::relays::Relays;
-use crate::results::directory::RunDirectory;
-use crate::results::log_index::Indexer;
 use crate::status::Polling;
-use crate::target::disk::DiskControl;
-use crate::target::{Target, Topology};
+use splitbrain_results::directory::RunDirectory;
+use splitbrain_results::log_index::Indexer;
+use splitbrain_targets::disk::DiskControl;
+use splitbrain_targets::{Target, Topology};
 
 /// The parts of a run's plan that decide how its cluster is set up.
 #[derive(Clone, Debug, Default)]

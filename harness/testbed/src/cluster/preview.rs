@@ -7,12 +7,12 @@ use splitbrain_history::operation::NodeId;
 use super::addresses::{self, Site};
 use super::services;
 use crate::Placement;
-use crate::local::RunAddress;
+use crate::linux::address::RunAddress;
 use crate::network::Proxies;
-use crate::results::directory::RunDirectory;
-use crate::results::secret;
-use crate::target::description::request::Request;
-use crate::target::{Target, Topology};
+use splitbrain_results::directory::RunDirectory;
+use splitbrain_results::secret;
+use splitbrain_targets::description::Request;
+use splitbrain_targets::{Target, Topology};
 
 /// Returns the commands, variables and files of each process, then the steps and the driver. The
 /// addresses are assigned as in a run, whose own will differ. Nothing is written to `directory`.

@@ -10,8 +10,8 @@ use tokio::time::timeout;
 use super::Cluster;
 use super::preview::shell_line;
 use crate::interface::{NodeChange, Testbed as _};
-use crate::local::sandbox;
-use crate::target::GroupId;
+use crate::linux::sandbox;
+use splitbrain_targets::GroupId;
 
 impl Cluster {
     /// Starts all nodes of a cluster that was only created, and waits until each is ready. Those that are not

@@ -5,8 +5,8 @@ use tokio::time::{sleep, timeout};
 
 use super::Cluster;
 use crate::host::POLL_INTERVAL;
-use crate::target::description::Description;
-use crate::target::template;
+use splitbrain_targets::description::Description;
+use splitbrain_targets::template;
 
 impl Cluster {
     /// Waits until the seed leads, if the other nodes join it. Many stores try to join only once.

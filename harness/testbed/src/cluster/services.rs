@@ -19,7 +19,7 @@ use splitbrain_record::Diagnostic;
 use super::Cluster;
 use super::addresses::{self, Site};
 use crate::placement::Kind;
-use crate::target::{COMMANDS, Routes, Target, Topology};
+use splitbrain_targets::{COMMANDS, Routes, Target, Topology};
 
 /// A service whose processes have their addresses.
 pub(super) struct Service {

@@ -13,7 +13,7 @@ use serde::{Deserialize, Serialize};
 use splitbrain_history::operation::NodeId;
 use tokio::sync::mpsc;
 
-use crate::target::description::files::FilePattern;
+use splitbrain_targets::description::FilePattern;
 
 /// A family of system calls.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]

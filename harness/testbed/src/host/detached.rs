@@ -15,7 +15,7 @@ use nix::unistd::Pid;
 use tokio::time::{Instant, sleep};
 
 use super::POLL_INTERVAL;
-use crate::results::{logs, secret};
+use splitbrain_results::{logs, secret};
 
 /// The characters at the end of the output that a message quotes.
 const QUOTED_MAX: usize = 2_000;

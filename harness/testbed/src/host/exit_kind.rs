@@ -4,7 +4,7 @@
 use nix::sys::signal::Signal;
 
 use super::ExitStatus;
-use crate::target::AllowedExit;
+use splitbrain_targets::AllowedExit;
 
 /// A shell reports a child that died of signal N as exit code 128 + N (POSIX, "Exit Status for
 /// Commands").

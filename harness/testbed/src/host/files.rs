@@ -10,7 +10,7 @@ use serde::{Deserialize, Serialize};
 use splitbrain_history::operation::NodeId;
 
 use super::log_tail::LogTail;
-use crate::target::description::files::FilePattern;
+use splitbrain_targets::description::FilePattern;
 
 /// The logs, configuration and data of the nodes on a host.
 #[async_trait]

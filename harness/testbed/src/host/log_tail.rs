@@ -5,8 +5,8 @@ use std::path::Path;
 
 use splitbrain_record::{Diagnostic, TargetFailure};
 
-use crate::results::nofollow::{self, Access};
-use crate::target::LOGS;
+use splitbrain_results::nofollow::{self, Access};
+use splitbrain_targets::LOGS;
 
 /// The number of lines quoted. Most programs report an error in one line, and a panic takes three.
 const LINES: usize = 5;
@@ -81,7 +81,7 @@ fn quote(lines: &[String]) -> String {
 /// Returns the end of what was written to a log from the offset `since` on.
 fn output_since(log: &Path, since: u64) -> String {
     let added = log.metadata().map_or(0, |file| file.len().saturating_sub(since));
-    crate::results::secret::masked(&tail(log, added.min(BYTES)).unwrap_or_default())
+    splitbrain_results::secret::masked(&tail(log, added.min(BYTES)).unwrap_or_default())
 }
 
 /// Returns the lines that [`log_tail`] quotes.

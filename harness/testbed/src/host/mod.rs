@@ -3,15 +3,23 @@
 //! A [`Host`] starts, signals and lists processes, runs commands, and gives access to files. No path,
 //! `/proc` entry or closure crosses it, and every call is async, so a host may be remote.
 //!
-//! This directory has the trait, and the types and helpers that the hosts share. The four hosts stand
-//! beside it: `local`, `ssh`, `compose` and `external`.
+//! This directory has the trait, the hosts, and the types that they share.
 
-pub mod breakpoints;
-pub(super) mod detached;
+pub(crate) mod breakpoints;
+pub mod compose;
+pub(crate) mod container;
+pub(crate) mod detached;
 pub(crate) mod exit_kind;
-pub mod files;
+pub(crate) mod external;
+pub(crate) mod files;
+pub mod kubernetes;
+pub mod local;
 pub mod log_tail;
 mod sample;
+pub mod ssh;
+
+pub use self::files::{NodeFile, NodeFiles};
+pub use self::local::files::LocalFiles;
 
 use std::fmt;
 use std::path::{Path, PathBuf};
@@ -22,11 +30,10 @@ use serde::{Deserialize, Serialize};
 use splitbrain_history::operation::NodeId;
 use splitbrain_tracer::TraceCall;
 
-use crate::local::command_host::Invocation;
-use crate::results::secret;
-use crate::target::{Target, Topology};
-use files::NodeFiles;
+use crate::process::command_host::Invocation;
 pub use sample::ProcessSample;
+use splitbrain_results::secret;
+use splitbrain_targets::{Target, Topology};
 
 /// The time between two checks while waiting for a node to change its state.
 pub(super) const POLL_INTERVAL: Duration = Duration::from_millis(20);

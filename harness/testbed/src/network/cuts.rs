@@ -10,13 +10,11 @@ use serde::{Deserialize, Serialize};
 #[serde(rename_all = "kebab-case")]
 pub enum CutAction {
     /// Connections stay healthy, but their bytes arrive only after the heal. Datagrams are dropped.
-    #[serde(alias = "hold")]
     Stall,
     /// Every packet is dropped, so that connection attempts and keepalives time out.
     #[default]
     Drop,
     /// Like `drop`, but new connections are refused at once.
-    #[serde(alias = "refuse")]
     Reject,
 }
 

@@ -12,8 +12,8 @@ use netlink_packet_sock_diag::inet::{ExtensionFlags, InetRequest, SocketId, Stat
 use netlink_packet_sock_diag::unix::nlas::UnixDiagName;
 use netlink_packet_sock_diag::unix::{self, ShowFlags, UnixRequest};
 
-use crate::local::namespace::{Namespace, SocketKind};
-use crate::local::netlink::Netlink;
+use crate::linux::namespace::{Namespace, SocketKind};
+use crate::linux::netlink::Netlink;
 
 /// `INET_DIAG_NOCOOKIE`, which matches any socket.
 const ANY_COOKIE: [u8; 8] = [0xff; 8];

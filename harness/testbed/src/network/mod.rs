@@ -10,10 +10,12 @@ mod cuts;
 mod diag;
 mod link_profile;
 mod links;
-pub mod proxies;
+pub(crate) mod proxies;
 pub(crate) mod relays;
 pub(crate) mod remote;
-pub mod switch;
+pub(crate) mod switch;
+
+pub use self::switch::NamespaceSwitch;
 
 pub use counters::{DelayStats, LinkEvidence, PacketStats};
 pub use cuts::CutAction;

@@ -10,7 +10,7 @@ use tokio::net::{TcpListener, TcpSocket, TcpStream};
 use tokio::task::{JoinSet, spawn_blocking};
 
 use super::diag::{LISTENING, SockDiag};
-use crate::local::namespace::Namespace;
+use crate::linux::namespace::Namespace;
 
 /// The relays of a run. They close when this is dropped.
 #[derive(Default)]

@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 use splitbrain_history::operation::NodeId;
 use splitbrain_record::Role;
 
-use crate::target::{GroupId, NodeStatus};
+use splitbrain_targets::{GroupId, NodeStatus};
 
 /// The claims to lead a group. A claim lasts while its node is silent.
 #[derive(Clone, Debug, Default)]
@@ -51,7 +51,7 @@ mod tests {
 
     use super::*;
     use crate::status::ClusterStatus;
-    use crate::target::Replica;
+    use splitbrain_targets::Replica;
 
     fn answers<const N: usize>(roles: [(u16, Option<Role>); N]) -> [(NodeId, Option<Replica>); N] {
         roles.map(|(node, role)| (NodeId(node), role.map(Replica::new)))

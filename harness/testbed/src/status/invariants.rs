@@ -9,7 +9,7 @@ use splitbrain_history::Micros;
 use splitbrain_history::operation::NodeId;
 use splitbrain_record::{Decrease, Event, Leadership, Role};
 
-use crate::target::{GroupId, NodeStatus, Replica};
+use splitbrain_targets::{GroupId, NodeStatus, Replica};
 
 /// Compares each answer of one node with the previous one.
 pub(super) struct InvariantTracker {

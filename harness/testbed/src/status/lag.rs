@@ -11,7 +11,7 @@ use splitbrain_history::operation::NodeId;
 use splitbrain_record::Event;
 
 use super::ClusterStatus;
-use crate::target::{GroupId, Replica};
+use splitbrain_targets::{GroupId, Replica};
 
 /// The resolution of lag events in microseconds: two polling intervals.
 const RESOLUTION: u64 = 100_000;
@@ -131,7 +131,7 @@ mod tests {
     use splitbrain_record::Role;
 
     use super::*;
-    use crate::target::Position;
+    use splitbrain_targets::Position;
 
     fn replica(role: Role, epoch: u64, applied: u64) -> Option<Replica> {
         Some(Replica {

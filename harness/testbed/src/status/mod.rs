@@ -19,7 +19,7 @@ use splitbrain_record::Role;
 
 use self::claims::Claims;
 pub use self::poller::Polling;
-use crate::target::{GroupId, NodeStatus, Position, Replica};
+use splitbrain_targets::{GroupId, NodeStatus, Position, Replica};
 
 pub use owners::Owners;
 pub(super) use poller::StatusPoller;

@@ -17,7 +17,7 @@ use super::ClusterStatus;
 use super::poller::INTERVAL;
 use crate::clock::micros;
 use crate::events::EventLog;
-use crate::target::{GroupId, Target, Topology};
+use splitbrain_targets::{GroupId, Target, Topology};
 
 /// The time for which an answer counts as recent.
 const RECENT: Duration = Duration::from_millis(200);

@@ -17,7 +17,7 @@ use super::lag::LagTracker;
 use super::response_times::ResponseTimes;
 use super::{ClusterStatus, Owners, StatusSample};
 use crate::events::EventLog;
-use crate::target::{GroupId, NodeStatus, Replica, Target, Topology};
+use splitbrain_targets::{GroupId, NodeStatus, Replica, Target, Topology};
 
 /// The time between two samples of a node. Ten samples fit into the shortest election timeout that
 /// works on a busy machine.

@@ -78,7 +78,8 @@ fn durable(run: &Facts<'_>, judgements: &[Judgement], required: &[FinalRead]) ->
         (None, None) => run.unknown(Cause::NoResponse, "the audit stopped at an earlier problem"),
     };
 
-    let event = if run.setup.restart == Restart::PowerCut { "lost power" } else { "were killed" };
+    let event =
+        if run.setup.restart == Restart::PowerFailure { "lost power" } else { "were killed" };
     Check::new(CheckName::Durable, format!("every key is read after all nodes {event}"), outcome)
 }
 

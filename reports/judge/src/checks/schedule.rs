@@ -62,7 +62,10 @@ mod tests {
     use super::*;
 
     fn kill(id: u32, effect: Effect) -> FaultRecord {
-        FaultRecord { effect, ..FaultRecord::pending(FaultId(id), "kill") }
+        FaultRecord {
+            effect,
+            ..FaultRecord::pending(FaultId(id), splitbrain_record::FaultKind::Kill)
+        }
     }
 
     fn effective() -> FaultRecord {

@@ -59,7 +59,7 @@ fn find_hit(fault: &FaultRecord, faults: &[FaultRecord], cluster: &ClusterHistor
     }
 
     Some(Hit {
-        fault: fault.kind.clone(),
+        fault: fault.kind.to_string(),
         form: fault.form.clone(),
         victims,
         cluster: states(cluster, faults, fault, at),
@@ -70,7 +70,7 @@ fn find_hit(fault: &FaultRecord, faults: &[FaultRecord], cluster: &ClusterHistor
 pub fn matrix(faults: &[FaultRecord], hits: &[Hit]) -> Vec<CoverageRecord> {
     let mut planned: BTreeMap<(&str, &str), u64> = BTreeMap::new();
     for fault in faults {
-        *planned.entry((&fault.kind, &fault.form)).or_default() += 1;
+        *planned.entry((fault.kind.name(), &fault.form)).or_default() += 1;
     }
 
     let mut records = Vec::new();

@@ -230,7 +230,7 @@ impl Timeline {
             Some(healed) => self.column_of(healed).unwrap_or(last_column),
             None => last_column,
         };
-        Some(Span { fault: fault.id, kind: fault.kind.clone(), first, last: last.max(first) })
+        Some(Span { fault: fault.id, kind: fault.kind.to_string(), first, last: last.max(first) })
     }
 }
 

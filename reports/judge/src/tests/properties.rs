@@ -83,7 +83,7 @@ fn a_harmless_fault_never_produces_a_pass() {
 
         let mut harmless = fault(99, "clock-jump", &[victim], from, to);
         if random.random() {
-            harmless.kind = "delay".to_string();
+            harmless.kind = splitbrain_record::FaultKind::Delay;
             harmless.links = vec![Link::to_node(NodeId(victim))];
             harmless.on_links = OnLinks::Slowed;
         }

@@ -42,8 +42,8 @@ fn a_known_bug_need_not_appear_but_must_not_outlive_its_date() {
 
 #[test]
 fn a_known_bug_needs_its_fault_classes() {
-    let under_power_cut = known(r#""symptoms":"lost-write","under":["power-cut"]"#);
-    let power_cut = (r#""kind":"kill""#, r#""kind":"kill","classes":["restart","power-cut"]"#);
+    let under_power_cut = known(r#""symptoms":"lost-write","under":["power-failure"]"#);
+    let power_cut = (r#""kind":"kill""#, r#""kind":"kill","classes":["restart","power-failure"]"#);
 
     assert_eq!(judge_case("lost-write", &[under_power_cut], &[]).result, Fail);
     assert_eq!(judge_case("lost-write", &[under_power_cut, power_cut], &[]).result, Pass);

@@ -4,7 +4,7 @@ suite: record
 seed: 1
 target: store
 defaults: { clients: 3, rate: 25, duration: 4s, timeout: 500ms }
-runs:
+tests:
   - name: failover
     workload: &set { set: { lists: 0 } }
     faults: &kill-leader [{ kill: { node: leader, at: 1s, for: 1500ms } }]

@@ -6,7 +6,7 @@
 suite: antietcd
 target: antietcd
 defaults: { clients: 6, rate: 60, duration: 12s, timeout: 2s }
-runs:
+tests:
   - name: leader-cut-off
     workload: { register: { keys: 4 } }
     faults: [{ partition: { isolate: leader, scope: peers, at: 3s, for: 5s } }]

@@ -3,7 +3,7 @@
 suite: cassandra-deletes
 target: { cassandra: { timestamps: client } }
 defaults: { clients: 30, rate: 30, duration: 14s, timeout: 3s }
-runs:
+tests:
   - name: canary-node-misses-deletes
     target: { set: { gc-grace: 3 } }
     consistency: eventual

@@ -4,7 +4,7 @@ suite: cassandra
 target: { cassandra: { reads: quorum, writes: quorum, timestamps: client } }
 # A request to an isolated node blocks its client, so there are many clients.
 defaults: { clients: 30, rate: 30, duration: 14s, timeout: 3s }
-runs:
+tests:
   - name: node-cut-off-at-one
     target: { set: { reads: one, writes: one } }
     consistency: eventual

@@ -3,7 +3,7 @@
 suite: consul-locks
 target: { consul: { reads: consistent } }
 defaults: { clients: 12, rate: 50, duration: 12s, timeout: 1500ms }
-runs:
+tests:
   # Some holders sleep until their session has expired, and then write anyway. Their tokens are refused.
   - name: leader-cut-off
     target: { set: { session-checks: none, lock-delay: 0s } }

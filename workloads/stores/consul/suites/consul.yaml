@@ -3,7 +3,7 @@
 suite: consul
 target: consul
 defaults: { clients: 12, rate: 60, duration: 10s, timeout: 1500ms }
-runs:
+tests:
   # Gossip works: no server logs a failed probe.
   - name: no-fault
     workload: &registers { register: { keys: 4 } }
@@ -33,10 +33,10 @@ runs:
     faults: [{ pause: { node: leader, at: 1s, every: 6500ms, for: 5s } }]
     gates: *nothing-lost
 
-  - name: power-cut
+  - name: power-failure
     workload: *set
     duration: 6s
-    faults: [{ disk-loss: { node: all, at: 3s, for: 500ms } }]
+    faults: [{ power-failure: { node: all, at: 3s, for: 500ms } }]
     gates: *nothing-lost
 
   - name: canary-follower-cut-off

@@ -3,7 +3,7 @@
 suite: couchdb-cluster
 target: couchdb-cluster
 defaults: { clients: 12, rate: 20, duration: 13s, timeout: 2s }
-runs:
+tests:
   # A node that is cut off answers 202. It passes these writes on after the heal, even after a crash.
   - name: node-cut-off-and-killed
     workload: { set: { lists: 0 } }

@@ -4,7 +4,7 @@ suite: couchdb
 target: couchdb
 consistency: eventual
 defaults: { clients: 6, rate: 15, duration: 8500ms, timeout: 5s }
-runs:
+tests:
   # Both sides of a partition update the same documents. A client that reads only the winning revision
   # never sees the updates of the other side.
   - name: canary-conflicting-updates

@@ -2,7 +2,7 @@
 suite: dqlite-demo
 target: dqlite-demo
 defaults: { clients: 6, rate: 100, duration: 14s, timeout: 2s }
-runs:
+tests:
   - name: node-cut-off
     workload: { register: { keys: 4, compare-and-sets: 0 } }
     faults: [{ partition: { isolate: random, scope: peers, at: 3s, for: 6s } }]

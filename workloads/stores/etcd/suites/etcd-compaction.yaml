@@ -3,7 +3,7 @@
 suite: etcd-compaction
 target: { etcd: { options: --auto-compaction-retention=100ms } }
 defaults: { clients: 24, rate: 3000, duration: 45s, timeout: 1500ms }
-runs:
+tests:
   - name: members-killed
     workload: { set: { lists: 0 } }
     faults: [{ kill: { node: follower, every: 1500ms, jitter: 100ms, for: 10ms } }]

@@ -3,7 +3,7 @@
 suite: etcd-crash-points
 target: { etcd: { nodes: 1 } }
 defaults: { clients: 3, rate: 100, duration: 2s }
-runs:
+tests:
   # https://github.com/etcd-io/etcd/issues/12578
   - name: killed-with-an-empty-log
     workload: { set: { lists: 0 } }

@@ -3,7 +3,7 @@
 suite: etcd-damage
 target: etcd
 defaults: { clients: 9, rate: 100, duration: 8s, timeout: 1500ms }
-runs:
+tests:
   - name: bit-of-the-log
     workload: { set: { lists: 20 } }
     faults: [{ disk-flip: { node: follower, files: log, at: 2s, for: 1s } }]

@@ -9,7 +9,7 @@ target:
   can: [lock, list-append, idempotency-key, local-read]
   conformance: [{ loads: [lock, append] }]
 defaults: { clients: 18, rate: 100, duration: 10s, timeout: 1500ms }
-runs:
+tests:
   - name: leader-killed
     workload: &jobs { jobs: { ttl-ms: 2000, crashes: 10 } }
     faults: [{ kill: { node: leader, at: 3s, for: 2s } }]
@@ -18,6 +18,6 @@ runs:
   - name: canary-power-lost
     target: { set: { options: --pre-vote --unsafe-no-fsync } }
     workload: *jobs
-    faults: [{ disk-loss: { node: all, at: 3s, for: 500ms } }]
+    faults: [{ power-failure: { node: all, at: 3s, for: 500ms } }]
     expect: { fail: lost-write }
     control: { set: { options: --pre-vote } }

@@ -11,7 +11,7 @@ target:
   can: [lock, fencing-token, local-read]
   conformance: [{ loads: [lock, fencing] }, { set: { tokens: ignored }, loads: [fencing] }]
 defaults: { clients: 12, rate: 60, duration: 14s, timeout: 1500ms }
-runs:
+tests:
   # Some holders sleep until their lease has expired, and then write anyway. Their tokens are refused.
   - name: leader-cut-off
     workload: { lock: { locks: 6, ttl-ms: 2000 } }

@@ -5,7 +5,7 @@
 suite: etcd-membership
 target: { etcd: { spares: 1, options: --pre-vote } }
 defaults: { clients: 9, rate: 100, duration: 22s, timeout: 1500ms }
-runs:
+tests:
   - name: leader-removed
     workload: { register: { keys: 8 } }
     faults: [{ membership: { change: remove, node: leader, at: 4s, for: 8s } }]

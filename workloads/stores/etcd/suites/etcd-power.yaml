@@ -4,11 +4,11 @@
 suite: etcd-power
 target: etcd
 defaults: { clients: 9, rate: 50, duration: 42s, timeout: 1500ms }
-runs:
+tests:
   - name: canary-power-lost
     target: { set: { options: --unsafe-no-fsync } }
     workload: { set: { lists: 0 } }
-    faults: [{ disk-loss: { node: all, at: 38s, for: 500ms } }]
+    faults: [{ power-failure: { node: all, at: 38s, for: 500ms } }]
     expect: { fail: lost-write }
     may-break: [came-back] # A member that kept more committed entries than the new leader cannot follow it.
     control: { set: { options: "" } }

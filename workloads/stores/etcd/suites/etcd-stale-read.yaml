@@ -4,7 +4,7 @@ suite: etcd-stale-read
 target: { etcd: { nodes: 3 } }
 # Requests wait for seconds. With fewer clients, the old leader would get its reads in bursts.
 defaults: { clients: 300, rate: 21, duration: 61s, timeout: 4s }
-runs:
+tests:
   - name: followers-answer-late
     workload: { register: { keys: 1, reads: 65, compare-and-sets: 35 } }
     stop: on-violation

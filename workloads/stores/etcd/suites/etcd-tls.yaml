@@ -20,5 +20,5 @@ target:
     value: /token
   headers: { Authorization: "{login}" }
   nodes: 1
-runs:
+tests:
   - { name: no-faults, workload: register, clients: 2, rate: 40, duration: 4s, timeout: 3s }

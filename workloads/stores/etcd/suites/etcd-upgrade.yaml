@@ -3,7 +3,7 @@
 suite: etcd-upgrade
 target: etcd
 defaults: { clients: 9, rate: 200, duration: 16s, timeout: 1500ms }
-runs:
+tests:
   - name: one-after-the-other
     workload: { register: { keys: 8 } }
     faults:

@@ -3,7 +3,7 @@
 suite: etcd-watch
 target: { etcd: { options: --pre-vote } }
 defaults: { clients: 24, rate: 150, duration: 10s, timeout: 1500ms }
-runs:
+tests:
   # Watchers reconnect to other members every 300 ms.
   - name: leader-cut-off
     workload: { watch: { watchers: 6 } }

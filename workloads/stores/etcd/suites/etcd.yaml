@@ -7,7 +7,7 @@ suite: etcd
 target:
   etcd: { nodes: 3, options: --pre-vote }
 defaults: { clients: 9, rate: 300, duration: 9s, timeout: 1500ms }
-runs:
+tests:
   - name: leader-killed
     workload: { register: { keys: 8 } }
     faults:

@@ -3,7 +3,7 @@
 suite: galera
 target: galera
 defaults: { clients: 9, rate: 200, duration: 8s, timeout: 1s }
-runs:
+tests:
   # All servers are killed at once, and none flushes its log at every commit. With the default flush
   # interval of one second, some runs lose nothing.
   - name: all-killed

@@ -2,7 +2,7 @@
 suite: hashicorp-raft-bugs
 target: hashicorp-raft
 defaults: { clients: 12, rate: 80, timeout: 1s }
-runs:
+tests:
   # The leader is told twice to hand over to a follower that is cut off and behind. Then it is deposed.
   # When it leads again, it still believes that the second transfer is in progress (issue 696).
   # The first two transfers cannot succeed, so without the bug the run is undecided.

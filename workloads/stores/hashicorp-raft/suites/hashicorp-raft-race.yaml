@@ -2,7 +2,7 @@
 # changes the term while the old one is about to append entries, so it appends them in the new term.
 suite: hashicorp-raft-race
 target: hashicorp-raft
-runs:
+tests:
   # Not every stall shows it, so there are several.
   - name: canary-leader-stalled
     workload: { set: { lists: 0 } }

@@ -2,7 +2,7 @@
 suite: hashicorp-raft
 target: hashicorp-raft
 defaults: { clients: 9, rate: 60, duration: 9s, timeout: 2s }
-runs:
+tests:
   - name: leader-killed
     workload: set
     faults: [{ kill: { node: leader, at: 2s, for: 2s } }]

@@ -3,13 +3,13 @@
 suite: kafka-in-sync
 target: { kafka: { nodes: 3 } }
 defaults: { clients: 16, rate: 25, duration: 13s, timeout: 1s }
-runs:
+tests:
   # With one in-sync replica, acks=all means one copy, in memory. n1 leads again, and n2 truncates its log.
   - name: canary-last-replica-loses-power
     workload: log
     faults:
       - partition: { isolate: n2, scope: peers, at: 2s, for: 9s }
-      - disk-loss: { node: n1, at: 9s, for: 300ms }
+      - power-failure: { node: n1, at: 9s, for: 300ms }
     expect: { fail: lost-write }
     control: { set: { min-in-sync: 2 } }
 

@@ -4,7 +4,7 @@
 suite: kafka-retries
 target: { kafka: { nodes: 3, idempotence: "false" } }
 defaults: { clients: 48, rate: 40, duration: 11s, timeout: 5s }
-runs:
+tests:
   - name: canary-answers-lost
     workload: log
     faults: &answers-lost

@@ -4,7 +4,7 @@ suite: kafka
 target: kafka
 # A send to a partition without a leader blocks its client, so there are many clients.
 defaults: { clients: 24, rate: 30, duration: 11s, timeout: 2s }
-runs:
+tests:
   - name: leader-killed
     workload: log
     faults: [{ kill: { node: leader of p000, otherwise: n1, at: 2s, for: 5s } }]
@@ -26,6 +26,6 @@ runs:
     # The first syncs on the file layer are slow.
     timeout: 5s
     duration: 12s
-    faults: [{ disk-loss: { node: all, at: 10s, for: 300ms } }]
+    faults: [{ power-failure: { node: all, at: 10s, for: 300ms } }]
     expect: { fail: lost-write }
     control: { set: { flush-messages: 1 } }

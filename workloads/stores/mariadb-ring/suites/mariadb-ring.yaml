@@ -3,7 +3,7 @@
 suite: mariadb-ring
 target: mariadb-ring
 defaults: { clients: 6, rate: 60, duration: 5500ms, timeout: 2s }
-runs:
+tests:
   # No two clients write the same row, so nothing conflicts.
   - name: disjoint-rows
     workload: { set: { lists: 0 } }

@@ -3,7 +3,7 @@
 suite: mariadb
 target: mariadb
 defaults: { clients: 9, rate: 200, duration: 7s, timeout: 1s }
-runs:
+tests:
   # The primary is cut off from its replicas, but not from its clients. Later it becomes a replica.
   - name: primary-cut-off
     workload: { set: { lists: 0 } }

@@ -3,7 +3,7 @@
 suite: mongodb-4.2
 target: mongodb@4.2
 defaults: { clients: 12, rate: 60, duration: 10s, timeout: 2s }
-runs:
+tests:
   - name: canary-two-primaries-write
     workload: { set: { lists: 0 } }
     faults:

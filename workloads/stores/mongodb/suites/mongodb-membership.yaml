@@ -3,7 +3,7 @@
 suite: mongodb-membership
 target: { mongodb: { spares: 1, read-concern: linearizable } }
 defaults: { clients: 12, rate: 40, timeout: 2s }
-runs:
+tests:
   - name: primary-removed
     workload: { register: { keys: 8 } }
     duration: 18s

@@ -4,9 +4,9 @@
 suite: mongodb-power
 target: { mongodb: { write-concern: 1, election-timeout: 3000, options: --journalCommitInterval=500 } }
 defaults: { clients: 12, rate: 80, duration: 26s, timeout: 2s }
-runs:
+tests:
   - name: canary-power-lost
     workload: { set: { lists: 0 } }
-    faults: [{ disk-loss: { node: all, at: 3s, for: 500ms } }]
+    faults: [{ power-failure: { node: all, at: 3s, for: 500ms } }]
     expect: { fail: lost-write }
     control: { set: { write-concern: majority } }

@@ -2,7 +2,7 @@
 suite: mongodb-reads
 target: { mongodb: { read-concern: majority } }
 defaults: { clients: 12, rate: 60, duration: 7s, timeout: 2s }
-runs:
+tests:
   # With the default read concern, an isolated primary shows writes that it will roll back. Their clients got
   # no acknowledgment. There are many keys, so that the new primary does not overwrite them at once.
   - name: canary-reads-rolled-back

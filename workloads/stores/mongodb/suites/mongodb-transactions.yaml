@@ -3,7 +3,7 @@
 suite: mongodb-transactions
 target: { mongodb: { read-concern: snapshot } }
 defaults: { clients: 6, rate: 25, duration: 12s, timeout: 2s }
-runs:
+tests:
   # Long lists, so that the new primary appends to those that the old one has changed.
   - name: canary-two-primaries
     target: { set: { write-concern: 1 } }

@@ -3,7 +3,7 @@
 suite: mongodb
 target: mongodb
 defaults: { clients: 12, rate: 40, duration: 27s, timeout: 2s }
-runs:
+tests:
   - name: primary-killed
     workload: { set: { lists: 0 } }
     duration: 40s
@@ -30,7 +30,7 @@ runs:
     workload: { set: { lists: 0 } }
     clients: 24
     duration: 31s
-    faults: [{ disk-loss: { node: all, at: 2s, for: 500ms } }]
+    faults: [{ power-failure: { node: all, at: 2s, for: 500ms } }]
 
   # An isolated primary steps down after the election timeout. Here a secondary is told to take over earlier,
   # so that there are two primaries. The resets make the secondaries give up their connections to the old one,

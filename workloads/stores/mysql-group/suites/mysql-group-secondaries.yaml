@@ -4,7 +4,7 @@ suite: mysql-group-secondaries
 # With the default exit action, a member that was expelled during a commit refuses clients until an operator acts.
 target: { mysql-group: { reads: any, options: --group-replication-exit-state-action=READ_ONLY } }
 defaults: { clients: 12, rate: 60, duration: 7s, timeout: 500ms }
-runs:
+tests:
   # The partition is too short for the group to expel the secondary.
   - name: secondary-cut-off
     workload: { register: { keys: 2, reads: 70, compare-and-sets: 0 } }

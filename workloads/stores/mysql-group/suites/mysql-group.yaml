@@ -2,7 +2,7 @@
 suite: mysql-group
 target: mysql-group
 defaults: { clients: 12, rate: 60, duration: 13s, timeout: 500ms }
-runs:
+tests:
   - name: primary-killed
     # Most lists are sent during the failover, and fail.
     workload: { set: { lists: 100 } }

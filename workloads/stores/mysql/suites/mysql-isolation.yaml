@@ -2,7 +2,7 @@
 suite: mysql-isolation
 target: { mysql: { nodes: 1 } }
 defaults: { clients: 10, rate: max, duration: 4s, timeout: 2s }
-runs:
+tests:
   # A transaction sees an append of another one that appends again before it commits.
   - name: read-uncommitted
     target: { set: { isolation: READ-UNCOMMITTED } }

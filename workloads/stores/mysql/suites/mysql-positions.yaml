@@ -1,7 +1,7 @@
 # MySQL failover by file and offset versus failover by GTIDs. ../README.md explains the results.
 suite: mysql-positions
 target: { mysql: { semi-sync: 1, semi-sync-timeout: 3600000 } }
-runs:
+tests:
   # n3 falls behind, the source is killed, and n2 is promoted. The operator points n3 at the current position
   # of n2, so n3 never gets what it has missed.
   - name: canary-replica-behind

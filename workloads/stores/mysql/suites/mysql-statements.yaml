@@ -2,7 +2,7 @@
 suite: mysql-statements
 target: { mysql: { nodes: 2 } }
 defaults: { clients: 4, rate: 60, duration: 5s, timeout: 1s }
-runs:
+tests:
   # Each write has the condition `SYSDATE() < deadline`. A replica that was cut off evaluates it too late.
   - name: sysdate-statements
     target: { set: { writes: sysdate, binlog-format: STATEMENT } }

@@ -2,7 +2,7 @@
 # explains the results.
 suite: mysql-wait-point
 target: { mysql: { nodes: 2, semi-sync: 1, semi-sync-timeout: 3600000 } }
-runs:
+tests:
   # The source is killed while its replica is cut off, and before that replica is promoted. So there are
   # never two sources, and the wait point is the only reason for a stale read. Writers wait until their
   # timeout, so there are enough clients for the reads in between.

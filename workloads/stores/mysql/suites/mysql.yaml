@@ -3,7 +3,7 @@
 suite: mysql
 target: mysql
 defaults: { clients: 9, rate: 100, duration: 5s, timeout: 1s }
-runs:
+tests:
   # In the first three runs the source comes back, and no replica is promoted.
   - name: source-killed
     workload: set
@@ -13,9 +13,9 @@ runs:
     workload: set
     faults: [{ pause: { node: leader, at: 1s, for: 2s } }]
 
-  - name: power-cut
+  - name: power-failure
     workload: set
-    faults: [{ disk-loss: { node: all, at: 3500ms, for: 500ms } }]
+    faults: [{ power-failure: { node: all, at: 3500ms, for: 500ms } }]
 
   # The source is cut off from its replicas, but not from its clients, and a replica is promoted. The kill
   # waits for the heal; the old source then starts again as a replica.

@@ -3,7 +3,7 @@
 # value both succeed. The bug was fixed in 2.9.21, and 2.10.27 passes.
 suite: nats-compare-and-set
 target: { nats: { reads: leader } }
-runs:
+tests:
   - name: compare-and-sets
     workload: { register: { keys: 2, reads: 20, compare-and-sets: 60 } }
     clients: 9

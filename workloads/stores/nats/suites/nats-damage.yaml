@@ -4,7 +4,7 @@
 suite: nats-damage
 target: { nats: { reads: leader } }
 defaults: { clients: 9, rate: 150, duration: 9s, timeout: 1500ms }
-runs:
+tests:
   - name: a-bit-on-each-disk
     # With many keys few messages are replaced. Damage to a replaced message has no effect.
     workload: { register: { keys: 5000, reads: 5, compare-and-sets: 0 } }

@@ -2,7 +2,7 @@
 suite: nats-duplicate
 target: { nats: { version: 2.15.4, reads: leader, sync: always } }
 consistency: serializable
-runs:
+tests:
   # n3 does not learn that n1 has stepped down, so it sends each put to both n1 and n2. The copies for n1
   # arrive when n1 leads again. If n1 leads from the start, the first promotion has no effect.
   - name: first-leader-returns

@@ -3,9 +3,9 @@
 suite: nats-power
 target: { nats: { version: 2.10.27, reads: leader } }
 defaults: { clients: 9, rate: 50, duration: 46s, timeout: 1500ms }
-runs:
+tests:
   - name: canary-power-lost
     workload: { register: { keys: 8, reads: 30, compare-and-sets: 0 } }
-    faults: [{ disk-loss: { node: all, at: 38s, for: 500ms } }]
+    faults: [{ power-failure: { node: all, at: 38s, for: 500ms } }]
     expect: { fail: lost-write }
     control: { set: { sync: always } }

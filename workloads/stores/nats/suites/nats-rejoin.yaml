@@ -3,7 +3,7 @@
 # election, 4 to 9 s later. Version 2.10.27 can also stop writes for more than 3 s in this test.
 suite: nats-rejoin
 target: { nats: { reads: leader } }
-runs:
+tests:
   - name: follower-returns
     workload: { register: { keys: 4, compare-and-sets: 0 } }
     clients: 9

@@ -2,7 +2,7 @@
 # Nothing is lost. docs/bugs.md has the details.
 suite: nats-slow-rejoin
 target: { nats: { version: 2.15.4, reads: leader, sync: always } }
-runs:
+tests:
   - name: diverged-log
     workload: { set: { lists: 0 } }
     clients: 48

@@ -3,7 +3,7 @@
 suite: nats
 target: { nats: { reads: leader } }
 defaults: { clients: 9, rate: 150, duration: 12s, timeout: 1500ms }
-runs:
+tests:
   - name: leader-killed
     workload: { register: { keys: 4, compare-and-sets: 0 } }
     duration: 18s        # the others may need nine seconds to serve again

@@ -4,7 +4,7 @@
 suite: object-store
 target: object-store
 defaults: { clients: 6, rate: 60, duration: 10s, timeout: 1s }
-runs:
+tests:
   # The object store is the first process after the three nodes.
   - name: object-store-cut-off
     workload: { register: { compare-and-sets: 0 } }

@@ -4,7 +4,7 @@ suite: openldap-conflicts
 target: openldap
 consistency: eventual
 defaults: { timeout: 3s }
-runs:
+tests:
   - name: concurrent-writes
     workload: { register: { keys: 20, compare-and-sets: 0, reads: 10 } }
     conflicts: last-writer-wins

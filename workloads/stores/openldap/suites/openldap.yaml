@@ -6,7 +6,7 @@ target: openldap
 consistency: eventual
 conflicts: last-writer-wins
 defaults: { clients: 6, rate: 30, duration: 7s, timeout: 3s }
-runs:
+tests:
   - name: provider-cut-off
     workload: { set: { lists: 0 } }
     faults: [{ partition: { isolate: n1, at: 2s, for: 3s } }]

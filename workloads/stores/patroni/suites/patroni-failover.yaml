@@ -2,7 +2,7 @@
 suite: patroni-failover
 target: patroni
 defaults: { clients: 9, rate: 200, duration: 13s, timeout: 1s }
-runs:
+tests:
   # Non-strict synchronous mode loses writes when an agent is killed: the restarted agent makes replication
   # asynchronous until it knows the leader.
   - name: canary-agent-killed

@@ -3,7 +3,7 @@
 suite: patroni
 target: patroni
 defaults: { clients: 9, rate: 200, duration: 13s, timeout: 1s }
-runs:
+tests:
   # The primary's agent is killed, so nothing demotes its server. Another node is promoted when the leader
   # key expires, and there are two primaries until the agent restarts.
   - name: agent-killed

@@ -3,7 +3,7 @@
 suite: postgres-cascade
 target: { postgres: { topology: cascade } }
 defaults: { clients: 9, rate: 200, duration: 10s, timeout: 1s }
-runs:
+tests:
   # While the relay is down, n3 gets nothing and keeps answering reads. In the control it streams from the
   # primary. Clients stay away from the relay until it has caught up, or it would answer with old data too.
   - name: canary-relay-killed

@@ -3,7 +3,7 @@
 suite: postgres-failover
 target: { postgres: { synchronous: "ANY 1 (n1, n2, n3)" } }
 defaults: { clients: 9, rate: 200, duration: 8s, timeout: 1s }
-runs:
+tests:
   # The old primary restarts unchanged, so there are two primaries, and the old one serves stale reads. The
   # control runs `pg_rewind` first, and restarts it as a standby.
   - name: canary-old-primary-returns

@@ -3,7 +3,7 @@
 suite: postgres-recovery
 target: { postgres: { nodes: 1 } }
 defaults: { clients: 4, rate: 100, duration: 4s, timeout: 1s }
-runs:
+tests:
   # The target is given in UTC without saying so, and the server reads it as its local time.
   - name: canary-time-zone
     target: { set: { recovery: to-time-without-zone } }

@@ -3,7 +3,7 @@
 suite: postgres-workloads
 target: postgres
 defaults: { clients: 9, rate: 200, duration: 8s, timeout: 1s }
-runs:
+tests:
   # With read committed, each statement has its own snapshot, and a transfer overwrites concurrent ones.
   - name: canary-bank
     target: { set: { options: -c deadlock_timeout=20ms } }

@@ -3,7 +3,7 @@
 suite: postgres
 target: { postgres: { isolation: serializable } }
 defaults: { clients: 9, rate: 200, duration: 8s, timeout: 1s }
-runs:
+tests:
   # The primary is cut off from its standbys, but not from its clients. Later it becomes a standby.
   - name: primary-cut-off
     workload: { set: { lists: 0 } }

@@ -2,7 +2,7 @@
 suite: pysyncobj
 target: pysyncobj
 defaults: { clients: 9, rate: 60, duration: 12s, timeout: 2s }
-runs:
+tests:
   # The followers have not heard of the last commits. The new leader sends its lower commit index to the
   # old one. Not every cut meets such commits.
   - name: successor-knows-less

@@ -3,7 +3,7 @@
 suite: rabbitmq
 target: rabbitmq
 defaults: { clients: 9, rate: 100, duration: 6s, timeout: 2s }
-runs:
+tests:
   - name: queue-leader-cut-off
     workload: { set: { lists: 0 } }
     duration: 45s

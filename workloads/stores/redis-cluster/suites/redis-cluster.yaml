@@ -4,7 +4,7 @@
 suite: redis-cluster
 target: redis-cluster
 defaults: { clients: 24, rate: 40, duration: 10s, timeout: 1s }
-runs:
+tests:
   # The master accepts writes until the node timeout. Then its replica replaces it.
   - name: canary-master-cut-off
     workload: { set: { lists: 0 } }

@@ -3,7 +3,7 @@
 suite: redis-crash-points
 target: { redis: { nodes: 1, appendonly: "yes", sync: always } }
 defaults: { clients: 3, rate: 100, duration: 3s }
-runs:
+tests:
   - name: end-of-log-torn
     workload: { set: { lists: 0 } }
     faults:

@@ -2,7 +2,7 @@
 suite: redis-failover
 target: { redis: { appendonly: "yes" } }
 defaults: { clients: 9, rate: 200, duration: 8s, timeout: 1s }
-runs:
+tests:
   # SENTINEL FAILOVER on a healthy cluster promotes a replica without stopping the old master first. The
   # promoted replica confirms no more writes of the old master, so WAIT 2 loses nothing.
   - name: canary-sentinel-failover

@@ -8,7 +8,7 @@ target:
   can: [lock, fencing-token, local-read]
   conformance: [{ nodes: 1, loads: [lock, fencing] }, { nodes: 2, set: { wait: "1" }, loads: [fencing] }]
 defaults: { clients: 24, rate: 200, duration: 10s, timeout: 1s }
-runs:
+tests:
   # The master is cut off from its replicas and their Sentinels, but not from its clients. It keeps granting
   # locks, and so does its successor. In the control a grant counts only when a replica has it.
   - name: canary-master-cut-off

@@ -3,9 +3,9 @@
 suite: redis-power
 target: { redis: { appendonly: "yes" } }
 defaults: { clients: 9, rate: 200, duration: 6s, timeout: 1s }
-runs:
+tests:
   - name: canary-power-lost
     workload: { set: { lists: 0 } }
-    faults: [{ disk-loss: { node: all, at: 2s, until: { acknowledged: 20 }, at-most: 1s } }]
+    faults: [{ power-failure: { node: all, at: 2s, until: { acknowledged: 20 }, at-most: 1s } }]
     expect: { fail: lost-write }
     control: { set: { sync: always } }

@@ -4,7 +4,7 @@
 suite: redis-wait
 target: { redis: { appendonly: "yes" } }
 defaults: { clients: 9, rate: 200, duration: 14s, timeout: 1s }
-runs:
+tests:
   - name: canary-master-returns-early
     target: { set: { wait: 1 } }
     workload: { set: { lists: 0 } }

@@ -6,7 +6,7 @@
 suite: redis
 target: { redis: { appendonly: "yes" } }
 defaults: { clients: 9, rate: 200, duration: 12s, timeout: 1s }
-runs:
+tests:
   - name: canary-master-killed
     workload: { set: { lists: 0 } }
     faults:

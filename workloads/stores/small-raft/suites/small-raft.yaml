@@ -2,7 +2,7 @@
 suite: small-raft
 target: small-raft
 defaults: { clients: 9, rate: 60, duration: 8s, timeout: 1s }
-runs:
+tests:
   - name: leader-cut-off
     workload: register
     faults: [{ partition: { isolate: leader, scope: peers, at: 2s, for: 2s } }]

@@ -2,7 +2,7 @@
 suite: valkey
 target: valkey
 defaults: { clients: 9, rate: 200, duration: 30s, timeout: 1s }
-runs:
+tests:
   - name: canary-master-killed
     target: { set: { appendonly: "yes" } }
     workload: { set: { lists: 0 } }

@@ -18,7 +18,7 @@ target:
     # `assume` breaks locks on purpose.
     - { set: { on-wake: assume, reads: plain }, consistency: sequential, loads: [register] }
 defaults: { clients: 18, rate: 50, duration: 18s, timeout: 3s }
-runs:
+tests:
   # The candidates wait while ZooKeeper replaces its own leader. Some winners sleep until their session has
   # expired, which wakes the next candidate.
   - name: leader-killed

@@ -11,7 +11,7 @@ target:
   can: [lock, fencing-token, local-read]
   conformance: [{ loads: [lock, fencing] }, { set: { tokens: ignored, reads: plain }, loads: [fencing] }]
 defaults: { clients: 12, rate: 40, duration: 22s, timeout: 3s }
-runs:
+tests:
   # Some holders sleep until their session has expired, and then write anyway. Their tokens are refused.
   - name: leader-cut-off
     workload: { lock: { locks: 6, ttl-ms: 2000 } }

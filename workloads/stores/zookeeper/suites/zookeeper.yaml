@@ -3,7 +3,7 @@
 suite: zookeeper
 target: { zookeeper: { reads: sync } }
 defaults: { clients: 9, rate: 150, duration: 10s, timeout: 1500ms }
-runs:
+tests:
   - name: leader-killed
     workload: { register: { keys: 4 } }
     faults: [{ kill: { node: leader, at: 2s, for: 3s } }]

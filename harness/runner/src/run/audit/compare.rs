@@ -3,6 +3,14 @@
 //! All rounds are final reads in the history, and the checkers take the last answer of each node. Under
 //! eventual consistency each round is also an event, from which the judge measures convergence.
 
+use crate::run::Workload;
+use crate::run::audit::extended;
+use crate::run::audit::running_nodes;
+use crate::run::audit::settle::catch_up_timeout;
+use crate::run::audit::settle_timeout;
+use splitbrain_targets::Target;
+use splitbrain_testbed::cluster::Cluster;
+use splitbrain_testbed::events::EventLog;
 use std::collections::BTreeSet;
 use std::time::Duration;
 
@@ -11,13 +19,12 @@ use splitbrain_history::Micros;
 use splitbrain_history::operation::{Consistency, Key, Op, Outcome};
 use splitbrain_judge::measure::{Window, convergence};
 use splitbrain_record::{Bound, Event, Metric, ReplicaComparison, Settling};
+use splitbrain_targets::description::Description;
 use splitbrain_testbed::clock::{Clock, micros};
-use splitbrain_testbed::target::description::Description;
 
 use super::Stage;
 use super::connections::{clients_for, shares};
 use super::replicas::{Answers, Replicas};
-use crate::run::ActiveRun;
 use crate::run::load::clients::Worker;
 use crate::suite::plan::PlannedRun;
 
@@ -103,149 +110,164 @@ impl Comparison {
     }
 }
 
-impl ActiveRun<'_> {
-    /// Prepares a comparison of the replicas: chooses the nodes, connects to them, and sets the time that
-    /// they get to agree. `settling` says whether the nodes have caught up with the log. Some runs also
-    /// measure convergence: the time from `healed` until the replicas agree.
-    pub(super) async fn begin_comparison(
-        &self,
-        stage: Stage,
-        keys: &BTreeSet<Key>,
-        healed: Micros,
-        settling: &Settling,
-    ) -> anyhow::Result<Comparison> {
-        let mut nodes = self.running_nodes().await;
-        let measures_convergence =
-            convergence_timeout(self.plan, self.target.description()).is_some();
-        if !measures_convergence && let Settling::Never { behind, .. } = settling {
-            // Nodes that never caught up already fail the gate `settled`. Leave them out, so that the data
-            // they lack is not also reported as a divergence.
-            nodes.retain(|node| !behind.contains(node));
-        }
-        let timeout = self.comparison_timeout(stage, settling);
-
-        // Without local reads there are no clients, and nothing is compared.
-        let reads = self.plan.workload.final_reads(keys, Consistency::Local);
-        let mut clients = Vec::new();
-        if self.target.reads_locally() && !reads.is_empty() {
-            for node in
-                nodes.iter().flat_map(|node| std::iter::repeat_n(node, clients_for(reads.len())))
-            {
-                clients.push(self.clients.auditor(*node).await?);
-            }
-        }
-
-        Ok(Comparison {
-            clients,
-            replicas: Replicas::new(&nodes, reads),
-            rounds: Vec::new(),
-            suspects: BTreeSet::new(),
-            // To measure convergence, an agreement must last, and the rounds are emitted for the judge.
-            is_converging: measures_convergence && stage == Stage::Healed,
-            // Replicas may differ for `timeout`, and a node may fail to answer for `silence_timeout`.
-            timeout,
-            silence_timeout: timeout.max(self.settle_timeout()),
-            clock: self.clock,
-            healed,
-            began: self.clock.now(),
-        })
+/// Prepares a comparison of the replicas: chooses the nodes, connects to them, and sets the time that
+/// they get to agree. `settling` says whether the nodes have caught up with the log. Some runs also
+/// measure convergence: the time from `healed` until the replicas agree.
+pub(super) async fn begin_comparison(
+    workload: &Workload<'_>,
+    stage: Stage,
+    keys: &BTreeSet<Key>,
+    healed: Micros,
+    settling: &Settling,
+) -> anyhow::Result<Comparison> {
+    let mut nodes = running_nodes(workload.plan, &workload.target, &workload.cluster).await;
+    let measures_convergence =
+        convergence_timeout(workload.plan, workload.target.description()).is_some();
+    if !measures_convergence && let Settling::Never { behind, .. } = settling {
+        // Nodes that never caught up already fail the gate `settled`. Leave them out, so that the data
+        // they lack is not also reported as a divergence.
+        nodes.retain(|node| !behind.contains(node));
     }
+    let timeout =
+        comparison_timeout(workload.plan, &workload.target, &workload.cluster, stage, settling);
 
-    /// Returns the time for which replicas may differ.
-    fn comparison_timeout(&self, stage: Stage, settling: &Settling) -> Duration {
-        // Right after a restart, even the leader may not know what is committed.
-        let have_caught_up = stage != Stage::Restarted
-            && !matches!(settling, Settling::NoPositions | Settling::HasPrimary)
-            && self.cluster.status().borrow().has_positions();
-
-        // A store may count an entry as applied shortly before a read can see it.
-        if have_caught_up && convergence_timeout(self.plan, self.target.description()).is_none() {
-            return self.settle_timeout() / 4;
-        }
-        self.catch_up_timeout()
-    }
-
-    /// Returns whether the time for which replicas may differ is over.
-    pub(super) fn is_late(&self, comparison: &Comparison) -> bool {
-        comparison.elapsed() >= self.extended(comparison.timeout, comparison.began)
-    }
-
-    /// Makes at least one more round, and continues until the comparison is over.
-    pub(super) async fn compare(&self, comparison: &mut Comparison) {
-        while !comparison.clients.is_empty() {
-            self.compare_once(comparison).await;
-            if comparison.is_over(|timeout| self.extended(timeout, comparison.began)) {
-                return;
-            }
-            tokio::time::sleep(PAUSE + comparison.elapsed() / 25).await;
+    // Without local reads there are no clients, and nothing is compared.
+    let reads = workload.plan.workload.final_reads(keys, Consistency::Local);
+    let mut clients = Vec::new();
+    if workload.target.reads_locally() && !reads.is_empty() {
+        for node in
+            nodes.iter().flat_map(|node| std::iter::repeat_n(node, clients_for(reads.len())))
+        {
+            clients.push(workload.clients.auditor(*node).await?);
         }
     }
 
-    /// Repeats the reads whose responses differ. If none do, it repeats those of the suspects, or else all.
-    async fn compare_once(&self, comparison: &mut Comparison) {
-        let Comparison { clients, replicas, suspects, .. } = comparison;
-        let mut asked = replicas.unsettled();
-        // An agreement on a few keys would not show that the replicas have converged.
-        if asked.is_empty() && !comparison.is_converging {
-            asked = replicas.all();
-            asked.retain(|index| suspects.contains(replicas.reads[*index].key()));
-        }
-        if asked.is_empty() {
-            asked = replicas.all();
-        }
+    Ok(Comparison {
+        clients,
+        replicas: Replicas::new(&nodes, reads),
+        rounds: Vec::new(),
+        suspects: BTreeSet::new(),
+        // To measure convergence, an agreement must last, and the rounds are emitted for the judge.
+        is_converging: measures_convergence && stage == Stage::Healed,
+        // Replicas may differ for `timeout`, and a node may fail to answer for `silence_timeout`.
+        timeout,
+        silence_timeout: timeout.max(settle_timeout(&workload.target)),
+        clock: workload.clock,
+        healed,
+        began: workload.clock.now(),
+    })
+}
 
-        let from = self.clock.now();
-        let per_node = clients_for(replicas.reads.len());
-        let reading = clients
-            .chunks_mut(per_node)
-            .map(|of_node| self.read_node(of_node, &replicas.reads, &asked));
-        let answers = join_all(reading).await;
-        let round = replicas.update(answers, asked.len(), Window { from, to: self.clock.now() });
+/// Returns the time for which replicas may differ.
+fn comparison_timeout(
+    plan: &PlannedRun,
+    target: &Target,
+    cluster: &Cluster,
+    stage: Stage,
+    settling: &Settling,
+) -> Duration {
+    // Right after a restart, even the leader may not know what is committed.
+    let have_caught_up = stage != Stage::Restarted
+        && !matches!(settling, Settling::NoPositions | Settling::HasPrimary)
+        && cluster.status().borrow().has_positions();
 
-        let has_all_nodes = clients.len() == per_node * self.target.client_nodes().len();
-        if comparison.is_converging && has_all_nodes {
-            self.events.emit_own(Event::Compared(round.clone()));
+    // A store may count an entry as applied shortly before a read can see it.
+    if have_caught_up && convergence_timeout(plan, target.description()).is_none() {
+        return settle_timeout(target) / 4;
+    }
+    catch_up_timeout(plan, target)
+}
+
+/// Returns whether the time for which replicas may differ is over.
+pub(super) fn is_late(events: &EventLog, comparison: &Comparison) -> bool {
+    comparison.elapsed() >= extended(events, comparison.timeout, comparison.began)
+}
+
+/// Makes at least one more round, and continues until the comparison is over.
+pub(super) async fn compare(workload: &Workload<'_>, comparison: &mut Comparison) {
+    while !comparison.clients.is_empty() {
+        compare_once(workload, comparison).await;
+        if comparison.is_over(|timeout| extended(&workload.events, timeout, comparison.began)) {
+            return;
         }
-        comparison.rounds.push(round);
+        tokio::time::sleep(PAUSE + comparison.elapsed() / 25).await;
+    }
+}
+
+/// Repeats the reads whose responses differ. If none do, it repeats those of the suspects, or else all.
+async fn compare_once(workload: &Workload<'_>, comparison: &mut Comparison) {
+    let Comparison { clients, replicas, suspects, .. } = comparison;
+    let mut asked = replicas.unsettled();
+    // An agreement on a few keys would not show that the replicas have converged.
+    if asked.is_empty() && !comparison.is_converging {
+        asked = replicas.all();
+        asked.retain(|index| suspects.contains(replicas.reads[*index].key()));
+    }
+    if asked.is_empty() {
+        asked = replicas.all();
     }
 
-    /// Divides the reads among the clients of one node.
-    async fn read_node(&self, clients: &mut [Worker], reads: &[Op], asked: &[usize]) -> Answers {
-        let work = clients.iter_mut().zip(shares(asked));
-        let answers = join_all(work.map(|(client, share)| self.read_locally(client, reads, share)));
-        answers.await.into_iter().flatten().collect()
+    let from = workload.clock.now();
+    let per_node = clients_for(replicas.reads.len());
+    let reading = clients
+        .chunks_mut(per_node)
+        .map(|of_node| read_node(&workload.cluster, of_node, &replicas.reads, &asked));
+    let answers = join_all(reading).await;
+    let round = replicas.update(answers, asked.len(), Window { from, to: workload.clock.now() });
+
+    let has_all_nodes = clients.len() == per_node * workload.target.client_nodes().len();
+    if comparison.is_converging && has_all_nodes {
+        workload.events.emit_own(Event::Compared(round.clone()));
     }
+    comparison.rounds.push(round);
+}
 
-    /// Sends the `reads` with the indices `asked` to the node of `client`, and returns its answers by
-    /// index. An answer after a redirect shows another node's replica, so it counts as a failure. Gives up
-    /// after [`FAILURES_MAX`] failures in a row.
-    async fn read_locally(&self, client: &mut Worker, reads: &[Op], asked: &[usize]) -> Answers {
-        let status = self.cluster.status();
-        let mut answers = Answers::new();
-        let mut failures = 0;
+/// Divides the reads among the clients of one node.
+async fn read_node(
+    cluster: &Cluster,
+    clients: &mut [Worker],
+    reads: &[Op],
+    asked: &[usize],
+) -> Answers {
+    let work = clients.iter_mut().zip(shares(asked));
+    let answers = join_all(work.map(|(client, share)| read_locally(cluster, client, reads, share)));
+    answers.await.into_iter().flatten().collect()
+}
 
-        for &index in asked {
-            let read = &reads[index];
-            // In a sharded store, the node may have no replica of the key. That is recorded as its answer.
-            let lacks_replica = |key| status.borrow().is_no_replica(client.node(), key);
-            if read.keys().into_iter().any(lacks_replica) {
-                answers.insert(index, client.skip_final_read(read));
-                continue;
-            }
+/// Sends the `reads` with the indices `asked` to the node of `client`, and returns its answers by
+/// index. An answer after a redirect shows another node's replica, so it counts as a failure. Gives up
+/// after [`FAILURES_MAX`] failures in a row.
+async fn read_locally(
+    cluster: &Cluster,
+    client: &mut Worker,
+    reads: &[Op],
+    asked: &[usize],
+) -> Answers {
+    let status = cluster.status();
+    let mut answers = Answers::new();
+    let mut failures = 0;
 
-            let outcome = client.final_read(read).await;
-            if is_answer(&outcome) && !client.was_redirected() {
-                answers.insert(index, outcome);
-                failures = 0;
-            } else {
-                failures += 1;
-            }
-            if failures == FAILURES_MAX {
-                break;
-            }
+    for &index in asked {
+        let read = &reads[index];
+        // In a sharded store, the node may have no replica of the key. That is recorded as its answer.
+        let lacks_replica = |key| status.borrow().is_no_replica(client.node(), key);
+        if read.keys().into_iter().any(lacks_replica) {
+            answers.insert(index, client.skip_final_read(read));
+            continue;
         }
-        answers
+
+        let outcome = client.final_read(read).await;
+        if is_answer(&outcome) && !client.was_redirected() {
+            answers.insert(index, outcome);
+            failures = 0;
+        } else {
+            failures += 1;
+        }
+        if failures == FAILURES_MAX {
+            break;
+        }
     }
+    answers
 }
 
 /// Returns whether a final read need not be repeated. After an invalid answer the run cannot pass.

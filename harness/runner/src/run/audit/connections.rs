@@ -1,12 +1,14 @@
 //! One client of the audit, with its connections to the nodes.
 
+use crate::run::load::clients::ClientPool;
+use splitbrain_testbed::cluster::Cluster;
 use std::collections::BTreeMap;
+use std::sync::Arc;
 
 use splitbrain_history::operation::{NodeId, Op};
 use splitbrain_testbed::status::ClusterStatus;
 use tokio::sync::watch;
 
-use crate::run::ActiveRun;
 use crate::run::load::clients::Worker;
 
 /// A connection to each of some nodes.
@@ -16,15 +18,17 @@ pub(super) struct Connections {
     last_used: Option<NodeId>,
 }
 
-impl ActiveRun<'_> {
-    /// Creates a client with its own proxies to `nodes`.
-    pub(super) async fn connect(&self, nodes: &[NodeId]) -> anyhow::Result<Connections> {
-        let mut workers = BTreeMap::new();
-        for node in nodes {
-            workers.insert(*node, self.clients.auditor(*node).await?);
-        }
-        Ok(Connections { workers, status: self.cluster.status(), last_used: None })
+/// Creates a client with its own proxies to `nodes`.
+pub(super) async fn connect(
+    cluster: &Cluster,
+    clients: &Arc<ClientPool>,
+    nodes: &[NodeId],
+) -> anyhow::Result<Connections> {
+    let mut workers = BTreeMap::new();
+    for node in nodes {
+        workers.insert(*node, clients.auditor(*node).await?);
     }
+    Ok(Connections { workers, status: cluster.status(), last_used: None })
 }
 
 /// Returns the number of clients that share this many requests. Each costs a connection, so short lists get few.

@@ -1,7 +1,16 @@
 //! Sends a sample of the final reads to every node of a store with one leader. A follower can hold the right
 //! data and still respond wrongly, and the load no longer reads the keys that it has retired.
 
+use crate::run::Workload;
+use crate::run::audit::has_one_leader;
+use crate::run::audit::rewrite::attempts_at;
+use crate::run::audit::rewrite::sample_size;
+use crate::run::audit::running_nodes;
+use crate::run::load::clients::ClientPool;
+use splitbrain_testbed::clock::Clock;
+use splitbrain_testbed::events::EventLog;
 use std::collections::BTreeMap;
+use std::sync::Arc;
 
 use futures_util::future::try_join_all;
 use splitbrain_history::operation::{NodeId, Op, OpKind};
@@ -9,52 +18,60 @@ use tokio::time::sleep;
 
 use super::RETRY_PAUSE;
 use super::compare::is_answer;
-use crate::run::ActiveRun;
 use crate::run::load::clients::Worker;
 
 /// A node that fails this many reads in a row serves none. Many followers do that by design.
 const FAILURES_MAX: usize = 8;
 
-impl ActiveRun<'_> {
-    /// Sends evenly spaced `reads` to each node.
-    pub(super) async fn read_at_followers(&self, reads: &[Op]) -> anyhow::Result<()> {
-        if !self.has_one_leader() {
-            return Ok(());
-        }
-
-        // A node may serve only some groups, or only some kinds of read.
-        let status = self.cluster.status().borrow().clone();
-        let sample = reads.iter().step_by(reads.len().div_ceil(self.sample_size()).max(1));
-        let mut batches = BTreeMap::<_, Vec<&Op>>::new();
-        for read in sample.filter(|read| read.kind() != OpKind::Watch) {
-            batches.entry((status.owner(read.key()), read.kind())).or_default().push(read);
-        }
-
-        let nodes = self.running_nodes().await;
-        for batch in batches.values() {
-            try_join_all(nodes.iter().map(|node| self.read_batch(*node, batch))).await?;
-        }
-        Ok(())
+/// Sends evenly spaced `reads` to each node.
+pub(super) async fn read_at_followers(workload: &Workload<'_>, reads: &[Op]) -> anyhow::Result<()> {
+    if !has_one_leader(&workload.target) {
+        return Ok(());
     }
 
-    /// Sends reads to a node, unless it serves none of them. One client sends them all, because at weak levels
-    /// only the order within a session exposes a wrong response.
-    async fn read_batch(&self, node: NodeId, reads: &[&Op]) -> anyhow::Result<()> {
-        let mut client = self.clients.auditor(node).await?;
-        let Some(served) = first_served(&mut client, reads).await else { return Ok(()) };
+    // A node may serve only some groups, or only some kinds of read.
+    let status = workload.cluster.status().borrow().clone();
+    let sample = reads
+        .iter()
+        .step_by(reads.len().div_ceil(sample_size(workload.plan, &workload.clients)).max(1));
+    let mut batches = BTreeMap::<_, Vec<&Op>>::new();
+    for read in sample.filter(|read| read.kind() != OpKind::Watch) {
+        batches.entry((status.owner(read.key()), read.kind())).or_default().push(read);
+    }
 
-        for read in reads.iter().filter(|read| **read != served) {
-            let mut attempts = self.attempts_at(read);
-            while !is_answer(&client.final_read(read).await) {
-                // Only while the node serves another key is this one to blame. It may have lost its role.
-                sleep(RETRY_PAUSE).await;
-                if first_served(&mut client, &[served]).await.is_none() || !attempts.try_again() {
-                    return Ok(());
-                }
+    let nodes = running_nodes(workload.plan, &workload.target, &workload.cluster).await;
+    for batch in batches.values() {
+        try_join_all(nodes.iter().map(|node| {
+            read_batch(&workload.clients, &workload.events, workload.clock, *node, batch)
+        }))
+        .await?;
+    }
+    Ok(())
+}
+
+/// Sends reads to a node, unless it serves none of them. One client sends them all, because at weak levels
+/// only the order within a session exposes a wrong response.
+async fn read_batch(
+    clients: &Arc<ClientPool>,
+    events: &EventLog,
+    clock: Clock,
+    node: NodeId,
+    reads: &[&Op],
+) -> anyhow::Result<()> {
+    let mut client = clients.auditor(node).await?;
+    let Some(served) = first_served(&mut client, reads).await else { return Ok(()) };
+
+    for read in reads.iter().filter(|read| **read != served) {
+        let mut attempts = attempts_at(events, clock, read);
+        while !is_answer(&client.final_read(read).await) {
+            // Only while the node serves another key is this one to blame. It may have lost its role.
+            sleep(RETRY_PAUSE).await;
+            if first_served(&mut client, &[served]).await.is_none() || !attempts.try_again() {
+                return Ok(());
             }
         }
-        Ok(())
     }
+    Ok(())
 }
 
 /// Tries each read twice, and returns the first that succeeds.

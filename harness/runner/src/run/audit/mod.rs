@@ -15,10 +15,35 @@ mod followers;
 mod replicas;
 mod restart;
 mod rewrite;
-mod sample;
+pub(super) mod sample;
 mod settle;
 
+use crate::run::Run;
+use crate::run::Workload;
+use crate::run::audit::compare::begin_comparison;
+use crate::run::audit::compare::compare;
+use crate::run::audit::compare::is_late;
+use crate::run::audit::final_reads::send_final_reads;
+use crate::run::audit::followers::read_at_followers;
+use crate::run::audit::restart::restart_all;
+use crate::run::audit::rewrite::rewrite_keys;
+use crate::run::audit::settle::catch_up_timeout;
+use crate::run::audit::settle::may_lose_nodes;
+use crate::run::audit::settle::settle;
+use crate::run::load::clients::ClientPool;
+use crate::run::owners::refresh_owners;
+use crate::run::phases::close_connections;
+use crate::run::preflight::replication::while_nudging;
+use crate::run::tolerated::record_known_bugs;
+use crate::run::tolerated::retired_nodes;
+use crate::suite::plan::PlannedRun;
+use splitbrain_results::directory::RunDirectory;
+use splitbrain_targets::Target;
+use splitbrain_testbed::clock::Clock;
+use splitbrain_testbed::cluster::Cluster;
+use splitbrain_testbed::events::EventLog;
 use std::collections::BTreeSet;
+use std::sync::Arc;
 use std::time::Duration;
 
 use consistency_checker::check::failing_final_state;
@@ -35,7 +60,6 @@ pub(super) use self::compare::convergence_timeout;
 pub(super) use self::restart::planned_restart;
 use splitbrain_testbed::status::ClusterStatus;
 
-use super::ActiveRun;
 use super::commands::CommandLoad;
 use super::evaluate::read_history;
 use crate::suite::stop::is_provable_early;
@@ -52,217 +76,244 @@ enum Stage {
     RewrittenAfterRestart,
 }
 
-impl ActiveRun<'_> {
-    /// Audits all workloads, until that is done or its deadline has passed. `before` is the cluster's
-    /// status before the load, which lasted for `load`.
-    pub(super) async fn audit(&self, before: &ClusterStatus, load: Duration) -> anyhow::Result<()> {
-        // A slow store has written less, so the time for reading its data is in proportion to the load.
-        let limit = 5 * (load + self.catch_up_timeout())
-            + 2 * self.target.description().timeouts().start
-            + self.commands.as_ref().map_or(Duration::ZERO, CommandLoad::time_for_finals);
-        let deadline = timeout(2 * limit, self.sleep_unstarved(self.clock.now(), limit));
-        tokio::select! {
-            result = self.run_stages(before) => result?,
-            _ = deadline => self.events.emit(Event::AuditTimedOut),
-        }
-        self.close_connections().await
+/// Audits all workloads, until that is done or its deadline has passed. `before` is the cluster's
+/// status before the load, which lasted for `load`.
+pub(super) async fn audit(
+    run: &Run<'_>,
+    before: &ClusterStatus,
+    load: Duration,
+) -> anyhow::Result<()> {
+    // A slow store has written less, so the time for reading its data is in proportion to the load.
+    let limit = 5 * (load + catch_up_timeout(run.plan, &run.target))
+        + 2 * run.target.description().timeouts().start
+        + run.first().commands.as_ref().map_or(Duration::ZERO, CommandLoad::time_for_finals);
+    let deadline =
+        timeout(2 * limit, sleep_unstarved(&run.events, run.clock, run.clock.now(), limit));
+    tokio::select! {
+        result = run_stages(run, before) => result?,
+        _ = deadline => run.events.emit(Event::AuditTimedOut),
+    }
+    close_connections(run).await
+}
+
+/// Takes all workloads through each stage together, because the restart affects them all.
+async fn run_stages(run: &Run<'_>, before: &ClusterStatus) -> anyhow::Result<()> {
+    run.events.emit(Event::Phase(Phase::Quiesce));
+    run_stage(run, Stage::Healed, before).await?;
+    if run.built_in_workloads().next().is_none() || has_new_damage(run).await? {
+        return Ok(());
     }
 
-    /// Takes all workloads through each stage together, because the restart affects them all.
-    async fn run_stages(&self, before: &ClusterStatus) -> anyhow::Result<()> {
-        self.events.emit(Event::Phase(Phase::Quiesce));
-        self.run_stage(Stage::Healed, before).await?;
-        if self.built_in_workloads().next().is_none() || self.has_new_damage().await? {
-            return Ok(());
-        }
-
-        // Replicas that are still missing are not waited for again.
-        let before = &self.cluster.status().borrow().clone();
-        if self.may_write() {
-            self.events.emit(Event::Phase(Phase::Rewrite));
-            self.run_stage(Stage::Rewritten, before).await?;
-        }
-
-        let restart = planned_restart(self.plan, self.target.description());
-        if restart == Restart::Nothing || self.has_new_damage().await? {
-            return Ok(());
-        }
-        if !self.restart_all(restart).await? {
-            return Ok(());
-        }
-
-        self.run_stage(Stage::Restarted, before).await?;
-        if self.may_write() && !self.has_new_damage().await? {
-            self.run_stage(Stage::RewrittenAfterRestart, before).await?;
-        }
-        Ok(())
+    // Replicas that are still missing are not waited for again.
+    let before = &run.cluster.status().borrow().clone();
+    if may_write(&run.target) {
+        run.events.emit(Event::Phase(Phase::Rewrite));
+        run_stage(run, Stage::Rewritten, before).await?;
     }
 
-    async fn run_stage(&self, stage: Stage, before: &ClusterStatus) -> anyhow::Result<()> {
-        try_join_all(self.workloads().map(|workload| workload.examine(stage, before))).await?;
-        Ok(())
+    let restart = planned_restart(run.plan, run.target.description());
+    if restart == Restart::Nothing || has_new_damage(run).await? {
+        return Ok(());
+    }
+    if !restart_all(run, restart).await? {
+        return Ok(());
     }
 
-    /// Runs one stage for this workload.
-    async fn examine(&self, stage: Stage, before: &ClusterStatus) -> anyhow::Result<()> {
-        // Final commands may change the data, so they run only once.
-        if let Some(commands) = &self.commands {
-            if stage == Stage::Healed {
-                self.settle(stage, before).await;
-                commands.run_finals().await?;
-            }
-            return Ok(());
-        }
-
-        let keys = match stage {
-            Stage::Healed | Stage::Restarted => self.clients.recorder.written_keys(),
-            Stage::Rewritten | Stage::RewrittenAfterRestart => self.rewrite_keys(stage).await?,
-        };
-        if matches!(stage, Stage::Rewritten | Stage::RewrittenAfterRestart) && keys.is_empty() {
-            return Ok(());
-        }
-
-        // Without a leader there are no positions to wait for, and waiting would count as convergence.
-        let began = self.clock.now();
-        if stage == Stage::Healed && !self.has_one_leader() {
-            self.read_final_state(stage, &keys, began, &Settling::NoPositions).await?;
-            self.settle(stage, before).await;
-            return Ok(());
-        }
-
-        let settling = self.while_nudging(self.settle(stage, before)).await;
-        if stage == Stage::Restarted && matches!(settling, Settling::Never { .. }) {
-            return Ok(());
-        }
-        self.read_final_state(stage, &keys, began, &settling).await
+    run_stage(run, Stage::Restarted, before).await?;
+    if may_write(&run.target) && !has_new_damage(run).await? {
+        run_stage(run, Stage::RewrittenAfterRestart, before).await?;
     }
+    Ok(())
+}
 
-    /// Compares the replicas of `keys`, and reads them.
-    ///
-    /// Replicas can agree while an acknowledged write still waits in a queue or a hint. If the store may
-    /// return old data, we therefore read the affected keys again until nothing is missing or time is up.
-    async fn read_final_state(
-        &self,
-        stage: Stage,
-        keys: &BTreeSet<Key>,
-        began: Micros,
-        settling: &Settling,
-    ) -> anyhow::Result<()> {
-        let mut reads = self.plan.workload.final_reads(keys, Consistency::Linearizable);
-        // In a sharded store, the owner of a key says which nodes have a replica of it.
-        self.refresh_owners(&reads).await;
+async fn run_stage(run: &Run<'_>, stage: Stage, before: &ClusterStatus) -> anyhow::Result<()> {
+    try_join_all(run.workloads().map(|workload| examine(workload, stage, before))).await?;
+    Ok(())
+}
 
-        let mut comparison = self.begin_comparison(stage, keys, began, settling).await?;
-        self.while_nudging(self.compare(&mut comparison)).await;
-
+/// Runs one stage for this workload.
+async fn examine(
+    workload: &Workload<'_>,
+    stage: Stage,
+    before: &ClusterStatus,
+) -> anyhow::Result<()> {
+    // Final commands may change the data, so they run only once.
+    if let Some(commands) = &workload.commands {
         if stage == Stage::Healed {
-            self.events.emit_own(Event::Phase(Phase::FinalReads));
-            if !matches!(settling, Settling::Never { .. }) {
-                self.read_at_followers(&reads).await?;
-            }
+            settle(workload, stage, before).await;
+            commands.run_finals().await?;
         }
+        return Ok(());
+    }
 
-        loop {
-            // This is decided before the reads, so that the last ones begin after the time is up.
-            let may_repeat = !self.is_late(&comparison) && self.may_read_old_data();
-            self.send_final_reads(&reads).await?;
-            if !may_repeat {
-                return Ok(());
-            }
-            let Some(failing) = self.with_history(failing_final_state).await? else {
-                return Ok(());
-            };
+    let keys = match stage {
+        Stage::Healed | Stage::Restarted => workload.clients.recorder.written_keys(),
+        Stage::Rewritten | Stage::RewrittenAfterRestart => rewrite_keys(workload, stage).await?,
+    };
+    if matches!(stage, Stage::Rewritten | Stage::RewrittenAfterRestart) && keys.is_empty() {
+        return Ok(());
+    }
 
-            // Repeating the reads that were right would give each of them another chance to be stale.
-            let again = self.plan.workload.final_reads(&failing, Consistency::Linearizable);
-            if !again.is_empty() {
-                reads = again;
-            }
-            comparison.suspects = failing;
+    // Without a leader there are no positions to wait for, and waiting would count as convergence.
+    let began = workload.clock.now();
+    if stage == Stage::Healed && !has_one_leader(&workload.target) {
+        read_final_state(workload, stage, &keys, began, &Settling::NoPositions).await?;
+        settle(workload, stage, before).await;
+        return Ok(());
+    }
 
-            sleep(RETRY_PAUSE.max(comparison.elapsed() / 4)).await;
-            self.compare(&mut comparison).await;
+    let settling = while_nudging(workload, settle(workload, stage, before)).await;
+    if stage == Stage::Restarted && matches!(settling, Settling::Never { .. }) {
+        return Ok(());
+    }
+    read_final_state(workload, stage, &keys, began, &settling).await
+}
+
+/// Compares the replicas of `keys`, and reads them.
+///
+/// Replicas can agree while an acknowledged write still waits in a queue or a hint. If the store may
+/// return old data, we therefore read the affected keys again until nothing is missing or time is up.
+async fn read_final_state(
+    workload: &Workload<'_>,
+    stage: Stage,
+    keys: &BTreeSet<Key>,
+    began: Micros,
+    settling: &Settling,
+) -> anyhow::Result<()> {
+    let mut reads = workload.plan.workload.final_reads(keys, Consistency::Linearizable);
+    // In a sharded store, the owner of a key says which nodes have a replica of it.
+    refresh_owners(&workload.target, &workload.cluster, &reads).await;
+
+    let mut comparison = begin_comparison(workload, stage, keys, began, settling).await?;
+    while_nudging(workload, compare(workload, &mut comparison)).await;
+
+    if stage == Stage::Healed {
+        workload.events.emit_own(Event::Phase(Phase::FinalReads));
+        if !matches!(settling, Settling::Never { .. }) {
+            read_at_followers(workload, &reads).await?;
         }
     }
 
-    /// Returns whether the guarantee under test, or a known bug, allows a read to miss an acknowledged write.
-    fn may_read_old_data(&self) -> bool {
-        use WorkloadSpec::{Bank, BoundedReads, Sessions, Siblings, UniqueIds, Watch};
-
-        let mut known = self.plan.known.iter().flat_map(KnownBug::anomalies);
-        self.plan.consistency.is_some_and(|level| !level.is_strongest())
-            || known.any(is_provable_early)
-            || matches!(
-                self.plan.workload,
-                Bank(_) | BoundedReads(_) | Sessions(_) | Siblings(_) | UniqueIds(_) | Watch(_)
-            )
-    }
-
-    /// Returns whether the audit must stop, because its next step could repair damage that fails the run.
-    async fn has_new_damage(&self) -> anyhow::Result<bool> {
-        self.record_known_bugs().await?;
-        for workload in self.built_in_workloads() {
-            let events = workload.events.records();
-            if workload
-                .with_history(move |history| ongoing::has_new_damage(&events, history))
-                .await?
-            {
-                return Ok(true);
-            }
+    loop {
+        // This is decided before the reads, so that the last ones begin after the time is up.
+        let may_repeat =
+            !is_late(&workload.events, &comparison) && may_read_old_data(workload.plan);
+        send_final_reads(workload, &reads).await?;
+        if !may_repeat {
+            return Ok(());
         }
-        Ok(false)
-    }
-
-    /// Applies a function to the history so far, on a thread that may block.
-    pub(super) async fn with_history<T: Send + 'static>(
-        &self,
-        function: impl FnOnce(History) -> T + Send + 'static,
-    ) -> anyhow::Result<T> {
-        let recorder = self.clients.recorder.clone();
-        let path = self.directory.history();
-        let retired = self.retired_nodes();
-        let apply = move || {
-            recorder.flush()?;
-            let mut history = read_history(&path)?;
-            history.header.without_clients.extend(retired);
-            Ok(function(history))
+        let Some(failing) = with_history(
+            &workload.clients,
+            &workload.events,
+            &workload.directory,
+            failing_final_state,
+        )
+        .await?
+        else {
+            return Ok(());
         };
-        spawn_blocking(apply).await?
-    }
 
-    /// Returns the members that serve clients and whose processes have not exited.
-    async fn running_nodes(&self) -> Vec<NodeId> {
-        let mut exited = self.cluster.exited_nodes().await;
-        if self.may_lose_nodes() {
-            exited.extend(self.cluster.status().borrow().silent_nodes());
+        // Repeating the reads that were right would give each of them another chance to be stale.
+        let again = workload.plan.workload.final_reads(&failing, Consistency::Linearizable);
+        if !again.is_empty() {
+            reads = again;
         }
-        self.target.client_nodes().into_iter().filter(|node| !exited.contains(node)).collect()
-    }
+        comparison.suspects = failing;
 
-    /// Returns the timeout of a wait that began at `from`, plus the time in which the store could not
-    /// work because it had no processor.
-    pub(super) fn extended(&self, timeout: Duration, from: Micros) -> Duration {
-        timeout + Duration::from_micros(self.events.starved_since(from).0)
+        sleep(RETRY_PAUSE.max(comparison.elapsed() / 4)).await;
+        compare(workload, &mut comparison).await;
     }
+}
 
-    /// Sleeps until the store has had `limit` to work since `from`.
-    async fn sleep_unstarved(&self, from: Micros, limit: Duration) {
-        let elapsed = || Duration::from_micros((self.clock.now() - from).0);
-        while let Some(rest) = self.extended(limit, from).checked_sub(elapsed()) {
-            sleep(rest).await;
+/// Returns whether the guarantee under test, or a known bug, allows a read to miss an acknowledged write.
+fn may_read_old_data(plan: &PlannedRun) -> bool {
+    use WorkloadSpec::{Bank, BoundedReads, Sessions, Siblings, UniqueIds, Watch};
+
+    let mut known = plan.known.iter().flat_map(KnownBug::anomalies);
+    plan.consistency.is_some_and(|level| !level.is_strongest())
+        || known.any(is_provable_early)
+        || matches!(
+            plan.workload,
+            Bank(_) | BoundedReads(_) | Sessions(_) | Siblings(_) | UniqueIds(_) | Watch(_)
+        )
+}
+
+/// Returns whether the audit must stop, because its next step could repair damage that fails the run.
+async fn has_new_damage(run: &Run<'_>) -> anyhow::Result<bool> {
+    record_known_bugs(run.plan, &run.cluster, &run.events).await?;
+    for workload in run.built_in_workloads() {
+        let events = workload.events.records();
+        if with_history(&workload.clients, &workload.events, &workload.directory, move |history| {
+            ongoing::has_new_damage(&events, history)
+        })
+        .await?
+        {
+            return Ok(true);
         }
     }
+    Ok(false)
+}
 
-    /// Returns whether the healed store must accept writes without the help of an operator.
-    pub(super) fn may_write(&self) -> bool {
-        self.target.description().admin.final_write != Some(false)
-    }
+/// Applies a function to the history so far, on a thread that may block.
+pub(super) async fn with_history<T: Send + 'static>(
+    clients: &Arc<ClientPool>,
+    events: &EventLog,
+    directory: &RunDirectory,
+    function: impl FnOnce(History) -> T + Send + 'static,
+) -> anyhow::Result<T> {
+    let recorder = clients.recorder.clone();
+    let path = directory.history();
+    let retired = retired_nodes(events);
+    let apply = move || {
+        recorder.flush()?;
+        let mut history = read_history(&path)?;
+        history.header.without_clients.extend(retired);
+        Ok(function(history))
+    };
+    spawn_blocking(apply).await?
+}
 
-    pub(super) fn has_one_leader(&self) -> bool {
-        self.target.description().general.leaders.is_one()
+/// Returns the members that serve clients and whose processes have not exited.
+pub(super) async fn running_nodes(
+    plan: &PlannedRun,
+    target: &Target,
+    cluster: &Cluster,
+) -> Vec<NodeId> {
+    let mut exited = cluster.exited_nodes().await;
+    if may_lose_nodes(plan, target) {
+        exited.extend(cluster.status().borrow().silent_nodes());
     }
+    target.client_nodes().into_iter().filter(|node| !exited.contains(node)).collect()
+}
 
-    pub(super) fn settle_timeout(&self) -> Duration {
-        self.target.description().timeouts().settle
+/// Returns the timeout of a wait that began at `from`, plus the time in which the store could not
+/// work because it had no processor.
+pub(super) fn extended(events: &EventLog, timeout: Duration, from: Micros) -> Duration {
+    timeout + Duration::from_micros(events.starved_since(from).0)
+}
+
+/// Sleeps until the store has had `limit` to work since `from`.
+pub(super) async fn sleep_unstarved(
+    events: &EventLog,
+    clock: Clock,
+    from: Micros,
+    limit: Duration,
+) {
+    let elapsed = || Duration::from_micros((clock.now() - from).0);
+    while let Some(rest) = extended(events, limit, from).checked_sub(elapsed()) {
+        sleep(rest).await;
     }
+}
+
+/// Returns whether the healed store must accept writes without the help of an operator.
+pub(super) fn may_write(target: &Target) -> bool {
+    target.description().admin.final_write != Some(false)
+}
+
+pub(super) fn has_one_leader(target: &Target) -> bool {
+    target.description().general.leaders.is_one()
+}
+
+pub(super) fn settle_timeout(target: &Target) -> Duration {
+    target.description().timeouts().settle
 }

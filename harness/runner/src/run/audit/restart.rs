@@ -3,20 +3,23 @@
 //! The nodes start as they do after any `kill`, and the cluster then has `timeouts.start` to become ready, as at
 //! its first start.
 
+use crate::run::Run;
+use crate::run::phases::close_connections;
+use crate::run::tolerated::retired_nodes;
+use splitbrain_testbed::cluster::Cluster;
 use std::time::Instant;
 
 use futures_util::future::try_join_all;
 use splitbrain_history::operation::NodeId;
 use splitbrain_record::{Event, Phase, Purpose, Restart, TargetFailure};
-use splitbrain_testbed::results::secret;
-use splitbrain_testbed::target::description::Description;
-use splitbrain_testbed::target::disk::{DiskControl, PowerCut, cannot_mount};
+use splitbrain_results::secret;
+use splitbrain_targets::description::Description;
+use splitbrain_targets::disk::{DiskControl, PowerCut, cannot_mount};
 use splitbrain_testbed::{NodeChange, Testbed as _};
 use tokio::time::timeout;
 
-use crate::faults::Feature;
-use crate::run::ActiveRun;
 use crate::suite::plan::PlannedRun;
+use splitbrain_faults::Feature;
 
 /// Returns the hardest restart that the store claims to survive and that the run can cause.
 pub(in crate::run) fn planned_restart(plan: &PlannedRun, description: &Description) -> Restart {
@@ -31,7 +34,7 @@ pub(in crate::run) fn planned_restart(plan: &PlannedRun, description: &Descripti
 
     // A power cut changes files behind the back of a recording. Its images include power failures anyway.
     let can_cut_power = has_file_layer(plan, description) && !plan.is_recorded();
-    let possible = if can_cut_power { Restart::PowerCut } else { Restart::Kill };
+    let possible = if can_cut_power { Restart::PowerFailure } else { Restart::Kill };
     possible.min(description.survives())
 }
 
@@ -43,50 +46,47 @@ fn has_file_layer(plan: &PlannedRun, description: &Description) -> bool {
         || (needs(Feature::FailingWrites) && is_local && cannot_mount().is_none())
 }
 
-impl ActiveRun<'_> {
-    /// Kills and restarts all nodes. Returns whether they came back, and records why not.
-    pub(super) async fn restart_all(&self, restart: Restart) -> anyhow::Result<bool> {
-        self.close_connections().await?;
-        self.events.emit(Event::Phase(Phase::Restart));
+/// Kills and restarts all nodes. Returns whether they came back, and records why not.
+pub(super) async fn restart_all(run: &Run<'_>, restart: Restart) -> anyhow::Result<bool> {
+    close_connections(run).await?;
+    run.events.emit(Event::Phase(Phase::Restart));
 
-        let retired = self.retired_nodes();
-        let mut nodes = Vec::from_iter(NodeId::first(self.target.nodes()));
-        nodes.retain(|node| !retired.contains(node));
+    let retired = retired_nodes(&run.events);
+    let mut nodes = Vec::from_iter(NodeId::first(run.target.nodes()));
+    nodes.retain(|node| !retired.contains(node));
 
-        self.change_all(&nodes, NodeChange::Kill).await?;
-        if restart == Restart::PowerCut {
-            try_join_all(nodes.iter().map(|node| self.cut_power(*node))).await?;
-        }
-
-        // Start all before waiting: a node may not become ready until a majority is running.
-        self.change_all(&nodes, NodeChange::Start).await?;
-        let started = Instant::now();
-        if let Err(error) = self.change_all(&nodes, NodeChange::AwaitReady).await {
-            let failure = error.downcast::<TargetFailure>()?;
-            self.events.emit(Event::RestartFailed(secret::masked(&failure.summary)));
-            return Ok(false);
-        }
-
-        // A timeout is no error here. The wait for the cluster to settle comes next, and reports it.
-        let mut status = self.cluster.status();
-        let is_ready =
-            status.wait_for(|status| status.since(started).without_all(&retired).is_ready());
-        timeout(self.target.description().timeouts().start, is_ready).await.ok();
-
-        self.events.emit(Event::Phase(Phase::Restarted));
-        Ok(true)
+    change_all(&run.cluster, &nodes, NodeChange::Kill).await?;
+    if restart == Restart::PowerFailure {
+        try_join_all(nodes.iter().map(|node| cut_power(&run.cluster, *node))).await?;
     }
 
-    async fn change_all(&self, nodes: &[NodeId], change: NodeChange) -> anyhow::Result<()> {
-        let changes = nodes.iter().map(|node| self.cluster.change(*node, change.clone()));
-        try_join_all(changes).await.map(drop)
+    // Start all before waiting: a node may not become ready until a majority is running.
+    change_all(&run.cluster, &nodes, NodeChange::Start).await?;
+    let started = Instant::now();
+    if let Err(error) = change_all(&run.cluster, &nodes, NodeChange::AwaitReady).await {
+        let failure = error.downcast::<TargetFailure>()?;
+        run.events.emit(Event::RestartFailed(secret::masked(&failure.summary)));
+        return Ok(false);
     }
 
-    /// Orders a dead node's file layer to lose the unsynced data at the next start.
-    async fn cut_power(&self, node: NodeId) -> anyhow::Result<()> {
-        let done = self.cluster.disk_report(node).await.unwrap_or_default().power_cuts;
-        let cut = PowerCut { number: done + 1, torn: None, only_contents: false };
-        let orders = DiskControl { power_cut: Some(cut), ..DiskControl::default() };
-        self.cluster.change(node, NodeChange::Disk(orders)).await
-    }
+    // A timeout is no error here. The wait for the cluster to settle comes next, and reports it.
+    let mut status = run.cluster.status();
+    let is_ready = status.wait_for(|status| status.since(started).without_all(&retired).is_ready());
+    timeout(run.target.description().timeouts().start, is_ready).await.ok();
+
+    run.events.emit(Event::Phase(Phase::Restarted));
+    Ok(true)
+}
+
+async fn change_all(cluster: &Cluster, nodes: &[NodeId], change: NodeChange) -> anyhow::Result<()> {
+    let changes = nodes.iter().map(|node| cluster.change(*node, change.clone()));
+    try_join_all(changes).await.map(drop)
+}
+
+/// Orders a dead node's file layer to lose the unsynced data at the next start.
+async fn cut_power(cluster: &Cluster, node: NodeId) -> anyhow::Result<()> {
+    let done = cluster.disk_report(node).await.unwrap_or_default().power_cuts;
+    let cut = PowerCut { number: done + 1, torn: None, only_contents: false };
+    let orders = DiskControl { power_cut: Some(cut), ..DiskControl::default() };
+    cluster.change(node, NodeChange::Disk(orders)).await
 }

@@ -1,7 +1,18 @@
 //! Writes once more to the keys that a fault is most likely to have left locked. The load has retired them.
 
+use crate::run::Workload;
+use crate::run::audit::connections::connect;
+use crate::run::audit::has_one_leader;
+use crate::run::audit::running_nodes;
+use crate::run::audit::with_history;
+use crate::run::load::clients::ClientPool;
+use crate::suite::plan::PlannedRun;
+use splitbrain_targets::Target;
+use splitbrain_testbed::clock::Clock;
+use splitbrain_testbed::events::EventLog;
 use std::collections::BTreeSet;
 use std::ops::Range;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicI64, Ordering};
 use std::time::Duration;
 
@@ -18,7 +29,6 @@ use tokio::time::sleep;
 
 use super::connections::{Connections, shares};
 use super::{RETRY_PAUSE, Stage};
-use crate::run::ActiveRun;
 use crate::suite::stop::is_provable_early;
 
 /// Each fault adds this many keys to the sample, for the writes that it has interrupted.
@@ -38,7 +48,8 @@ const OVERTIME: Micros = Micros(500_000);
 
 /// The failed attempts at one key.
 pub(super) struct Attempts<'a> {
-    run: &'a ActiveRun<'a>,
+    clock: Clock,
+    events: &'a EventLog,
     op: &'a Op,
     /// From the end of the first to the end of the latest.
     failing: Option<Window>,
@@ -47,144 +58,159 @@ pub(super) struct Attempts<'a> {
 impl Attempts<'_> {
     /// Records a failure. Returns `false` once the failures are enough to break the check `serving`.
     pub(super) fn try_again(&mut self) -> bool {
-        let now = self.run.clock.now();
+        let now = self.clock.now();
         let earlier = self.failing.unwrap_or(Window { from: now, to: now });
         self.failing = Some(Window { to: now, ..earlier });
 
         let proven = Window { to: earlier.to.saturating_sub(OVERTIME), ..earlier };
-        let events = self.run.events.records();
+        let events = self.events.records();
         let deadline = Deadline::after_restart(&events).or_else(|| Deadline::from_events(&events));
         deadline.is_some_and(|deadline| !deadline.is_missed_by(proven, self.op))
     }
 }
 
-impl ActiveRun<'_> {
-    pub(super) fn attempts_at<'a>(&'a self, op: &'a Op) -> Attempts<'a> {
-        Attempts { run: self, op, failing: None }
+pub(super) fn attempts_at<'a>(events: &'a EventLog, clock: Clock, op: &'a Op) -> Attempts<'a> {
+    Attempts { clock: clock, events: events, op, failing: None }
+}
+
+/// Returns the number of keys in a sample, which keeps its cost in proportion to the load.
+pub(super) fn sample_size(plan: &PlannedRun, clients: &Arc<ClientPool>) -> usize {
+    if plan.image().is_some() {
+        return KEYS_PER_IMAGE;
+    }
+    (clients.recorder.succeeded() as usize / 20).clamp(32, 1_000)
+}
+
+/// Rewrites a sample of the keys, and returns the keys that may have changed.
+pub(super) async fn rewrite_keys(
+    workload: &Workload<'_>,
+    stage: Stage,
+) -> anyhow::Result<BTreeSet<Key>> {
+    let history =
+        with_history(&workload.clients, &workload.events, &workload.directory, |history| history)
+            .await?;
+    let faults = fault_periods(&workload.events);
+    let mut writes = match workload.plan.image() {
+        Some(_) => writes_after_image(workload, &history),
+        None => rewrite::choose(
+            &history,
+            &faults,
+            sample_size(workload.plan, &workload.clients) + KEYS_PER_FAULT * faults.len(),
+        ),
+    };
+    if !workload.plan.known.iter().flat_map(KnownBug::anomalies).all(is_provable_early) {
+        // Only the final reads show that a write is lost. After a rewrite, it would look like a stale read.
+        let damaged = with_history(
+            &workload.clients,
+            &workload.events,
+            &workload.directory,
+            failing_final_state,
+        )
+        .await?
+        .unwrap_or_default();
+        writes.retain(|write| !damaged.contains(write.op.key()));
     }
 
-    /// Returns the number of keys in a sample, which keeps its cost in proportion to the load.
-    pub(super) fn sample_size(&self) -> usize {
-        if self.plan.image().is_some() {
-            return KEYS_PER_IMAGE;
-        }
-        (self.clients.recorder.succeeded() as usize / 20).clamp(32, 1_000)
+    if writes.is_empty() {
+        return Ok(BTreeSet::new());
     }
 
-    /// Rewrites a sample of the keys, and returns the keys that may have changed.
-    pub(super) async fn rewrite_keys(&self, stage: Stage) -> anyhow::Result<BTreeSet<Key>> {
-        let history = self.with_history(|history| history).await?;
-        let faults = self.fault_periods();
-        let mut writes = match self.plan.image() {
-            Some(_) => self.writes_after_image(&history),
-            None => rewrite::choose(
-                &history,
-                &faults,
-                self.sample_size() + KEYS_PER_FAULT * faults.len(),
-            ),
-        };
-        if !self.plan.known.iter().flat_map(KnownBug::anomalies).all(is_provable_early) {
-            // Only the final reads show that a write is lost. After a rewrite, it would look like a stale read.
-            let damaged = self.with_history(failing_final_state).await?.unwrap_or_default();
-            writes.retain(|write| !damaged.contains(write.op.key()));
+    let nodes = running_nodes(workload.plan, &workload.target, &workload.cluster).await;
+    let round = i64::from(stage == Stage::RewrittenAfterRestart);
+    let values = AtomicI64::new(rewrite::FIRST_VALUE + round * VALUES_PER_ROUND);
+
+    // The load would not notice that open watches get no events, because its next watch finds them.
+    let watches: Vec<_> = nodes.iter().filter_map(|node| last_watch(&history, *node)).collect();
+    let watching = try_join_all(
+        watches.iter().map(|(node, watch)| send_watch(&workload.clients, *node, watch)),
+    );
+    let writing = async {
+        if !watches.is_empty() {
+            sleep(WATCH_HEAD_START).await;
         }
+        try_join_all(shares(&writes).map(|share| rewrite_share(workload, &nodes, share, &values)))
+            .await
+    };
+    tokio::try_join!(watching, writing)?;
 
-        if writes.is_empty() {
-            return Ok(BTreeSet::new());
-        }
+    let earlier = history.operations.len();
+    with_history(&workload.clients, &workload.events, &workload.directory, move |history| {
+        written_keys(&history.operations[earlier..])
+    })
+    .await
+}
 
-        let nodes = self.running_nodes().await;
-        let round = i64::from(stage == Stage::RewrittenAfterRestart);
-        let values = AtomicI64::new(rewrite::FIRST_VALUE + round * VALUES_PER_ROUND);
+/// Chooses the writes that a recovered store must accept. The crash may have come before the first one.
+fn writes_after_image(workload: &Workload<'_>, history: &History) -> Vec<LastWrite> {
+    let mut writes = rewrite::choose(history, &[], sample_size(workload.plan, &workload.clients));
+    if writes.is_empty() {
+        let mut load =
+            std::iter::from_fn(|| workload.generator.lock().next(ClientId(0))).take(1_000);
+        let first = load.find(|op| !op.is_read());
+        let node = workload.target.client_nodes()[0];
+        writes.extend(first.map(|op| LastWrite::unsent(&history.header.kind, op, node)));
+    }
+    writes
+}
 
-        // The load would not notice that open watches get no events, because its next watch finds them.
-        let watches: Vec<_> = nodes.iter().filter_map(|node| last_watch(&history, *node)).collect();
-        let watching = try_join_all(watches.iter().map(|(node, watch)| self.watch(*node, watch)));
-        let writing = async {
-            if !watches.is_empty() {
-                sleep(WATCH_HEAD_START).await;
+/// Returns the periods in which the faults were active.
+fn fault_periods(events: &EventLog) -> Vec<Range<Micros>> {
+    let period = |event| match event {
+        Event::FaultEnded(fault) => Some(fault.in_force?..fault.healed?),
+        _ => None,
+    };
+    events.records().into_iter().filter_map(|record| period(record.event)).collect()
+}
+
+async fn send_watch(clients: &Arc<ClientPool>, node: NodeId, watch: &Op) -> anyhow::Result<()> {
+    clients.auditor(node).await?.call(watch, Origin::Load(Micros(0))).await;
+    Ok(())
+}
+
+/// Rewrites keys from one client, up to the first that stays unwritable.
+async fn rewrite_share(
+    workload: &Workload<'_>,
+    nodes: &[NodeId],
+    writes: &[LastWrite],
+    values: &AtomicI64,
+) -> anyhow::Result<()> {
+    let mut client = connect(&workload.cluster, &workload.clients, nodes).await?;
+    for write in writes {
+        let mut attempts = attempts_at(&workload.events, workload.clock, &write.op);
+        let mut last = write.clone();
+        while !try_rewrite(&workload.target, &mut client, &mut last, values).await {
+            if !attempts.try_again() {
+                return Ok(());
             }
-            try_join_all(shares(&writes).map(|share| self.rewrite_share(&nodes, share, &values)))
-                .await
-        };
-        tokio::try_join!(watching, writing)?;
-
-        let earlier = history.operations.len();
-        self.with_history(move |history| written_keys(&history.operations[earlier..])).await
-    }
-
-    /// Chooses the writes that a recovered store must accept. The crash may have come before the first one.
-    fn writes_after_image(&self, history: &History) -> Vec<LastWrite> {
-        let mut writes = rewrite::choose(history, &[], self.sample_size());
-        if writes.is_empty() {
-            let mut load =
-                std::iter::from_fn(|| self.generator.lock().next(ClientId(0))).take(1_000);
-            let first = load.find(|op| !op.is_read());
-            let node = self.target.client_nodes()[0];
-            writes.extend(first.map(|op| LastWrite::unsent(&history.header.kind, op, node)));
+            sleep(RETRY_PAUSE).await;
         }
-        writes
     }
+    Ok(())
+}
 
-    /// Returns the periods in which the faults were active.
-    fn fault_periods(&self) -> Vec<Range<Micros>> {
-        let period = |event| match event {
-            Event::FaultEnded(fault) => Some(fault.in_force?..fault.healed?),
-            _ => None,
-        };
-        self.events.records().into_iter().filter_map(|record| period(record.event)).collect()
-    }
+/// Sends the successor of `last` to one node after the other, and returns whether the key is done.
+async fn try_rewrite(
+    target: &Target,
+    client: &mut Connections,
+    last: &mut LastWrite,
+    values: &AtomicI64,
+) -> bool {
+    // Without a single leader, a key can be locked at one node only.
+    let mut nodes = client.nodes_for(&last.op);
+    nodes.retain(|node| has_one_leader(target) || *node == last.node);
 
-    async fn watch(&self, node: NodeId, watch: &Op) -> anyhow::Result<()> {
-        self.clients.auditor(node).await?.call(watch, Origin::Load(Micros(0))).await;
-        Ok(())
-    }
+    for &node in &nodes {
+        let worker = client.at(node);
+        let value = Value(values.fetch_add(1, Ordering::Relaxed));
+        let Some(op) = last.successor(worker.id(), value) else { return true };
 
-    /// Rewrites keys from one client, up to the first that stays unwritable.
-    async fn rewrite_share(
-        &self,
-        nodes: &[NodeId],
-        writes: &[LastWrite],
-        values: &AtomicI64,
-    ) -> anyhow::Result<()> {
-        let mut client = self.connect(nodes).await?;
-        for write in writes {
-            let mut attempts = self.attempts_at(&write.op);
-            let mut last = write.clone();
-            while !self.try_rewrite(&mut client, &mut last, values).await {
-                if !attempts.try_again() {
-                    return Ok(());
-                }
-                sleep(RETRY_PAUSE).await;
-            }
+        last.outcome = worker.call(&op, Origin::Load(Micros(0))).await;
+        last.op = op;
+        if rewrite::is_done(&last.outcome) {
+            return true;
         }
-        Ok(())
     }
-
-    /// Sends the successor of `last` to one node after the other, and returns whether the key is done.
-    async fn try_rewrite(
-        &self,
-        client: &mut Connections,
-        last: &mut LastWrite,
-        values: &AtomicI64,
-    ) -> bool {
-        // Without a single leader, a key can be locked at one node only.
-        let mut nodes = client.nodes_for(&last.op);
-        nodes.retain(|node| self.has_one_leader() || *node == last.node);
-
-        for &node in &nodes {
-            let worker = client.at(node);
-            let value = Value(values.fetch_add(1, Ordering::Relaxed));
-            let Some(op) = last.successor(worker.id(), value) else { return true };
-
-            last.outcome = worker.call(&op, Origin::Load(Micros(0))).await;
-            last.op = op;
-            if rewrite::is_done(&last.outcome) {
-                return true;
-            }
-        }
-        nodes.is_empty()
-    }
+    nodes.is_empty()
 }
 
 /// Returns the last successful final watch at a node. It begins after all events so far.

@@ -1,147 +1,183 @@
 //! Waits until the healed cluster has settled: all nodes are ready, have opened their replicas, and have
 //! applied all committed entries.
 
+use crate::run::Workload;
+use crate::run::audit::settle_timeout;
+use crate::run::audit::sleep_unstarved;
+use crate::run::ready::await_stable;
+use crate::run::tolerated::missing_nodes;
+use crate::run::tolerated::retired_nodes;
+use crate::suite::plan::PlannedRun;
+use splitbrain_targets::Target;
+use splitbrain_testbed::cluster::Cluster;
+use splitbrain_testbed::events::EventLog;
 use std::collections::BTreeSet;
 use std::time::{Duration, Instant};
 
 use splitbrain_history::Micros;
 use splitbrain_history::operation::NodeId;
 use splitbrain_record::{Event, Settling};
-use splitbrain_testbed::results::secret;
+use splitbrain_results::secret;
+use splitbrain_targets::{GroupId, Position};
 use splitbrain_testbed::status::ClusterStatus;
-use splitbrain_testbed::target::{GroupId, Position};
 use tokio::time::timeout;
 
 use super::{Stage, convergence_timeout};
-use crate::run::ActiveRun;
 
-impl ActiveRun<'_> {
-    /// Waits for the cluster, and records the result. `before` is its status before the load.
-    pub(super) async fn settle(&self, stage: Stage, before: &ClusterStatus) -> Settling {
-        let exited = self.missing_nodes().await;
-        let settling = if self.may_lose_nodes() {
-            self.await_primary().await
-        } else if exited.is_empty() {
-            self.await_settled(before).await
-        } else {
-            self.with_nodes_down(exited).await
-        };
+/// Waits for the cluster, and records the result. `before` is its status before the load.
+pub(super) async fn settle(
+    workload: &Workload<'_>,
+    stage: Stage,
+    before: &ClusterStatus,
+) -> Settling {
+    let exited = missing_nodes(&workload.cluster, &workload.events).await;
+    let settling = if may_lose_nodes(workload.plan, &workload.target) {
+        await_primary(workload).await
+    } else if exited.is_empty() {
+        await_settled(workload, before).await
+    } else {
+        with_nodes_down(&workload.target, &workload.cluster, exited).await
+    };
 
-        match (stage, &settling) {
-            (Stage::Restarted, Settling::Never { why, .. }) => {
-                self.events.emit_own(Event::RestartFailed(why.clone()));
-            }
-            (Stage::Healed, _) | (_, Settling::Never { .. }) => {
-                self.events.emit_own(Event::Settling(settling.clone()));
-            }
-            _ => {}
+    match (stage, &settling) {
+        (Stage::Restarted, Settling::Never { why, .. }) => {
+            workload.events.emit_own(Event::RestartFailed(why.clone()));
         }
-        settling
-    }
-
-    /// Returns the time that the nodes have to catch up or converge.
-    pub(super) fn catch_up_timeout(&self) -> Duration {
-        let convergence =
-            convergence_timeout(self.plan, self.target.description()).unwrap_or_default();
-        self.settle_timeout().max(Duration::from_micros(convergence.0))
-    }
-
-    /// Returns whether a node need not come back. The operator's own failover can remove one for good.
-    pub(super) fn may_lose_nodes(&self) -> bool {
-        !self.target.description().external.urls.is_empty() && !self.plan.faults.is_empty()
-    }
-
-    /// Waits until the nodes that answer have one leader.
-    async fn await_primary(&self) -> Settling {
-        let began = Instant::now();
-        let is_ready = |status: &ClusterStatus| has_primary(status, began);
-
-        let deadline = self.sleep_unstarved(self.clock.now(), self.settle_timeout());
-        match self.await_stable(deadline, is_ready).await {
-            Some(_) => Settling::HasPrimary,
-            None => self.unsettled(&ClusterStatus::default()).await,
+        (Stage::Healed, _) | (_, Settling::Never { .. }) => {
+            workload.events.emit_own(Event::Settling(settling.clone()));
         }
+        _ => {}
     }
+    settling
+}
 
-    /// A cluster that lacks nodes cannot settle, so nothing is waited for but one status of the others. Those
-    /// that have not caught up are behind too, but are not blamed: they may have lost their majority.
-    async fn with_nodes_down(&self, exited: Vec<NodeId>) -> Settling {
-        let began = Instant::now();
-        let others_answer = |status: &ClusterStatus| {
-            status.since(began).silent_nodes().iter().all(|node| exited.contains(node))
-        };
-        let mut status = self.cluster.status();
-        let limit = self.target.description().timeouts().status;
-        timeout(limit, status.wait_for(others_answer)).await.ok();
+/// Returns the time that the nodes have to catch up or converge.
+pub(super) fn catch_up_timeout(plan: &PlannedRun, target: &Target) -> Duration {
+    let convergence = convergence_timeout(plan, target.description()).unwrap_or_default();
+    settle_timeout(target).max(Duration::from_micros(convergence.0))
+}
 
-        let recent = status.borrow().since(began);
-        let lagging = recent.lagging_nodes(&recent.commit_indices());
-        let mut behind: BTreeSet<NodeId> = lagging.into_iter().map(|(node, _)| node).collect();
-        behind.extend(&exited);
+/// Returns whether a node need not come back. The operator's own failover can remove one for good.
+pub(super) fn may_lose_nodes(plan: &PlannedRun, target: &Target) -> bool {
+    !target.description().external.urls.is_empty() && !plan.faults.is_empty()
+}
 
-        let reasons: Vec<String> = exited.iter().map(|node| format!("{node} is down")).collect();
-        Settling::Never { behind: behind.into_iter().collect(), why: reasons.join(", ") }
-    }
+/// Waits until the nodes that answer have one leader.
+async fn await_primary(workload: &Workload<'_>) -> Settling {
+    let began = Instant::now();
+    let is_ready = |status: &ClusterStatus| has_primary(status, began);
 
-    /// Waits for three things in turn: each group has as many replicas as `before` the load, the cluster is
-    /// ready, and every node has applied what was committed by then. Returns how long that took, or which
-    /// nodes stayed behind. If the nodes report no log positions, the third step is left out.
-    async fn await_settled(&self, before: &ClusterStatus) -> Settling {
-        let limit = self.catch_up_timeout();
-        // The same moment on two clocks: that of the run's events, and that of the status polls.
-        let healed = self.clock.now();
-        let began = Instant::now();
-        let retired = &self.retired_nodes();
-        let of_members = |status: &ClusterStatus| status.clone().without_all(retired);
-        let settled_at = |at: Micros| Settling::After(Micros(at.0.saturating_sub(healed.0)));
-
-        // A timeout is no error here, because the judge reports replicas that stay away.
-        let mut status = self.cluster.status();
-        timeout(limit, status.wait_for(|status| has_all_replicas(status, before))).await.ok();
-
-        let deadline = self.sleep_unstarved(self.clock.now(), limit);
-        let ready_since =
-            self.await_stable(deadline, |status| of_members(status).since(began).is_ready()).await;
-
-        // The nodes must reach the commit indices of this moment. They might never reach the latest ones,
-        // because stores keep committing entries of their own.
-        let when_ready = of_members(&status.borrow());
-        let goals = when_ready.commit_indices();
-        let Some(ready_since) = ready_since else { return self.unsettled(&when_ready).await };
-        if !when_ready.has_positions() {
-            return Settling::NoPositions;
-        }
-        if when_ready.is_settled(&goals) {
-            return settled_at(ready_since);
-        }
-
-        let deadline = self.sleep_unstarved(healed, limit);
-        match self.await_stable(deadline, |status| of_members(status).is_settled(&goals)).await {
-            Some(since) => settled_at(since),
-            None => self.unsettled(&when_ready).await,
+    let deadline = sleep_unstarved(
+        &workload.events,
+        workload.clock,
+        workload.clock.now(),
+        settle_timeout(&workload.target),
+    );
+    match await_stable(&workload.cluster, workload.clock, deadline, is_ready).await {
+        Some(_) => Settling::HasPrimary,
+        None => {
+            unsettled(
+                &workload.target,
+                &workload.cluster,
+                &workload.events,
+                &ClusterStatus::default(),
+            )
+            .await
         }
     }
+}
 
-    /// Describes the nodes that lack entries which were committed `earlier`.
-    /// A node can run and answer its status with an error, as when it
-    /// cannot load its data, so that error is quoted.
-    async fn unsettled(&self, earlier: &ClusterStatus) -> Settling {
-        let status = self.cluster.status().borrow().clone().without_all(&self.retired_nodes());
-        let topology = self.cluster.topology();
-        let mut lagging = status.lagging_nodes(&earlier.commit_indices());
+/// A cluster that lacks nodes cannot settle, so nothing is waited for but one status of the others. Those
+/// that have not caught up are behind too, but are not blamed: they may have lost their majority.
+async fn with_nodes_down(target: &Target, cluster: &Cluster, exited: Vec<NodeId>) -> Settling {
+    let began = Instant::now();
+    let others_answer = |status: &ClusterStatus| {
+        status.since(began).silent_nodes().iter().all(|node| exited.contains(node))
+    };
+    let mut status = cluster.status();
+    let limit = target.description().timeouts().status;
+    timeout(limit, status.wait_for(others_answer)).await.ok();
 
-        for (node, why) in &mut lagging {
-            if has_advanced(*node, earlier, &status) {
-                why.push_str(" after some progress");
-            }
-            if !status.answers(*node)
-                && let Some(error) = self.target.status_error(&topology, *node).await
-            {
-                *why = format!("{why} ({})", secret::masked(&error));
-            }
-        }
-        never_settled(lagging)
+    let recent = status.borrow().since(began);
+    let lagging = recent.lagging_nodes(&recent.commit_indices());
+    let mut behind: BTreeSet<NodeId> = lagging.into_iter().map(|(node, _)| node).collect();
+    behind.extend(&exited);
+
+    let reasons: Vec<String> = exited.iter().map(|node| format!("{node} is down")).collect();
+    Settling::Never { behind: behind.into_iter().collect(), why: reasons.join(", ") }
+}
+
+/// Waits for three things in turn: each group has as many replicas as `before` the load, the cluster is
+/// ready, and every node has applied what was committed by then. Returns how long that took, or which
+/// nodes stayed behind. If the nodes report no log positions, the third step is left out.
+async fn await_settled(workload: &Workload<'_>, before: &ClusterStatus) -> Settling {
+    let limit = catch_up_timeout(workload.plan, &workload.target);
+    // The same moment on two clocks: that of the run's events, and that of the status polls.
+    let healed = workload.clock.now();
+    let began = Instant::now();
+    let retired = &retired_nodes(&workload.events);
+    let of_members = |status: &ClusterStatus| status.clone().without_all(retired);
+    let settled_at = |at: Micros| Settling::After(Micros(at.0.saturating_sub(healed.0)));
+
+    // A timeout is no error here, because the judge reports replicas that stay away.
+    let mut status = workload.cluster.status();
+    timeout(limit, status.wait_for(|status| has_all_replicas(status, before))).await.ok();
+
+    let deadline = sleep_unstarved(&workload.events, workload.clock, workload.clock.now(), limit);
+    let ready_since = await_stable(&workload.cluster, workload.clock, deadline, |status| {
+        of_members(status).since(began).is_ready()
+    })
+    .await;
+
+    // The nodes must reach the commit indices of this moment. They might never reach the latest ones,
+    // because stores keep committing entries of their own.
+    let when_ready = of_members(&status.borrow());
+    let goals = when_ready.commit_indices();
+    let Some(ready_since) = ready_since else {
+        return unsettled(&workload.target, &workload.cluster, &workload.events, &when_ready).await;
+    };
+    if !when_ready.has_positions() {
+        return Settling::NoPositions;
     }
+    if when_ready.is_settled(&goals) {
+        return settled_at(ready_since);
+    }
+
+    let deadline = sleep_unstarved(&workload.events, workload.clock, healed, limit);
+    match await_stable(&workload.cluster, workload.clock, deadline, |status| {
+        of_members(status).is_settled(&goals)
+    })
+    .await
+    {
+        Some(since) => settled_at(since),
+        None => unsettled(&workload.target, &workload.cluster, &workload.events, &when_ready).await,
+    }
+}
+
+/// Describes the nodes that lack entries which were committed `earlier`.
+/// A node can run and answer its status with an error, as when it
+/// cannot load its data, so that error is quoted.
+async fn unsettled(
+    target: &Target,
+    cluster: &Cluster,
+    events: &EventLog,
+    earlier: &ClusterStatus,
+) -> Settling {
+    let status = cluster.status().borrow().clone().without_all(&retired_nodes(events));
+    let topology = cluster.topology();
+    let mut lagging = status.lagging_nodes(&earlier.commit_indices());
+
+    for (node, why) in &mut lagging {
+        if has_advanced(*node, earlier, &status) {
+            why.push_str(" after some progress");
+        }
+        if !status.answers(*node)
+            && let Some(error) = target.status_error(&topology, *node).await
+        {
+            *why = format!("{why} ({})", secret::masked(&error));
+        }
+    }
+    never_settled(lagging)
 }
 
 fn has_advanced(node: NodeId, earlier: &ClusterStatus, now: &ClusterStatus) -> bool {

@@ -5,16 +5,16 @@ use std::path::PathBuf;
 
 use anyhow::bail;
 use splitbrain_record::{Diagnostic, TargetRecord};
+use splitbrain_targets::Target;
+use splitbrain_targets::loading::TargetSpec;
 use splitbrain_testbed::Replacement;
-use splitbrain_testbed::ssh::{HostName, Inspection, Inspector};
-use splitbrain_testbed::target::Target;
-use splitbrain_testbed::target::loading::spec::TargetSpec;
+use splitbrain_testbed::host::ssh::{HostName, Inspection, Inspector};
 use splitbrain_tracer::channel::errors::find_diagnostic;
 
 use super::{OpenTarget, Targets};
-use crate::faults::Feature;
-use crate::faults::schedule::PlannedFault;
 use crate::suite::plan::PlannedRun;
+use splitbrain_faults::Feature;
+use splitbrain_faults::schedule::PlannedFault;
 
 /// Logs in to all hosts, copies this program to them, and inspects them once for each target.
 pub(crate) fn check(runs: &[PlannedRun], targets: &Targets) -> Result<(), Diagnostic> {

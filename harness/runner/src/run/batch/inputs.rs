@@ -7,9 +7,9 @@ use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 
 use serde_json::Value as Json;
-use splitbrain_testbed::results::hash::{hash, hexadecimal, sha256};
-use splitbrain_testbed::target::description::Description;
-use splitbrain_testbed::target::loading::anchor::is_code;
+use splitbrain_results::hash::{hash, hexadecimal, sha256};
+use splitbrain_targets::description::Description;
+use splitbrain_targets::loading::anchor::is_code;
 use splitbrain_workloads::WorkloadSpec;
 
 use crate::suite::plan::PlannedRun;

@@ -6,15 +6,15 @@ use std::collections::BTreeMap;
 use std::path::{Component, Path, PathBuf};
 
 use anyhow::Context as _;
+use splitbrain_config::usage::usage;
 use splitbrain_judge as judge;
 use splitbrain_record::{
     Diagnostic, Goal, PartRecord, Purpose, RunRecord, RunResult, SuitePlan, SuiteRecord,
     TargetRecord,
 };
-use splitbrain_testbed::config::usage::usage;
-use splitbrain_testbed::results::directory::SuiteDirectory;
-use splitbrain_testbed::results::sparse::{Links, copy};
-use splitbrain_testbed::results::{abandoned, summary};
+use splitbrain_results::directory::SuiteDirectory;
+use splitbrain_results::sparse::{Links, copy};
+use splitbrain_results::{abandoned, summary};
 
 /// The length of a SHA-256 in hexadecimal.
 const HASH_LENGTH: usize = 64;
@@ -262,7 +262,7 @@ fn without_part_option(command: &str) -> String {
 #[cfg(test)]
 mod tests {
     use splitbrain_history::Micros;
-    use splitbrain_testbed::target::KnownTargets;
+    use splitbrain_targets::KnownTargets;
 
     use super::*;
     use crate::run::batch::selection::Part;
@@ -285,10 +285,10 @@ mod tests {
         };
         // Opening the built-in store would execute the test program, so use a stand-in.
         let yaml = "suite: s\ntarget: { name: kv, run: sleep 1, driver: cat, can: [atomic-list] }\n\
-                    runs: [{ name: a, workload: set }]\n";
+                    tests: [{ name: a, workload: set }]\n";
         let suite = crate::suite::parse("s.yaml", yaml, &KnownTargets::default()).unwrap();
         let stand_in = plans(&suite).remove(0).target;
-        let setup = setup(plan, &splitbrain_testbed::target::open(&stand_in).unwrap(), target);
+        let setup = setup(plan, &splitbrain_targets::open(&stand_in).unwrap(), target);
         RunRecord { result: RunResult::Pass, ..RunRecord::new(&setup) }
     }
 

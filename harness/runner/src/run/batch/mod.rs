@@ -21,8 +21,8 @@ use splitbrain_record::{
 
 pub use targets::{OpenTarget, Targets};
 
+use splitbrain_results::directory::SuiteDirectory;
 use splitbrain_testbed::clock::micros;
-use splitbrain_testbed::results::directory::SuiteDirectory;
 
 use self::in_order::InOrder;
 use super::by_hand::Prompt;

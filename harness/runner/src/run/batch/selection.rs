@@ -8,12 +8,12 @@ use std::path::Path;
 use std::str::FromStr;
 
 use anyhow::Context as _;
+use splitbrain_config::usage::usage;
 use splitbrain_history::seed::Seed;
 use splitbrain_record::{Diagnostic, PartRecord};
-use splitbrain_testbed::config::usage::usage;
-use splitbrain_testbed::results::hash::{hash, hexadecimal, sha256};
-use splitbrain_testbed::target::KnownTargets;
-use splitbrain_testbed::target::loading::spec::TargetSpec;
+use splitbrain_results::hash::{hash, hexadecimal, sha256};
+use splitbrain_targets::KnownTargets;
+use splitbrain_targets::loading::TargetSpec;
 
 use super::inputs;
 use crate::suite::plan::{self, PlannedRun};
@@ -57,8 +57,8 @@ impl Part {
     /// Returns the suite with only this part's runs. Runs are dealt round-robin, because neighbors
     /// often take similar time. A part is empty if the suite has fewer runs than the part's number.
     pub fn select(self, suite: &Suite) -> Suite {
-        let runs = suite.runs.iter().skip(self.number - 1).step_by(self.of).cloned().collect();
-        Suite { runs, ..suite.clone() }
+        let runs = suite.tests.iter().skip(self.number - 1).step_by(self.of).cloned().collect();
+        Suite { tests: runs, ..suite.clone() }
     }
 
     /// Returns the record that `merge` needs. `planned` are the runs of all parts.
@@ -89,7 +89,7 @@ impl Part {
 pub fn retain_matching(suite: &mut Suite, kinds: &KnownTargets, glob: &str) -> anyhow::Result<()> {
     // The planner knows how names match. These plans are not run, so the seed does not matter.
     let planned = plan::expand(suite, kinds, Seed(0), Some(glob)).map_err(usage)?;
-    suite.runs.retain(|run| planned.iter().any(|planned| planned.name == run.name));
+    suite.tests.retain(|run| planned.iter().any(|planned| planned.name == run.name));
     Ok(())
 }
 
@@ -100,11 +100,11 @@ pub fn repeat(suite: &Suite, times: u32) -> anyhow::Result<Suite> {
         return Ok(suite.clone());
     }
 
-    let most = limits::RUNS_MAX / suite.runs.len().max(1);
+    let most = limits::RUNS_MAX / suite.tests.len().max(1);
     if times as usize > most {
         let message = format!(
             "{times} times {} runs is more than a suite's maximum of {}",
-            suite.runs.len(),
+            suite.tests.len(),
             limits::RUNS_MAX
         );
         let help = format!("use --repeat with at most {most}, or choose fewer tests with --only");
@@ -112,14 +112,14 @@ pub fn repeat(suite: &Suite, times: u32) -> anyhow::Result<Suite> {
     }
 
     let mut runs = Vec::new();
-    for run in &suite.runs {
+    for run in &suite.tests {
         for name in numbered_names(&run.name, times) {
             let mut copy = run.clone();
             copy.name = name;
             runs.push(copy);
         }
     }
-    Ok(Suite { runs, ..suite.clone() })
+    Ok(Suite { tests: runs, ..suite.clone() })
 }
 
 /// Returns `NAME-01` to `NAME-20` for 20 `times`. Shortens `name` so that the names stay valid.
@@ -156,20 +156,20 @@ pub(super) mod tests {
     #[test]
     fn the_parts_together_have_the_plans_of_the_whole_suite() {
         let whole = builtin();
-        for of in 1..=whole.runs.len() {
+        for of in 1..=whole.tests.len() {
             let parts = (1..=of).map(|number| Part { number, of }.select(&whole));
             let runs = Vec::from_iter(parts.flat_map(|part| plans(&part)).map(without_sharing));
             for run in plans(&whole).into_iter().map(without_sharing) {
                 assert!(runs.contains(&run), "{} of {of}", run.name);
             }
         }
-        assert!(Part { number: 99, of: 99 }.select(&whole).runs.is_empty());
+        assert!(Part { number: 99, of: 99 }.select(&whole).tests.is_empty());
     }
 
     #[test]
     fn a_canary_keeps_its_control_and_fault_free_run() {
         let whole = builtin();
-        let last = Part { number: whole.runs.len(), of: whole.runs.len() };
+        let last = Part { number: whole.tests.len(), of: whole.tests.len() };
         let runs = plans(&last.select(&whole));
         let names: Vec<&str> = runs.iter().map(|run| run.name.as_str()).collect();
         assert_eq!(names.len(), 3, "{names:?}");
@@ -188,12 +188,12 @@ pub(super) mod tests {
     fn repetitions_have_their_own_names_and_seeds() {
         let whole = builtin();
         let repeated = repeat(&whole, 12).unwrap();
-        assert_eq!(repeated.runs.len(), 12 * whole.runs.len());
-        assert_eq!(repeated.runs[0].name, format!("{}-01", whole.runs[0].name));
+        assert_eq!(repeated.tests.len(), 12 * whole.tests.len());
+        assert_eq!(repeated.tests[0].name, format!("{}-01", whole.tests[0].name));
         let mut seeds: Vec<u64> = plans(&repeated).iter().map(|run| run.seed.0).collect();
         seeds.sort();
         seeds.dedup();
-        assert!(seeds.len() >= repeated.runs.len());
+        assert!(seeds.len() >= repeated.tests.len());
         assert_eq!(repeat(&whole, 1).unwrap(), whole);
         assert!(repeat(&whole, 10_000).unwrap_err().to_string().contains("--repeat with at most"));
     }

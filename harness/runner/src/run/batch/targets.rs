@@ -5,18 +5,18 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use splitbrain_record::{Diagnostic, TargetRecord};
+use splitbrain_results::hash::hash;
+use splitbrain_targets::installed::Package;
+use splitbrain_targets::loading::TargetSpec;
+use splitbrain_targets::programs::not_installed;
+use splitbrain_targets::{COMMANDS, Target};
 use splitbrain_testbed::Replacement;
-use splitbrain_testbed::local::limits;
-use splitbrain_testbed::results::hash::hash;
-use splitbrain_testbed::target::installed::Package;
-use splitbrain_testbed::target::loading::spec::TargetSpec;
-use splitbrain_testbed::target::programs::not_installed;
-use splitbrain_testbed::target::{self, COMMANDS, Target};
+use splitbrain_testbed::linux::limits;
 
 use super::{hosts, inputs, machine};
-use crate::faults::schedule::Schedule;
-use crate::faults::{AnyFault, Refusal};
 use crate::suite::plan::PlannedRun;
+use splitbrain_faults::schedule::Schedule;
+use splitbrain_faults::{AnyFault, Refusal};
 
 /// An opened target with its record.
 #[derive(Clone)]
@@ -67,7 +67,7 @@ impl Targets {
         targets.dedup_by_key(|target| target.description().external.kubernetes.clone());
         targets
             .into_iter()
-            .filter_map(|target| splitbrain_testbed::kubernetes::survey(target).transpose())
+            .filter_map(|target| splitbrain_testbed::host::kubernetes::survey(target).transpose())
             .collect()
     }
 
@@ -78,7 +78,7 @@ impl Targets {
             if opened.iter().any(|(spec, _)| *spec == run.target) {
                 continue;
             }
-            let target = target::open(&run.target)?;
+            let target = splitbrain_targets::open(&run.target)?;
             let record = target_record(&run.target, &target, &mut hashes)?;
             opened.push((run.target.clone(), OpenTarget { target, record }));
         }
@@ -112,7 +112,7 @@ fn check_programs_and_variables(fault: &AnyFault) -> Result<(), Diagnostic> {
     }
 
     for (_, line) in &needs.commands {
-        target::template::require_environment(line)
+        splitbrain_targets::template::require_environment(line)
             .map_err(|what| Diagnostic::new(what, "set it in splitbrain's environment"))?;
     }
     Ok(())
@@ -251,7 +251,7 @@ fn hash_program(
 #[cfg(test)]
 mod tests {
     use splitbrain_history::seed::Seed;
-    use splitbrain_testbed::target::KnownTargets;
+    use splitbrain_targets::KnownTargets;
 
     use super::*;
     use crate::suite::{self, plan};
@@ -264,7 +264,7 @@ mod tests {
                  {{ N: '{number}' }}, driver: cat, can: [atomic-list] }}\n"
             )
         };
-        let text = format!("suite: two\nruns:\n{}{}", run(1), run(2));
+        let text = format!("suite: two\ntests:\n{}{}", run(1), run(2));
         let suite = suite::parse("two.yaml", &text, &KnownTargets::default()).unwrap();
         let runs = plan::expand(&suite, &KnownTargets::default(), Seed(1), None).unwrap();
         let targets = Targets::open(&runs, 1).unwrap();

@@ -1,21 +1,22 @@
 //! The commands that inject faults, and `heal`.
 
+use crate::run::Run;
+use crate::run::injection::record_ended_faults;
 use std::sync::atomic::Ordering;
 
+use splitbrain_config::units::Time;
 use splitbrain_history::operation::NodeId;
 use splitbrain_record::{Effect, Event, FaultId, FaultRecord, FaultStep};
+use splitbrain_results::directory::write;
 use splitbrain_testbed::Testbed as _;
-use splitbrain_testbed::config::units::Time;
 use splitbrain_testbed::events::Subscription;
-use splitbrain_testbed::results::directory::write;
 use tokio::time::Instant;
 
 use super::{ByHand, Reply};
-use crate::faults::schedule::{End, PlannedFault, Schedule, Start};
-use crate::faults::{AnyFault, Injection};
-use crate::run::ActiveRun;
 use crate::suite;
 use crate::suite::plan::PlannedRun;
+use splitbrain_faults::schedule::{End, PlannedFault, Schedule, Start};
+use splitbrain_faults::{AnyFault, Injection};
 
 /// A fault lasts until `heal`, or for this long.
 const LONGEST: Time = Time::from_secs(24 * 3600);
@@ -25,7 +26,7 @@ const RECOVERY: Time = Time::from_secs(3);
 
 /// The faults that the user has injected.
 pub(super) struct Faults<'a> {
-    run: &'a ActiveRun<'a>,
+    run: &'a Run<'a>,
     by_hand: &'a ByHand,
     injection: &'a mut Injection,
     began: Instant,
@@ -34,11 +35,7 @@ pub(super) struct Faults<'a> {
 }
 
 impl<'a> Faults<'a> {
-    pub(super) fn new(
-        run: &'a ActiveRun<'a>,
-        by_hand: &'a ByHand,
-        injection: &'a mut Injection,
-    ) -> Self {
+    pub(super) fn new(run: &'a Run<'a>, by_hand: &'a ByHand, injection: &'a mut Injection) -> Self {
         Faults { run, by_hand, injection, began: Instant::now(), planned: Vec::new() }
     }
 
@@ -63,7 +60,7 @@ impl<'a> Faults<'a> {
         self.injection.add(planned.clone(), self.run.plan.fault_plan().rng(id));
         self.planned.push(planned);
 
-        Ok(await_in_force(events, id, kind).await)
+        Ok(await_in_force(events, id, kind.name()).await)
     }
 
     /// Heals all faults, and says what each has done.
@@ -72,7 +69,7 @@ impl<'a> Faults<'a> {
         let (records, healed) = self.injection.heal_all().await;
 
         let lines: Vec<String> = records.iter().filter_map(describe).collect();
-        self.run.record_ended_faults(records);
+        record_ended_faults(&self.run.events, records);
         healed?;
 
         Ok(Ok(if lines.is_empty() { "no fault is active".to_string() } else { lines.join("\n") }))

@@ -9,6 +9,10 @@ pub mod interactive;
 mod operations;
 mod status;
 
+use crate::run::Run;
+use crate::run::by_hand::interactive::open_endpoints;
+use crate::run::injection::inject;
+use crate::run::interrupt::interrupted;
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use splitbrain_record::{Event, Phase};
@@ -18,7 +22,7 @@ use self::command::Command;
 use self::faults::Faults;
 use self::interactive::Endpoint;
 use self::operations::Operations;
-use super::{ActiveRun, CleanupState};
+use super::CleanupState;
 
 /// The text that answers a command, or why the command has changed nothing.
 pub type Reply = Result<String, String>;
@@ -57,68 +61,66 @@ pub(super) enum End {
     Quit,
 }
 
-impl ActiveRun<'_> {
-    /// Executes the commands that the user types in `cluster up`, in place of a load, until `check`, `quit`
-    /// or a signal. `unfinished` is kept current, so that the caller can heal the faults however this ends.
-    pub(super) async fn execute_commands(
-        &self,
-        by_hand: &ByHand,
-        unfinished: &mut CleanupState,
-    ) -> anyhow::Result<End> {
-        let prompt = by_hand.prompt.lock().take().expect("a run has one load");
-        let Prompt { ready, mut commands } = prompt;
-        let endpoints = self.open_endpoints()?;
+/// Executes the commands that the user types in `cluster up`, in place of a load, until `check`, `quit`
+/// or a signal. `unfinished` is kept current, so that the caller can heal the faults however this ends.
+pub(super) async fn execute_commands(
+    run: &Run<'_>,
+    by_hand: &ByHand,
+    unfinished: &mut CleanupState,
+) -> anyhow::Result<End> {
+    let prompt = by_hand.prompt.lock().take().expect("a run has one load");
+    let Prompt { ready, mut commands } = prompt;
+    let endpoints = open_endpoints(&run.target, &run.cluster, &run.first().clients)?;
 
-        self.events.emit(Event::Phase(Phase::Load));
-        unfinished.is_under_load = true;
-        let injection = unfinished.injection.insert(self.inject());
-        let mut faults = Faults::new(self, by_hand, injection);
-        let mut operations = Operations::new(self);
-        ready.send(endpoints).ok();
+    run.events.emit(Event::Phase(Phase::Load));
+    unfinished.is_under_load = true;
+    let injection = unfinished.injection.insert(inject(run));
+    let mut faults = Faults::new(run, by_hand, injection);
+    let mut operations = Operations::new(run);
+    ready.send(endpoints).ok();
 
-        let end = tokio::select! {
-            end = self.answer_commands(&mut commands, &mut operations, &mut faults) => end?,
-            () = self.interrupted() => End::Quit,
+    let end = tokio::select! {
+        end = answer_commands(run, &mut commands, &mut operations, &mut faults) => end?,
+        () = interrupted(&run.interrupt) => End::Quit,
+    };
+
+    faults.save_plan()?;
+    run.events.emit_own(Event::LoadEnded { shed: 0, background_cpu: None });
+    unfinished.is_under_load = false;
+    // After `quit` there is no audit, so the run is recorded as interrupted, and cannot pass.
+    if end == End::Quit {
+        run.events.emit(Event::Interrupted);
+    }
+    Ok(end)
+}
+
+/// Executes one command after the other and sends its reply, until `check`, `quit` or the end of input.
+async fn answer_commands(
+    run: &Run<'_>,
+    commands: &mut mpsc::Receiver<(Command, oneshot::Sender<Reply>)>,
+    operations: &mut Operations<'_>,
+    faults: &mut Faults<'_>,
+) -> anyhow::Result<End> {
+    while let Some((command, reply)) = commands.recv().await {
+        let text = match command {
+            Command::Status => Ok(status::describe(run).await),
+            Command::Put { node, key, value } => operations.put(node, key, &value).await?,
+            Command::Get { node, key, consistency } => {
+                operations.get(node, key, consistency).await?
+            }
+            Command::Inject(fault) => faults.inject(fault).await?,
+            Command::Heal => faults.heal().await?,
+            Command::Wait(time) => {
+                tokio::time::sleep(time.duration()).await;
+                Ok(String::new())
+            }
+            Command::Help => Ok(help()),
+            Command::Check => return Ok(End::Check),
+            Command::Quit => break,
         };
-
-        faults.save_plan()?;
-        self.events.emit_own(Event::LoadEnded { shed: 0, background_cpu: None });
-        unfinished.is_under_load = false;
-        // After `quit` there is no audit, so the run is recorded as interrupted, and cannot pass.
-        if end == End::Quit {
-            self.events.emit(Event::Interrupted);
-        }
-        Ok(end)
+        reply.send(text).ok();
     }
-
-    /// Executes one command after the other and sends its reply, until `check`, `quit` or the end of input.
-    async fn answer_commands(
-        &self,
-        commands: &mut mpsc::Receiver<(Command, oneshot::Sender<Reply>)>,
-        operations: &mut Operations<'_>,
-        faults: &mut Faults<'_>,
-    ) -> anyhow::Result<End> {
-        while let Some((command, reply)) = commands.recv().await {
-            let text = match command {
-                Command::Status => Ok(status::describe(self).await),
-                Command::Put { node, key, value } => operations.put(node, key, &value).await?,
-                Command::Get { node, key, consistency } => {
-                    operations.get(node, key, consistency).await?
-                }
-                Command::Inject(fault) => faults.inject(fault).await?,
-                Command::Heal => faults.heal().await?,
-                Command::Wait(time) => {
-                    tokio::time::sleep(time.duration()).await;
-                    Ok(String::new())
-                }
-                Command::Help => Ok(help()),
-                Command::Check => return Ok(End::Check),
-                Command::Quit => break,
-            };
-            reply.send(text).ok();
-        }
-        Ok(End::Quit)
-    }
+    Ok(End::Quit)
 }
 
 fn help() -> String {

@@ -1,5 +1,6 @@
 //! The commands `put` and `get`. Each node has one client, whose operations are recorded.
 
+use crate::run::Run;
 use std::collections::BTreeMap;
 use std::collections::btree_map::Entry;
 
@@ -8,7 +9,6 @@ use splitbrain_history::{Micros, Origin};
 use splitbrain_workloads::WorkloadSpec;
 
 use super::Reply;
-use crate::run::ActiveRun;
 use crate::run::load::clients::Worker;
 
 /// Histories hold numbers, so the words that the user writes are stored as numbers from here on.
@@ -16,14 +16,14 @@ const FIRST_WORD: i64 = 1_000_001;
 
 /// The clients that send the user's reads and writes.
 pub(super) struct Operations<'a> {
-    run: &'a ActiveRun<'a>,
+    run: &'a Run<'a>,
     clients: BTreeMap<NodeId, Worker>,
     /// The words that were written, in the order of their numbers.
     words: Vec<String>,
 }
 
 impl<'a> Operations<'a> {
-    pub(super) fn new(run: &'a ActiveRun<'a>) -> Self {
+    pub(super) fn new(run: &'a Run<'a>) -> Self {
         Operations { run, clients: BTreeMap::new(), words: Vec::new() }
     }
 
@@ -68,7 +68,7 @@ impl<'a> Operations<'a> {
         }
 
         // A local read promises nothing, so it is recorded as a probe, which no checker judges.
-        let outcome = self.run.clients.direct(node).call(&read).await;
+        let outcome = self.run.first().clients.direct(node).call(&read).await;
         Ok(Ok(self.describe_read(&outcome)))
     }
 
@@ -99,7 +99,7 @@ impl<'a> Operations<'a> {
     async fn call(&mut self, node: NodeId, op: &Op) -> anyhow::Result<Outcome> {
         let client = match self.clients.entry(node) {
             Entry::Occupied(entry) => entry.into_mut(),
-            Entry::Vacant(entry) => entry.insert(self.run.clients.worker(node).await?),
+            Entry::Vacant(entry) => entry.insert(self.run.first().clients.worker(node).await?),
         };
         Ok(client.call(op, Origin::Load(Micros(0))).await)
     }

@@ -1,13 +1,12 @@
 //! The command `status`.
 
+use crate::run::Run;
 use splitbrain_history::operation::NodeId;
+use splitbrain_targets::Replica;
 use splitbrain_testbed::Testbed as _;
-use splitbrain_testbed::target::Replica;
-
-use crate::run::ActiveRun;
 
 /// Returns a line for each replica, from a status that is newer than the command.
-pub(super) async fn describe(run: &ActiveRun<'_>) -> String {
+pub(super) async fn describe(run: &Run<'_>) -> String {
     let status = run.cluster.fresh_status().await;
     let groups = status.groups();
 

@@ -3,6 +3,7 @@
 //! For a server that is their requests, which pass our network. For an embedded database it is their changes to
 //! files.
 
+use crate::run::Workload;
 use std::collections::{BTreeMap, HashMap};
 use std::convert::Infallible;
 use std::path::{Path, PathBuf};
@@ -16,12 +17,11 @@ use parking_lot::Mutex;
 use splitbrain_history::Micros;
 use splitbrain_history::operation::NodeId;
 use splitbrain_record::{Activity, ActivityUnit, Event};
+use splitbrain_targets::disk::belongs_to_layer;
 use splitbrain_testbed::cluster::{Cluster, Place};
 use splitbrain_testbed::events::EventLog;
-use splitbrain_testbed::target::disk::belongs_to_layer;
 
 use super::environment::SCRATCH;
-use crate::run::ActiveRun;
 use crate::suite::template::Command;
 
 /// The time between two samples, and so the error in the time of a request.
@@ -57,29 +57,33 @@ enum Source {
 }
 
 impl Meter {
-    pub(super) fn new(run: &ActiveRun<'_>) -> Meter {
+    pub(super) fn new(workload: &Workload<'_>) -> Meter {
         Meter {
-            cluster: run.cluster.clone(),
-            events: run.events.clone(),
+            cluster: workload.cluster.clone(),
+            events: workload.events.clone(),
             state: Mutex::default(),
             running: AtomicUsize::new(0),
         }
     }
 
     /// Begins to count the work of `commands`.
-    pub(super) fn begin(&self, run: &ActiveRun<'_>, commands: &[Command]) -> anyhow::Result<()> {
-        let description = run.target.description();
+    pub(super) fn begin(
+        &self,
+        workload: &Workload<'_>,
+        commands: &[Command],
+    ) -> anyhow::Result<()> {
+        let description = workload.target.description();
 
         // A node's messages to its peers are not the work of a command in its container.
         let mut senders =
             Vec::from_iter(commands.iter().map(|command| self.cluster.process_at(command.place)));
-        senders.retain(|process| !run.target.is_node(*process));
+        senders.retain(|process| !workload.target.is_node(*process));
         senders.sort();
         senders.dedup();
 
         let source = if description.runs_commands() {
-            let data = run.directory.data(self.cluster.process_at(Place::Local));
-            let watch = FileWatch::start(&[data, run.directory.path().join(SCRATCH)]);
+            let data = workload.directory.data(self.cluster.process_at(Place::Local));
+            let watch = FileWatch::start(&[data, workload.directory.path().join(SCRATCH)]);
             Source::Files(watch.context("cannot watch the data directory")?)
         } else if senders.is_empty() || !description.external.urls.is_empty() {
             Source::Unseen

@@ -1,20 +1,20 @@
 //! The command line, the variables and the working directory of each of the user's commands.
 
+use crate::run::Workload;
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
 use splitbrain_history::operation::NodeId;
 use splitbrain_record::{Execution, NetworkPath};
+use splitbrain_targets::template::{self, require_environment};
 use splitbrain_testbed::Placement;
 use splitbrain_testbed::assertions::files;
 use splitbrain_testbed::cluster::Place;
-use splitbrain_testbed::local::command_host::Invocation;
-use splitbrain_testbed::target::template::{self, require_environment};
+use splitbrain_testbed::process::Invocation;
 use splitbrain_workloads::CommandsSpec;
 
 use super::files::OUTPUT;
 use super::junit;
-use crate::run::ActiveRun;
 use crate::suite::template::Command;
 
 /// The directory that all commands of a run share, in the run directory. No fault touches it.
@@ -33,12 +33,12 @@ pub(super) struct Environment {
 }
 
 impl Environment {
-    pub(super) fn new(spec: &CommandsSpec, run: &ActiveRun<'_>) -> anyhow::Result<Environment> {
-        let topology = run.cluster.topology();
-        let routes = run.cluster.command_routes();
+    pub(super) fn new(spec: &CommandsSpec, workload: &Workload<'_>) -> anyhow::Result<Environment> {
+        let topology = workload.cluster.topology();
+        let routes = workload.cluster.command_routes();
         let scratch = topology.run_directory().join(SCRATCH).display().to_string();
         let with_scratch = |text: &str| text.replace("{scratch}", &scratch);
-        let expand = |text: &str| run.target.variable(&with_scratch(text), &topology, routes);
+        let expand = |text: &str| workload.target.variable(&with_scratch(text), &topology, routes);
 
         let mut given = BTreeMap::new();
         for (name, text) in &spec.env {
@@ -47,9 +47,9 @@ impl Environment {
         }
 
         let mut local = BTreeMap::from_iter(
-            addresses(run).into_iter().map(|(name, text)| (name, expand(&text))),
+            addresses(workload).into_iter().map(|(name, text)| (name, expand(&text))),
         );
-        let advice = advice(&local, run);
+        let advice = advice(&local, workload);
         local.insert("SPLITBRAIN_SCRATCH".into(), scratch.clone());
         local.extend([files::stop_faults_variable(
             &topology.run_directory().join(Execution::PARENT),
@@ -58,14 +58,14 @@ impl Environment {
         let line = spec
             .run
             .as_ref()
-            .map(|line| run.target.command_line(&with_scratch(line), &topology, routes));
+            .map(|line| workload.target.command_line(&with_scratch(line), &topology, routes));
         let mut line = line.transpose()?.unwrap_or_default();
 
         // An embedded database keeps its files in the working directory, unless the suite says where.
         let mut directory = spec.directory.clone();
         let names_data =
             spec.env.values().chain(&spec.run).any(|text| template::names(text).contains(&"data"));
-        if run.target.description().runs_commands() && !names_data {
+        if workload.target.description().runs_commands() && !names_data {
             directory = expand("{data}").into();
             anchor(&mut line, &spec.directory);
         }
@@ -101,8 +101,8 @@ impl Environment {
 }
 
 /// Returns the variables that lead to the store, as templates.
-fn addresses(run: &ActiveRun<'_>) -> Vec<(String, String)> {
-    let description = run.target.description();
+fn addresses(workload: &Workload<'_>) -> Vec<(String, String)> {
+    let description = workload.target.description();
     if description.runs_commands() {
         return vec![("SPLITBRAIN_DATA".into(), "{data}".into())];
     }
@@ -114,21 +114,21 @@ fn addresses(run: &ActiveRun<'_>) -> Vec<(String, String)> {
     }
 
     let nodes =
-        run.target.client_nodes().into_iter().map(|node: NodeId| format!("{{{node}.client}}"));
+        workload.target.client_nodes().into_iter().map(|node: NodeId| format!("{{{node}.client}}"));
     vec![("SPLITBRAIN_NODES".into(), Vec::from_iter(nodes).join(","))]
 }
 
-fn advice(addresses: &BTreeMap<String, String>, run: &ActiveRun<'_>) -> String {
+fn advice(addresses: &BTreeMap<String, String>, workload: &Workload<'_>) -> String {
     let Some(nodes) = addresses.get("SPLITBRAIN_NODES") else {
         return "a test without a target needs commands that write to $SPLITBRAIN_DATA, their working directory".into();
     };
 
-    let fixed = match Placement::choose(run.target.description(), &run.plan.hosts).path() {
+    let fixed = match Placement::choose(workload.target.description(), &workload.plan.hosts).path() {
         Some(NetworkPath::Proxies { why }) => format!("host names and fixed ports are unavailable, because {why}"),
-        _ if !run.target.description().has_own_processes() => "a service's name works only inside a container".into(),
+        _ if !workload.target.description().has_own_processes() => "a service's name works only inside a container".into(),
         _ => "the host names n1, n2 and so on work too, and so does localhost for a port that only one node has".into(),
     };
-    let services = run.target.description().service_names();
+    let services = workload.target.description().service_names();
     let services = String::from_iter(
         services.map(|name| format!(", and the addresses of {name} as `{{{name}.all.client}}`")),
     );

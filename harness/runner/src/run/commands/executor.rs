@@ -1,5 +1,6 @@
 //! Starts one of the user's commands, and records how it ended.
 
+use crate::run::Workload;
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -24,7 +25,6 @@ use super::activity::Meter;
 use super::environment::{Environment, SCRATCH};
 use super::files::CommandFiles;
 use super::junit;
-use crate::run::ActiveRun;
 use crate::run::load::clients::ClientPool;
 use crate::suite::template::Command;
 
@@ -61,25 +61,26 @@ pub(super) struct Executor {
 }
 
 impl Executor {
-    pub(super) fn new(spec: &CommandsSpec, run: &ActiveRun<'_>) -> anyhow::Result<Executor> {
+    pub(super) fn new(spec: &CommandsSpec, workload: &Workload<'_>) -> anyhow::Result<Executor> {
         for name in [SCRATCH, Execution::PARENT] {
-            run.directory
+            workload
+                .directory
                 .inner(name)
                 .create(0)
                 .with_context(|| format!("cannot create the directory {name}"))?;
         }
-        write_stop_faults(&run.directory.path().join(Execution::PARENT))?;
+        write_stop_faults(&workload.directory.path().join(Execution::PARENT))?;
 
         Ok(Executor {
-            files: CommandFiles::new(run.cluster.assertions()),
-            activity: Meter::new(run),
-            environment: Environment::new(spec, run)?,
-            known: run.plan.known.clone(),
-            cluster: run.cluster.clone(),
-            events: run.events.clone(),
-            pool: run.clients.clone(),
-            run_directory: run.cluster.topology().run_directory().into(),
-            seed: run.plan.seed,
+            files: CommandFiles::new(workload.cluster.assertions()),
+            activity: Meter::new(workload),
+            environment: Environment::new(spec, workload)?,
+            known: workload.plan.known.clone(),
+            cluster: workload.cluster.clone(),
+            events: workload.events.clone(),
+            pool: workload.clients.clone(),
+            run_directory: workload.cluster.topology().run_directory().into(),
+            seed: workload.plan.seed,
             starts: Mutex::default(),
             open: Mutex::default(),
             progress: Mutex::default(),

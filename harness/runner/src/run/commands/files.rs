@@ -10,10 +10,10 @@ use std::time::Duration;
 use anyhow::Context as _;
 use parking_lot::Mutex;
 use splitbrain_record::{Execution, ExecutionEnd, Reporter};
-use splitbrain_testbed::assertions::files::{FILE, Tails};
+use splitbrain_results::logs;
 use splitbrain_testbed::assertions::{Assertions, Writer};
+use splitbrain_testbed::assertions::{FILE, Tails};
 use splitbrain_testbed::host::log_tail::tail;
-use splitbrain_testbed::results::logs;
 use tokio::task::spawn_blocking;
 
 use crate::run::checks::last_lines;

@@ -8,8 +8,8 @@ use quick_xml::Reader;
 use quick_xml::events::{BytesStart, Event};
 use splitbrain_record::Execution;
 use splitbrain_record::page::quoted;
-use splitbrain_testbed::results::logs::printable;
-use splitbrain_testbed::results::nofollow::{self, Access};
+use splitbrain_results::logs::printable;
+use splitbrain_results::nofollow::{self, Access};
 
 const PYTEST_OPTIONS: &str = "PYTEST_ADDOPTS";
 

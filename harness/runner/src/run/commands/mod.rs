@@ -12,23 +12,24 @@ mod environment;
 mod executor;
 mod files;
 mod junit;
+pub(super) mod phases;
 mod schedule;
 
+use crate::run::Workload;
 use std::sync::OnceLock;
 use std::time::Duration;
 
 use anyhow::bail;
 use futures_util::future::try_join_all;
+use splitbrain_config::units::Time;
 use splitbrain_history::seed::Seed;
 use splitbrain_record::{CommandKind, Diagnostic, Event, ExecutionEnd};
-use splitbrain_testbed::config::units::Time;
 use splitbrain_workloads::CommandsSpec;
 use tokio::sync::{RwLock, watch};
 use tokio::time::{Instant, sleep, timeout};
 
 use self::executor::Executor;
 use self::schedule::{Drivers, Rotation, Schedule};
-use super::ActiveRun;
 use crate::suite::limits;
 use crate::suite::template::Command;
 
@@ -72,13 +73,13 @@ enum Stage {
 }
 
 impl CommandLoad {
-    pub(super) fn new(spec: &CommandsSpec, run: &ActiveRun<'_>) -> anyhow::Result<CommandLoad> {
-        let plan = run.plan;
+    pub(super) fn new(spec: &CommandsSpec, workload: &Workload<'_>) -> anyhow::Result<CommandLoad> {
+        let plan = workload.plan;
         let timeout = spec.timeout.as_deref().map(str::parse::<Time>).transpose();
         let interval = |rate| Duration::from_secs(plan.clients.into()) / rate;
         Ok(CommandLoad {
             spec: spec.clone(),
-            executor: Executor::new(spec, run)?,
+            executor: Executor::new(spec, workload)?,
             schedule: OnceLock::new(),
             stage: watch::Sender::new(Stage::Waiting),
             seed: plan.seed,
@@ -94,25 +95,25 @@ impl CommandLoad {
     }
 
     /// Finds the commands, and runs the `first_` one on the ready cluster. Returns whether the load can begin.
-    pub(super) async fn prepare(&self, run: &ActiveRun<'_>) -> anyhow::Result<bool> {
-        let schedule = self.adopt(&schedule::find(&self.spec, run).await?, run)?;
+    pub(super) async fn prepare(&self, workload: &Workload<'_>) -> anyhow::Result<bool> {
+        let schedule = self.adopt(&schedule::find(&self.spec, workload).await?, workload)?;
         let Some(first) = &schedule.first else { return Ok(true) };
         Ok(self.execute_to_end(first).await? == ExecutionEnd::Exited(0))
     }
 
     /// Like [`CommandLoad::prepare`], after a crash. Only the `eventually_` commands run then.
-    pub(super) async fn prepare_checks(&self, run: &ActiveRun<'_>) -> anyhow::Result<()> {
-        let mut commands = schedule::find(&self.spec, run).await?;
+    pub(super) async fn prepare_checks(&self, workload: &Workload<'_>) -> anyhow::Result<()> {
+        let mut commands = schedule::find(&self.spec, workload).await?;
         commands.retain(|command| command.kind == CommandKind::Eventually);
-        self.adopt(&commands, run).map(drop)
+        self.adopt(&commands, workload).map(drop)
     }
 
-    fn adopt(&self, commands: &[Command], run: &ActiveRun<'_>) -> anyhow::Result<&Schedule> {
+    fn adopt(&self, commands: &[Command], workload: &Workload<'_>) -> anyhow::Result<&Schedule> {
         let listed = commands.iter().map(|command| (command.name.clone(), command.kind));
-        run.events.emit_own(Event::Commands(listed.collect()));
+        workload.events.emit_own(Event::Commands(listed.collect()));
 
-        run.cluster.forward_ports_to_commands()?;
-        self.executor.activity.begin(run, commands)?;
+        workload.cluster.forward_ports_to_commands()?;
+        self.executor.activity.begin(workload, commands)?;
         Ok(self.schedule.get_or_init(|| Schedule::draw(commands, self.seed.stream("commands"))))
     }
 

@@ -1,5 +1,6 @@
 //! Finds the user's commands, and lets the seed choose among them.
 
+use crate::run::Workload;
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 
@@ -11,7 +12,6 @@ use splitbrain_record::{CommandKind, Diagnostic, Event};
 use splitbrain_testbed::cluster::Place;
 use splitbrain_workloads::CommandsSpec;
 
-use crate::run::ActiveRun;
 use crate::suite::template::{self, Command};
 
 /// The commands that the seed has chosen for a run.
@@ -67,34 +67,40 @@ impl Schedule {
 }
 
 /// Returns the commands of a run whose cluster is ready, sorted by kind and name.
-pub(super) async fn find(spec: &CommandsSpec, run: &ActiveRun<'_>) -> anyhow::Result<Vec<Command>> {
-    if !spec.is_in_containers(run.cluster.containers().is_ok()) {
+pub(super) async fn find(
+    spec: &CommandsSpec,
+    workload: &Workload<'_>,
+) -> anyhow::Result<Vec<Command>> {
+    if !spec.is_in_containers(workload.cluster.containers().is_ok()) {
         return Ok(template::commands(spec)?);
     }
 
-    let mut commands = in_containers(spec, run).await?;
+    let mut commands = in_containers(spec, workload).await?;
     commands.sort_by_key(|command| (command.kind, command.name.clone()));
 
     // We cannot know whether a project sends this message, so its absence is not an error.
-    let limit = run.target.description().timeouts().start;
-    if tokio::time::timeout(limit, run.cluster.assertions().await_setup()).await.is_err() {
+    let limit = workload.target.description().timeouts().start;
+    if tokio::time::timeout(limit, workload.cluster.assertions().await_setup()).await.is_err() {
         let note = format!("no container reported `setup_complete` within {} s", limit.as_secs());
-        run.events.emit(Event::Note(note));
+        workload.events.emit(Event::Note(note));
     }
     Ok(commands)
 }
 
 /// Returns one test template of a Compose project. A template's commands can be spread over several containers.
-async fn in_containers(spec: &CommandsSpec, run: &ActiveRun<'_>) -> anyhow::Result<Vec<Command>> {
-    let service = spec.service().map(|name| (name, run.target.named_processes()[name][0]));
+async fn in_containers(
+    spec: &CommandsSpec,
+    workload: &Workload<'_>,
+) -> anyhow::Result<Vec<Command>> {
+    let service = spec.service().map(|name| (name, workload.target.named_processes()[name][0]));
     let (processes, directory) = match service {
         Some((_, process)) => (vec![process], Path::new(CommandsSpec::TEMPLATES).join("v1")),
-        None => (run.target.own_processes().collect(), spec.directory.clone()),
+        None => (workload.target.own_processes().collect(), spec.directory.clone()),
     };
 
     let mut commands = Vec::new();
     for process in processes {
-        let files = run.cluster.containers()?.programs(process, &directory).await?;
+        let files = workload.cluster.containers()?.programs(process, &directory).await?;
         commands.extend(
             files.iter().filter_map(|file| template::in_file(file, Place::Container(process))),
         );
@@ -103,7 +109,9 @@ async fn in_containers(spec: &CommandsSpec, run: &ActiveRun<'_>) -> anyhow::Resu
     let template_of = |command: &Command| Some(command.file.as_ref()?.parent()?.to_path_buf());
     let with_load = commands.iter().filter(|command| command.kind.is_in_load());
     let templates: BTreeSet<PathBuf> = with_load.filter_map(template_of).collect();
-    if let Some(chosen) = Vec::from_iter(templates).choose(&mut run.plan.seed.stream("template")) {
+    if let Some(chosen) =
+        Vec::from_iter(templates).choose(&mut workload.plan.seed.stream("template"))
+    {
         commands.retain(|command| template_of(command).as_ref() == Some(chosen));
     }
 
@@ -115,7 +123,7 @@ async fn in_containers(spec: &CommandsSpec, run: &ActiveRun<'_>) -> anyhow::Resu
         _ if commands.iter().any(|command| command.kind.is_in_load()) => {}
         // A project without a template has its workload as the entrypoint of a container.
         (Some((name, process)), None) => {
-            run.cluster.adopt_entrypoint(process);
+            workload.cluster.adopt_entrypoint(process);
             let (kind, place) = (CommandKind::SingletonDriver, Place::Entrypoint(process));
             commands.push(Command { name: name.to_string(), kind, file: None, place });
         }

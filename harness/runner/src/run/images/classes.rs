@@ -20,8 +20,8 @@ use splitbrain_history::Micros;
 use splitbrain_history::operation::NodeId;
 use splitbrain_history::seed::{Seed, Stream};
 use splitbrain_record::{Crash, CrashImage};
+use splitbrain_results::directory::RunDirectory;
 use splitbrain_testbed::FileCall;
-use splitbrain_testbed::results::directory::RunDirectory;
 
 use super::directory_model::{DirectoryModel, Operation};
 use super::life::{Cut, FileOperation, Life, Zero};

@@ -13,11 +13,11 @@ use splitbrain_history::Micros;
 use splitbrain_history::operation::NodeId;
 use splitbrain_judge::measure::serving::time_of;
 use splitbrain_record::{CommandKind, CrashImage, Event, EventRecord, Phase};
+use splitbrain_results::directory::{RunDirectory, write};
+use splitbrain_targets::{Target, disk};
 use splitbrain_testbed::FileCall;
 use splitbrain_testbed::clock::{Clock, micros};
-use splitbrain_testbed::local::sandbox::with_outer_paths;
-use splitbrain_testbed::results::directory::{RunDirectory, write};
-use splitbrain_testbed::target::{Target, disk};
+use splitbrain_testbed::linux::sandbox::with_outer_paths;
 
 use super::classes::{self, Timeline};
 use crate::run::evaluate::{read_events, read_history};

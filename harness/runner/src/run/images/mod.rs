@@ -12,7 +12,7 @@ mod classes;
 mod directory_model;
 mod file_names;
 mod life;
-mod recovery;
+pub(super) mod recovery;
 mod restore;
 pub mod sandbox;
 

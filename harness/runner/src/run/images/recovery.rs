@@ -3,6 +3,18 @@
 //! To the judge it is a run whose load ends with a crash of all nodes. So the ordinary checks decide whether the
 //! nodes come back, and whether they have every write that was acknowledged.
 
+use crate::run::Run;
+use crate::run::Workload;
+use crate::run::audit::audit;
+use crate::run::checks::run_checks;
+use crate::run::injection::heal;
+use crate::run::injection::inject;
+use crate::run::injection::pending_faults;
+use crate::run::injection::record_ended_faults;
+use crate::run::tolerated::restart_tolerated_nodes;
+use splitbrain_results::directory::RunDirectory;
+use splitbrain_targets::Target;
+use splitbrain_testbed::cluster::Cluster;
 use std::os::unix::fs::PermissionsExt as _;
 use std::time::Duration;
 
@@ -12,115 +24,118 @@ use splitbrain_judge::ongoing;
 use splitbrain_record::{
     Crash, CrashImage, Effect, Event, FaultClass, FaultId, FaultRecord, Phase, TargetFailure,
 };
-use splitbrain_testbed::results::directory::write;
+use splitbrain_results::directory::write;
 use splitbrain_testbed::status::ClusterStatus;
 use tokio::time::timeout;
 
-use crate::run::{ActiveRun, CleanupState};
+use crate::run::CleanupState;
 
 /// One of this many keys is deleted before the tasks run again.
 const DELETED_ONE_IN: usize = 4;
 
-impl ActiveRun<'_> {
-    /// Starts the cluster on the image, and examines it.
-    pub(in crate::run) async fn recover_from(
-        &self,
-        image: &CrashImage,
-        unfinished: &mut CleanupState,
-    ) -> anyhow::Result<()> {
-        self.save_start_script(image)?;
-        self.cluster.assertions().begin_load();
-        self.events.emit(Event::Phase(Phase::Heal));
-        self.restart_nodes(image).await?;
+/// Starts the cluster on the image, and examines it.
+pub(in crate::run) async fn recover_from(
+    run: &Run<'_>,
+    image: &CrashImage,
+    unfinished: &mut CleanupState,
+) -> anyhow::Result<()> {
+    save_start_script(&run.target, &run.cluster, &run.directory, image)?;
+    run.cluster.assertions().begin_load();
+    run.events.emit(Event::Phase(Phase::Heal));
+    restart_nodes(run, image).await?;
 
-        self.restart_tolerated_nodes().await?;
-        if ongoing::has_failed_to_recover(&self.events.records()) {
-            self.record_ended_faults(self.pending_faults());
-            return Ok(());
-        }
-
-        if let Some(commands) = &self.commands {
-            commands.prepare_checks(self).await?;
-        }
-        if !self.plan.faults.is_empty() {
-            self.repeat_tasks(unfinished).await?;
-        }
-
-        let load = Duration::from_micros((image.at - image.load_began).0);
-        self.audit(&ClusterStatus::default(), load).await?;
-        self.run_checks().await
+    restart_tolerated_nodes(run.plan, &run.cluster, &run.events).await?;
+    if ongoing::has_failed_to_recover(&run.events.records()) {
+        record_ended_faults(&run.events, pending_faults(run.plan));
+        return Ok(());
     }
 
-    fn save_start_script(&self, image: &CrashImage) -> anyhow::Result<()> {
-        // An embedded database has no server to start.
-        if self.target.description().runs_commands() {
-            return Ok(());
-        }
-
-        let path = self.directory.image().path().join("start.sh");
-        write(&path, self.cluster.start_script(&image.started)?)?;
-        Ok(std::fs::set_permissions(path, std::fs::Permissions::from_mode(0o755))?)
+    if let Some(commands) = &run.first().commands {
+        commands.prepare_checks(run.first()).await?;
+    }
+    if !run.plan.faults.is_empty() {
+        repeat_tasks(run, unfinished).await?;
     }
 
-    /// Starts the nodes, and records the crash as a fault that is healed when they are back.
-    async fn restart_nodes(&self, image: &CrashImage) -> anyhow::Result<()> {
-        let id = FaultId(self.plan.faults.len() as u32 + 1);
-        let mut fault =
-            FaultRecord { heal_requested: Some(self.clock.now()), ..crash_as_fault(image, id) };
+    let load = Duration::from_micros((image.at - image.load_began).0);
+    audit(run, &ClusterStatus::default(), load).await?;
+    run_checks(run.first()).await
+}
 
-        let (late, head_start) = image.late.unzip();
-        let head_start = Duration::from_micros(head_start.unwrap_or_default().0);
-        match self.cluster.recover(&image.started, late, head_start).await {
-            Ok(()) => {
-                // A timeout is no error here. The audit waits for the cluster to settle, and reports it.
-                let limit = self.target.description().timeouts().start;
-                timeout(limit, self.cluster.status().wait_for(ClusterStatus::is_ready)).await.ok();
-                fault.healed = Some(self.clock.now());
+fn save_start_script(
+    target: &Target,
+    cluster: &Cluster,
+    directory: &RunDirectory,
+    image: &CrashImage,
+) -> anyhow::Result<()> {
+    // An embedded database has no server to start.
+    if target.description().runs_commands() {
+        return Ok(());
+    }
+
+    let path = directory.image().path().join("start.sh");
+    write(&path, cluster.start_script(&image.started)?)?;
+    Ok(std::fs::set_permissions(path, std::fs::Permissions::from_mode(0o755))?)
+}
+
+/// Starts the nodes, and records the crash as a fault that is healed when they are back.
+async fn restart_nodes(run: &Run<'_>, image: &CrashImage) -> anyhow::Result<()> {
+    let id = FaultId(run.plan.faults.len() as u32 + 1);
+    let mut fault =
+        FaultRecord { heal_requested: Some(run.clock.now()), ..crash_as_fault(image, id) };
+
+    let (late, head_start) = image.late.unzip();
+    let head_start = Duration::from_micros(head_start.unwrap_or_default().0);
+    match run.cluster.recover(&image.started, late, head_start).await {
+        Ok(()) => {
+            // A timeout is no error here. The audit waits for the cluster to settle, and reports it.
+            let limit = run.target.description().timeouts().start;
+            timeout(limit, run.cluster.status().wait_for(ClusterStatus::is_ready)).await.ok();
+            fault.healed = Some(run.clock.now());
+        }
+        Err(error) => {
+            fault.failure = Some(error.downcast::<TargetFailure>()?);
+            fault.failed = Some(run.clock.now());
+        }
+    }
+
+    record_ended_faults(&run.events, vec![fault]);
+    Ok(())
+}
+
+/// Runs the plan's tasks after a crash in one of them. What an interrupted task leaves behind is read only when
+/// it runs again, and does harm only if it is outdated by then. So we first delete some keys.
+async fn repeat_tasks(run: &Run<'_>, unfinished: &mut CleanupState) -> anyhow::Result<()> {
+    if run.plan.workload.kinds().contains(&OpKind::Delete) {
+        delete_some_keys(run.first()).await?;
+    }
+
+    let injection = unfinished.injection.insert(inject(run));
+    injection.ended().await;
+    heal(&run.events, injection).await?;
+    unfinished.injection = None;
+    Ok(())
+}
+
+async fn delete_some_keys(workload: &Workload<'_>) -> anyhow::Result<()> {
+    let mut clients = Vec::new();
+    for node in workload.target.client_nodes() {
+        clients.push(workload.clients.auditor(node).await?);
+    }
+
+    for key in workload.clients.recorder.written_keys().into_iter().step_by(DELETED_ONE_IN) {
+        let delete = Op::Delete { key };
+        for client in &mut clients {
+            if matches!(client.call(&delete, Origin::Load(Micros(0))).await, Outcome::Ok(_)) {
+                break;
             }
-            Err(error) => {
-                fault.failure = Some(error.downcast::<TargetFailure>()?);
-                fault.failed = Some(self.clock.now());
-            }
         }
-
-        self.record_ended_faults(vec![fault]);
-        Ok(())
     }
-
-    /// Runs the plan's tasks after a crash in one of them. What an interrupted task leaves behind is read only when
-    /// it runs again, and does harm only if it is outdated by then. So we first delete some keys.
-    async fn repeat_tasks(&self, unfinished: &mut CleanupState) -> anyhow::Result<()> {
-        if self.plan.workload.kinds().contains(&OpKind::Delete) {
-            self.delete_some_keys().await?;
-        }
-
-        let injection = unfinished.injection.insert(self.inject());
-        injection.ended().await;
-        self.heal(injection).await?;
-        unfinished.injection = None;
-        Ok(())
-    }
-
-    async fn delete_some_keys(&self) -> anyhow::Result<()> {
-        let mut clients = Vec::new();
-        for node in self.target.client_nodes() {
-            clients.push(self.clients.auditor(node).await?);
-        }
-
-        for key in self.clients.recorder.written_keys().into_iter().step_by(DELETED_ONE_IN) {
-            let delete = Op::Delete { key };
-            for client in &mut clients {
-                if matches!(client.call(&delete, Origin::Load(Micros(0))).await, Outcome::Ok(_)) {
-                    break;
-                }
-            }
-        }
-        Ok(())
-    }
+    Ok(())
 }
 
 fn crash_as_fault(image: &CrashImage, id: FaultId) -> FaultRecord {
-    let power_cut = (image.crash != Crash::Kill).then_some(FaultClass::PowerCut);
+    let power_cut = (image.crash != Crash::Kill).then_some(FaultClass::PowerFailure);
     FaultRecord {
         description: format!("all, just before {}'s {}", image.node, image.operation),
         classes: [FaultClass::Restart].into_iter().chain(power_cut).collect(),

@@ -16,8 +16,8 @@ use splitbrain_file_layer::recording::{Loss, replay};
 use splitbrain_history::operation::{Outcome, Reason};
 use splitbrain_history::{History, Micros, Operations, Timestamp, jsonl};
 use splitbrain_record::{Crash, CrashImage};
-use splitbrain_testbed::results::directory::{RunDirectory, write};
-use splitbrain_testbed::results::sparse::{Links, copy};
+use splitbrain_results::directory::{RunDirectory, write};
+use splitbrain_results::sparse::{Links, copy};
 
 use super::life::{Zero, read_json};
 use super::{Imaging, Source};

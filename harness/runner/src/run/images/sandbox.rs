@@ -12,9 +12,8 @@ use anyhow::{Context as _, bail};
 use serde::{Deserialize, Serialize};
 use splitbrain_history::seed::Seed;
 use splitbrain_record::RunSetup;
-use splitbrain_testbed::local::sandbox;
-use splitbrain_testbed::results::directory::RunDirectory;
-use splitbrain_testbed::target;
+use splitbrain_results::directory::RunDirectory;
+use splitbrain_testbed::linux::sandbox;
 use tokio::sync::watch;
 use tokio::task::spawn_blocking;
 
@@ -83,7 +82,7 @@ fn serve() -> anyhow::Result<()> {
     sandbox::enter(&directory)?;
     let directory = RunDirectory::at(Path::new(sandbox::ROOT));
     let plan = PlannedRun { imaging: Some(imaging), ..read_plan(&directory)? };
-    let target = target::open(&plan.target)?;
+    let target = splitbrain_targets::open(&plan.target)?;
 
     let pool = Pool::start(1, |_| {})?;
     let context = RunContext {
@@ -104,7 +103,7 @@ fn serve() -> anyhow::Result<()> {
 }
 
 fn read_plan(directory: &RunDirectory) -> anyhow::Result<PlannedRun> {
-    let kinds = target::kinds()?;
+    let kinds = splitbrain_targets::kinds()?;
     let text = std::fs::read_to_string(directory.plan())?;
     let suite = suite::parse(&directory.plan().display().to_string(), &text, &kinds)?;
 

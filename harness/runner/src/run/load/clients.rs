@@ -14,16 +14,16 @@ use parking_lot::Mutex;
 use splitbrain_history::Origin;
 use splitbrain_history::operation::{ClientId, NodeId, Op, Outcome, Reason};
 use splitbrain_record::Bypass;
+use splitbrain_targets::description::Routing;
+use splitbrain_targets::{Client, Target, Topology};
 use splitbrain_testbed::cluster::Cluster;
 use splitbrain_testbed::network::ClientProxy;
 use splitbrain_testbed::status::Owners;
-use splitbrain_testbed::target::description::Routing;
-use splitbrain_testbed::target::{Client, Target, Topology};
 use tokio::time::Instant;
 
 use super::direct_client::DirectClient;
 use super::recorder::{Recorder, Route};
-use crate::faults::Acknowledgements;
+use splitbrain_faults::Acknowledgements;
 
 /// The shortest timeout of the harness's own operations. A suite may test a shorter one with the load.
 const OWN_TIMEOUT_MIN: Duration = Duration::from_secs(1);

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use async_trait::async_trait;
 use splitbrain_history::Origin;
 use splitbrain_history::operation::{ClientId, NodeId, Op, Outcome};
-use splitbrain_testbed::target::Client;
+use splitbrain_targets::Client;
 
 use super::recorder::{Recorder, Route};
 

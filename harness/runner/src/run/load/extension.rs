@@ -1,5 +1,13 @@
 //! Keeps the load running after the heal until the run has enough evidence. `duration` is only a minimum.
 
+use crate::run::Workload;
+use crate::run::audit::extended;
+use crate::run::audit::may_write;
+use crate::run::audit::settle_timeout;
+use crate::run::audit::with_history;
+use crate::run::tolerated::missing_nodes;
+use crate::suite::plan::PlannedRun;
+use splitbrain_testbed::events::EventLog;
 use std::time::Duration;
 
 use splitbrain_history::{History, Operations, Timestamp};
@@ -7,8 +15,6 @@ use splitbrain_judge::measure::serving::{self, Service};
 use splitbrain_judge::ongoing::lacks_load;
 use splitbrain_record::{Event, EventRecord, Phase, Symptom};
 use tokio::time::{Instant, sleep};
-
-use crate::run::ActiveRun;
 
 /// The shortest pause between two looks at the history.
 const PAUSE: Duration = Duration::from_millis(250);
@@ -65,54 +71,59 @@ fn requests_since_heal(events: &[EventRecord]) -> u64 {
     counts.sum()
 }
 
-impl ActiveRun<'_> {
-    /// Waits until more load would not change the result, or the load has had its time.
-    pub(in crate::run) async fn await_evidence(&self) -> anyhow::Result<()> {
-        if let Some(commands) = &self.commands {
-            let missing = AFTER_HEAL.saturating_sub(requests_since_heal(&self.events.records()));
-            tokio::time::timeout(self.settle_timeout(), commands.await_requests(missing))
-                .await
-                .ok();
-            return Ok(());
-        }
+/// Waits until more load would not change the result, or the load has had its time.
+pub(super) async fn await_evidence(workload: &Workload<'_>) -> anyhow::Result<()> {
+    if let Some(commands) = &workload.commands {
+        let missing = AFTER_HEAL.saturating_sub(requests_since_heal(&workload.events.records()));
+        tokio::time::timeout(settle_timeout(&workload.target), commands.await_requests(missing))
+            .await
+            .ok();
+        return Ok(());
+    }
 
-        let from = self.clock.now();
-        let began = Instant::now();
-        // To prove that a node does not serve, several operations must time out after its deadline.
-        let liveness = self.plan.liveness.unwrap_or_default().duration();
-        let proof_limit =
-            2 * self.settle_timeout().max(liveness) + 10 * self.plan.timeout.duration();
+    let from = workload.clock.now();
+    let began = Instant::now();
+    // To prove that a node does not serve, several operations must time out after its deadline.
+    let liveness = workload.plan.liveness.unwrap_or_default().duration();
+    let proof_limit =
+        2 * settle_timeout(&workload.target).max(liveness) + 10 * workload.plan.timeout.duration();
 
-        while self.may_write() && self.missing_nodes().await.is_empty() {
-            let look = Instant::now();
-            let events = self.events.records();
-            let evidence =
-                self.with_history(move |history| Evidence::collect(&events, history)).await?;
+    while may_write(&workload.target)
+        && missing_nodes(&workload.cluster, &workload.events).await.is_empty()
+    {
+        let look = Instant::now();
+        let events = workload.events.records();
+        let evidence = with_history(
+            &workload.clients,
+            &workload.events,
+            &workload.directory,
+            move |history| Evidence::collect(&events, history),
+        )
+        .await?;
 
-            let limit = match evidence.service {
-                Service::Failed(_) => {
-                    sleep(OVERTIME).await;
-                    break;
-                }
-                Service::Unproven(_) if !self.has_new_violation() => {
-                    self.extended(proof_limit, from).min(4 * proof_limit)
-                }
-                _ if evidence.is_thin => self.settle_timeout(),
-                _ => break,
-            };
-            if began.elapsed() >= limit || self.clients.recorder.is_exhausted() {
+        let limit = match evidence.service {
+            Service::Failed(_) => {
+                sleep(OVERTIME).await;
                 break;
             }
-            sleep(PAUSE.max(4 * look.elapsed())).await;
+            Service::Unproven(_) if !has_new_violation(workload.plan, &workload.events) => {
+                extended(&workload.events, proof_limit, from).min(4 * proof_limit)
+            }
+            _ if evidence.is_thin => settle_timeout(&workload.target),
+            _ => break,
+        };
+        if began.elapsed() >= limit || workload.clients.recorder.is_exhausted() {
+            break;
         }
-        Ok(())
+        sleep(PAUSE.max(4 * look.elapsed())).await;
     }
+    Ok(())
+}
 
-    /// Returns whether the live check has found a violation that cannot be a known bug.
-    fn has_new_violation(&self) -> bool {
-        self.events.any(|event| match event {
-            Event::ViolationFound(found) => !self.plan.is_known(&Symptom::Anomaly(found.kind)),
-            _ => false,
-        })
-    }
+/// Returns whether the live check has found a violation that cannot be a known bug.
+fn has_new_violation(plan: &PlannedRun, events: &EventLog) -> bool {
+    events.any(|event| match event {
+        Event::ViolationFound(found) => !plan.is_known(&Symptom::Anomaly(found.kind)),
+        _ => false,
+    })
 }

@@ -22,6 +22,7 @@
 pub(crate) mod after_faults;
 pub(crate) mod clients;
 pub(crate) mod direct_client;
+pub(super) mod drive;
 mod extension;
 pub(crate) mod live_check;
 pub(crate) mod recorder;

@@ -13,8 +13,8 @@ use parking_lot::Mutex;
 use splitbrain_history::jsonl::{self, Writer};
 use splitbrain_history::operation::{ClientId, Key, NodeId, Op, Outcome};
 use splitbrain_history::{History, Micros, Operation, Origin, Timestamp};
+use splitbrain_results::write_behind::WriteBehind;
 use splitbrain_testbed::clock::Clock;
-use splitbrain_testbed::results::write_behind::WriteBehind;
 
 /// The first client id of probes. The clients of the load keep the small numbers, which reports show.
 const FIRST_PROBE_ID: u32 = 1_000_000_000;

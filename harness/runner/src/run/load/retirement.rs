@@ -1,5 +1,6 @@
 //! Tells the workloads when data is most likely to be damaged, so that the load does not repair it.
 
+use crate::run::Run;
 use std::convert::Infallible;
 use std::sync::Arc;
 
@@ -7,7 +8,6 @@ use splitbrain_record::{Event, FaultStep, Phase, ProcessChange, Role};
 use splitbrain_workloads::{Generator, Preserve};
 
 use super::routing::Router;
-use crate::run::ActiveRun;
 
 /// A moment around which writes are at risk.
 #[derive(Clone, Copy)]
@@ -49,29 +49,24 @@ impl Moment {
     }
 }
 
-impl ActiveRun<'_> {
-    /// Makes the workloads keep the writes around each fault and each recovery, and makes sure that no
-    /// client sleeps through one.
-    pub(in crate::run) async fn adjust_load_to_faults(
-        &self,
-        routers: &[Arc<Router>],
-    ) -> Infallible {
-        let has_one_leader = self.target.description().general.leaders.is_one();
+/// Makes the workloads keep the writes around each fault and each recovery, and makes sure that no
+/// client sleeps through one.
+pub(super) async fn adjust_load_to_faults(run: &Run<'_>, routers: &[Arc<Router>]) -> Infallible {
+    let has_one_leader = run.target.description().general.leaders.is_one();
 
-        // The first start of the cluster is not a recovery.
-        let mut events = self.events.subscribe();
-        while events.recv().await.is_some_and(|record| record.event != Event::Phase(Phase::Load)) {}
+    // The first start of the cluster is not a recovery.
+    let mut events = run.events.subscribe();
+    while events.recv().await.is_some_and(|record| record.event != Event::Phase(Phase::Load)) {}
 
-        while let Some(record) = events.recv().await {
-            let Some(moment) = Moment::of(&record.event) else { continue };
-            for (workload, router) in self.workloads().zip(routers) {
-                // A crash image has no later write that could repair it, and each further key costs reads.
-                if !self.plan.is_recorded() {
-                    moment.protect_writes(&mut **workload.generator.lock(), has_one_leader);
-                }
-                router.wake_clients();
+    while let Some(record) = events.recv().await {
+        let Some(moment) = Moment::of(&record.event) else { continue };
+        for (workload, router) in run.workloads().zip(routers) {
+            // A crash image has no later write that could repair it, and each further key costs reads.
+            if !run.plan.is_recorded() {
+                moment.protect_writes(&mut **workload.generator.lock(), has_one_leader);
             }
+            router.wake_clients();
         }
-        std::future::pending().await
     }
+    std::future::pending().await
 }

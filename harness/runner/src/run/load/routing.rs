@@ -7,9 +7,9 @@ use std::time::Duration;
 
 use parking_lot::Mutex;
 use splitbrain_history::operation::{NodeId, Op, Outcome};
+use splitbrain_targets::description::Routing;
 use splitbrain_testbed::host::Balancer;
 use splitbrain_testbed::status::ClusterStatus;
-use splitbrain_testbed::target::description::Routing;
 use tokio::sync::{Notify, watch};
 
 /// The number of writes that followers of a healthy cluster must refuse, before they accept any, to show
@@ -172,7 +172,7 @@ mod tests {
     use futures_util::FutureExt;
     use splitbrain_history::operation::{Key, Reason, Reply, Value};
     use splitbrain_record::Role::{self, Follower, Leader};
-    use splitbrain_testbed::target::Replica;
+    use splitbrain_targets::Replica;
 
     use super::*;
 

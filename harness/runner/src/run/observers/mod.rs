@@ -4,6 +4,7 @@
 //! - [`functions`] records which functions the nodes enter under load.
 //! - [`starvation`] notices when the harness gets no processor time.
 
+pub(super) mod at_end;
 pub(crate) mod data_location;
 pub(crate) mod functions;
 pub(super) mod outside_files;

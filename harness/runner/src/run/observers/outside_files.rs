@@ -6,6 +6,8 @@
 //! - has the load's keys. If the data directories have them too, it must also have been read again, which an
 //!   access log is not.
 
+use crate::run::Run;
+use crate::run::observers::data_location::planned_effects_on_data;
 use std::collections::BTreeSet;
 use std::convert::Infallible;
 use std::fs::{self, File};
@@ -16,14 +18,13 @@ use std::time::{Duration, SystemTime};
 use procfs::process::{FDPermissions, FDTarget, Process};
 use splitbrain_history::operation::NodeId;
 use splitbrain_record::{Event, OnData, Phase};
-use splitbrain_testbed::results::directory::RunDirectory;
-use splitbrain_testbed::results::hash::hexadecimal;
-use splitbrain_testbed::results::logs::LOGS;
+use splitbrain_results::directory::RunDirectory;
+use splitbrain_results::hash::hexadecimal;
+use splitbrain_results::logs::LOGS;
 use splitbrain_testbed::{Placement, Testbed as _};
 use tokio::task::spawn_blocking;
 use tokio::time::sleep;
 
-use crate::run::ActiveRun;
 use crate::run::evaluate::read_history;
 
 /// The time between two looks at the nodes' processes.
@@ -46,39 +47,37 @@ pub(crate) struct Places {
     paths: BTreeSet<PathBuf>,
 }
 
-impl ActiveRun<'_> {
-    /// In a run with disk faults on this machine, keeps noting the files that the nodes use.
-    pub(crate) async fn watch_places(&self, places: &mut Places) -> Infallible {
-        let has_disk_fault = self.planned_effects_on_data().any(OnData::is_in_data_directory);
-        let placement = Placement::choose(self.target.description(), &self.plan.hosts);
-        if !(has_disk_fault || self.plan.is_recorded()) || !placement.is_on_this_machine() {
-            return std::future::pending().await;
-        }
-
-        let mut events = self.events.subscribe();
-        while events.recv().await.is_some_and(|record| record.event != Event::Phase(Phase::Load)) {}
-        drop(events);
-        places.load_began = Some(SystemTime::now());
-
-        let run_began = SystemTime::now() - Duration::from_micros(self.clock.now().0);
-        loop {
-            for node in NodeId::first(self.target.nodes()) {
-                for process in self.cluster.processes(node).await {
-                    let paths = spawn_blocking(move || paths_in_use(process.pid, run_began)).await;
-                    places.paths.extend(paths.unwrap_or_default());
-                }
-            }
-            sleep(INTERVAL).await;
-        }
+/// In a run with disk faults on this machine, keeps noting the files that the nodes use.
+pub(in crate::run) async fn watch_places(run: &Run<'_>, places: &mut Places) -> Infallible {
+    let has_disk_fault = planned_effects_on_data(run.plan).any(OnData::is_in_data_directory);
+    let placement = Placement::choose(run.target.description(), &run.plan.hosts);
+    if !(has_disk_fault || run.plan.is_recorded()) || !placement.is_on_this_machine() {
+        return std::future::pending().await;
     }
 
-    /// Records a file outside the data directories that holds the load's writes. The cluster must be stopped.
-    pub(crate) async fn locate_writes(&self, places: Places) {
-        let directory = self.directory.clone();
-        let nodes = self.target.nodes();
-        if let Ok(Some(file)) = spawn_blocking(move || find(&directory, nodes, places)).await {
-            self.events.emit(Event::KeysOutsideData { file });
+    let mut events = run.events.subscribe();
+    while events.recv().await.is_some_and(|record| record.event != Event::Phase(Phase::Load)) {}
+    drop(events);
+    places.load_began = Some(SystemTime::now());
+
+    let run_began = SystemTime::now() - Duration::from_micros(run.clock.now().0);
+    loop {
+        for node in NodeId::first(run.target.nodes()) {
+            for process in run.cluster.processes(node).await {
+                let paths = spawn_blocking(move || paths_in_use(process.pid, run_began)).await;
+                places.paths.extend(paths.unwrap_or_default());
+            }
         }
+        sleep(INTERVAL).await;
+    }
+}
+
+/// Records a file outside the data directories that holds the load's writes. The cluster must be stopped.
+pub(in crate::run) async fn locate_writes(run: &Run<'_>, places: Places) {
+    let directory = run.directory.clone();
+    let nodes = run.target.nodes();
+    if let Ok(Some(file)) = spawn_blocking(move || find(&directory, nodes, places)).await {
+        run.events.emit(Event::KeysOutsideData { file });
     }
 }
 

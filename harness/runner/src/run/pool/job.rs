@@ -4,10 +4,10 @@ use std::sync::Arc;
 
 use anyhow::Context as _;
 use splitbrain_record::{RunRecord, RunResult, RunSetup, TargetRecord};
-use splitbrain_testbed::local::process::Processes;
-use splitbrain_testbed::results::compressed;
-use splitbrain_testbed::results::directory::{RunDirectory, write};
-use splitbrain_testbed::target::Target;
+use splitbrain_results::compressed;
+use splitbrain_results::directory::{RunDirectory, write};
+use splitbrain_targets::Target;
+use splitbrain_testbed::process::Processes;
 use tokio::sync::watch;
 
 use crate::run::by_hand::Prompt;

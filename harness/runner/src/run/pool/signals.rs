@@ -10,7 +10,7 @@ use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
 use parking_lot::Mutex;
 use splitbrain_judge::ExitCode;
-use splitbrain_testbed::local::process_table::ProcessTable;
+use splitbrain_testbed::linux::ProcessTable;
 use tokio::signal::unix::{SignalKind, signal};
 use tokio::sync::watch;
 

@@ -3,8 +3,8 @@
 use std::sync::Arc;
 
 use anyhow::Context as _;
-use splitbrain_testbed::results::directory::SuiteDirectory;
-use splitbrain_testbed::target::Target;
+use splitbrain_results::directory::SuiteDirectory;
+use splitbrain_targets::Target;
 use tokio::sync::{oneshot, watch};
 
 use crate::run::RunContext;

@@ -7,11 +7,11 @@ use std::time::{Duration, Instant};
 
 use anyhow::Context as _;
 use splitbrain_history::operation::{Consistency, Key, NodeId, Op, Outcome, Reply, Value};
+use splitbrain_results::logs;
+use splitbrain_targets::client::Driver;
+use splitbrain_targets::loading::anchor::file_named;
 use splitbrain_testbed::host::log_tail::tail;
-use splitbrain_testbed::local::command::Commands;
-use splitbrain_testbed::results::logs;
-use splitbrain_testbed::target::client::driver::Driver;
-use splitbrain_testbed::target::loading::anchor::file_named;
+use splitbrain_testbed::process::Commands;
 
 use crate::run::pool::Pool;
 use crate::run::preflight::trials::{Runner, TRIALS, Usage};

@@ -5,14 +5,14 @@ use std::time::{Duration, Instant};
 
 use anyhow::Context as _;
 use serde_json::{Value as Json, json};
+use splitbrain_config::usage::usage;
 use splitbrain_history::seed::Seed;
 use splitbrain_record::Role;
-use splitbrain_testbed::config::usage::usage;
-use splitbrain_testbed::target::client::exchange::send;
-use splitbrain_testbed::target::client::http;
-use splitbrain_testbed::target::description::Description;
-use splitbrain_testbed::target::description::request::{Request, Response};
-use splitbrain_testbed::target::{self, role, template};
+use splitbrain_targets::client::exchange::send;
+use splitbrain_targets::client::http;
+use splitbrain_targets::description::Description;
+use splitbrain_targets::description::{Request, Response};
+use splitbrain_targets::{role, template};
 
 use super::{cluster, driver};
 use crate::run::by_hand::interactive::Endpoint;
@@ -60,7 +60,7 @@ pub fn probe(pool: &Pool, target: &mut Json) -> anyhow::Result<Findings> {
 
 /// Returns the first run of the [`first_suite`] for `target`.
 fn plan_without_faults(target: &Json) -> anyhow::Result<PlannedRun> {
-    let kinds = target::kinds()?;
+    let kinds = splitbrain_targets::kinds()?;
     let suite = suite::parse("suite.yaml", &first_suite(target), &kinds)?;
     let plan = plan::expand(&suite, &kinds, Seed(1), None).map_err(usage)?.swap_remove(0);
     Ok(PlannedRun { faults: Vec::new(), ..plan })
@@ -203,8 +203,7 @@ async fn call(
     key: &str,
 ) -> anyhow::Result<Response> {
     let base = format!("http://{}", node.address);
-    let request: Request =
-        splitbrain_testbed::config::from_json(request).map_err(anyhow::Error::msg)?;
+    let request: Request = splitbrain_config::from_json(request).map_err(anyhow::Error::msg)?;
     let values =
         |name: &str| Some(if name == "key" { json!(key) } else { json!(MARKER.to_string()) });
     let built = request.build(client, (&base, &Default::default()), &values, TIMEOUT);
@@ -270,7 +269,7 @@ pub fn first_suite(target: &Json) -> String {
          suite: first\n\
          target:\n{}{advice}\
          {consistency}defaults: {{ clients: 9, rate: 200, duration: 10s, timeout: 1s }}\n\
-         runs:\n  \
+         tests:\n  \
          - name: nothing-breaks\n    \
          workload: {{ register: {{ compare-and-sets: 0 }} }}\n  \
          - name: nodes-killed\n    \

@@ -1,8 +1,8 @@
 //! Draws the faults of a mix from the seed, and keeps them out of its quiet windows.
 
 use rand::RngExt;
+use splitbrain_config::units::Time;
 use splitbrain_history::seed::Stream;
-use splitbrain_testbed::config::units::Time;
 
 use super::{PlannedFault, Start, longest};
 use crate::suite::fault::FaultSpec;
@@ -29,7 +29,7 @@ pub(super) fn draw(mix: &Mix, nodes: u16, duration: Time, rng: &mut Stream) -> V
             break;
         }
 
-        let planned = PlannedFault::new(fault, Start::At(at), schedule);
+        let planned = super::plan_fault(fault, Start::At(at), schedule);
         faults.push(PlannedFault { before, drawn: true, ..planned });
     }
     faults

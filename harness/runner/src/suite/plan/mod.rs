@@ -15,19 +15,19 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use glob::Pattern;
 use rand::RngExt;
+use splitbrain_config::nearest;
+use splitbrain_config::units::{Rate, Time};
 use splitbrain_history::level::Level;
 use splitbrain_history::seed::{Seed, Stream};
 use splitbrain_record::{
     CrashImage, Diagnostic, Expect, FaultId, KnownBug, Purpose, Requirement, Symptom,
 };
+use splitbrain_targets::loading::TargetSpec;
+use splitbrain_targets::{COMMANDS, KnownTargets};
 use splitbrain_testbed::Instrument;
 use splitbrain_testbed::cluster::ClusterSpec;
-use splitbrain_testbed::config::nearest;
-use splitbrain_testbed::config::units::{Rate, Time};
-use splitbrain_testbed::ssh::HostName;
+use splitbrain_testbed::host::ssh::HostName;
 use splitbrain_testbed::status::Polling;
-use splitbrain_testbed::target::loading::spec::TargetSpec;
-use splitbrain_testbed::target::{COMMANDS, KnownTargets};
 use splitbrain_workloads::WorkloadSpec;
 use thiserror::Error;
 
@@ -38,11 +38,11 @@ use super::gates::Gates;
 use super::regions::Regions;
 use super::stop::Stop;
 use super::{Defaults, FORMAT_VERSION, Run, Suite, limits};
-use crate::faults::AnyFault;
-use crate::faults::schedule::{Condition, FaultPlan, Schedule};
-use crate::faults::trigger::During;
+use splitbrain_faults::AnyFault;
+use splitbrain_faults::schedule::{Condition, FaultPlan, Schedule};
+use splitbrain_faults::trigger::During;
 
-pub use crate::faults::schedule::{End, PlannedFault, Start};
+pub use splitbrain_faults::schedule::{End, PlannedFault, Start};
 pub use text::render;
 
 /// A run with all defaults filled in and all random choices made.
@@ -200,7 +200,7 @@ pub fn expand(
     let pattern = Pattern::new(only.unwrap_or("*")).unwrap_or_default();
 
     let mut planned: Vec<PlannedRun> = Vec::new();
-    for run in suite.runs.iter().filter(|run| pattern.matches(&run.name)) {
+    for run in suite.tests.iter().filter(|run| pattern.matches(&run.name)) {
         // Validation ensures that every run has a target.
         let Some(target) = run.target.as_ref().or(suite.target.as_ref()) else { continue };
         let main = plan(suite, run, target.with_defaults(kinds), kinds, seed);
@@ -211,7 +211,7 @@ pub fn expand(
     }
 
     // A run that is left out could be the one that reaches them.
-    if !suite.runs.iter().all(|run| pattern.matches(&run.name)) {
+    if !suite.tests.iter().all(|run| pattern.matches(&run.name)) {
         planned.iter_mut().for_each(|run| run.required_assertions.clear());
     }
 
@@ -301,7 +301,7 @@ pub fn fault_free_name(canary: &str) -> String {
 }
 
 fn no_match(suite: &Suite, pattern: &str) -> NoMatchingRun {
-    let names: Vec<&str> = suite.runs.iter().map(|run| run.name.as_str()).collect();
+    let names: Vec<&str> = suite.tests.iter().map(|run| run.name.as_str()).collect();
     let is_its_canary =
         |name: &&&str| [control_name(name), fault_free_name(name)].contains(&pattern.to_string());
     let help = match (names.iter().find(is_its_canary), nearest(pattern, names.iter().copied())) {
@@ -372,7 +372,7 @@ fn plan_faults(run: &Run, nodes: u16, duration: Time, rng: &mut Stream) -> Vec<P
     let mut faults = Vec::new();
     for FaultSpec { fault, schedule } in &run.faults {
         for start in starts(schedule, duration, rng) {
-            faults.push(PlannedFault::new(fault.randomized(nodes, rng), start, schedule));
+            faults.push(plan_fault(fault.randomized(nodes, rng), start, schedule));
         }
     }
     if let Some(mix) = &run.mix {
@@ -461,7 +461,7 @@ impl PlannedRun {
             hosts: self.hosts.clone(),
             defaults: Defaults::default(),
             require_assertions: BTreeSet::new(),
-            runs: vec![Run {
+            tests: vec![Run {
                 name: self.name.clone(),
                 target: Some(self.target.clone()),
                 workload: self.workload.clone(),
@@ -474,7 +474,7 @@ impl PlannedRun {
                 duration: Some(self.duration),
                 timeout: Some(self.timeout),
                 seed: Some(self.seed),
-                faults: self.faults.iter().map(PlannedFault::to_spec).collect(),
+                faults: self.faults.iter().map(fault_spec).collect(),
                 mix: None,
                 in_order: self.in_order,
                 optional_faults: self.optional_faults,
@@ -504,58 +504,56 @@ impl PlannedRun {
     }
 }
 
-impl PlannedFault {
-    /// Creates a fault; the caller numbers it after sorting.
-    fn new(fault: AnyFault, start: Start, schedule: &Schedule) -> PlannedFault {
-        let Schedule { before, keep, follow, otherwise, drawn, .. } = *schedule;
-        PlannedFault {
-            id: FaultId(0),
-            fault,
-            start,
-            end: end(schedule),
-            before,
-            keep,
-            follow,
-            otherwise,
-            drawn,
-            label: schedule.label.clone(),
+/// Creates a fault; the caller numbers it after sorting.
+fn plan_fault(fault: AnyFault, start: Start, schedule: &Schedule) -> PlannedFault {
+    let Schedule { before, keep, follow, otherwise, drawn, .. } = *schedule;
+    PlannedFault {
+        id: FaultId(0),
+        fault,
+        start,
+        end: end(schedule),
+        before,
+        keep,
+        follow,
+        otherwise,
+        drawn,
+        label: schedule.label.clone(),
+    }
+}
+
+/// Converts the fault back to its form in a suite. A suite has one time limit, `at_most`, for the
+/// conditions of both start and end; if the plan has two, that of the end wins.
+fn fault_spec(planned: &PlannedFault) -> FaultSpec {
+    let PlannedFault { before, keep, follow, otherwise, drawn, .. } = *planned;
+    let mut schedule = Schedule {
+        before,
+        keep,
+        follow,
+        otherwise,
+        drawn,
+        label: planned.label.clone(),
+        ..Schedule::default()
+    };
+
+    match &planned.start {
+        Start::At(at) => schedule.at = Some(*at),
+        Start::When { condition, from, at_most } => {
+            schedule.at = Some(*from);
+            // The plan keeps a suite's `trigger` as a condition that has nothing else.
+            match &condition.trigger {
+                Some(trigger) => schedule.trigger = Some(trigger.clone()),
+                None => schedule.when = Some(condition.clone()),
+            }
+            schedule.at_most = Some(*at_most);
         }
     }
 
-    /// Converts the fault back to its form in a suite. A suite has one time limit, `at_most`, for the
-    /// conditions of both start and end; if the plan has two, that of the end wins.
-    fn to_spec(&self) -> FaultSpec {
-        let PlannedFault { before, keep, follow, otherwise, drawn, .. } = *self;
-        let mut schedule = Schedule {
-            before,
-            keep,
-            follow,
-            otherwise,
-            drawn,
-            label: self.label.clone(),
-            ..Schedule::default()
-        };
-
-        match &self.start {
-            Start::At(at) => schedule.at = Some(*at),
-            Start::When { condition, from, at_most } => {
-                schedule.at = Some(*from);
-                // The plan keeps a suite's `trigger` as a condition that has nothing else.
-                match &condition.trigger {
-                    Some(trigger) => schedule.trigger = Some(trigger.clone()),
-                    None => schedule.when = Some(condition.clone()),
-                }
-                schedule.at_most = Some(*at_most);
-            }
+    match &planned.end {
+        End::After(time) => schedule.lasts = Some(*time),
+        End::Until { condition, at_most } => {
+            schedule.until = Some(condition.clone());
+            schedule.at_most = Some(*at_most);
         }
-
-        match &self.end {
-            End::After(time) => schedule.lasts = Some(*time),
-            End::Until { condition, at_most } => {
-                schedule.until = Some(condition.clone());
-                schedule.at_most = Some(*at_most);
-            }
-        }
-        FaultSpec { fault: self.fault.clone(), schedule }
     }
+    FaultSpec { fault: planned.fault.clone(), schedule }
 }

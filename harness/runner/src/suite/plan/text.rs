@@ -2,8 +2,8 @@
 
 use std::fmt;
 
+use splitbrain_config::units::{Rate, Time};
 use splitbrain_record::{Expect, Purpose, page};
-use splitbrain_testbed::config::units::{Rate, Time};
 
 use super::{PlannedFault, PlannedRun};
 use crate::suite::checks::CheckSpec;

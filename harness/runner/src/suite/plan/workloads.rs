@@ -1,6 +1,6 @@
 //! Divides a run with several workloads into one plan for each.
 
-use splitbrain_testbed::config::units::Rate;
+use splitbrain_config::units::Rate;
 
 use super::PlannedRun;
 use crate::suite::checks::Checks;

@@ -87,7 +87,7 @@ fn a_byte_order_mark_and_windows_line_ends_are_accepted() {
 #[test]
 fn a_string_field_takes_a_number_verbatim() {
     let suite = parsed(
-        "suite: s\nruns: [{ name: a, workload: set }]\n\
+        "suite: s\ntests: [{ name: a, workload: set }]\n\
          target: { store: { set: { election: 1.10, fencing: &seed 0x10, fsync: *seed } } }\n",
     );
     let set = suite.target.unwrap().set.into_values().collect::<Vec<_>>();

@@ -6,7 +6,7 @@ target:
   store: { nodes: 5, profile: raft, set: { fsync: always } }
 consistency: linearizable
 defaults: { clients: 10, rate: 500, duration: 20s, timeout: 1s }
-runs:
+tests:
   - name: all-keys
     target: { store: { nodes: 5 } }
     workload: { register: { keys: 8, reads: 40, compare-and-sets: 25, hot: 10 } }
@@ -38,7 +38,7 @@ runs:
       - delay: { node: majority, by: 20ms, spread: 5ms, direction: outbound, at: 26s, for: 1s }
       - bandwidth: { node: n3, limit: 64kB, scope: peers+clients, at: 27s, for: 1s }
       - reset: { node: all, again: 100ms, at: 27s, for: 1s }
-      - disk-loss: { node: leader, down: 300ms, at: 28s, for: 500ms }
+      - power-failure: { node: leader, down: 300ms, at: 28s, for: 500ms }
       - disk-torn: { node: majority, at: 28s, for: 500ms }
       - disk-full: { node: follower, refuses: writes, at: 28s, for: 500ms }
       - disk-error: { node: n2, on: syncs, at: 28s, for: 500ms }

@@ -1,13 +1,14 @@
 //! Tests of suites, and the targets that they use.
 
 mod errors;
+mod faults;
 mod plans;
 
 use std::collections::BTreeMap;
 
 use serde_json::json;
-use splitbrain_testbed::config::{Path, from_json};
-use splitbrain_testbed::target::loading::spec::TargetSpec;
+use splitbrain_config::{Path, from_json};
+use splitbrain_targets::loading::TargetSpec;
 use splitbrain_workloads::WorkloadSpec;
 
 pub(super) use super::testing::kinds;
@@ -19,9 +20,9 @@ pub(super) fn parsed(text: &str) -> Suite {
 
 #[test]
 fn a_bare_word_takes_every_default() {
-    let suite = parsed("suite: s\ntarget: store\nruns:\n- { name: a, workload: set }\n");
+    let suite = parsed("suite: s\ntarget: store\ntests:\n- { name: a, workload: set }\n");
     assert_eq!(suite.target, Some(TargetSpec::named("store")));
-    let text = "suite: s\ntarget: { store: {} }\nruns:\n- { name: a, workload: { set: {} } }\n";
+    let text = "suite: s\ntarget: { store: {} }\ntests:\n- { name: a, workload: { set: {} } }\n";
     assert_eq!(suite, parsed(text));
 }
 
@@ -65,7 +66,7 @@ fn the_reference_names_every_key_default_and_limit() {
     );
     use super::limits;
     let schema = super::schema::schema(&kinds());
-    let run = Path::from_keys(&["runs"]).index(0);
+    let run = Path::from_keys(&["tests"]).index(0);
     let maps = [Path::root(), run.key("faults").index(0).key("kill"), run];
     let keys = maps.iter().flat_map(|map| schema.at(map).keys());
     let mut words: Vec<String> = keys.map(|key| format!("`{key}`")).collect();
@@ -94,7 +95,7 @@ fn the_reference_names_every_key_default_and_limit() {
         ("faults per run", format!("at most {}", limits::FAULTS_MAX)),
         ("tests", format!("at most {}", limits::RUNS_MAX)),
         ("names", format!("1 to {} characters", limits::NAME_MAX)),
-        ("a file", format!("at most {} bytes", splitbrain_testbed::config::FILE_MAX)),
+        ("a file", format!("at most {} bytes", splitbrain_config::FILE_MAX)),
         ("`acknowledged`", format!("1 to {}", limits::ACKNOWLEDGED_MAX)),
     ] {
         words.push(format!("| {what} | {value} |"));
@@ -111,16 +112,13 @@ fn the_reference_names_every_key_default_and_limit() {
     let register = splitbrain_workloads::RegisterSpec::default();
     let set = splitbrain_workloads::SetSpec::default();
     words.extend([
-        format!(
-            "| `nodes` | number | {} |",
-            splitbrain_testbed::target::loading::spec::DEFAULT_NODES
-        ),
+        format!("| `nodes` | number | {} |", splitbrain_targets::loading::DEFAULT_NODES),
         format!("| `keys` | whole number | `{}` |", register.keys),
         format!("| `reads` | whole number | `{}` |", register.reads),
         format!("| `compare-and-sets` | whole number | `{}` |", register.compare_and_sets),
         format!("| `hot` | whole number | `{}` |", register.hot),
         format!("| `lists` | whole number | `{}` |", set.lists),
-        format!("waits {} s at most", crate::faults::MAX_WAIT.as_secs()),
+        format!("waits {} s at most", splitbrain_faults::MAX_WAIT.as_secs()),
     ]);
     let missing: Vec<&String> = words.iter().filter(|word| !reference.contains(*word)).collect();
     assert!(missing.is_empty(), "docs/reference/suites.md lacks {missing:#?}");

@@ -1,14 +1,14 @@
 //! Tests of planning, and of writing a plan as a suite.
 
+use splitbrain_config::units::Time;
 use splitbrain_history::seed::Seed;
 use splitbrain_history::testing::long_tests;
 use splitbrain_record::Purpose;
-use splitbrain_testbed::config::units::Time;
 
 use super::{kinds, parsed};
-use crate::faults::AnyFault;
 use crate::suite::plan::{End, PlannedRun, Start, expand, render};
 use crate::suite::{Run, Suite, builtin, limits, parse, write};
+use splitbrain_faults::AnyFault;
 
 const SEEDS: u64 = 200;
 
@@ -65,7 +65,7 @@ fn repeated_faults_keep_their_distance_the_lead_in_and_the_tail() {
             .faults
             .iter()
             .filter(|fault| fault.end == End::After(Time::from_secs(2)))
-            .filter(|fault| fault.fault.kind() == "kill")
+            .filter(|fault| fault.fault.kind() == splitbrain_record::FaultKind::Kill)
             .map(|fault| fault.start.earliest())
             .collect();
         // 30 s of load: the first at 1 s, the last begins at 27 s at the latest.
@@ -98,7 +98,7 @@ fn random_choices_are_resolved_and_roles_are_not() {
 
 #[test]
 fn every_node_is_drawn_by_some_seed() {
-    let text = "suite: s\ntarget: { store: { nodes: 5 } }\nruns:\n- name: a\n  workload: set\n  \
+    let text = "suite: s\ntarget: { store: { nodes: 5 } }\ntests:\n- name: a\n  workload: set\n  \
                 faults: [{ kill: { node: random, at: 1s, for: 1s } }]\n";
     let mut drawn = [0; 5];
     for seed in 0..SEEDS {
@@ -151,7 +151,7 @@ fn canaries_with_different_promises_or_regions_share_no_fault_free_run() {
 /// Returns whether a canary of the built-in suite still shares an earlier fault-free run after `change`.
 fn shares_fault_free_run(change: impl FnOnce(&mut Run)) -> bool {
     let mut suite = parsed(builtin().1);
-    change(suite.runs.iter_mut().find(|run| run.name == "canary-paused-leader").unwrap());
+    change(suite.tests.iter_mut().find(|run| run.name == "canary-paused-leader").unwrap());
     plan(&suite, 1).iter().all(|run| run.name != "canary-paused-leader-fault-free")
 }
 
@@ -199,7 +199,7 @@ fn random_suites_survive_writing_reading_and_planning() {
         let nodes = rng.random_range(3..=9_u16);
         let mut text = format!(
             "suite: s\ntarget: {{ store: {{ nodes: {nodes} }} }}\n\
-             defaults: {{ duration: {secs}s }}\nruns:\n- name: a\n  workload: register\n  faults:\n"
+             defaults: {{ duration: {secs}s }}\ntests:\n- name: a\n  workload: register\n  faults:\n"
         );
         for _ in 0..rng.random_range(1..8) {
             let who = ["leader", "follower", "random", "all", "n2"][rng.random_range(0..5)];
@@ -246,7 +246,7 @@ fn the_version_of_the_format_is_written_and_another_is_refused() {
 #[test]
 fn a_mix_keeps_its_quiet_windows_its_number_and_its_weights() {
     let suite = parsed(
-        "suite: s\ntarget: store\nruns:\n- name: a\n  workload: register\n  duration: 60s\n  mix:\n    \
+        "suite: s\ntarget: store\ntests:\n- name: a\n  workload: register\n  duration: 60s\n  mix:\n    \
          pause: 500ms\n    at-most: 20\n    quiet: { every: 10s, for: 3s }\n    faults:\n    \
          - kill: { node: leader, for: 1s, weight: 9 }\n    - pause: { node: n2, for: 2s }\n",
     );
@@ -266,7 +266,7 @@ fn a_mix_keeps_its_quiet_windows_its_number_and_its_weights() {
             assert!(from < 10_000 || from % 10_000 >= 3_000, "{from} is quiet");
             assert!(to.div_ceil(10_000) == from / 10_000 + 1, "{from} to {to} reaches a window");
             all += 1;
-            kills += u32::from(fault.fault.kind() == "kill");
+            kills += u32::from(fault.fault.kind() == splitbrain_record::FaultKind::Kill);
         }
         let again = plan(&parsed(&write(&planned[0].to_suite("s"), &[])), 0);
         assert_eq!(planned, again, "the plan is a suite with times");
@@ -281,7 +281,7 @@ fn a_run_gets_the_conflict_rule_of_its_suite_unless_it_names_one() {
 target: store
 consistency: eventual
 conflicts: siblings
-runs:
+tests:
   - { name: a, workload: register }
   - { name: b, workload: register, conflicts: last-writer-wins }
   - { name: c, workload: register, consistency: regular=any-concurrent }

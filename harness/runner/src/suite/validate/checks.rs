@@ -1,10 +1,10 @@
 //! Validates the user's checks, and a canary's reference to one.
 
+use splitbrain_config::{Path, Problems};
 use splitbrain_record::CheckName;
-use splitbrain_testbed::config::{Path, Problems};
-use splitbrain_testbed::target::description::keys;
-use splitbrain_testbed::target::loading::problems::NameChecker;
-use splitbrain_testbed::target::template::operators;
+use splitbrain_targets::description::keys;
+use splitbrain_targets::loading::NameChecker;
+use splitbrain_targets::template::operators;
 
 use super::check_name;
 use crate::suite::checks::{Check, CheckSpec};

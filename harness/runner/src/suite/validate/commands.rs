@@ -1,11 +1,11 @@
 //! Validates the user's own workload, and the keys of a run that depend on having one.
 
+use splitbrain_config::units::Time;
+use splitbrain_config::{Path, Problems, one_of};
 use splitbrain_record::{CheckName, Diagnostic};
-use splitbrain_testbed::config::units::Time;
-use splitbrain_testbed::config::{Path, Problems, one_of};
-use splitbrain_testbed::target::description::{Description, keys};
-use splitbrain_testbed::target::loading::problems::NameChecker;
-use splitbrain_testbed::target::template::operators;
+use splitbrain_targets::description::{Description, keys};
+use splitbrain_targets::loading::NameChecker;
+use splitbrain_targets::template::operators;
 use splitbrain_workloads::{CommandsSpec, WorkloadSpec};
 
 use crate::suite::template::{self, Command};

@@ -1,7 +1,7 @@
 //! Validates a mix: each of its faults must fit into the run and between the quiet windows.
 
-use splitbrain_testbed::config::units::Time;
-use splitbrain_testbed::config::{Path, Problems};
+use splitbrain_config::units::Time;
+use splitbrain_config::{Path, Problems};
 
 use super::names::Clusters;
 use super::schedule;
@@ -35,7 +35,7 @@ pub(super) fn check(
     }
 
     for (index, spec) in mix.faults.iter().enumerate() {
-        let path = path.key("faults").index(index).key(spec.fault.kind());
+        let path = path.key("faults").index(index).key(spec.fault.kind().name());
         let nodes = clusters.hit_by(spec).spec.nodes;
         schedule::check_parameters(problems, &path, spec, nodes);
         check_unscheduled(problems, &path, spec);

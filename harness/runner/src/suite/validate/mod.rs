@@ -15,17 +15,17 @@ mod workload;
 use std::collections::BTreeSet;
 
 use consistency_checker::check::table;
+use splitbrain_config::units::{Rate, Time};
+use splitbrain_config::{Path, Problem, Problems};
 use splitbrain_history::level::Level;
 use splitbrain_history::operation::Capability;
 use splitbrain_history::verdict::AnomalyKind;
 use splitbrain_record::{Bound, Expect, Gate, Metric, Symptom};
-use splitbrain_testbed::config::units::{Rate, Time};
-use splitbrain_testbed::config::{Path, Problem, Problems};
-use splitbrain_testbed::target::KnownTargets;
-use splitbrain_testbed::target::client::backup;
-use splitbrain_testbed::target::description::Description;
-use splitbrain_testbed::target::loading::problems::NameChecker;
-use splitbrain_testbed::target::loading::spec::TargetSpec;
+use splitbrain_targets::KnownTargets;
+use splitbrain_targets::client::backup;
+use splitbrain_targets::description::Description;
+use splitbrain_targets::loading::NameChecker;
+use splitbrain_targets::loading::TargetSpec;
 use splitbrain_workloads::WorkloadSpec;
 
 use super::stop::{Stop, is_provable_early};
@@ -45,16 +45,16 @@ pub fn validate(suite: &Suite, kinds: &KnownTargets) -> Vec<Problem> {
     let Defaults { clients, rate, duration, timeout, .. } = suite.defaults;
     let path = root.key("defaults");
     check_load(&mut problems, &path, Some(clients), Some(rate), Some(duration), Some(timeout));
-    check_run_count(&mut problems, suite.runs.len());
+    check_run_count(&mut problems, suite.tests.len());
 
     let is_convergent = |run: &Run| run.level(suite).is_some_and(|level| level.is_convergent());
-    if suite.conflicts.is_some() && !suite.runs.iter().any(is_convergent) {
+    if suite.conflicts.is_some() && !suite.tests.iter().any(is_convergent) {
         report_unused_conflicts(&mut problems, &root);
     }
 
     let mut names = BTreeSet::new();
-    for (index, run) in suite.runs.iter().enumerate() {
-        let path = root.key("runs").index(index);
+    for (index, run) in suite.tests.iter().enumerate() {
+        let path = root.key("tests").index(index);
         check_unique_name(&mut problems, &path, run, &mut names);
         check_run(&mut problems, &path, suite, run, kinds);
     }
@@ -75,7 +75,7 @@ fn check_version(problems: &mut Problems, version: u32) {
 }
 
 fn check_run_count(problems: &mut Problems, count: usize) {
-    let path = Path::root().key("runs");
+    let path = Path::root().key("tests");
     if count == 0 {
         problems
             .add(path, "a suite needs at least one test")

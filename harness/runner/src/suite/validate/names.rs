@@ -2,15 +2,16 @@
 
 use std::collections::BTreeMap;
 
-use splitbrain_testbed::config::{Path, Problems, similar};
-use splitbrain_testbed::target::description::Description;
-use splitbrain_testbed::target::loading::spec::TargetSpec;
-use splitbrain_testbed::target::{COMMANDS, KnownTargets};
+use splitbrain_config::{Path, Problems, similar};
+use splitbrain_targets::description::Description;
+use splitbrain_targets::loading::TargetSpec;
+use splitbrain_targets::{COMMANDS, KnownTargets};
 
 use super::target;
-use crate::faults::{KEYWORDS, Selector};
 use crate::suite::Run;
 use crate::suite::fault::FaultSpec;
+use splitbrain_faults::{KEYWORDS, Selector};
+use splitbrain_record::FaultKind;
 
 /// A target with its settings applied.
 pub(super) struct Configured {
@@ -63,7 +64,7 @@ impl Clusters {
             let awaited = spec.schedule.triggers().flat_map(|trigger| trigger.sequence());
             let of_events =
                 awaited.filter_map(|awaited| awaited.node).map(|node| ("trigger", node));
-            let key = if spec.fault.kind() == "partition" { "isolate" } else { "node" };
+            let key = if spec.fault.kind() == FaultKind::Partition { "isolate" } else { "node" };
 
             for (key, selector) in
                 spec.fault.role().map(|role| (key, role)).into_iter().chain(of_events)

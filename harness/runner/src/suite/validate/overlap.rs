@@ -2,14 +2,14 @@
 
 use std::collections::BTreeMap;
 
+use splitbrain_config::units::Time;
+use splitbrain_config::{Path, Problems};
 use splitbrain_history::operation::NodeId;
-use splitbrain_testbed::config::units::Time;
-use splitbrain_testbed::config::{Path, Problems};
-use splitbrain_testbed::target::Sidecar;
+use splitbrain_targets::Sidecar;
 
-use crate::faults::{MAX_WAIT, Resource, Selector};
 use crate::suite::Run;
 use crate::suite::fault::FaultSpec;
+use splitbrain_faults::{MAX_WAIT, Resource, Selector};
 
 /// The services and sidecars of a target, by their numbers.
 type Sidecars = BTreeMap<NodeId, Sidecar>;
@@ -26,7 +26,7 @@ pub(super) fn check(problems: &mut Problems, run_path: &Path, run: &Run, sidecar
         let other = blocker.fault.kind();
         problems
             .add(
-                run_path.key("faults").index(index).key(kind),
+                run_path.key("faults").index(index).key(kind.name()),
                 format!("this {kind} cannot hit a node while an earlier {other} is active on it"),
             )
             .label(format!("it would wait {} s for the heal, and be skipped", MAX_WAIT.as_secs()))

@@ -3,13 +3,13 @@
 
 use std::collections::BTreeSet;
 
+use splitbrain_config::units::Time;
+use splitbrain_config::{Path, Problems, one_of, similar};
 use splitbrain_record::{ClusterState, Expect, Leaders, Requirement, VictimRole, units};
-use splitbrain_testbed::config::units::Time;
-use splitbrain_testbed::config::{Path, Problems, one_of, similar};
 
 use super::schedule;
-use crate::faults::{AnyFault, Selector};
 use crate::suite::{Run, limits, plan};
+use splitbrain_faults::{AnyFault, Selector};
 
 /// Checks that the faults of a run can meet each entry of its `require`.
 pub(super) fn check(
@@ -48,7 +48,8 @@ pub(super) fn check(
 
 /// Checks that the run has a fault of the required kind, and returns whether it has.
 fn check_kind(problems: &mut Problems, path: &Path, run: &Run, required: &Requirement) -> bool {
-    let kinds: BTreeSet<&str> = run.possible_faults().map(|spec| spec.fault.kind()).collect();
+    let kinds: BTreeSet<&str> =
+        run.possible_faults().map(|spec| spec.fault.kind().name()).collect();
     if kinds.contains(required.fault.as_str()) {
         return true;
     }
@@ -64,7 +65,7 @@ fn check_kind(problems: &mut Problems, path: &Path, run: &Run, required: &Requir
 /// Checks that a fault of the required kind has the required form, if one is named. Returns whether that holds.
 fn check_form(problems: &mut Problems, path: &Path, run: &Run, required: &Requirement) -> bool {
     let Some(form) = &required.form else { return true };
-    let of_kind = run.possible_faults().filter(|spec| spec.fault.kind() == required.fault);
+    let of_kind = run.possible_faults().filter(|spec| spec.fault.kind().name() == required.fault);
     let forms: BTreeSet<&str> = of_kind.filter_map(|spec| spec.fault.form()).collect();
     if forms.contains(form.as_str()) {
         return true;
@@ -157,7 +158,7 @@ fn count_fitting_faults(run: &Run, required: &Requirement, duration: Time) -> u6
 /// Returns whether a fault may count towards a requirement. A named or random node may have any
 /// role.
 fn may_hit(fault: &AnyFault, required: &Requirement) -> bool {
-    let is_meant = fault.kind() == required.fault
+    let is_meant = fault.kind().name() == required.fault
         && required.form.as_deref().is_none_or(|form| Some(form) == fault.form());
     if !is_meant {
         return false;

@@ -1,18 +1,18 @@
 //! Validates the faults of a run: their parameters, and that each begins and ends within the run.
 
+use splitbrain_config::units::Time;
+use splitbrain_config::{Path, Problems};
 use splitbrain_history::operation::NodeId;
 use splitbrain_history::seed::Seed;
-use splitbrain_testbed::config::units::Time;
-use splitbrain_testbed::config::{Path, Problems};
-use splitbrain_testbed::target::description::Description;
-use splitbrain_testbed::target::loading::spec::TargetSpec;
+use splitbrain_targets::description::Description;
+use splitbrain_targets::loading::TargetSpec;
 
 use super::names::{Clusters, Configured};
-use crate::faults::schedule::{Condition, KeepRule, Schedule};
-use crate::faults::trigger::During;
-use crate::faults::{ClusterView, Selector, VictimKinds};
 use crate::suite::fault::FaultSpec;
 use crate::suite::{Run, limits, plan};
+use splitbrain_faults::schedule::{Condition, KeepRule, Schedule};
+use splitbrain_faults::trigger::During;
+use splitbrain_faults::{ClusterView, Selector, VictimKinds};
 
 /// Checks the scheduled faults of the run at `run_path`.
 pub(super) fn check(
@@ -26,7 +26,7 @@ pub(super) fn check(
 ) {
     for (index, spec) in run.faults.iter().enumerate() {
         let Configured { spec: target, description } = clusters.hit_by(spec);
-        let path = run_path.key("faults").index(index).key(spec.fault.kind());
+        let path = run_path.key("faults").index(index).key(spec.fault.kind().name());
         // Some faults may also name a sidecar or a service, whose numbers follow those of the nodes.
         check_parameters(problems, &path, spec, last_selectable(spec, target, description));
         check_before(problems, &path, spec);

@@ -3,19 +3,19 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use splitbrain_testbed::config::{Path, Problems, one_of, similar};
-use splitbrain_testbed::target::description::keys::{self, Scope};
-use splitbrain_testbed::target::description::{Description, Quantity, Setting};
-use splitbrain_testbed::target::loading::like;
-use splitbrain_testbed::target::loading::problems::{self, NameChecker};
-use splitbrain_testbed::target::loading::spec::{SPARES, TargetSpec};
-use splitbrain_testbed::target::template::operators;
-use splitbrain_testbed::target::{KnownTargets, resolved};
+use splitbrain_config::{Path, Problems, one_of, similar};
+use splitbrain_targets::description::{Description, Quantity, Setting};
+use splitbrain_targets::description::{Scope, keys};
+use splitbrain_targets::loading::like;
+use splitbrain_targets::loading::{NameChecker, problems};
+use splitbrain_targets::loading::{SPARES, TargetSpec};
+use splitbrain_targets::template::operators;
+use splitbrain_targets::{KnownTargets, resolved};
 
 use super::names::{self, Clusters};
-use crate::faults::Feature;
 use crate::suite::fault::FaultSpec;
 use crate::suite::{Run, limits};
+use splitbrain_faults::Feature;
 
 /// Checks the target at `path`: its name, its size and its settings.
 pub(super) fn check(problems: &mut Problems, path: &Path, spec: &TargetSpec, kinds: &KnownTargets) {
@@ -227,10 +227,10 @@ fn check_switches(problems: &mut Problems, path: &Path, spec: &TargetSpec, kind:
 pub(super) fn all_faults<'r>(path: &Path, run: &'r Run) -> Vec<(Path, &'r FaultSpec)> {
     let mut all = Vec::new();
     for (index, spec) in run.faults.iter().enumerate() {
-        all.push((path.key("faults").index(index).key(spec.fault.kind()), spec));
+        all.push((path.key("faults").index(index).key(spec.fault.kind().name()), spec));
     }
     for (index, spec) in run.mix.iter().flat_map(|mix| &mix.faults).enumerate() {
-        all.push((path.key("mix").key("faults").index(index).key(spec.fault.kind()), spec));
+        all.push((path.key("mix").key("faults").index(index).key(spec.fault.kind().name()), spec));
     }
     all
 }

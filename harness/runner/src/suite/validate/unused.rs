@@ -3,18 +3,18 @@
 //! A description may inherit settings that it does not use, so only those count that the user has
 //! written or changed.
 
-use splitbrain_testbed::config::{Path, Problem, Problems};
-use splitbrain_testbed::target::description::Description;
-use splitbrain_testbed::target::loading::spec::{SPARES, TargetSpec};
-use splitbrain_testbed::target::{KnownTargets, template};
+use splitbrain_config::{Path, Problem, Problems};
+use splitbrain_targets::description::Description;
+use splitbrain_targets::loading::{SPARES, TargetSpec};
+use splitbrain_targets::{KnownTargets, template};
 
 use crate::suite::Suite;
 
 /// Checks the settings to which the suite or one of its runs gives another value than the default.
 pub(super) fn check_changed(problems: &mut Problems, suite: &Suite, kinds: &KnownTargets) {
     let mut targets = vec![(Path::from_keys(&["target"]), &suite.target)];
-    for (index, run) in suite.runs.iter().enumerate() {
-        let path = Path::from_keys(&["runs"]).index(index);
+    for (index, run) in suite.tests.iter().enumerate() {
+        let path = Path::from_keys(&["tests"]).index(index);
         targets.extend([(path.key("target"), &run.target), (path.key("control"), &run.control)]);
     }
 
@@ -52,7 +52,7 @@ fn is_used(name: &str, kind: &Description, suite: &Suite) -> bool {
         return true;
     }
 
-    suite.runs.iter().any(|run| {
+    suite.tests.iter().any(|run| {
         let of_faults = run.possible_faults().flat_map(|spec| spec.fault.needs().commands);
         let of_checks = run.load(suite).checks.into_values().map(|check| check.0.command);
         let mut lines = of_faults.map(|(_, line)| line).chain(of_checks);
@@ -83,7 +83,7 @@ mod tests {
             ("like: cache, run: kv", "target: { set: { copies: 1 } }", false),
         ] {
             let text = format!(
-                "suite: s\ntarget: {{ {target} }}\nruns: [{{ name: r, workload: set, {run} }}]"
+                "suite: s\ntarget: {{ {target} }}\ntests: [{{ name: r, workload: set, {run} }}]"
             );
             match parse("s.yaml", &text, &kinds()) {
                 Ok(_) => assert!(is_valid, "{text}"),

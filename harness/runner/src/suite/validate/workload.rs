@@ -2,13 +2,13 @@
 
 use std::collections::BTreeSet;
 
+use splitbrain_config::{Path, Problems};
 use splitbrain_history::level::Level;
 use splitbrain_history::operation::Op;
 use splitbrain_record::Expect;
-use splitbrain_testbed::config::{Path, Problems};
-use splitbrain_testbed::target::client::omissions::{self, Omission};
-use splitbrain_testbed::target::description::Description;
-use splitbrain_testbed::target::loading::spec::TargetSpec;
+use splitbrain_targets::client::{Omission, omissions};
+use splitbrain_targets::description::Description;
+use splitbrain_targets::loading::TargetSpec;
 use splitbrain_workloads::WorkloadSpec;
 
 use crate::suite::Run;

@@ -13,11 +13,11 @@ use anyhow::Context as _;
 use splitbrain_history::seed::Seed;
 use splitbrain_record::{Crash, CrashImage, RunResult};
 use splitbrain_reports::text::ImageCoverage;
+use splitbrain_results::directory::RunDirectory;
+use splitbrain_results::sparse::{Links, copy};
 use splitbrain_runner::run::images::{Cut, Imaging, Life, Source};
 use splitbrain_runner::suite::plan::PlannedRun;
-use splitbrain_testbed::results::directory::RunDirectory;
-use splitbrain_testbed::results::sparse::{Links, copy};
-use splitbrain_testbed::target::loading::spec::VALUE_SIZE;
+use splitbrain_targets::loading::VALUE_SIZE;
 
 use self::queue::Queue;
 use super::planner::Planner;

@@ -12,7 +12,7 @@ use splitbrain_record::{Bypass, Link, NetworkFinding, Party};
 use super::link_state::{Disconnect, LinkState};
 use super::monitor::Monitor;
 use super::{CHANGE_TIMEOUT, NetworkError, Proxies};
-use crate::local::process_table;
+use crate::linux::process_table;
 use crate::network::diag::{InetSocket, LISTENING, SockDiag};
 use crate::network::{LinkChange, LinkEvidence, Links};
 

@@ -42,16 +42,16 @@ use tokio::sync::mpsc;
 use tokio::task::JoinSet;
 
 pub use client_proxy::ClientProxy;
-pub use peer_identity::check as check_peer_identification;
+pub(crate) use peer_identity::check as check_peer_identification;
 pub(crate) use tunnel::own_addresses;
-pub use tunnel::{OtherHost, ProxyRoute};
+pub(crate) use tunnel::{OtherHost, ProxyRoute};
 
 use super::diag::SockDiag;
-use crate::local::RunAddress;
-use crate::local::address::AddressError;
-use crate::local::command::Commands;
-use crate::local::namespace::Namespace;
-use crate::local::process_table::Root;
+use crate::linux::address::AddressError;
+use crate::linux::address::RunAddress;
+use crate::linux::namespace::Namespace;
+use crate::linux::process_table::Root;
+use crate::process::command::Commands;
 use connection::LinkPair;
 use link_state::LinkState;
 use monitor::Monitor;

@@ -22,10 +22,10 @@ use splitbrain_record::{Bypass, NetworkFinding, Party};
 
 use super::SharedState;
 use super::peer_identity::{PeerIdentity, UnknownProcess};
-use crate::local::address::ephemeral_range;
-use crate::local::command::Commands;
-use crate::local::process_table::{self, ProcessTable};
+use crate::linux::address::ephemeral_range;
+use crate::linux::process_table::{self, ProcessTable};
 use crate::network::diag::{CONNECTED, InetSocket, LISTENING, SockDiag, TIME_WAIT, UnixSocket};
+use crate::process::command::Commands;
 
 /// The interval between surveys of all processes and listeners, which cost milliseconds each.
 const SURVEY_INTERVAL: Duration = Duration::from_millis(300);

@@ -18,9 +18,9 @@ use nix::sys::socket::{SockaddrIn, getpeername, getsockname};
 use parking_lot::Mutex;
 use splitbrain_record::{Diagnostic, Party};
 
-use crate::local::command::Commands;
-use crate::local::process_table::{ProcessStat, ProcessTable, Root, holds};
+use crate::linux::process_table::{ProcessStat, ProcessTable, Root, holds};
 use crate::network::diag::SockDiag;
+use crate::process::command::Commands;
 
 /// The source of a connection.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -209,7 +209,7 @@ fn process_name(pid: u32) -> String {
 
 /// Verifies that the kernel can look up TCP sockets. Without the module `tcp_diag` every lookup
 /// finds nothing, and the proxies would drop all connections between nodes.
-pub fn check() -> io::Result<()> {
+pub(crate) fn check() -> io::Result<()> {
     let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0))?;
     let ours = TcpStream::connect(listener.local_addr()?)?;
     let socket = match (ours.local_addr()?, ours.peer_addr()?) {

@@ -395,7 +395,7 @@ pub(crate) fn own_addresses() -> io::Result<Vec<IpAddr>> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::local::RunAddress;
+    use crate::linux::address::RunAddress;
 
     #[tokio::test]
     async fn a_tunnel_needs_the_secret_and_leads_only_to_the_ports_of_nodes() {

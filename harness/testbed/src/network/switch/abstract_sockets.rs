@@ -14,7 +14,7 @@ use rustix::net::{SocketAddrUnix, bind, listen};
 use splitbrain_history::operation::NodeId;
 use splitbrain_record::Diagnostic;
 
-use crate::local::namespace::{Namespace, SocketKind};
+use crate::linux::namespace::{Namespace, SocketKind};
 
 /// A bound socket.
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -42,7 +42,7 @@ const FRAME_MAX: usize = 128 << 10;
 const BATCH: usize = 32;
 
 /// A running switch. Its thread ends when this is dropped.
-pub struct Switch {
+pub(crate) struct Switch {
     shared: Arc<Shared>,
     /// A byte makes the thread look at its timers again.
     waker: UnixStream,
@@ -57,7 +57,7 @@ struct Shared {
 
 impl Switch {
     /// Starts to forward frames between stations. `ports` are packet sockets.
-    pub fn start(ports: Vec<OwnedFd>, stations: Vec<Station>) -> io::Result<Switch> {
+    pub(crate) fn start(ports: Vec<OwnedFd>, stations: Vec<Station>) -> io::Result<Switch> {
         let ports: Arc<[OwnedFd]> = ports.into();
         let forwarder = Forwarder::new(Ports::new(ports.clone(), stations));
         let shared =

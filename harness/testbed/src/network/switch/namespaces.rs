@@ -13,7 +13,7 @@ use splitbrain_record::{Diagnostic, Link, NetworkFinding};
 use super::abstract_sockets::Decoys;
 use super::refusals::Refusals;
 use super::{Station, Switch};
-use crate::local::namespace::Namespace;
+use crate::linux::namespace::Namespace;
 use crate::network::diag::SockDiag;
 use crate::network::{LinkChange, LinkEvidence, Links};
 

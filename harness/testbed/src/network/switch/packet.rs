@@ -7,8 +7,8 @@ use etherparse::{
     SlicedPacket, TcpHeader, TcpOptionElement, TcpSlice, TransportSlice, icmpv4, icmpv6,
 };
 
-use crate::local::interfaces::Mac;
-use crate::local::packet_socket::OFFLOAD_HEADER;
+use crate::linux::interfaces::Mac;
+use crate::linux::packet_socket::OFFLOAD_HEADER;
 
 /// The offset of the IP header in a frame.
 const IP_OFFSET: usize = OFFLOAD_HEADER + 14;

@@ -11,8 +11,8 @@ use splitbrain_history::operation::NodeId;
 use splitbrain_record::Link;
 
 use super::packet::Packet;
-use crate::local::interfaces::Mac;
-use crate::local::packet_socket::OFFLOAD_HEADER;
+use crate::linux::interfaces::Mac;
+use crate::linux::packet_socket::OFFLOAD_HEADER;
 
 /// The Ethernet address of a switch whose nodes share a bridge. Their neighbour tables lead all packets
 /// for other nodes to it. No interface has it, so no kernel routes those packets by itself.
@@ -29,7 +29,7 @@ sockopt_impl!(
 
 /// A network interface of a node.
 #[derive(Clone, Debug)]
-pub struct Station {
+pub(crate) struct Station {
     pub(crate) node: NodeId,
     /// The index of the port that leads to it.
     pub(crate) port: usize,

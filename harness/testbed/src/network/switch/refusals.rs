@@ -16,8 +16,8 @@ use splitbrain_history::operation::NodeId;
 use splitbrain_record::NetworkFinding;
 
 use super::packet::{Control, Kind, Packet};
-use crate::local::namespace::{Namespace, SocketKind};
-use crate::local::packet_socket::OFFLOAD_HEADER;
+use crate::linux::namespace::{Namespace, SocketKind};
+use crate::linux::packet_socket::OFFLOAD_HEADER;
 use crate::network::diag::{LISTENING, SockDiag};
 
 /// The limit on the refused addresses that are remembered.

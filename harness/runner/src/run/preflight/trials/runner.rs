@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;
 
 use splitbrain_history::operation::{NodeId, Op, Outcome, Reply};
-use splitbrain_testbed::target::Client;
+use splitbrain_targets::Client;
 use tokio::time::{Instant, sleep};
 
 use super::{Expect, Probe, Scratch, Trial, Usage};

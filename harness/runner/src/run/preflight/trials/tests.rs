@@ -8,7 +8,7 @@ use serde_json::json;
 use splitbrain_history::operation::stream::Message;
 use splitbrain_history::operation::{ClientId, Key, NodeId, Op, Outcome, Reason, Reply, Value};
 use splitbrain_history::seed::Seed;
-use splitbrain_testbed::target::Client;
+use splitbrain_targets::Client;
 use splitbrain_workloads::{WORKLOADS, WorkloadSpec};
 use tokio::time::Instant;
 

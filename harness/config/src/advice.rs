@@ -1,0 +1,332 @@
+//! Turns an error of the deserializer into a message with a remedy. The advice depends on the kind
+//! of the error and on the schema of the bad value; a file format can refine it.
+
+use super::de::{ErrorKind, Expected};
+use super::schema::Schema;
+use super::tree::{Node, Repair, Scalar, Value};
+use super::units::Time;
+use super::{Path, Problem, Step, nearest, one_of};
+
+/// Terms of other tools and manuals, and our term for the same thing.
+#[rustfmt::skip]
+const SYNONYMS: [(&[&str], &str); 28] = [
+    (&["master", "primary"], "leader"),
+    (&["slave", "replica", "secondary", "standby"], "follower"),
+    (&["any"], "random"),
+    (&["crash"], "kill"),
+    (&["restart"], "rolling-restart"),
+    (&["reboot", "terminate"], "stop"),
+    (&["freeze", "hang", "suspend"], "pause"),
+    (&["network", "network-partition", "netsplit", "split"], "partition"),
+    (&["latency"], "delay"),
+    (&["latency"], "p99"),
+    (&["duration", "lasts"], "for"),
+    (&["start", "after"], "at"),
+    (&["interval"], "every"),
+    (&["threads", "concurrency"], "clients"),
+    (&["target", "nodes"], "node"),
+    (&["id"], "name"),
+    (&["kv"], "register"),
+    (&["rto", "downtime"], "unavailability"),
+    (&["success", "uptime"], "availability"),
+    (&["rpo"], "recovery-point"),
+    (&["qps"], "rate"),
+    (&["beside"], "sidecars"),
+    (&["shared"], "services"),
+    (&["runs"], "tests"),
+    (&["disk-loss", "power-cut"], "power-failure"),
+    (&["start-timeout", "convergence-timeout"], "timeouts"),
+    (&["dials"], "action"),
+    (&["anomaly"], "symptoms"),
+];
+
+/// The knowledge about a kind of file that its error messages need.
+pub struct Format<'a> {
+    /// Generates its schema. Only called after an error.
+    pub schema: &'a dyn Fn() -> Schema,
+    /// Improves the general advice on an error.
+    pub refine: fn(&Failure<'_>, &mut Advice),
+}
+
+/// An error of the deserializer, with its context.
+pub struct Failure<'a> {
+    /// What is wrong.
+    pub kind: &'a ErrorKind,
+    /// Where it is in the document.
+    pub path: &'a Path,
+    /// The whole document.
+    pub root: &'a Node,
+    /// The document's schema.
+    pub schema: &'a Schema,
+}
+
+/// The problem to report for a [`Failure`], and the repair with which reading can continue.
+pub struct Advice {
+    /// The message for the user.
+    pub problem: Problem,
+    /// The change that lets reading continue, if there is one.
+    pub repair: Option<Repair>,
+}
+
+impl Failure<'_> {
+    /// Returns the last key of the path, which is empty at the root.
+    pub fn key(&self) -> &str {
+        self.path.keys().next_back().unwrap_or_default()
+    }
+
+    /// Returns the bad value.
+    pub fn node(&self) -> &Node {
+        self.root.follow(self.path)
+    }
+
+    fn is_item(&self) -> bool {
+        matches!(self.path.last(), Some(Step::Index(_)))
+    }
+
+    fn subject(&self) -> String {
+        match self.path.last() {
+            None => "the file".to_string(),
+            Some(Step::Index(_)) => format!("this entry of `{}`", self.key()),
+            Some(_) => format!("`{}`", self.key()),
+        }
+    }
+
+    /// Returns the headline for a value of the wrong type or form.
+    fn wrong_value(&self) -> String {
+        let subject = self.subject();
+        match &self.node().value {
+            Value::Scalar(_, text) if text.is_empty() => format!("{subject} has no value"),
+            Value::Scalar(_, text) => format!("{subject} cannot be `{text}`"),
+            Value::List(_) => format!("{subject} is a list"),
+            Value::Map(_) => format!("{subject} is a map"),
+        }
+    }
+
+    /// Formats a value as the user would write it at the place of the error.
+    fn written(&self, value: &str) -> String {
+        let is_plain = value.starts_with(char::is_alphanumeric);
+        let value = if is_plain { value.to_string() } else { format!("\"{value}\"") };
+        match self.path.last() {
+            Some(Step::Key(key)) => format!("`{key}: {value}`"),
+            _ => format!("`{value}`"),
+        }
+    }
+
+    /// Returns the help for a missing key, with an example if the schema has one.
+    fn how_to_add(&self, key: &str) -> String {
+        let examples = self.schema.at(&self.path.key(key)).strings("examples");
+        match examples.first() {
+            Some(example) => format!("for example, add `{key}: {example}`"),
+            None => self.see_docs(key),
+        }
+    }
+
+    /// Returns a help text that refers to the innermost `x-docs` page of the schema.
+    fn see_docs(&self, key: &str) -> String {
+        let page = |length| self.schema.at(&self.path[..length]).strings("x-docs").pop();
+        let inner = (0..self.path.len().max(1)).rev().find_map(page);
+        format!("{} explains `{key}`", inner.unwrap_or("the documentation"))
+    }
+}
+
+impl Advice {
+    /// Returns the advice that applies to any file format.
+    pub(super) fn for_failure(failure: &Failure<'_>) -> Advice {
+        let problem = Problem::new(failure.path.clone(), failure.kind.to_string());
+        let mut advice = Advice { problem, repair: None };
+
+        match failure.kind {
+            ErrorKind::UnknownKey(key, known) => advice.explain_unknown("key", key, known),
+            ErrorKind::UnknownVariant(name, known) => advice.explain_unknown("value", name, known),
+            ErrorKind::MissingKey(key) => {
+                advice.problem.message = format!("{} has no `{key}`", failure.subject());
+                advice.help(failure.how_to_add(key));
+            }
+            ErrorKind::SecondKey(key) => {
+                advice.problem.label("expected only one");
+                advice.help(format!("indent `{key}` further if it belongs to the key above"));
+            }
+            ErrorKind::MissingValue(name) => {
+                advice.problem.label(format!("expected a map such as `{{ {name}: ... }}`"));
+                advice.help(failure.see_docs(failure.key()));
+            }
+            ErrorKind::WrongType(expected) => advice.explain_wrong_type(failure, expected),
+            ErrorKind::Invalid(message) => advice.explain_invalid(failure, message),
+        }
+        advice
+    }
+
+    /// Sets the help, and drops the repair that the previous help has suggested.
+    pub fn help(&mut self, help: impl Into<String>) {
+        self.problem.help(help);
+        self.repair = None;
+    }
+
+    fn suggest(&mut self, help: String, repair: Repair) {
+        self.problem.help(help);
+        self.repair = Some(repair);
+    }
+
+    /// Explains an unknown key or value, and suggests the known one that was probably meant.
+    fn explain_unknown(&mut self, noun: &str, name: &str, known: &[&str]) {
+        self.problem.message = format!("unknown {noun} `{name}`");
+        self.problem.label(one_of(known));
+
+        let is_key = matches!(self.problem.path.last(), Some(Step::Name(_)));
+        if is_key && let Some((key, value)) = name.split_once(':') {
+            let help = format!("write a space after the colon: `{key}: {value}`");
+            self.suggest(help, Repair::Split(key.to_string(), value.to_string()));
+        } else if let Some(meant) = meant(name, known) {
+            self.suggest(format!("did you mean `{meant}`?"), Repair::Replace(meant.to_string()));
+        } else {
+            self.help("write one of the expected names");
+        }
+    }
+
+    /// Sets the message, the label and the help for a value that is not of the `expected` type.
+    fn explain_wrong_type(&mut self, failure: &Failure<'_>, expected: &Expected) {
+        self.problem.message = failure.wrong_value();
+        let node = failure.node();
+        // A whole number that is refused where one is expected must be out of range.
+        self.problem.label(match (expected, &node.value) {
+            (Expected::Integer, Value::Scalar(Scalar::Signed(..0), _)) => {
+                "expected a whole number, zero or greater".to_string()
+            }
+            (Expected::Integer, Value::Scalar(Scalar::Unsigned(1..), _)) => {
+                "expected a smaller number".to_string()
+            }
+            _ => format!("expected {expected}"),
+        });
+
+        match (expected, node.text()) {
+            (Expected::List, Some("none" | "no" | "null" | "false")) => {
+                self.help(format!("omit `{}`", failure.key()));
+            }
+            // The value is itself an item of a list, so a list within a list is expected.
+            (Expected::List, Some(item)) if failure.is_item() => {
+                self.help(format!("put it in brackets: `[{item}]`"));
+            }
+            (Expected::List, text) => {
+                self.help("start each item with `- `");
+                // Only a scalar has a text. To find further errors, a map is read as the only item.
+                if text.is_none() {
+                    self.repair = Some(Repair::WrapInList);
+                }
+            }
+            // The label already names `true` and `false`.
+            (Expected::Bool, _) => self.help("write one of them"),
+            _ => self.suggest_value(failure),
+        }
+    }
+
+    /// Lays out the message of a type's own parser: `[HEADLINE, ]expected X[, got Y][; help: Z]`.
+    fn explain_invalid(&mut self, failure: &Failure<'_>, message: &str) {
+        let (message, help) = message.split_once("; help: ").unwrap_or((message, ""));
+        let (headline, label) =
+            message.split_at(message.find("expected ").unwrap_or(message.len()));
+
+        if headline.is_empty() {
+            self.problem.message = failure.wrong_value();
+            self.problem.label(label.rsplit_once(", got ").map_or(label, |(expected, _)| expected));
+        } else {
+            self.problem.message = headline.trim_end_matches([',', ' ']).to_string();
+            self.problem.label(label);
+        }
+
+        if help.is_empty() { self.suggest_value(failure) } else { self.help(help) }
+    }
+
+    /// Suggests a valid value, preferably the one that was meant.
+    fn suggest_value(&mut self, failure: &Failure<'_>) {
+        let valid = ValidValues::from_schema(failure.schema, failure.path);
+        let got = failure.node().text().unwrap_or_default();
+
+        if got.contains(['“', '”', '„', '‘', '’']) {
+            self.help(
+                "write straight quotes, `\"` or `'`: YAML reads all others as ordinary characters",
+            );
+        } else if let Some(value) = valid.correct(got) {
+            self.suggest(format!("write {}", failure.written(&value)), Repair::Replace(value));
+        } else if valid.is_time && got.parse::<u32>().is_ok() {
+            let help = format!("add a unit: `{got}s` for seconds, `{got}ms` for milliseconds");
+            self.suggest(help, Repair::Replace(format!("{got}s")));
+        } else {
+            self.help(valid.describe(failure));
+        }
+    }
+}
+
+/// What a schema tells about the valid values at one path.
+struct ValidValues<'s> {
+    examples: Vec<&'s str>,
+    /// The names that are valid values.
+    words: Vec<&'s str>,
+    is_time: bool,
+    is_number: bool,
+}
+
+impl<'s> ValidValues<'s> {
+    fn from_schema(schema: &'s Schema, path: &[Step]) -> ValidValues<'s> {
+        let forms = schema.at(path);
+        let examples = forms.strings("examples");
+        let mut words = [forms.strings("enum"), forms.strings("const")].concat();
+        // Several examples are the valid names of a type that also has other forms.
+        if examples.len() > 1 {
+            words.extend_from_slice(&examples);
+        }
+
+        ValidValues {
+            examples,
+            words,
+            is_time: forms.strings("format").contains(&Time::FORMAT),
+            is_number: forms.strings("type").contains(&"integer"),
+        }
+    }
+
+    /// Returns the valid value that `got` probably stands for, such as `5000` for `5k`.
+    fn correct(&self, got: &str) -> Option<String> {
+        if self.is_time {
+            return Time::with_standard_unit(got);
+        }
+
+        let unit_start = got.find(|c: char| !c.is_ascii_digit()).unwrap_or(got.len());
+        let (digits, unit) = got.split_at(unit_start);
+        if self.is_number && !digits.is_empty() && !unit.is_empty() {
+            return Some(match unit {
+                "k" | "K" => format!("{digits}000"),
+                _ => digits.to_string(),
+            });
+        }
+
+        meant(got, &self.words).map(str::to_string)
+    }
+
+    /// Returns a help text that says what a valid value looks like.
+    fn describe(&self, failure: &Failure<'_>) -> String {
+        if self.is_time {
+            "write a number and its unit, without a sign, such as `3s`".to_string()
+        } else if let Some(example) = self.examples.first() {
+            format!("for example, write {}", failure.written(example))
+        } else if self.is_number {
+            format!("write the number in digits, such as {}", failure.written("10"))
+        } else if !self.words.is_empty() {
+            "write one of them".to_string()
+        } else if matches!(failure.kind, ErrorKind::WrongType(Expected::Scalar)) {
+            "put the text in quotes".to_string()
+        } else {
+            failure.see_docs(failure.key())
+        }
+    }
+}
+
+/// Returns the name of which `word` is another spelling, a synonym or a misspelling.
+fn meant<'n>(word: &str, names: &[&'n str]) -> Option<&'n str> {
+    let normal = word.to_lowercase().replace(['_', ' '], "-");
+    let is_synonym = |name: &&str| {
+        SYNONYMS.iter().any(|(theirs, ours)| ours == name && theirs.contains(&normal.as_str()))
+    };
+
+    let names = || names.iter().copied();
+    let same = names().find(|name| name.to_lowercase().replace('_', "-") == normal);
+    same.or_else(|| names().find(is_synonym)).or_else(|| nearest(word, names()))
+}

@@ -1,0 +1,142 @@
+//! JSON Schemas. schemars derives them from the types; editors use them for completion, and our
+//! error messages for the names and examples that they suggest.
+
+use schemars::JsonSchema;
+use schemars::generate::SchemaSettings;
+use schemars::transform::RecursiveTransform;
+use serde_json::{Value as Json, json};
+
+use super::Step;
+
+/// The JSON Schema of a document, in draft 7, which editors support best.
+pub struct Schema(pub Json);
+
+impl Schema {
+    /// Generates the schema of a type.
+    pub fn generate<T: JsonSchema>() -> Schema {
+        let settings =
+            SchemaSettings::draft07().with_transform(RecursiveTransform(accept_any_scalar));
+        Schema(settings.into_generator().into_root_schema_for::<T>().to_value())
+    }
+
+    /// Returns the forms that the value at `path` may have.
+    pub fn at(&self, path: &[Step]) -> Forms<'_> {
+        let mut forms = Vec::new();
+        let Some((step, parent)) = path.split_last() else {
+            self.flatten(&self.0, &mut forms);
+            return Forms(forms);
+        };
+
+        for form in self.at(parent).0 {
+            let child = match step {
+                Step::Index(_) => &form["items"],
+                Step::Key(key) | Step::Name(key) => {
+                    form["properties"].get(key).unwrap_or(&form["additionalProperties"])
+                }
+            };
+            self.flatten(child, &mut forms);
+        }
+        Forms(forms)
+    }
+
+    /// Collects `schema` and all that it refers to or offers as alternatives.
+    fn flatten<'s>(&'s self, schema: &'s Json, forms: &mut Vec<&'s Json>) {
+        if schema.is_object() {
+            forms.push(schema);
+        }
+
+        for keyword in ["anyOf", "oneOf", "allOf"] {
+            for nested in schema[keyword].as_array().into_iter().flatten() {
+                self.flatten(nested, forms);
+            }
+        }
+
+        // A reference is `#` followed by a JSON pointer.
+        if let Some(reference) = schema["$ref"].as_str()
+            && let Some(referred) = self.0.pointer(&reference[1..])
+        {
+            self.flatten(referred, forms);
+        }
+    }
+}
+
+/// The alternative schemas of one value.
+pub struct Forms<'s>(Vec<&'s Json>);
+
+impl<'s> Forms<'s> {
+    /// Returns whether the schema has no value at this path.
+    pub fn is_unknown(&self) -> bool {
+        self.0.is_empty()
+    }
+
+    /// Returns the keys that the value may have as a map.
+    pub fn keys(&self) -> Vec<&'s str> {
+        let properties = self.0.iter().filter_map(|form| form["properties"].as_object());
+        properties.flat_map(|keys| keys.keys().map(String::as_str)).collect()
+    }
+
+    /// Returns the strings under a keyword such as `enum`, `examples` or `type`.
+    pub fn strings(&self, keyword: &str) -> Vec<&'s str> {
+        let values = self.0.iter().flat_map(|form| match &form[keyword] {
+            Json::Array(values) => values.as_slice(),
+            value => std::slice::from_ref(value),
+        });
+        values.filter_map(Json::as_str).collect()
+    }
+}
+
+/// Implements `Serialize` and `Deserialize` through `Display` and `FromStr`, and `JsonSchema` with
+/// the given keywords. Error messages suggest the first of the `examples`.
+#[macro_export]
+macro_rules! as_text {
+    ($type:ty, $schema:tt) => {
+        impl serde::Serialize for $type {
+            fn serialize<S: serde::Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+                serializer.collect_str(self)
+            }
+        }
+
+        impl<'de> serde::Deserialize<'de> for $type {
+            fn deserialize<D: serde::Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
+                let text = <String as serde::Deserialize>::deserialize(deserializer)?;
+                text.parse().map_err(serde::de::Error::custom)
+            }
+        }
+
+        impl schemars::JsonSchema for $type {
+            fn schema_name() -> std::borrow::Cow<'static, str> {
+                stringify!($type).into()
+            }
+
+            fn json_schema(_: &mut schemars::SchemaGenerator) -> schemars::Schema {
+                schemars::json_schema!($schema)
+            }
+        }
+    };
+}
+
+/// The schema of a field that accepts either of two types, for `#[schemars(with = "...")]`.
+#[derive(JsonSchema)]
+#[schemars(untagged, inline, description = "")]
+#[expect(missing_docs, reason = "only its schema is used")]
+pub enum Either<A, B> {
+    First(A),
+    Second(B),
+}
+
+/// Lets a free-form string also be a number or a boolean, which the reader takes verbatim.
+fn accept_any_scalar(schema: &mut schemars::Schema) {
+    let is_free =
+        ["enum", "const", "pattern", "format"].iter().all(|key| schema.get(*key).is_none());
+    if !is_free {
+        return;
+    }
+
+    match schema.get_mut("type") {
+        Some(Json::Array(types)) if *types == ["string", "null"] => {
+            types.extend([json!("number"), json!("boolean")]);
+        }
+        Some(single) if single == "string" => *single = json!(["string", "number", "boolean"]),
+        _ => {}
+    }
+}

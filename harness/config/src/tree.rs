@@ -1,0 +1,237 @@
+//! A YAML document as a tree in which every key and value has its position.
+//!
+//! The tree can be edited. After an error the reader repairs or removes the bad value and reads the
+//! tree again, and so finds all errors of a file in one pass.
+
+use saphyr_parser::Span;
+use serde_json::Value as Json;
+
+use super::{Step, yaml};
+
+/// A value of a document.
+#[derive(Clone, Debug, Default)]
+pub struct Node {
+    /// The node's contents.
+    pub value: Value,
+    /// The text to underline in an error.
+    pub(super) span: Span,
+    /// The keys that were removed from this map because their values were invalid.
+    pub removed_keys: Vec<String>,
+    /// Whether anything was removed from this value, at any depth.
+    pub is_partial: bool,
+    /// Whether [`Node::indent`] has built this map.
+    is_indented: bool,
+}
+
+/// The content of a [`Node`].
+#[derive(Clone, Debug)]
+pub enum Value {
+    /// A scalar and its source text, which a string field takes verbatim: `1.10` is not `1.1`.
+    Scalar(Scalar, String),
+    List(Vec<Node>),
+    Map(Vec<Entry>),
+}
+
+/// The YAML type of a scalar.
+#[derive(Clone, Copy, Debug, PartialEq)]
+pub enum Scalar {
+    Null,
+    Bool(bool),
+    Unsigned(u64),
+    Signed(i64),
+    Float(f64),
+    String,
+}
+
+/// A key of a map and its value.
+#[derive(Clone, Debug)]
+pub struct Entry {
+    pub key: String,
+    pub(super) key_span: Span,
+    pub value: Node,
+}
+
+/// A correction of an error whose intent is clear.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Repair {
+    /// Replaces the key or the scalar.
+    Replace(String),
+    /// Replaces the key and its value, such as `at:2s` with `at: 2s`.
+    Split(String, String),
+    /// Makes the value the only item of a list.
+    WrapInList,
+}
+
+impl Default for Value {
+    fn default() -> Value {
+        Value::Scalar(Scalar::Null, String::new())
+    }
+}
+
+impl Entry {
+    fn from_json((key, value): (&String, &Json)) -> Entry {
+        Entry { key: key.clone(), key_span: Span::default(), value: Node::from(value) }
+    }
+}
+
+impl From<&Json> for Node {
+    fn from(json: &Json) -> Node {
+        let value = match json {
+            Json::String(text) => Value::Scalar(Scalar::String, text.clone()),
+            Json::Array(items) => Value::List(items.iter().map(Node::from).collect()),
+            Json::Object(entries) => Value::Map(entries.iter().map(Entry::from_json).collect()),
+            scalar => yaml::plain(&scalar.to_string()),
+        };
+        Node::new(value, Span::default())
+    }
+}
+
+impl Node {
+    pub(super) fn new(value: Value, span: Span) -> Node {
+        Node { value, span, ..Node::default() }
+    }
+
+    /// Returns the source text of a scalar; it is empty if the key has no value.
+    pub fn text(&self) -> Option<&str> {
+        match &self.value {
+            Value::Scalar(_, text) => Some(text),
+            _ => None,
+        }
+    }
+
+    /// Returns the entries of a map, and none for other values.
+    pub fn entries(&self) -> &[Entry] {
+        match &self.value {
+            Value::Map(entries) => entries,
+            _ => &[],
+        }
+    }
+
+    /// Finds a key or its old spelling, so that an error about `at-most` also points at `at_most`.
+    fn entry(&self, key: &str) -> Option<&Entry> {
+        let find = |key: &str| self.entries().iter().find(|entry| entry.key == key);
+        find(key).or_else(|| find(&key.replace('-', "_")))
+    }
+
+    /// Returns the value of a key.
+    pub fn get(&self, key: &str) -> Option<&Node> {
+        self.entry(key).map(|entry| &entry.value)
+    }
+
+    /// Returns the value at `path`, or the last one on the way that exists.
+    pub fn follow(&self, path: &[Step]) -> &Node {
+        let child = match (&self.value, path.first()) {
+            (Value::List(items), Some(Step::Index(index))) => items.get(*index),
+            (_, Some(Step::Key(key) | Step::Name(key))) => self.get(key),
+            _ => None,
+        };
+        child.map_or(self, |child| child.follow(&path[1..]))
+    }
+
+    /// Returns the position of the key or value at `path`.
+    pub(super) fn span_of(&self, path: &[Step]) -> Span {
+        let key = match path {
+            [parent @ .., Step::Name(key)] => self.follow(parent).entry(key),
+            _ => None,
+        };
+        key.map_or(self.follow(path).span, |entry| entry.key_span)
+    }
+
+    /// Returns the parts of `value` that this tree mentions, and so drops the fields that only have
+    /// their default. `value` must have been read from this tree.
+    pub fn written_in(&self, value: &Json) -> Json {
+        match &self.value {
+            Value::Scalar(Scalar::Null, _) => Json::Null,
+            // The short form of a map.
+            Value::Scalar(_, text) if value.is_object() => Json::from(text.as_str()),
+            Value::Map(entries) => {
+                let part =
+                    |entry: &Entry| (entry.key.clone(), entry.value.written_in(&value[&entry.key]));
+                Json::Object(entries.iter().map(part).collect())
+            }
+            _ => value.clone(),
+        }
+    }
+
+    fn follow_mut(&mut self, path: &[Step]) -> Option<&mut Node> {
+        let Some((step, rest)) = path.split_first() else { return Some(self) };
+        let child = match (&mut self.value, step) {
+            (Value::List(items), Step::Index(index)) => items.get_mut(*index),
+            (Value::Map(entries), Step::Key(key) | Step::Name(key)) => {
+                entries.iter_mut().find(|entry| entry.key == *key).map(|entry| &mut entry.value)
+            }
+            _ => None,
+        };
+        child?.follow_mut(rest)
+    }
+
+    /// Applies a repair to the key or value at `path`.
+    pub(super) fn repair(&mut self, path: &[Step], repair: Repair) {
+        let Some(node) = self.follow_mut(path) else { return };
+        match (repair, path.last()) {
+            (Repair::Replace(key), Some(Step::Name(_))) => self.rename_key(path, key),
+            (Repair::Replace(value), _) => node.value = yaml::plain(&value),
+            (Repair::Split(key, value), _) => {
+                node.value = yaml::plain(&value);
+                self.rename_key(path, key);
+            }
+            (Repair::WrapInList, _) => node.value = Value::List(vec![node.clone()]),
+        }
+    }
+
+    /// Replaces the key at `path`. Does nothing if the path leads to a value.
+    fn rename_key(&mut self, path: &[Step], new_key: String) {
+        if let [parent @ .., Step::Name(key)] = path
+            && let Some(Node { value: Value::Map(entries), .. }) = self.follow_mut(parent)
+            && let Some(entry) = entries.iter_mut().find(|entry| entry.key == *key)
+        {
+            entry.key = new_key;
+        }
+    }
+
+    /// Removes the item or entry at `path`, and marks all its ancestors as partial.
+    pub(super) fn remove(&mut self, path: &[Step]) {
+        self.is_partial = true;
+        match (&mut self.value, path) {
+            (Value::List(items), [Step::Index(index)]) if *index < items.len() => {
+                items.remove(*index);
+            }
+            (Value::Map(entries), [step @ (Step::Key(key) | Step::Name(key))]) => {
+                entries.retain(|entry| entry.key != *key);
+                if matches!(step, Step::Key(_)) {
+                    self.removed_keys.push(key.clone());
+                }
+            }
+            (_, [_, rest @ ..]) if !rest.is_empty() => {
+                if let Some(child) = self.follow_mut(&path[..1]) {
+                    child.remove(rest);
+                }
+            }
+            _ => {}
+        }
+    }
+
+    /// Moves the entry that follows `parent` in the map at `path` into the value of `parent`, as if
+    /// it were indented further. Does so only if `parent` was written without a value and the entry
+    /// is directly below it. Returns whether the entry was moved.
+    pub(super) fn indent(&mut self, path: &[Step], parent: usize) -> bool {
+        let Some(Node { value: Value::Map(entries), .. }) = self.follow_mut(path) else {
+            return false;
+        };
+
+        let Some([upper, lower]) = entries.get(parent..parent + 2) else { return false };
+        let is_open = upper.value.text() == Some("") || upper.value.is_indented;
+        if !is_open || upper.key_span.start.col() != lower.key_span.start.col() {
+            return false;
+        }
+
+        let lower = entries.remove(parent + 1);
+        let upper = &mut entries[parent].value;
+        upper.is_indented = true;
+        match &mut upper.value {
+            Value::Map(entries) => entries.push(lower),
+            value => *value = Value::Map(vec![lower]),
+        }
+        true
+    }
+}

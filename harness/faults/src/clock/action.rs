@@ -1,0 +1,112 @@
+//! The action of all clock faults: it sets a skew, and waits until each victim's server has read a wrong clock.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use async_trait::async_trait;
+use splitbrain_config::units::Time;
+use splitbrain_history::operation::NodeId;
+use splitbrain_testbed::NodeChange;
+use splitbrain_tracer::{ClockKind, Skew};
+
+use crate::{Action, ActivePeriod, Evidence, FaultContext, Feature, Needs, Resource};
+
+/// The time between two checks of a victim. Its server may be down at the end of the fault.
+const CHECK_INTERVAL: Duration = Duration::from_millis(250);
+
+/// Returns the needs of a fault with this skew.
+pub(super) fn needs(skew: Skew) -> Needs {
+    Needs { skew, holds: Resource::Clock, ..Needs::from_features(&[Feature::FalseClocks]) }
+}
+
+pub(super) struct SkewAction {
+    skew: Skew,
+    /// The wrong clocks that each victim has read.
+    read: BTreeMap<NodeId, Vec<ClockKind>>,
+    /// A source from which each victim has read the real time instead.
+    unshifted: BTreeMap<NodeId, String>,
+}
+
+impl SkewAction {
+    pub(super) fn new(skew: Skew) -> SkewAction {
+        SkewAction { skew, read: BTreeMap::new(), unshifted: BTreeMap::new() }
+    }
+
+    /// Records which of the wrong clocks each victim has read by now.
+    async fn check(&mut self, ctx: &FaultContext<'_>) -> anyhow::Result<()> {
+        let wrong: Vec<ClockKind> =
+            ClockKind::ALL.into_iter().filter(|clock| self.skew.affects(*clock)).collect();
+
+        for node in ctx.victims {
+            let read = self.read.entry(*node).or_default();
+            let seen = ctx.clocks_read(*node).await?;
+            let is_read = |clock: &ClockKind| {
+                read.contains(clock) || (seen.skew == self.skew && seen.clocks.contains(clock))
+            };
+            *read = wrong.iter().copied().filter(is_read).collect();
+            self.unshifted.extend(seen.unshifted.map(|source| (*node, source)));
+        }
+        Ok(())
+    }
+
+    fn evidence_for(&self, node: NodeId) -> Evidence {
+        if let Some(source) = self.unshifted.get(&node) {
+            return Err(format!(
+                "{node} read the real time from {source}, which clock faults cannot shift"
+            ));
+        }
+
+        let clocks = match self.read.get(&node).map(Vec::as_slice) {
+            None | Some([]) => {
+                return Err(format!("{node}'s server never read a skewed clock"));
+            }
+            Some([clock]) => format!("its {clock} clock"),
+            Some(_) => "both clocks".to_string(),
+        };
+        Ok(format!("{node} read {clocks} {}", describe(self.skew)))
+    }
+}
+
+#[async_trait]
+impl Action for SkewAction {
+    async fn inject(&mut self, ctx: &FaultContext<'_>) -> anyhow::Result<()> {
+        ctx.change_victims(NodeChange::Clocks(self.skew)).await
+    }
+
+    async fn sustain(
+        &mut self,
+        ctx: &FaultContext<'_>,
+        period: &mut ActivePeriod,
+    ) -> anyhow::Result<()> {
+        while period.continues_after(CHECK_INTERVAL).await {
+            self.check(ctx).await?;
+        }
+        self.check(ctx).await
+    }
+
+    async fn heal(&mut self, ctx: &FaultContext<'_>) -> anyhow::Result<()> {
+        ctx.change_victims(NodeChange::Clocks(Skew::None)).await
+    }
+
+    async fn evidence(&self, ctx: &FaultContext<'_>) -> Evidence {
+        let mut lines = Vec::new();
+        for &node in ctx.victims {
+            lines.push(self.evidence_for(node)?);
+        }
+        Ok(lines.join(", "))
+    }
+}
+
+fn describe(skew: Skew) -> String {
+    let time = |millis: u128| Time::from_millis(millis as u32);
+    match skew {
+        Skew::None => "without an error".to_string(),
+        Skew::WallOffset(millis @ 0..) => format!("{} ahead", time(millis.unsigned_abs().into())),
+        Skew::WallOffset(millis) => format!("{} behind", time(millis.unsigned_abs().into())),
+        Skew::SteadyJump(by) => format!("{} ahead", time(by.as_millis())),
+        Skew::Rate(percent) | Skew::WallRate(percent) => {
+            format!("at {percent} % of normal speed")
+        }
+        Skew::Strobe { by, .. } => format!("in a strobe of {}", time(by.as_millis())),
+    }
+}

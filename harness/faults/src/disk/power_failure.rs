@@ -1,0 +1,51 @@
+//! The `power-failure` fault: a power failure, which loses all unsynced data.
+
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+use splitbrain_config::units::Time;
+use splitbrain_history::seed::Stream;
+use splitbrain_record::OnData;
+
+use crate::support::power_cut::{self, PowerCutAction};
+use crate::{ClusterView, Fault, Feature, Needs, Problem, ResolvedFault, Resource, Selector, Skip};
+
+/// Cuts the power of nodes, so that they lose all unsynced data.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub struct PowerFailure {
+    /// The nodes that lose power.
+    pub node: Selector,
+    /// How long they stay down, at most 10s.
+    #[serde(default = "power_cut::default_down")]
+    pub down: Time,
+}
+
+impl Fault for PowerFailure {
+    fn examples() -> Vec<Self> {
+        let down = power_cut::default_down();
+        [Selector::Leader, Selector::Follower, Selector::All]
+            .map(|node| PowerFailure { node, down })
+            .into()
+    }
+
+    fn needs(&self) -> Needs {
+        Needs {
+            data: Some(OnData::UnsyncedLost),
+            holds: Resource::ProcessesAndDisk,
+            kills: true,
+            ..Needs::from_features(&[Feature::FileLayer])
+        }
+    }
+
+    fn describe(&self) -> String {
+        power_cut::describe(&self.node, self.down)
+    }
+
+    fn validate(&self, _nodes: u16) -> Vec<Problem> {
+        power_cut::problems(self.down)
+    }
+
+    fn resolve(&self, view: &ClusterView, rng: &mut Stream) -> Result<ResolvedFault, Skip> {
+        Ok(ResolvedFault::new(self.node.pick(view, rng)?, PowerCutAction::new(self.down, None)))
+    }
+}

@@ -1,0 +1,793 @@
+//! Executes the faults of a plan: waits for their time or condition, injects them, heals them, and
+//! records their evidence.
+//!
+//! Each fault has its own task, so that no heal waits for another fault. Faults planned for the
+//! same time start in plan order. With `in_order`, as in a replay, a fault also waits until all
+//! earlier faults have started or were skipped. When the load ends, pending faults are skipped and
+//! active faults are healed at once.
+
+mod start;
+#[cfg(test)]
+mod tests;
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+use std::time::Duration;
+
+use anyhow::Context as _;
+use futures_util::future::join_all;
+use splitbrain_history::Micros;
+use splitbrain_history::operation::NodeId;
+use splitbrain_history::seed::Stream;
+use splitbrain_record::{
+    Effect, Event, FaultId, FaultRecord, FaultStep, OnData, OnLinks, TargetFailure,
+};
+use splitbrain_targets::GroupId;
+use splitbrain_testbed::Testbed;
+use splitbrain_testbed::clock::{Clock, micros};
+use splitbrain_testbed::events::EventLog;
+use splitbrain_testbed::status::ClusterStatus;
+use tokio::sync::watch;
+use tokio::task::JoinSet;
+use tokio::time::Instant;
+
+use super::acknowledgements::{Acknowledgements, HeldClient};
+use super::reservations::{Reservation, Reservations};
+use super::trigger::Awaited;
+use super::wait::{Blocked, Scope, Wait, WriteCounts};
+use super::{
+    Action, ActivePeriod, ClusterView, Evidence, FaultContext, GroupView, ResolvedFault, Resource,
+    Selector, catch_up,
+};
+use crate::schedule::{End, FaultPlan, FollowRule, PlannedFault, Start};
+
+/// Starts the faults of a run.
+#[derive(Clone)]
+pub struct Injector {
+    /// The cluster.
+    pub testbed: Arc<dyn Testbed>,
+    /// The latest status of all nodes.
+    pub status: watch::Receiver<ClusterStatus>,
+    /// Returns the number of writes acknowledged so far by one node, or by all for `None`.
+    pub acknowledged: Arc<dyn Fn(Option<NodeId>) -> u64 + Send + Sync>,
+    /// Holds the client of a write that triggers a fault.
+    pub acknowledgements: Arc<Acknowledgements>,
+    /// The event log, which receives every step of every fault.
+    pub events: Arc<EventLog>,
+    /// The clock of the run.
+    pub clock: Clock,
+    /// If `testbed` is a service, the injector for the whole run.
+    pub parent: Option<Arc<Injector>>,
+}
+
+/// A handle to the running fault tasks.
+pub struct Injection {
+    tasks: JoinSet<(FaultRecord, anyhow::Result<()>)>,
+    /// Set to true when the load has ended, so that all faults are healed or skipped.
+    over: watch::Sender<bool>,
+    shared: Arc<SharedState>,
+    /// The records that [`Injection::heal_all`] has collected and not yet returned.
+    records: Vec<FaultRecord>,
+    /// The first error of the tasks that it has collected.
+    error: Option<anyhow::Error>,
+}
+
+impl Injector {
+    /// Returns the injector for the whole run.
+    pub(super) fn root(&self) -> &Injector {
+        self.parent.as_deref().unwrap_or(self)
+    }
+
+    /// Returns the injector for the service with this name, or for the whole run if there is no such service.
+    fn within(&self, name: &str) -> Injector {
+        let root = self.root().clone();
+        match root.testbed.service(name) {
+            Some((testbed, status)) => {
+                Injector { testbed, status, parent: Some(Arc::new(root.clone())), ..root }
+            }
+            None => root,
+        }
+    }
+
+    /// Returns the injector for the cluster in which an event happens: the one that it names, or else ours.
+    pub(super) fn observing(&self, awaited: &Awaited) -> Injector {
+        match &awaited.node {
+            None | Some(Selector::Source) => self.clone(),
+            Some(node) => self.within(node.name().unwrap_or_default()),
+        }
+    }
+
+    /// Returns the processes that each name stands for. A service has names for its own processes too.
+    pub(super) fn names(&self) -> BTreeMap<String, Vec<NodeId>> {
+        let mut names = self.root().testbed.named_processes();
+        for (name, processes) in self.testbed.named_processes() {
+            names.entry(name).or_insert(processes);
+        }
+        names
+    }
+
+    /// Starts executing `plan`. Its times count from now.
+    pub fn start(self, plan: &FaultPlan) -> Injection {
+        let shared = Arc::new(SharedState {
+            began: self.clock.now(),
+            reservations: Arc::default(),
+            in_order: plan.in_order,
+            regions: plan.regions.clone(),
+            faults: plan.faults.iter().map(|planned| (planned.id, planned.clone())).collect(),
+            failed: watch::Sender::new(false),
+            injector: self,
+        });
+
+        let mut injection = Injection {
+            tasks: JoinSet::new(),
+            over: watch::Sender::new(false),
+            shared,
+            records: Vec::new(),
+            error: None,
+        };
+        let mut previous = None;
+        for fault in plan.faults.iter().cloned() {
+            let mut turn = Turn::default();
+            // Faults with a fixed time start in the order of the plan: each waits until the previous one
+            // has `passed` the turn on. A fault with a condition does not, as that may never hold.
+            if matches!(fault.start, Start::At(_)) {
+                turn.previous = previous.replace(turn.passed.subscribe());
+            }
+            let rng = plan.rng(fault.id);
+            injection.spawn(fault, rng, turn);
+        }
+        injection
+    }
+}
+
+impl Injection {
+    /// Starts a fault that is not in the plan. No trigger can refer to it.
+    pub fn add(&mut self, fault: PlannedFault, rng: Stream) {
+        self.spawn(fault, rng, Turn::default());
+    }
+
+    fn spawn(&mut self, fault: PlannedFault, rng: Stream, turn: Turn) {
+        // A fault on a service sees that service's nodes and roles.
+        let shared = match fault.named() {
+            Some(name) => {
+                let injector = self.shared.injector.within(&name);
+                Arc::new(SharedState { injector, ..SharedState::clone(&self.shared) })
+            }
+            None => self.shared.clone(),
+        };
+
+        let task = FaultTask {
+            shared,
+            over: self.over.subscribe(),
+            fault,
+            rng,
+            group: None,
+            source: None,
+            client: None,
+            before: ClusterStatus::default(),
+            turn,
+        };
+        self.tasks.spawn(task.run());
+    }
+
+    /// Returns a future that ends when every fault is healed, skipped or has failed.
+    pub fn ended(&self) -> impl Future<Output = ()> + use<> {
+        // Only the tasks have receivers.
+        let over = self.over.clone();
+        async move { over.closed().await }
+    }
+
+    /// Returns a future that ends when the target fails, as when a node does not come back.
+    pub fn failed(&self) -> impl Future<Output = ()> + use<> {
+        let failed = self.shared.failed.clone();
+        async move { _ = failed.subscribe().wait_for(|failed| *failed).await }
+    }
+
+    /// Heals all active faults, and returns a record for every fault that no earlier call has returned.
+    /// Failures of the target are part of the records. Further faults can be added afterwards.
+    ///
+    /// The second value is an error if the environment prevented an injection or a heal.
+    ///
+    /// If the future is dropped, the heals go on, and the next call returns their records.
+    pub async fn heal_all(&mut self) -> (Vec<FaultRecord>, anyhow::Result<()>) {
+        self.over.send_replace(true);
+        while let Some(joined) = self.tasks.join_next().await {
+            let result = match joined {
+                Ok((record, result)) => {
+                    self.records.push(record);
+                    result
+                }
+                Err(panicked) => Err(panicked.into()),
+            };
+            if let Err(error) = result {
+                self.error.get_or_insert(error);
+            }
+        }
+        self.over.send_replace(false);
+
+        let mut records = std::mem::take(&mut self.records);
+        records.sort_by_key(|record| record.id);
+        (records, self.error.take().map_or(Ok(()), Err))
+    }
+}
+
+/// State shared by the fault tasks of a run.
+#[derive(Clone)]
+struct SharedState {
+    injector: Injector,
+    /// The time from which the times of the plan count.
+    began: Micros,
+    reservations: Arc<Reservations>,
+    in_order: bool,
+    regions: BTreeMap<String, Vec<NodeId>>,
+    faults: BTreeMap<FaultId, PlannedFault>,
+    /// Whether the target has failed during an injection or a heal.
+    failed: watch::Sender<bool>,
+}
+
+impl SharedState {
+    /// Returns the latest state of the cluster, from which a fault chooses its victims. `leader` and
+    /// `followers` are those of `group`, and empty without one. The caller fills in `faulted`, the nodes
+    /// under other faults, and `source`, the node at which the fault's trigger fired.
+    fn view(&self, group: Option<GroupId>) -> ClusterView {
+        let status = self.injector.status.borrow();
+        let nodes: Vec<NodeId> = status.nodes().collect();
+
+        let leader = group.and_then(|group| status.leader(group));
+        let has_replica = |node| group.is_some_and(|group| status.replica(node, group).is_some());
+        let is_follower = |node: &NodeId| Some(*node) != leader && has_replica(*node);
+        let followers = nodes.iter().copied().filter(is_follower).collect();
+
+        let mut groups = BTreeMap::new();
+        for (id, members) in status.members() {
+            groups.insert(id, GroupView { members, leader: status.leader(id) });
+        }
+
+        ClusterView {
+            nodes,
+            leaders: self.injector.testbed.leaders(),
+            groups,
+            group,
+            leader,
+            followers,
+            services: self.injector.testbed.services(),
+            spares: self.injector.testbed.spares(),
+            neighbors: self.injector.testbed.neighbors(),
+            names: self.injector.names(),
+            faulted: BTreeSet::new(),
+            regions: self.regions.clone(),
+            source: None,
+        }
+    }
+
+    /// Converts a time of the plan to an instant.
+    fn instant_at(&self, time: Duration) -> Instant {
+        let since_run_began = Micros(self.began.0 + micros(time).0);
+        self.injector.clock.instant(since_run_began).into()
+    }
+
+    /// Returns the nodes to which `processes` belong.
+    fn nodes_of(&self, processes: &[NodeId]) -> BTreeSet<NodeId> {
+        processes.iter().map(|process| self.injector.testbed.parent(*process)).collect()
+    }
+}
+
+/// The task that executes one fault.
+struct FaultTask {
+    shared: Arc<SharedState>,
+    /// Becomes true when the load has ended.
+    over: watch::Receiver<bool>,
+    fault: PlannedFault,
+    rng: Stream,
+    /// The group in which the victims are chosen by their role, once it is known.
+    group: Option<GroupId>,
+    /// The node at which the event happened that triggered the fault.
+    source: Option<NodeId>,
+    /// The client whose write triggered the fault. It waits until the fault is active.
+    client: Option<HeldClient>,
+    /// The status of the nodes just before the injection.
+    before: ClusterStatus,
+    turn: Turn,
+}
+
+/// The place of a fault in the order in which faults start. By default it waits for no other fault.
+#[derive(Default)]
+struct Turn {
+    /// Becomes true, or is closed, when the previous fault of the plan allows this one to start.
+    previous: Option<watch::Receiver<bool>>,
+    /// Whether the next fault of the plan may start.
+    passed: watch::Sender<bool>,
+}
+
+impl Turn {
+    /// Allows the next fault of the plan to start.
+    fn pass(&self) {
+        self.passed.send_replace(true);
+    }
+}
+
+/// The time at which a fault became active, and the writes acknowledged until then.
+struct Activation {
+    instant: Instant,
+    baseline: WriteCounts,
+}
+
+/// The reason why an active period ended.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum EndReason {
+    /// It is time to heal, or the action has finished.
+    Over,
+    /// The fault follows the leader, and the leader has changed.
+    LeaderChanged,
+}
+
+/// The reason why a fault was skipped.
+struct SkipReason(String);
+
+impl FaultTask {
+    /// Takes the fault from its wait to its heal. The result is an error only if the environment failed.
+    async fn run(mut self) -> (FaultRecord, anyhow::Result<()>) {
+        let mut record = self.initial_record();
+        let fault = match self.wait_and_resolve(&mut record).await {
+            Ok(fault) => fault,
+            Err(SkipReason(reason)) => {
+                self.report(FaultStep::Skipped { reason: reason.clone() });
+                record.effect = Effect::Skipped(reason);
+                return (record, Ok(()));
+            }
+        };
+
+        let testbed = self.shared.injector.root().testbed.clone();
+        testbed.begin_fault();
+        let executed = self.execute_with_timeout(fault, &mut record).await;
+        testbed.end_fault(Duration::from_micros(record.backoff.map_or(0, |backoff| backoff.0)));
+        if record.healed.is_none() {
+            self.shared.reservations.abandon(record.id);
+        }
+
+        let result = executed.or_else(|error| self.record_target_failure(error, &mut record));
+        (record, result)
+    }
+
+    /// Executes the fault, but gives up if it is not healed in time after the end of the load.
+    async fn execute_with_timeout(
+        &mut self,
+        fault: ResolvedFault,
+        record: &mut FaultRecord,
+    ) -> anyhow::Result<()> {
+        let mut over = self.over.clone();
+        let timeout = self.shared.injector.testbed.timeouts().heal();
+        let too_late = async {
+            over.wait_for(|over| *over).await.ok();
+            tokio::time::sleep(timeout).await;
+        };
+
+        tokio::select! {
+            result = self.execute(fault, record) => result,
+            () = too_late => Err(anyhow::anyhow!(
+                "fault {} ({}) could not be healed within {} s",
+                record.id.0,
+                record.kind,
+                timeout.as_secs()
+            )),
+        }
+    }
+
+    /// Records `error` if it is a failure of the target. Returns any other error, with the fault's name.
+    fn record_target_failure(
+        &self,
+        error: anyhow::Error,
+        record: &mut FaultRecord,
+    ) -> anyhow::Result<()> {
+        let name = || format!("fault {} ({})", record.id.0, record.kind);
+        let failure: TargetFailure = error.downcast().with_context(name)?;
+
+        self.note(format!("hit an error: {failure}"));
+        self.shared.failed.send_replace(true);
+        record.failure = Some(failure);
+        record.failed = Some(self.shared.injector.clock.now());
+        Ok(())
+    }
+
+    /// Returns the record of the fault with everything that the plan says about it.
+    fn initial_record(&self) -> FaultRecord {
+        let PlannedFault { id, fault, start, .. } = &self.fault;
+        let Injector { testbed, status, .. } = &self.shared.injector;
+        let task = fault.needs().task.and_then(|name| testbed.task(&name));
+        let is_sharded = status.borrow().owners().is_some();
+        let moves_keys = is_sharded && task.is_some_and(|task| !task.keeps_owners);
+
+        FaultRecord {
+            description: self.fault.describe(),
+            form: fault.form().unwrap_or_default().to_string(),
+            classes: fault.needs().classes().iter().copied().collect(),
+            on_links: fault.needs().links.unwrap_or_default(),
+            from_mix: self.fault.drawn,
+            on_data: if moves_keys { Some(OnData::Moved) } else { fault.needs().data },
+            may_restart: fault.needs().resource().includes_processes(),
+            needs_client_evidence: fault.needs().client_evidence,
+            planned: match start {
+                Start::At(at) => Some(micros(at.duration())),
+                Start::When { .. } => None,
+            },
+            ..FaultRecord::pending(*id, fault.kind())
+        }
+    }
+
+    /// Injects the fault, heals it, and records its evidence. A fault that follows the leader repeats
+    /// this for each new leader.
+    async fn execute(
+        &mut self,
+        mut fault: ResolvedFault,
+        record: &mut FaultRecord,
+    ) -> anyhow::Result<()> {
+        let shared = self.shared.clone();
+        let testbed = &*shared.injector.testbed;
+        let mut activation = self.begin_injection(&fault, record);
+
+        let mut effects = Vec::new();
+        let mut injections = Vec::new();
+        loop {
+            let ended = self.inject_and_hold(&mut fault, record, &mut activation).await;
+            // After a change of leader the fault only moves on, so this heal is not recorded as its end.
+            let has_leader_changed = matches!(ended, Ok(EndReason::LeaderChanged));
+            if !has_leader_changed {
+                self.begin_heal(record);
+            }
+
+            // Heal after an error too: the fault may be partly active on nodes that outlive the
+            // run.
+            let (action, ctx) = fault.on(testbed);
+            let healed = action.heal(&ctx).await;
+
+            // After an error of the environment, that error takes the place of the evidence.
+            if let Err(error) = &ended
+                && !error.is::<TargetFailure>()
+            {
+                self.finish_record(record, vec![Err(first_line(error))], healed).ok();
+                return ended.map(drop);
+            }
+
+            let evidence = action.evidence(&ctx).await;
+            // If this fault paused its victims, others may have killed some. The evidence then says so.
+            let kills = ctx.reservation.map(Reservation::kills).unwrap_or_default();
+            effects.push(evidence.map(|seen| with_kills(seen, &kills)));
+            record.killed_by.extend(kills);
+            injections.push(fault);
+
+            if !has_leader_changed || healed.is_err() {
+                // This was the last injection. A failure of the store is returned only after the evidence
+                // is recorded.
+                self.finish_record(record, effects, healed)?;
+                ended?;
+                break;
+            }
+
+            let Some(next) = self.follow_leader(record).await else {
+                // There is no new victim, so the heal above was the final one after all.
+                self.begin_heal(record);
+                self.finish_record(record, effects, Ok(()))?;
+                break;
+            };
+            fault = next;
+        }
+
+        self.check_evidence(injections, record).await;
+        Ok(())
+    }
+
+    /// Records that the injection begins, and allows the next fault of the plan to start.
+    fn begin_injection(&mut self, fault: &ResolvedFault, record: &mut FaultRecord) -> Activation {
+        self.record_victims(fault, record);
+        let injector = &self.shared.injector;
+        self.before = injector.status.borrow().clone();
+        let baseline = WriteCounts::read(injector, &self.shared.nodes_of(&fault.victims));
+
+        record.requested = Some(injector.clock.now());
+        // This stays in the record only if the task is given up before it has evidence.
+        record.effect = Effect::None("the run ended before it was healed".to_string());
+        self.report(FaultStep::Requested {
+            victims: record.victims.clone(),
+            links: record.links.clone(),
+        });
+
+        self.turn.pass();
+        Activation { instant: Instant::now(), baseline }
+    }
+
+    /// Frees the old victims, and resolves the fault again for the new leader. Returns `None` if no new
+    /// victims can be reserved.
+    async fn follow_leader(&mut self, record: &mut FaultRecord) -> Option<ResolvedFault> {
+        self.shared.reservations.release(record.id);
+        let fault = match self.resolve().await {
+            Ok(fault) => fault,
+            Err(SkipReason(reason)) => {
+                self.note(format!("no longer follows any node: {reason}"));
+                return None;
+            }
+        };
+
+        self.record_victims(&fault, record);
+        let victims: Vec<String> = fault.victims.iter().map(NodeId::to_string).collect();
+        self.note(format!("follows the leader, now {}", victims.join(" ")));
+        Some(fault)
+    }
+
+    /// Frees the nodes of a healed fault. If it has destroyed data, the cluster lacks a copy until the
+    /// victims have caught up, so the fault holds its nodes until then.
+    fn release(&self, record: &FaultRecord) {
+        let id = record.id;
+        let reservations = self.shared.reservations.clone();
+        let mut behind = record.victims.clone();
+        behind.retain(|node| self.before.can_show_catch_up(*node));
+        if behind.is_empty() || !record.on_data.is_some_and(OnData::is_destructive) {
+            return reservations.release(id);
+        }
+
+        let events = self.shared.injector.events.subscribe();
+        tokio::spawn(async move {
+            catch_up::wait(id, behind, events).await;
+            reservations.release(id);
+        });
+    }
+
+    /// Withdraws the evidence of a healed fault if that of one of its `injections` also appears without
+    /// the fault.
+    async fn check_evidence(&self, injections: Vec<ResolvedFault>, record: &mut FaultRecord) {
+        // The controls run concurrently, because all must end within the time limit of one heal.
+        let mut controls = Vec::new();
+        for injection in injections {
+            controls.push(run_control(injection, self.shared.injector.testbed.clone()));
+        }
+        let results = join_all(controls).await;
+
+        if let Some(why) = results.into_iter().find_map(Result::err) {
+            self.note(format!("had no effect after all: {why}"));
+            record.effect = Effect::None(why);
+        }
+    }
+
+    /// Measures for how long TCP still holds back what a healed network fault has made it repeat.
+    fn backoff(&self, record: &FaultRecord) -> Option<Micros> {
+        if record.links.is_empty() {
+            return None;
+        }
+
+        // A lasting error ends the run when the audit asks again.
+        let backoff = self.shared.injector.testbed.links().backoff().ok()?;
+        (!backoff.is_zero()).then(|| micros(backoff))
+    }
+
+    /// Records that the final heal of the fault begins.
+    fn begin_heal(&self, record: &mut FaultRecord) {
+        record.heal_requested = Some(self.shared.injector.clock.now());
+        self.shared.reservations.begin_heal(record.id);
+        self.report(FaultStep::HealRequested);
+    }
+
+    /// Injects a fault and sustains it until it is time to heal or the followed leader changes.
+    async fn inject_and_hold(
+        &mut self,
+        fault: &mut ResolvedFault,
+        record: &mut FaultRecord,
+        activation: &mut Activation,
+    ) -> anyhow::Result<EndReason> {
+        let Injector { testbed, clock, .. } = &self.shared.injector;
+        let (action, ctx) = fault.on(&**testbed);
+
+        // The client that triggered the fault continues as soon as the injection has returned.
+        let client = self.client.take();
+        action.inject(&ctx).await?;
+        drop(client);
+
+        // If this fault only pauses its victims, other faults may now kill them without waiting for its
+        // heal.
+        if let Some(reservation) = ctx.reservation
+            && self.fault.fault.needs().resource() == Resource::Scheduling
+        {
+            reservation.allow_kill(ctx.victims);
+        }
+
+        // A fault that follows the leader counts its time from the first injection.
+        if record.in_force.is_none() {
+            record.in_force = Some(clock.now());
+            self.report(FaultStep::InForce);
+            activation.instant = Instant::now();
+        }
+
+        self.hold(action, &ctx, activation, record).await
+    }
+
+    /// Adds the victims and links of `fault` to its record.
+    fn record_victims(&self, fault: &ResolvedFault, record: &mut FaultRecord) {
+        let hit: BTreeSet<NodeId> = record.victims.iter().chain(&fault.victims).copied().collect();
+        record.victims = hit.into_iter().collect();
+        for &link in &fault.links {
+            if !record.links.contains(&link) {
+                record.links.push(link);
+            }
+        }
+        record.group = self.group.filter(|group| !group.is_default());
+
+        let status = self.shared.injector.status.borrow();
+        for &victim in &fault.victims {
+            let led = status.led_by(victim);
+            if !led.is_empty() {
+                record.leaders.push(victim);
+            }
+            if led.iter().any(|group| !group.is_default()) {
+                record.led.insert(victim, led);
+            }
+        }
+    }
+
+    /// Sustains a fault until it is time to heal or the followed leader changes.
+    async fn hold(
+        &self,
+        action: &mut dyn Action,
+        ctx: &FaultContext<'_>,
+        activation: &Activation,
+        record: &mut FaultRecord,
+    ) -> anyhow::Result<EndReason> {
+        let (end_period, is_over) = watch::channel(false);
+        let mut period = ActivePeriod::until(is_over);
+        let mut sustain = action.sustain(ctx, &mut period);
+
+        // Whatever happens first ends the active period.
+        let deadline = activation.instant + self.fault.end.longest().duration();
+        let mut wait = self.end_wait(ctx.victims, activation);
+        let (reason, early_result) = tokio::select! {
+            result = &mut sustain => (EndReason::Over, Some(result)),
+            () = until_met(wait.as_mut()) => (EndReason::Over, None),
+            () = self.time_up(deadline) => (EndReason::Over, None),
+            () = self.quiet_period_begins() => (EndReason::Over, None),
+            // This fault had paused its victims, and other faults have now killed them all.
+            () = ctx.await_kill_of_victims() => (EndReason::Over, None),
+            () = self.await_other_leader(ctx.victims) => (EndReason::LeaderChanged, None),
+        };
+        record.end_wait = wait.map(Wait::into_result);
+
+        // The action is not cancelled: it may still have work to do at the end of the period.
+        end_period.send_replace(true);
+        match early_result {
+            Some(result) => result?,
+            None => sustain.await?,
+        }
+        Ok(reason)
+    }
+
+    /// Waits until the workload asks for a period without faults, with `ANTITHESIS_STOP_FAULTS`.
+    async fn quiet_period_begins(&self) {
+        if let Some(mut quiet) = self.shared.injector.testbed.quiet_until()
+            && quiet.wait_for(|until| *until > std::time::Instant::now()).await.is_ok()
+        {
+            return self
+                .note("ends early, because the workload asked for a quiet period".to_string());
+        }
+        std::future::pending().await
+    }
+
+    /// Waits until a node other than the victims leads. Never returns unless the fault has
+    /// `follow`.
+    async fn await_other_leader(&self, victims: &[NodeId]) {
+        let (Some(FollowRule::Leader), Some(group)) = (self.fault.follow, self.group) else {
+            return std::future::pending().await;
+        };
+
+        let mut status = self.shared.injector.status.clone();
+        let has_other_leader =
+            |now: &ClusterStatus| now.leader(group).is_some_and(|node| !victims.contains(&node));
+        let is_cluster_gone = status.wait_for(has_other_leader).await.is_err();
+        if is_cluster_gone {
+            std::future::pending::<()>().await;
+        }
+    }
+
+    /// Completes the record of a fault with its evidence and, if it succeeded, its heal, which also
+    /// frees its nodes. Returns `healed`.
+    fn finish_record(
+        &self,
+        record: &mut FaultRecord,
+        effects: Vec<Evidence>,
+        healed: anyhow::Result<()>,
+    ) -> anyhow::Result<()> {
+        if healed.is_ok() {
+            let Injector { clock, events, status, .. } = &self.shared.injector;
+            record.healed = Some(clock.now());
+            record.backoff = self.backoff(record);
+            self.report(FaultStep::Healed);
+            catch_up::report(record.id, self.before.clone(), events.clone(), status.clone());
+            self.release(record);
+        }
+
+        // A fault that follows the leader is injected several times, and each must take effect.
+        record.effect = match effects.into_iter().collect::<Result<Vec<String>, String>>() {
+            Ok(seen) => Effect::Seen(seen.join("; then ")),
+            Err(why) => Effect::None(why),
+        };
+        self.note(match &record.effect {
+            Effect::Seen(evidence) => format!("took effect: {evidence}"),
+            Effect::None(why) | Effect::Skipped(why) => format!("had no effect: {why}"),
+        });
+        healed
+    }
+
+    /// Writes a sentence about this fault to the event log.
+    fn note(&self, what: String) {
+        let id = self.fault.id.0;
+        let kind = self.fault.fault.kind();
+        self.shared.injector.events.emit(Event::Note(format!("fault {id} {kind} {what}")));
+    }
+
+    /// Begins the wait for `until`, if the fault has one.
+    fn end_wait(&self, victims: &[NodeId], activation: &Activation) -> Option<Wait<'_>> {
+        let End::Until { condition, .. } = &self.fault.end else { return None };
+        let needs = self.fault.fault.needs();
+        let blocked = match (needs.data, needs.links) {
+            (Some(OnData::UnsyncedLost), _) => Blocked::All,
+            (_, Some(OnLinks::Cut)) => Blocked::Victims,
+            _ => Blocked::None,
+        };
+
+        let victims = self.shared.nodes_of(victims);
+        let before = self.before.clone();
+        let scope =
+            Scope { group: self.group, victims, before, baseline: activation.baseline, blocked };
+        Some(Wait::new(&self.shared.injector, &self.shared.faults, condition, scope))
+    }
+
+    /// Returns a future that ends at `deadline`, at the time `before`, or with the load.
+    fn time_up(&self, deadline: Instant) -> impl Future<Output = ()> + use<> {
+        let deadline = self.limit().map_or(deadline, |limit| limit.min(deadline));
+        let mut over = self.over.clone();
+        async move { _ = tokio::time::timeout_at(deadline, over.wait_for(|over| *over)).await }
+    }
+
+    /// Awaits `wait`, unless the load ends first.
+    async fn unless_load_ends<T>(&self, wait: impl Future<Output = T>) -> Result<T, SkipReason> {
+        let mut over = self.over.clone();
+        tokio::select! {
+            done = wait => Ok(done),
+            _ = over.wait_for(|over| *over) => Err(SkipReason("the load had ended".to_string())),
+        }
+    }
+
+    /// Returns the latest time at which the heal may start (`before`).
+    fn limit(&self) -> Option<Instant> {
+        self.fault.before.map(|before| self.shared.instant_at(before.duration()))
+    }
+
+    fn report(&self, step: FaultStep) {
+        self.shared.injector.events.emit(Event::Fault { fault: self.fault.id, step });
+    }
+}
+
+/// Checks that the evidence of a healed injection does not also appear without it.
+async fn run_control(
+    mut injection: ResolvedFault,
+    testbed: Arc<dyn Testbed>,
+) -> Result<(), String> {
+    let (action, ctx) = injection.on(&*testbed);
+    action.control(&ctx).await
+}
+
+/// Returns the first line of an error and its causes.
+fn first_line(error: &anyhow::Error) -> String {
+    format!("{error:#}").lines().next().unwrap_or_default().to_string()
+}
+
+/// Adds to the evidence of a fault which of its victims other faults have killed.
+fn with_kills(mut seen: String, kills: &[(NodeId, FaultId)]) -> String {
+    for (node, by) in kills {
+        seen.push_str(&format!("; then fault {} hit {node}", by.0));
+    }
+    seen
+}
+
+/// Waits until the whole condition is met or cannot be any more, or forever if there is none.
+async fn until_met(wait: Option<&mut Wait<'_>>) {
+    let Some(wait) = wait else { return std::future::pending().await };
+    if wait.event(|_| Ok(())).await.is_ok() {
+        wait.state().await;
+    }
+}

@@ -1,0 +1,271 @@
+//! The start of a fault: waits for its time or its condition, and chooses and reserves its victims.
+
+use std::time::Duration;
+
+use rand::RngExt as _;
+use splitbrain_config::units::Time;
+use splitbrain_history::seed::Stream;
+use splitbrain_record::FaultRecord;
+use splitbrain_targets::GroupId;
+use tokio::time::Instant;
+
+use super::{FaultTask, SkipReason};
+use crate::occurrences::Occurrence;
+use crate::reservations::{Claim, Occupied};
+use crate::schedule::{Condition, PlannedFault, Start};
+use crate::wait::{NoEvent, Scope, Wait};
+use crate::{ClusterView, MAX_WAIT, ResolvedFault, Skip};
+
+/// How often reservations are polled.
+const POLL_INTERVAL: Duration = Duration::from_millis(5);
+
+/// The event on which a fault starts.
+struct StartEvent {
+    occurrence: Occurrence,
+    /// The fault, if its victims were reserved at the moment of the event.
+    reserved: Option<ResolvedFault>,
+}
+
+impl FaultTask {
+    /// Waits for the start of the fault, and then chooses and reserves its victims.
+    pub(super) async fn wait_and_resolve(
+        &mut self,
+        record: &mut FaultRecord,
+    ) -> Result<ResolvedFault, SkipReason> {
+        match self.fault.start.clone() {
+            Start::At(at) => {
+                self.sleep_until(at.duration()).await?;
+                self.await_turn().await?;
+                self.resolve().await
+            }
+            Start::When { condition, from, at_most } => {
+                self.sleep_until(from.duration()).await?;
+                self.resolve_when(&condition, at_most, record).await
+            }
+        }
+    }
+
+    /// Waits for the condition on which the fault starts, records how the wait ended, and chooses the
+    /// victims.
+    async fn resolve_when(
+        &mut self,
+        condition: &Condition,
+        at_most: Time,
+        record: &mut FaultRecord,
+    ) -> Result<ResolvedFault, SkipReason> {
+        self.choose_group();
+        let shared = self.shared.clone();
+        let scope = Scope { group: self.group, ..Scope::default() };
+        let mut wait = Wait::new(&shared.injector, &shared.faults, condition, scope);
+        let event = self.await_start(&mut wait, at_most).await;
+
+        let wait_result = record.start_wait.insert(wait.into_result());
+        if let Some(why) = wait_result.why_unmet() {
+            // The event may already have reserved the victims.
+            shared.reservations.release(self.fault.id);
+            return Err(SkipReason(why.to_string()));
+        }
+
+        // A condition on the state alone has no event.
+        let Some(StartEvent { occurrence, reserved }) = event else {
+            return self.resolve().await;
+        };
+        let mut fault = match reserved {
+            Some(fault) => fault,
+            None => self.resolve().await?,
+        };
+        // Keep the system call or the client that caused the event, so that it goes on waiting for the
+        // fault.
+        fault.action.triggered(occurrence.call);
+        self.client = occurrence.client;
+        record.trigger = Some(occurrence.record);
+        Ok(fault)
+    }
+
+    /// Runs `wait` until its condition is met or the time is up. Returns its event, if one happened.
+    async fn await_start(&mut self, wait: &mut Wait<'_>, at_most: Time) -> Option<StartEvent> {
+        let deadline = Instant::now() + at_most.duration();
+        let mut reserved = None;
+        let fired = tokio::select! {
+            () = self.time_up(deadline) => Err(NoEvent),
+            fired = wait.event(|event| self.accept(event).map(|fault| reserved = fault)) => fired,
+        };
+
+        match fired {
+            Ok(Some(occurrence)) => {
+                // `at_most` limits the wait for an event, but not its delay.
+                _ = self.unless_load_ends(wait.state()).await;
+                Some(StartEvent { occurrence, reserved })
+            }
+            // The condition has no event, so only the state is awaited.
+            Ok(None) => {
+                tokio::select! {
+                    () = wait.state() => {}
+                    () = self.time_up(deadline) => {}
+                }
+                None
+            }
+            Err(NoEvent) => None,
+        }
+    }
+
+    /// Takes an event as the start of the fault. For a held system call it reserves the victims at
+    /// once, or rejects the event: the call must not wait for another fault, whose heal may need it.
+    fn accept(&mut self, event: &Occurrence) -> Result<Option<ResolvedFault>, String> {
+        self.source = Some(event.record.node);
+        if event.call.is_none() {
+            return Ok(None);
+        }
+        if self.quiet_period().is_some() {
+            return Err("the workload had asked for a quiet period".to_string());
+        }
+        self.reserve().map(Some).map_err(|skip| skip.reason)
+    }
+
+    /// Waits until the previous fault allows this one to start. That fault's own wait is bounded.
+    async fn await_turn(&mut self) -> Result<(), SkipReason> {
+        let Some(mut previous) = self.turn.previous.take() else { return Ok(()) };
+        // An error means that the previous fault's task has ended.
+        self.unless_load_ends(previous.wait_for(|passed| *passed)).await.map(drop)
+    }
+
+    /// Chooses the victims and reserves them. Waits up to [`MAX_WAIT`] if no node has the selected
+    /// role, or if a victim is reserved by another fault.
+    pub(super) async fn resolve(&mut self) -> Result<ResolvedFault, SkipReason> {
+        self.await_end_of_quiet_period().await?;
+        let began = Instant::now();
+        let deadline = began + MAX_WAIT;
+        let mut first_reason = None;
+
+        // Clone outside the loop: `changed` returns at once on each new clone, which would spin.
+        let mut status = self.shared.injector.status.clone();
+        loop {
+            self.skip_if_too_late()?;
+            let reason = match self.reserve() {
+                Ok(fault) => {
+                    if let Some(reason) = first_reason {
+                        let waited = began.elapsed().as_millis();
+                        self.note(format!("waited {waited} ms: {reason}"));
+                    }
+                    return Ok(fault);
+                }
+                Err(skip) if skip.wait => skip.reason,
+                Err(skip) => return Err(SkipReason(skip.reason)),
+            };
+
+            if Instant::now() >= deadline {
+                let bound = MAX_WAIT.as_secs();
+                return Err(SkipReason(format!("{reason}, waited {bound} s")));
+            }
+            first_reason.get_or_insert(reason);
+
+            // Later faults may overtake this one while it waits, except with `in_order`, as in a replay.
+            if !self.shared.in_order {
+                self.turn.pass();
+            }
+            let next_attempt = tokio::time::timeout(POLL_INTERVAL, status.changed());
+            self.unless_load_ends(next_attempt).await.map(drop)?;
+        }
+    }
+
+    /// Returns the rest of the period for which the workload has asked for no faults.
+    fn quiet_period(&self) -> Option<Duration> {
+        let until = *self.shared.injector.testbed.quiet_until()?.borrow();
+        until.checked_duration_since(std::time::Instant::now())
+    }
+
+    async fn await_end_of_quiet_period(&self) -> Result<(), SkipReason> {
+        while let Some(rest) = self.quiet_period() {
+            if self.unless_load_ends(tokio::time::sleep(rest)).await.is_err() {
+                return Err(SkipReason(
+                    "the workload asked for a quiet period until the load ended".into(),
+                ));
+            }
+        }
+        Ok(())
+    }
+
+    /// Skips the fault if its time `before` has come.
+    fn skip_if_too_late(&self) -> Result<(), SkipReason> {
+        if let Some(before) = self.fault.before
+            && Instant::now() >= self.shared.instant_at(before.duration())
+        {
+            return Err(SkipReason(format!("it could not begin before {before}")));
+        }
+        Ok(())
+    }
+
+    /// Chooses the group to which the roles of the fault refer: the current owner of its key, or else
+    /// once a random group that owns a key. A fault without a role has none in a sharded store.
+    fn choose_group(&mut self) {
+        let owners = self.shared.injector.status.borrow().owners();
+        let Some(owners) = owners else {
+            // The store is not sharded.
+            self.group = Some(GroupId::DEFAULT);
+            return;
+        };
+        let Some(selector) = self.fault.fault.role() else { return };
+
+        if let Some(key) = selector.key() {
+            self.group = owners.get(key);
+        } else if selector.is_role() && self.group.is_none() {
+            let groups = owners.groups();
+            let index = self.rng.random_range(0..groups.len().max(1));
+            self.group = groups.into_iter().nth(index);
+        }
+    }
+
+    /// Tries once to choose and reserve the victims.
+    fn reserve(&mut self) -> Result<ResolvedFault, Skip> {
+        self.choose_group();
+        let view = ClusterView { source: self.source, ..self.shared.view(self.group) };
+        let planned = &self.fault;
+        let rng = &mut self.rng;
+        let testbed = &*self.shared.injector.testbed;
+        self.shared.reservations.reserve(Claim::for_fault(planned), testbed, |occupied| {
+            choose_victims(planned, view, occupied, rng)
+        })
+    }
+
+    /// Sleeps until a time of the plan, unless the load ends first.
+    async fn sleep_until(&mut self, at: Duration) -> Result<(), SkipReason> {
+        let instant = self.shared.instant_at(at);
+        self.unless_load_ends(tokio::time::sleep_until(instant)).await
+    }
+}
+
+/// Chooses the victims of a fault, given the nodes that other faults hold. The `faulted` nodes are under
+/// another fault. The `reserved` ones are those of them that this fault cannot share with the other.
+fn choose_victims(
+    planned: &PlannedFault,
+    view: ClusterView,
+    occupied: &Occupied,
+    rng: &mut Stream,
+) -> Result<ResolvedFault, Skip> {
+    let Occupied { faulted, reserved } = occupied;
+    let must_wait =
+        |attempt: &Result<ResolvedFault, Skip>| matches!(attempt, Err(skip) if skip.wait);
+
+    // Prefer nodes without any fault.
+    let avoiding_faulted = ClusterView { faulted: faulted.clone(), ..view.clone() };
+    let mut attempt = planned.fault.resolve(&avoiding_faulted, rng);
+
+    // Instead of waiting, share a node with a compatible fault. Failing that, let the plan's `otherwise`
+    // node stand in for the selected role; in a replay, that is the recorded victim.
+    let avoiding_reserved = ClusterView { faulted: reserved.clone(), ..view };
+    if must_wait(&attempt) && faulted != reserved {
+        attempt = planned.fault.resolve(&avoiding_reserved, rng);
+    }
+    if must_wait(&attempt)
+        && let Some(node) = planned.otherwise
+    {
+        attempt = planned.fault.resolve(&avoiding_reserved.with_fallback(node), rng);
+    }
+    let resolved = attempt?;
+
+    // With `keep`, the fault waits as long as it would leave no majority of nodes without a fault.
+    if planned.keep.is_some_and(|keep| !keep.allows(&avoiding_faulted, &resolved)) {
+        return Err(Skip::wait(format!("faults on {} would leave no majority", faulted.len())));
+    }
+    Ok(resolved)
+}

@@ -1,0 +1,118 @@
+//! The faults (Jepsen's nemeses), one per file, and the injector that executes them.
+//!
+//! A fault passes through three stages:
+//!
+//! 1. A suite *specifies* it, such as `kill: { node: random }`.
+//! 2. The plan makes its *random choices*, so that `random` becomes `n2`. Roles such as `leader`
+//!    stay, because they are only known at run time.
+//! 3. The injector *resolves* it against a [`ClusterView`] into victims and an [`Action`], which
+//!    injects it, heals it, and returns the evidence of its effect.
+//!
+//! Several faults can be active on one node if they hold different [`Resource`]s of it
+//! (`reservations.rs`). A fault that cannot start yet waits up to [`MAX_WAIT`], and is then skipped.
+//!
+//! To add a fault, implement [`Fault`] in a new file of its group, and add an entry to
+//! `registry.rs`, a section to docs/reference/faults.md, and a suite to workloads/suites/faults.
+
+mod acknowledgements;
+mod action;
+mod admin;
+mod catch_up;
+mod clock;
+mod disk;
+mod injector;
+mod needs;
+mod network;
+mod occurrences;
+mod process;
+mod reference;
+mod registry;
+mod reservations;
+pub mod schedule;
+mod selector;
+mod support;
+#[cfg(test)]
+mod tests;
+pub mod trigger;
+mod view;
+mod wait;
+
+use std::time::Duration;
+
+pub use acknowledgements::Acknowledgements;
+pub use action::{Action, ActivePeriod, Evidence, FaultContext, ResolvedFault};
+pub use injector::{Injection, Injector};
+pub use needs::{
+    Feature, InRandomPlans, Needs, Prerequisite, Refusal, VictimKinds, unsupported_kinds,
+};
+pub use network::bandwidth::BytesPerSecond;
+pub use registry::{AnyFault, KINDS, Kind};
+pub use reservations::Resource;
+pub use selector::{KEYWORDS, Selector};
+use splitbrain_config::Problem;
+use splitbrain_config::units::Time;
+use splitbrain_history::seed::Stream;
+pub use view::{ClusterView, GroupView, Skip};
+
+/// How long a fault waits for a leader, or for the heal of another fault, before it is skipped. It
+/// is longer than an election with default timeouts, and than a restart on a busy machine.
+pub const MAX_WAIT: Duration = Duration::from_secs(5);
+
+/// Access to the selector of a fault. The registry implements it for faults with a `node` key.
+pub trait HasSelector {
+    /// Returns the selector of the victims, if a single selector determines them.
+    fn selector(&self) -> Option<Selector> {
+        None
+    }
+
+    /// Returns the value of the `node` key, which [`AnyFault`] validates and randomizes.
+    fn node_key(&mut self) -> Option<&mut Selector> {
+        None
+    }
+}
+
+/// A kind of fault, implemented by the struct of its parameters. The doc comments of that struct
+/// become the descriptions in the JSON Schema of suites.
+pub trait Fault: HasSelector {
+    /// Returns typical parameters, from which `splitbrain explore` draws its random faults.
+    fn examples() -> Vec<Self>
+    where
+        Self: Sized;
+
+    /// Returns what every fault of this kind needs, for a kind that has no examples to show it.
+    fn prerequisite() -> Option<Prerequisite>
+    where
+        Self: Sized,
+    {
+        None
+    }
+
+    /// Returns what the fault needs from the target and the testbed.
+    fn needs(&self) -> Needs;
+
+    /// Describes the parameters for reports, such as "leader, clients too".
+    fn describe(&self) -> String {
+        self.selector().map_or_else(String::new, |node| node.to_string())
+    }
+
+    /// Returns the name of the variant, if the kind has several. Coverage is counted per form.
+    fn form(&self) -> Option<&'static str> {
+        None
+    }
+
+    /// Returns how long the fault must be active to prove its effect on `nodes` nodes.
+    fn min_duration(&self, _nodes: u16) -> Time {
+        Time::ZERO
+    }
+
+    /// Validates the parameters for a cluster of `nodes` nodes, except the `node` key.
+    fn validate(&self, _nodes: u16) -> Vec<Problem> {
+        Vec::new()
+    }
+
+    /// Makes the plan-time random choices, except for the `node` key. Must be idempotent.
+    fn draw(&mut self, _nodes: u16, _rng: &mut Stream) {}
+
+    /// Chooses the victims, or returns why the fault cannot be injected in the current state.
+    fn resolve(&self, view: &ClusterView, rng: &mut Stream) -> Result<ResolvedFault, Skip>;
+}

@@ -1,0 +1,474 @@
+//! The needs of a fault as data, and the one place that decides whether a target meets them.
+
+use splitbrain_config::units::Time;
+use splitbrain_record::{FaultClass, OnData, OnLinks};
+use splitbrain_targets::description::Description;
+use splitbrain_targets::description::FileRole;
+use splitbrain_targets::disk;
+use splitbrain_testbed::{Instrument, Placement, Replacement};
+use splitbrain_tracer::{self as tracer, Skew};
+
+use super::schedule::Schedule;
+use super::trigger::Trigger;
+use super::{AnyFault, KINDS, Kind, Resource, Selector};
+
+/// Everything that validation, planning and the testbed must know about a fault before it runs.
+#[derive(Clone, Debug, Default)]
+pub struct Needs {
+    /// The features that the target must have. The first missing one is reported.
+    pub features: &'static [Feature],
+    /// The effect on links, if it is a network fault.
+    pub links: Option<OnLinks>,
+    /// The effect on stored data, if the fault has one.
+    pub data: Option<OnData>,
+    /// Whether the fault can turn a stored key into another valid one.
+    pub alters_keys: bool,
+    /// Whether some of those links are between nodes.
+    pub has_peers: bool,
+    /// Whether dropping or rejecting packets is all that the fault does to them.
+    pub only_filters: bool,
+    /// The program that the fault starts instead of the target's own.
+    pub program: Option<Replacement>,
+    /// The role of the files that the fault damages. The target must declare it in `on-disk`.
+    pub files: Option<FileRole>,
+    /// The command lines that the fault runs, each with its key.
+    pub commands: Vec<(&'static str, String)>,
+    /// The task of the description that the fault runs.
+    pub task: Option<String>,
+    /// The time between the start of the fault and the moment it becomes active.
+    pub preparation: Time,
+    /// The processes that a suite may name as victims.
+    pub victims: VictimKinds,
+    /// Whether the victims cannot acknowledge writes while the fault is active.
+    pub blocks_clients: bool,
+    /// Whether the fault acts on the system call that triggered it.
+    pub held_call: bool,
+    /// Whether it makes that call fail, and restarts the node if it exits.
+    pub fails_call: bool,
+    /// The part of its victims that the fault holds, unless it is a task.
+    pub holds: Resource,
+    /// Whether the fault kills its victims, and may do so while they are paused or starting.
+    pub kills: bool,
+    /// Whether the fault may give up a victim before its planned end.
+    pub ends_early: bool,
+    /// Whether it has no evidence of its own, so that it counts only if clients notice it.
+    pub client_evidence: bool,
+    /// The error that the fault gives the clocks.
+    pub skew: Skew,
+    /// Whether `splitbrain explore` may draw the fault at random.
+    pub in_random_plans: InRandomPlans,
+}
+
+/// Whether a fault may be part of a random plan. No such plan may make a correct store lose writes.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub enum InRandomPlans {
+    /// It may be drawn together with other faults.
+    #[default]
+    Allowed,
+    /// It must be the only fault of its plan, because it destroys a copy of the data. A correct store
+    /// may lose writes if another fault is active too, or if it has no single leader and that was the
+    /// only copy.
+    Alone,
+    /// It is never drawn.
+    Never,
+}
+
+/// What a target must have for a kind of fault to be listed as supported, whatever its parameters.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Prerequisite {
+    /// This feature.
+    Feature(Feature),
+    /// At least one task in its description.
+    AnyTask,
+}
+
+impl Prerequisite {
+    fn is_met_by(self, target: &Description) -> bool {
+        match self {
+            Prerequisite::Feature(feature) => feature.missing_from(target).is_none(),
+            Prerequisite::AnyTask => !target.admin.tasks.is_empty(),
+        }
+    }
+}
+
+/// A feature of a target on which a fault depends.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Feature {
+    /// Splitbrain starts the nodes, and so controls their processes and data directories.
+    OwnProcesses,
+    /// Splitbrain can send the nodes any signal, and sees their output and their exits.
+    Supervision,
+    /// Nodes can be killed and restarted, by Splitbrain or by the target's commands.
+    Kill,
+    /// Nodes can be paused and resumed, by Splitbrain or by the target's commands.
+    Pause,
+    /// A file layer can inject disk errors: the target's own, or our FUSE file system.
+    FileLayer,
+    /// All writes can be made to fail: by a file layer if there is one, or else by RLIMIT_FSIZE.
+    FailingWrites,
+    /// A tracer can give the nodes false clocks.
+    FalseClocks,
+    /// A tracer can stop a thread at a function.
+    Stalls,
+    /// The status of the nodes reveals the leader.
+    Leader,
+    /// The status of the nodes includes their log positions.
+    Positions,
+    /// A node can be asked to become the leader.
+    Promote,
+    /// Members can be added and removed.
+    Membership,
+    /// The cluster has a spare node.
+    SpareNode,
+    /// Single packets between nodes can be disturbed.
+    Packets,
+}
+
+/// The processes that a suite may name as the victims of a fault.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub enum VictimKinds {
+    /// Nodes and services.
+    #[default]
+    Nodes,
+    /// Nodes, services and the sidecars of nodes.
+    Processes,
+    /// Anything that has its own links: nodes, spare nodes and services.
+    LinkEnds,
+}
+
+/// The reason why a target does not support a fault.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Refusal {
+    /// The feature that the target lacks, or the reason that its description gives.
+    pub reason: String,
+    /// `None` if only another kind of fault can help.
+    advice: Option<String>,
+}
+
+impl Refusal {
+    /// Returns what a user of `target` can do instead. This is slow, since it may try all kinds of fault.
+    pub fn help(&self, target: &Description) -> String {
+        match &self.advice {
+            Some(advice) => advice.clone(),
+            None => format!("it supports {}", supported_kinds(target).join(", ")),
+        }
+    }
+}
+
+impl Needs {
+    /// Returns the classes of a fault with these needs.
+    pub fn classes(&self) -> &'static [FaultClass] {
+        use FaultClass::*;
+
+        if self.task.is_some() || self.has(Feature::Promote) || self.has(Feature::Membership) {
+            return &[Operator];
+        }
+        if self.held_call {
+            return &[DiskError];
+        }
+        // A stall includes a pause, so it is in the class of a pause too.
+        if self.has(Feature::Stalls) {
+            return &[Network, Stall];
+        }
+
+        match (self.data, self.resource()) {
+            (Some(OnData::UnsyncedLost), _) => &[Restart, PowerFailure],
+            (Some(OnData::Damaged | OnData::Corrupted), _) => &[Restart, Damage],
+            (Some(_), resource) if resource.includes_processes() => &[DiskError],
+            (_, Resource::Clock) => &[Clock],
+            (Some(_), _) | (_, Resource::Links | Resource::Scheduling) => &[Network],
+            (None, _) => &[Restart],
+        }
+    }
+
+    /// Returns the needs of a fault that depends on `features`, with defaults for everything else.
+    pub(super) fn from_features(features: &'static [Feature]) -> Needs {
+        Needs { features, ..Needs::default() }
+    }
+
+    /// Returns the needs of a network fault. `has_peers` is whether it touches links between nodes.
+    pub(super) fn for_links(effect: OnLinks, has_peers: bool) -> Needs {
+        Needs { links: Some(effect), has_peers, holds: Resource::Links, ..Needs::default() }
+    }
+
+    /// Returns whether the fault needs `feature`.
+    pub fn has(&self, feature: Feature) -> bool {
+        self.features.contains(&feature)
+    }
+
+    /// Returns whether the nodes must run under a tracer.
+    pub fn is_traced(&self) -> bool {
+        self.instrument() == Some(Instrument::Tracer)
+    }
+
+    /// Returns whether the victims lose what they have not synced.
+    pub fn cuts_power(&self) -> bool {
+        self.data == Some(OnData::UnsyncedLost)
+    }
+
+    /// Returns the instrumentation with which the nodes must be started.
+    pub fn instrument(&self) -> Option<Instrument> {
+        self.features.iter().find_map(|feature| match feature {
+            Feature::FileLayer | Feature::FailingWrites => Some(Instrument::Disk),
+            Feature::FalseClocks | Feature::Stalls => Some(Instrument::Tracer),
+            _ => None,
+        })
+    }
+
+    /// Returns the part of its victims that the fault holds.
+    pub fn resource(&self) -> Resource {
+        if self.task.is_some() { Resource::Task } else { self.holds }
+    }
+
+    /// Returns why this machine cannot meet the needs for `target`, if it cannot.
+    pub fn unavailable_here(&self, target: &Description) -> Option<String> {
+        if self.has(Feature::Packets) {
+            return Placement::choose(target, &[])
+                .require_switch("it")
+                .err()
+                .map(|error| error.message);
+        }
+        if self.is_traced() {
+            return tracer::unavailable().map(String::from);
+        }
+        if self.has(Feature::FileLayer) && target.launch.disk.is_none() {
+            return disk::cannot_mount().map(String::from);
+        }
+        None
+    }
+
+    /// Returns why `target` does not meet the needs. A missing leader is reported separately,
+    /// because another selector can avoid it.
+    fn unmet_by(&self, target: &Description) -> Option<String> {
+        if self.has_peers && target.has_pods() && !self.only_filters {
+            return Some(
+                "links between pods can only be partitioned, and not with `action: stall`"
+                    .to_string(),
+            );
+        }
+        if self.has_peers && target.is_external() && !target.has_pods() {
+            let reason = "the links between its nodes do not pass through splitbrain; use `scope: clients` or `command`";
+            return Some(reason.to_string());
+        }
+
+        let mut features = self.features.iter().filter(|feature| **feature != Feature::Leader);
+        features.find_map(|feature| feature.missing_from(target))
+    }
+}
+
+impl Feature {
+    /// Returns why `target` lacks this feature, if it does. Its nodes are of one of three sorts: processes
+    /// that splitbrain starts, containers of a Compose file, or external, which means started by others.
+    fn missing_from(self, target: &Description) -> Option<String> {
+        match self {
+            Feature::Kill | Feature::Pause | Feature::Supervision if target.has_pods() => None,
+            Feature::OwnProcesses
+            | Feature::FileLayer
+            | Feature::FailingWrites
+            | Feature::Packets
+                if target.has_pods() =>
+            {
+                Some("its nodes are pods, and this needs local processes".to_string())
+            }
+            Feature::OwnProcesses | Feature::FileLayer if target.containers.compose.is_some() => {
+                Some("its nodes are containers, and this needs local processes".to_string())
+            }
+            Feature::OwnProcesses
+            | Feature::Supervision
+            | Feature::FileLayer
+            | Feature::FailingWrites => require_keys(
+                !target.is_external(),
+                "`run`: this fault needs nodes that splitbrain starts",
+            ),
+            Feature::Packets if target.has_own_processes() => target
+                .needs_shared_network()
+                .map(|why| format!("this fault needs the packet switch, but {why}")),
+            // Containers can use the packet switch too, and external nodes cannot.
+            Feature::Packets => Feature::Supervision.missing_from(target),
+            Feature::Kill => missing_for_kill(target),
+            Feature::Pause => missing_for_pause(target),
+            // These need a tracer, which follows only processes that splitbrain starts, not containers.
+            Feature::FalseClocks | Feature::Stalls => Feature::OwnProcesses.missing_from(target),
+            Feature::Leader | Feature::Promote | Feature::Membership | Feature::SpareNode
+                if !target.general.leaders.is_one() =>
+            {
+                Some(format!(
+                    "it has no single leader (`leaders: {}`)",
+                    target.general.leaders.name()
+                ))
+            }
+            Feature::Promote | Feature::Membership | Feature::SpareNode if target.is_sharded() => {
+                Some("it is sharded, and this fault cannot name a group".to_string())
+            }
+            // Positions show when a node that lost its data has caught up. Without one leader there is no
+            // shared log to catch up with, so they are not needed.
+            Feature::Positions if !target.general.leaders.is_one() => None,
+            Feature::Leader => require_keys(
+                target.reports_leader(),
+                "`leader` or `role`, so the leader is unknown",
+            ),
+            Feature::Positions => {
+                require_keys(target.reports_position(), "pair of `applied` and `committed`")
+            }
+            Feature::Promote => require_keys(target.admin.promote.is_some(), "`promote`"),
+            Feature::Membership | Feature::SpareNode => {
+                require_keys(target.launch.spare.is_some(), "`spare`, `add` and `remove`")
+            }
+        }
+    }
+}
+
+/// Returns the reason for a refusal, unless the description has `keys`.
+fn require_keys(are_present: bool, keys: &str) -> Option<String> {
+    if are_present { None } else { Some(format!("the target has no {keys}")) }
+}
+
+/// Returns why the nodes of `target` cannot be killed with evidence, if they cannot.
+fn missing_for_kill(target: &Description) -> Option<String> {
+    let can_kill = !target.is_external() || target.external.kill.is_some();
+    let can_prove = is_on_this_machine(target) || target.external.process.is_some();
+    require_keys(can_kill, "`kill` and `start`")
+        .or(require_keys(can_prove, "`process`, to prove the effect"))
+}
+
+/// Returns why the nodes of `target` cannot be paused with evidence, if they cannot.
+fn missing_for_pause(target: &Description) -> Option<String> {
+    let can_pause = !target.is_external() || target.external.pause.is_some();
+    let can_ask_kernel = is_on_this_machine(target) && target.external.process.is_none();
+    let can_prove = can_ask_kernel || target.external.paused.is_some();
+    require_keys(can_pause, "`pause` and `resume`")
+        .or(require_keys(can_prove, "`process` and `paused`, to prove the effect"))
+}
+
+/// Returns whether `target` names only loopback addresses. Only then can the process that listens at
+/// a node's address be the node.
+fn is_on_this_machine(target: &Description) -> bool {
+    target.external.urls.is_empty()
+        && target.external.addresses.iter().all(|address| address.ip().is_loopback())
+}
+
+impl AnyFault {
+    /// Returns why `target` does not support this fault with `schedule`, if it does not.
+    pub fn refusal(&self, schedule: &Schedule, target: &Description) -> Option<Refusal> {
+        refuse_unknown_task(self, target)
+            .or_else(|| refuse_unsupported_fault(self, target))
+            .or_else(|| refuse_unobservable_event(schedule, target))
+            .or_else(|| refuse_unknown_leader(self, schedule, target))
+    }
+}
+
+/// Refuses a fault that runs a task which the description does not have.
+fn refuse_unknown_task(fault: &AnyFault, target: &Description) -> Option<Refusal> {
+    let name = fault.needs().task?;
+    if target.admin.tasks.contains_key(&name) {
+        return None;
+    }
+
+    let names: Vec<&str> = target.admin.tasks.keys().map(String::as_str).collect();
+    let help = if names.is_empty() {
+        "add it to the target's `tasks`; see docs/reference/targets.md".to_string()
+    } else {
+        format!("it has the tasks {}", names.join(", "))
+    };
+    Some(Refusal { reason: format!("the target has no task `{name}`"), advice: Some(help) })
+}
+
+/// Refuses a fault that the description lists in `refuses`, or whose needs the target does not meet.
+fn refuse_unsupported_fault(fault: &AnyFault, target: &Description) -> Option<Refusal> {
+    let declared = target.general.refuses.get(fault.kind().name()).cloned();
+    let reason = declared.or_else(|| fault.needs().unmet_by(target))?;
+    Some(Refusal { reason, advice: None })
+}
+
+/// Refuses a schedule that waits for an event which cannot be observed in the target.
+fn refuse_unobservable_event(schedule: &Schedule, target: &Description) -> Option<Refusal> {
+    let mut features = schedule.triggers().flat_map(Trigger::features);
+    let reason = features.find_map(|feature| feature.missing_from(target))?;
+    let help = "this event cannot be observed; choose another, or begin the fault with `at`";
+    Some(Refusal { reason, advice: Some(help.to_string()) })
+}
+
+/// Refuses a fault or a schedule that depends on the leader, if the target does not reveal it.
+fn refuse_unknown_leader(
+    fault: &AnyFault,
+    schedule: &Schedule,
+    target: &Description,
+) -> Option<Refusal> {
+    let needs_leader = fault.targets_leader()
+        || fault.role().is_some_and(|role| role.is_role() || role == Selector::Leaders)
+        || schedule.needs_leader();
+    if !needs_leader {
+        return None;
+    }
+
+    let reason = Feature::Leader.missing_from(target)?;
+    let help = if schedule.needs_leader() {
+        "remove `follow`, `leader-is` and `other-leader`; `for` and `acknowledged` need no leader"
+    } else if fault.form() == Some("leader-side") {
+        "write `isolate: random` or `halves: random` instead"
+    } else {
+        "name a node, or `random`, `minority`, `majority` or `all`"
+    };
+    Some(Refusal { reason, advice: Some(help.to_string()) })
+}
+
+/// Returns the kinds of fault that `target` supports in at least one form.
+fn supported_kinds(target: &Description) -> Vec<&'static str> {
+    KINDS.iter().filter(|kind| supports_kind(target, kind)).map(|kind| kind.name).collect()
+}
+
+/// Returns the kinds of fault that `target` supports in no form.
+pub fn unsupported_kinds(target: &Description) -> Vec<&'static str> {
+    KINDS.iter().filter(|kind| !supports_kind(target, kind)).map(|kind| kind.name).collect()
+}
+
+/// Returns whether `target` meets the prerequisite of `kind`, and the needs of one of its examples.
+fn supports_kind(target: &Description, kind: &Kind) -> bool {
+    if target.general.refuses.contains_key(kind.name) {
+        return false;
+    }
+    if (kind.prerequisite)().is_some_and(|prerequisite| !prerequisite.is_met_by(target)) {
+        return false;
+    }
+
+    // Every fault with a `scope` can be limited to the links of clients.
+    let is_met =
+        |fault: &AnyFault| Needs { has_peers: false, ..fault.needs() }.unmet_by(target).is_none();
+    let examples = (kind.examples)();
+    examples.is_empty() || examples.iter().any(is_met)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn supported(description: &str) -> Vec<&'static str> {
+        supported_kinds(&Description::parse(description).unwrap())
+    }
+
+    #[test]
+    fn a_target_supports_the_faults_whose_needs_it_meets() {
+        let local = supported("{ run: kv, refuses: { stop: it ignores SIGTERM } }");
+        assert!(
+            ["kill", "power-failure", "clock-drift", "stall"]
+                .iter()
+                .all(|kind| local.contains(kind))
+        );
+        assert!(!["stop", "wipe", "promote"].iter().any(|kind| local.contains(kind)));
+
+        let external = supported("{ addresses: ['127.0.0.1:1'], pause: a, resume: b }");
+        assert!(["pause", "partition", "command"].iter().all(|kind| external.contains(kind)));
+        assert!(!["kill", "slow", "disk-flip"].iter().any(|kind| external.contains(kind)));
+
+        let remote = supported("{ addresses: ['192.0.2.1:1'], kill: a, pause: b, process: c }");
+        assert!(remote.contains(&"kill") && !remote.contains(&"pause"));
+
+        let containers = supported("{ compose: compose.yaml, services: [a, b, c] }");
+        assert!(
+            ["kill", "stop", "pause", "disk-full"].iter().all(|kind| containers.contains(kind))
+        );
+        assert!(
+            !["wipe", "power-failure", "clock-jump"].iter().any(|kind| containers.contains(kind))
+        );
+    }
+}

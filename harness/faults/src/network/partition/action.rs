@@ -1,0 +1,179 @@
+//! The action of a partition: cuts and heals its links, once or repeatedly, and collects the
+//! evidence.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use async_trait::async_trait;
+use splitbrain_record::{Link, units};
+use splitbrain_testbed::LinkChange;
+use splitbrain_testbed::network::{CutAction, LinkEvidence};
+
+use super::Flap;
+use crate::support::traffic::{LinkCounters, check_every_part, has_carried};
+use crate::{Action, ActivePeriod, Evidence, FaultContext};
+
+/// Chooses the links of the next cut at random.
+pub(super) type Redraw = Box<dyn FnMut() -> Vec<Link> + Send + Sync>;
+
+pub(super) struct PartitionAction {
+    /// The links of the current or most recent cut.
+    cut: Vec<Link>,
+    action: CutAction,
+    flap: Option<Flap>,
+    redraw: Option<Redraw>,
+    /// The counters at the start of the current cut. `None` while the links are healed.
+    counters: Option<LinkCounters>,
+    stats: CutStats,
+}
+
+/// Statistics summed over all cuts.
+#[derive(Debug, Default)]
+struct CutStats {
+    cuts: u32,
+    total: LinkEvidence,
+    /// Bytes that passed a cut link, by link. Any entry disproves the fault.
+    passed: BTreeMap<Link, u64>,
+    /// The reason why the counters could not be read.
+    unknown: Option<String>,
+    /// The links that were cut, and the subset on which a sender tried to send.
+    cut: BTreeSet<Link>,
+    used: BTreeSet<Link>,
+}
+
+impl PartitionAction {
+    /// Creates an action that cuts `cut`, or the links that `redraw` returns for each cut.
+    pub(super) fn new(
+        cut: Vec<Link>,
+        action: CutAction,
+        flap: Option<Flap>,
+        redraw: Option<Redraw>,
+    ) -> PartitionAction {
+        PartitionAction { cut, action, flap, redraw, counters: None, stats: CutStats::default() }
+    }
+
+    async fn cut_links(&mut self, ctx: &FaultContext<'_>) -> anyhow::Result<()> {
+        if let Some(redraw) = &mut self.redraw {
+            self.cut = redraw();
+        }
+
+        // While the cut is being made, bytes may still pass, and the only message in flight may be held.
+        let mut counters = LinkCounters::read(ctx, &self.cut);
+        ctx.links().change(&self.cut, LinkChange::Cut(self.action)).await?;
+        counters.update_passed(ctx);
+        self.counters = Some(counters);
+        Ok(())
+    }
+
+    /// Records the statistics of the current cut, if there is one, and heals its links.
+    async fn heal_links(&mut self, ctx: &FaultContext<'_>) -> anyhow::Result<()> {
+        let Some(counters) = self.counters.take() else { return Ok(()) };
+        self.stats.cuts += 1;
+        match counters.since(ctx) {
+            Ok(links) => {
+                for (link, stats) in links {
+                    self.stats.add(link, stats);
+                }
+            }
+            Err(why) => self.stats.unknown = Some(why),
+        }
+        ctx.links().change(&self.cut, LinkChange::Heal(self.action)).await
+    }
+}
+
+impl CutStats {
+    /// Adds the counters of one link for one cut.
+    fn add(&mut self, link: Link, stats: LinkEvidence) {
+        self.cut.insert(link);
+        if stats.passed > 0 {
+            *self.passed.entry(link).or_default() += stats.passed;
+        }
+        if stats.held + stats.dropped + stats.refused + stats.ports_closed > 0 {
+            self.used.insert(link);
+        }
+        self.total += stats;
+    }
+
+    /// Requires that bytes were sent on every part of the cut, and that none passed.
+    fn evidence(&self, ctx: &FaultContext<'_>, flap: Option<Flap>) -> Evidence {
+        if let Some(why) = &self.unknown {
+            return Err(why.clone());
+        }
+        if let Some((link, passed)) = self.passed.first_key_value() {
+            return Err(format!("{passed} bytes passed on {link}"));
+        }
+        if self.used.is_empty() {
+            return Err("no bytes were sent on a cut link".to_string());
+        }
+
+        // A client that is waiting for a response may send nothing during the whole cut.
+        let was_hit = |link: Link| {
+            self.used.contains(&link) || (!link.is_between_nodes() && has_carried(ctx, link))
+        };
+        let cut: Vec<Link> = self.cut.iter().copied().collect();
+        check_every_part(ctx, &cut, was_hit, "no bytes were sent on a cut link")?;
+
+        if flap.is_some() && self.cuts < 2 {
+            return Err("the links were cut only once".to_string());
+        }
+        Ok(self.describe(flap))
+    }
+
+    /// Describes what the cuts did to the traffic, and names the cut links that had none.
+    fn describe(&self, flap: Option<Flap>) -> String {
+        let mut text = String::new();
+        if flap.is_some() {
+            text.push_str(&format!("cut {} times, ", self.cuts));
+        }
+
+        let effects = [
+            ("dropped", self.total.dropped, "packet"),
+            ("held", self.total.held, "byte"),
+            ("refused", self.total.refused, "new connection"),
+            ("closed", self.total.ports_closed, "used port"),
+        ];
+        for (verb, count, noun) in effects.into_iter().filter(|(_, count, _)| *count > 0) {
+            text.push_str(&format!("{verb} {}, ", units::counted(count, noun)));
+        }
+        text.push_str("nothing passed");
+
+        let idle: Vec<String> = self.cut.difference(&self.used).map(Link::to_string).collect();
+        if !idle.is_empty() {
+            text.push_str(&format!("; nothing was sent on {}", idle.join(", ")));
+        }
+        text
+    }
+}
+
+#[async_trait]
+impl Action for PartitionAction {
+    async fn inject(&mut self, ctx: &FaultContext<'_>) -> anyhow::Result<()> {
+        self.cut_links(ctx).await
+    }
+
+    async fn sustain(
+        &mut self,
+        ctx: &FaultContext<'_>,
+        period: &mut ActivePeriod,
+    ) -> anyhow::Result<()> {
+        let Some(flap) = self.flap else {
+            period.end().await;
+            return Ok(());
+        };
+        while period.continues_after(flap.cut.duration()).await {
+            self.heal_links(ctx).await?;
+            if !period.continues_after(flap.healed.duration()).await {
+                break;
+            }
+            self.cut_links(ctx).await?;
+        }
+        Ok(())
+    }
+
+    async fn heal(&mut self, ctx: &FaultContext<'_>) -> anyhow::Result<()> {
+        self.heal_links(ctx).await
+    }
+
+    async fn evidence(&self, ctx: &FaultContext<'_>) -> Evidence {
+        self.stats.evidence(ctx, self.flap)
+    }
+}

@@ -1,0 +1,518 @@
+//! Decides which faults may be active on one node at the same time, and coordinates them.
+//!
+//! Each fault holds a [`Resource`] of its nodes. A fault whose resource is taken has to wait, with
+//! one exception: a kill may hit a node that another fault has paused or is starting. The other
+//! fault then stops acting on that node, and takes its evidence from the node's state just before
+//! the kill. A fault on a node also acts on its sidecars, so faults on a node and on its sidecar
+//! wait for each other, even if one of them is a kill.
+//!
+//! A crash or an error at a system call takes over in the same way, even from a shutdown.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+use parking_lot::Mutex;
+use splitbrain_config::units::Time;
+use splitbrain_history::operation::NodeId;
+use splitbrain_record::{FaultId, OnData};
+use splitbrain_testbed::{NodeChange, ProcessInfo, Testbed};
+use tokio::sync::{Mutex as AsyncMutex, OwnedMutexGuard, watch};
+
+use super::schedule::{PlannedFault, Start};
+use super::{ResolvedFault, Skip};
+
+/// The part of a node that a fault holds while it is active.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub enum Resource {
+    /// The links. Any number of faults can share them, because the proxies combine their effects.
+    Links,
+    /// The speed of the disk.
+    DiskSpeed,
+    /// The processes, which the fault pauses and resumes.
+    Scheduling,
+    /// The processes, which the fault ends and starts again.
+    Processes,
+    /// The processes and the disk.
+    ProcessesAndDisk,
+    /// The processes, the disk and the links.
+    #[default]
+    Node,
+    /// The whole node, which a fault can take even while a network fault is active on it.
+    NodeAndFreeLinks,
+    /// The clocks. Their evidence is independent of all other faults.
+    Clock,
+    /// The tasks. They are meant to overlap with other kinds of fault.
+    Task,
+}
+
+impl Resource {
+    /// Returns whether a fault that holds this may end processes and start them.
+    pub fn includes_processes(self) -> bool {
+        use Resource::{Node, NodeAndFreeLinks, Processes, ProcessesAndDisk};
+        matches!(self, Processes | ProcessesAndDisk | Node | NodeAndFreeLinks)
+    }
+
+    /// Returns whether a node with a fault on `other` counts as faulted for a fault on this resource.
+    fn affected_by(self, other: Resource) -> bool {
+        let is_independent = |resource| matches!(resource, Resource::Clock | Resource::Task);
+        self == other || !is_independent(self) && !is_independent(other)
+    }
+
+    /// Returns whether a fault that needs this resource must wait for one that holds `held`.
+    pub fn is_excluded_by(self, held: Resource) -> bool {
+        use Resource::{DiskSpeed, Links, Node, NodeAndFreeLinks, Processes, Scheduling};
+        match (self, held) {
+            _ if !self.affected_by(held) => false,
+            (Node, _) | (_, Node | NodeAndFreeLinks) => true,
+            (Links, _) | (_, Links) => false,
+            (DiskSpeed, Scheduling | Processes) | (Scheduling | Processes, DiskSpeed) => false,
+            _ => true,
+        }
+    }
+}
+
+/// What a planned fault asks for.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Claim {
+    id: FaultId,
+    resource: Resource,
+    kills: bool,
+    /// Whether it ends or fails a held system call, which proves that the node is running.
+    interrupts_call: bool,
+    destroys_data: bool,
+    is_drawn: bool,
+    /// `None` unless the fault begins at a fixed time.
+    planned: Option<PlannedPeriod>,
+}
+
+/// The planned start of a fault, and its latest planned end.
+#[derive(Clone, Copy, Debug)]
+struct PlannedPeriod {
+    start: Time,
+    end: Time,
+}
+
+impl Claim {
+    pub(super) fn for_fault(fault: &PlannedFault) -> Claim {
+        let needs = fault.fault.needs();
+        let is_at_call =
+            fault.start.trigger().is_some_and(|trigger| trigger.event.call().is_some());
+        let planned = match fault.start {
+            Start::At(start) => Some(PlannedPeriod { start, end: start.plus(fault.end.longest()) }),
+            Start::When { .. } => None,
+        };
+        Claim {
+            id: fault.id,
+            resource: needs.resource(),
+            kills: needs.kills,
+            interrupts_call: is_at_call && (needs.kills || needs.fails_call),
+            destroys_data: needs.data.is_some_and(OnData::is_destructive),
+            is_drawn: fault.drawn,
+            planned,
+        }
+    }
+
+    fn is_planned_after(&self, holder: &Holder) -> bool {
+        self.planned.zip(holder.claim.planned).is_some_and(|(own, other)| own.start >= other.end)
+    }
+
+    /// Returns whether this fault would destroy a second copy of the data only because `holder` has not
+    /// recovered yet. A suite can still plan two such faults at the same time.
+    fn awaits_recovery_of(&self, holder: &Holder) -> bool {
+        let is_later = holder.is_healing || self.is_planned_after(holder);
+        self.destroys_data && holder.claim.destroys_data && is_later
+    }
+
+    /// Returns whether this fault has to wait for `holder` before it can hit `node`.
+    fn waits_for(&self, holder: &Holder, node: NodeId) -> bool {
+        // A mix promises one fault after the other, even if a heal takes long.
+        if self.is_drawn && self.is_planned_after(holder) {
+            return true;
+        }
+
+        let may_take_over = (self.kills && holder.killable.contains(&node))
+            || (self.interrupts_call && holder.gives_up(node));
+        self.resource.is_excluded_by(holder.claim.resource) && !may_take_over
+    }
+}
+
+/// An active fault.
+struct Holder {
+    claim: Claim,
+    nodes: BTreeSet<NodeId>,
+    is_healing: bool,
+    /// Whether another fault has been active on one of its nodes.
+    has_overlapped: bool,
+    /// The nodes that this fault has paused or started.
+    killable: BTreeSet<NodeId>,
+    /// The nodes that this fault has asked to shut down.
+    stopping: BTreeSet<NodeId>,
+    /// The nodes that another fault has killed. They are no longer among `nodes`.
+    killed: BTreeMap<NodeId, Killed>,
+}
+
+impl Holder {
+    /// Returns whether another fault can take `node` from this one.
+    fn gives_up(&self, node: NodeId) -> bool {
+        self.killable.contains(&node) || self.stopping.contains(&node)
+    }
+
+    /// Returns whether `other` is another fault that affects one of the same nodes.
+    fn overlaps(&self, other: &Holder) -> bool {
+        self.claim.id != other.claim.id
+            && self.claim.resource.affected_by(other.claim.resource)
+            && !self.nodes.is_disjoint(&other.nodes)
+    }
+
+    /// Returns a process of this fault that is a sidecar of `process`, or the node of that sidecar.
+    fn find_sidecar_or_parent(&self, process: NodeId, testbed: &dyn Testbed) -> Option<NodeId> {
+        let is_related =
+            |held: NodeId| testbed.parent(held) == process || testbed.parent(process) == held;
+        self.nodes.iter().copied().find(|&held| held != process && is_related(held))
+    }
+}
+
+/// The state of a node just before another fault killed it.
+#[derive(Clone)]
+struct Killed {
+    by: FaultId,
+    process: Option<ProcessInfo>,
+    processes: Vec<ProcessInfo>,
+}
+
+type Holders = BTreeMap<FaultId, Holder>;
+
+/// The nodes that other faults hold, as one fault sees them.
+pub(super) struct Occupied {
+    /// The nodes that are under a fault.
+    pub(super) faulted: BTreeSet<NodeId>,
+    /// Those of them that this fault cannot hit now.
+    pub(super) reserved: BTreeSet<NodeId>,
+}
+
+impl Occupied {
+    /// Finds the nodes that `holders` occupy for the fault that makes `claim`.
+    fn for_claim(claim: Claim, holders: &Holders) -> Occupied {
+        let mut faulted = BTreeSet::new();
+        let mut reserved = BTreeSet::new();
+        for holder in holders.values() {
+            if !claim.resource.affected_by(holder.claim.resource) {
+                continue;
+            }
+            for &node in &holder.nodes {
+                faulted.insert(node);
+                if claim.waits_for(holder, node) {
+                    reserved.insert(node);
+                }
+            }
+        }
+        Occupied { faulted, reserved }
+    }
+}
+
+/// The active faults of a run, and their nodes.
+#[derive(Default)]
+pub(super) struct Reservations {
+    holders: watch::Sender<Holders>,
+    /// Keeps a kill from overtaking the start or the signal of another fault.
+    locks: Mutex<BTreeMap<NodeId, Arc<AsyncMutex<()>>>>,
+}
+
+impl Reservations {
+    /// Resolves a fault and reserves its nodes atomically, so that no other fault can take them in
+    /// between.
+    pub(super) fn reserve(
+        self: &Arc<Self>,
+        claim: Claim,
+        testbed: &dyn Testbed,
+        choose: impl FnOnce(&Occupied) -> Result<ResolvedFault, Skip>,
+    ) -> Result<ResolvedFault, Skip> {
+        let mut chosen = None;
+        self.holders.send_if_modified(|holders| {
+            chosen.insert(add_holder(holders, claim, testbed, choose)).is_ok()
+        });
+        let fault = chosen.expect("the closure has run")?;
+
+        let reservation = Some(Reservation { all: self.clone(), claim });
+        Ok(ResolvedFault { reservation, ..fault })
+    }
+
+    /// Frees the nodes of a fault.
+    pub(super) fn release(&self, id: FaultId) {
+        self.holders.send_modify(|holders| drop(holders.remove(&id)));
+    }
+
+    /// Records that the heal of a fault has begun.
+    pub(super) fn begin_heal(&self, id: FaultId) {
+        self.update(id, |holder| holder.is_healing = true);
+    }
+
+    /// Keeps all other faults away from the nodes of a fault that could not be healed.
+    pub(super) fn abandon(&self, id: FaultId) {
+        self.update(id, |holder| {
+            if holder.claim.resource.affected_by(Resource::Node) {
+                holder.claim.resource = Resource::Node;
+            }
+            holder.is_healing = true;
+            holder.killable.clear();
+            holder.stopping.clear();
+        });
+    }
+
+    fn update(&self, id: FaultId, change: impl FnOnce(&mut Holder)) {
+        self.holders.send_modify(|holders| {
+            if let Some(holder) = holders.get_mut(&id) {
+                change(holder);
+            }
+        });
+    }
+}
+
+/// Reserves nodes for a fault that is about to begin, by adding it to `holders`, the active faults. `claim`
+/// says which part of a node it needs, and `choose` picks its victims, given the nodes that others occupy.
+///
+/// Returns the fault with its victims, or a [`Skip`] if `choose` finds none or they are not free yet.
+fn add_holder(
+    holders: &mut Holders,
+    claim: Claim,
+    testbed: &dyn Testbed,
+    choose: impl FnOnce(&Occupied) -> Result<ResolvedFault, Skip>,
+) -> Result<ResolvedFault, Skip> {
+    if let Some(holder) = holders.values().find(|holder| claim.awaits_recovery_of(holder)) {
+        let earlier = holder.claim.id.0;
+        return Err(Skip::wait(format!(
+            "the node that lost data in fault {earlier} has not caught up"
+        )));
+    }
+
+    let occupied = Occupied::for_claim(claim, holders);
+    let fault = choose(&occupied)?;
+    if let Some(node) = fault.reserves.iter().find(|node| occupied.reserved.contains(node)) {
+        return Err(Skip::wait(format!("{node} already has an active fault")));
+    }
+    check_sidecars(holders, claim, &fault.reserves, testbed)?;
+
+    let mut added = Holder {
+        claim,
+        nodes: fault.reserves.iter().copied().collect(),
+        is_healing: false,
+        has_overlapped: false,
+        killable: BTreeSet::new(),
+        stopping: BTreeSet::new(),
+        killed: BTreeMap::new(),
+    };
+    // Some faults can share a node, such as a partition and a pause. Both then note that they were not
+    // alone.
+    for holder in holders.values_mut() {
+        if holder.overlaps(&added) {
+            holder.has_overlapped = true;
+            added.has_overlapped = true;
+        }
+    }
+    holders.insert(claim.id, added);
+    Ok(fault)
+}
+
+/// Makes a fault wait if another one holds a sidecar of a node in `wanted`, or the node of a sidecar.
+fn check_sidecars(
+    holders: &Holders,
+    claim: Claim,
+    wanted: &[NodeId],
+    testbed: &dyn Testbed,
+) -> Result<(), Skip> {
+    let excludes = |holder: &&Holder| claim.resource.is_excluded_by(holder.claim.resource);
+    for holder in holders.values().filter(excludes) {
+        for &process in wanted {
+            if let Some(held) = holder.find_sidecar_or_parent(process, testbed) {
+                let reason =
+                    format!("another fault is active on {held}, which runs with {process}");
+                return Err(Skip::wait(reason));
+            }
+        }
+    }
+    Ok(())
+}
+
+/// One fault's handle to the [`Reservations`].
+pub(super) struct Reservation {
+    all: Arc<Reservations>,
+    claim: Claim,
+}
+
+impl Reservation {
+    /// Changes a node, unless another fault has killed it.
+    pub(super) async fn change(
+        &self,
+        testbed: &dyn Testbed,
+        node: NodeId,
+        change: NodeChange,
+    ) -> anyhow::Result<()> {
+        match change {
+            NodeChange::Restart => {
+                self.apply(testbed, node, NodeChange::Start).await?;
+                self.await_ready(testbed, node, NodeChange::AwaitReady).await
+            }
+            NodeChange::AwaitReady | NodeChange::Revive => {
+                self.await_ready(testbed, node, change).await
+            }
+            // The node's lock stays free, so that a crash can interrupt the shutdown.
+            NodeChange::Terminate if self.claim.resource == Resource::Processes => {
+                self.all.update(self.claim.id, |own| _ = own.stopping.insert(node));
+                tokio::select! {
+                    biased;
+                    () = self.await_kills(std::slice::from_ref(&node)) => Ok(()),
+                    result = testbed.change(node, change) => result,
+                }
+            }
+            _ => self.apply(testbed, node, change).await,
+        }
+    }
+
+    /// Applies a change that does not wait for the node to become ready.
+    async fn apply(
+        &self,
+        testbed: &dyn Testbed,
+        node: NodeId,
+        change: NodeChange,
+    ) -> anyhow::Result<()> {
+        let _guard = self.lock(node).await;
+        if self.is_killed(node) {
+            return Ok(());
+        }
+
+        let Claim { resource, kills, .. } = self.claim;
+        match change {
+            NodeChange::Kill => self.take_over(testbed, node).await,
+            NodeChange::ExpectExit if self.claim.interrupts_call => {
+                self.take_over(testbed, node).await
+            }
+            // Before the start, because the first system call of the node may trigger a kill.
+            NodeChange::Start if kills || resource == Resource::Processes => {
+                self.allow_kill(&[node]);
+            }
+            _ => {}
+        }
+        testbed.change(node, change).await
+    }
+
+    /// Takes `node` over from any fault that has paused, stopped or started it.
+    async fn take_over(&self, testbed: &dyn Testbed, node: NodeId) {
+        let by = self.claim.id;
+        let gives_way = |holder: &Holder| holder.claim.id != by && holder.gives_up(node);
+        if !self.all.holders.borrow().values().any(gives_way) {
+            return;
+        }
+
+        let process = testbed.process(node).await;
+        let processes = testbed.processes(node).await;
+        let killed = Killed { by, process, processes };
+        self.all.holders.send_modify(|holders| {
+            for holder in holders.values_mut().filter(|holder| gives_way(holder)) {
+                holder.nodes.remove(&node);
+                holder.killable.remove(&node);
+                holder.stopping.remove(&node);
+                holder.killed.insert(node, killed.clone());
+            }
+        });
+    }
+
+    /// Applies a change that waits until `node` is ready, or until another fault kills it.
+    async fn await_ready(
+        &self,
+        testbed: &dyn Testbed,
+        node: NodeId,
+        change: NodeChange,
+    ) -> anyhow::Result<()> {
+        let result = tokio::select! {
+            biased;
+            () = self.await_kills(std::slice::from_ref(&node)) => Ok(()),
+            result = self.change_with_retry(testbed, node, change) => result,
+        };
+        if self.is_killed(node) { Ok(()) } else { result }
+    }
+
+    /// Applies a change that waits until `node` is ready. If the node runs but does not become ready, and
+    /// another fault may be the cause, tries once more after the heal of that fault has begun.
+    async fn change_with_retry(
+        &self,
+        testbed: &dyn Testbed,
+        node: NodeId,
+        change: NodeChange,
+    ) -> anyhow::Result<()> {
+        let first = testbed.change(node, change.clone()).await;
+        let has_overlapped = self.read(|own| own.has_overlapped);
+        if first.is_ok() || !has_overlapped || testbed.process(node).await.is_none() {
+            return first;
+        }
+
+        // Many stores do not answer until they reach a majority, which is not their fault.
+        self.await_other_faults().await;
+        testbed.change(node, change).await
+    }
+
+    /// Returns the main process of `node`, or the one that another fault has killed.
+    pub(super) async fn process(&self, testbed: &dyn Testbed, node: NodeId) -> Option<ProcessInfo> {
+        let _guard = self.lock(node).await;
+        match self.read(|own| own.killed.get(&node).cloned()) {
+            Some(killed) => killed.process,
+            None => testbed.process(node).await,
+        }
+    }
+
+    /// Returns all processes of `node`, or those that another fault has killed.
+    pub(super) async fn processes(&self, testbed: &dyn Testbed, node: NodeId) -> Vec<ProcessInfo> {
+        let _guard = self.lock(node).await;
+        match self.read(|own| own.killed.get(&node).cloned()) {
+            Some(killed) => killed.processes,
+            None => testbed.processes(node).await,
+        }
+    }
+
+    /// Lets other faults kill `nodes`.
+    pub(super) fn allow_kill(&self, nodes: &[NodeId]) {
+        self.all.update(self.claim.id, |own| own.killable.extend(nodes));
+    }
+
+    /// Returns whether another fault has killed `node`.
+    pub(super) fn is_killed(&self, node: NodeId) -> bool {
+        self.read(|own| own.killed.contains_key(&node))
+    }
+
+    /// Returns the nodes that other faults have killed, each with that fault.
+    pub(super) fn kills(&self) -> Vec<(NodeId, FaultId)> {
+        self.read(|own| own.killed.iter().map(|(node, killed)| (*node, killed.by)).collect())
+    }
+
+    /// Waits until other faults have killed all of `nodes`. Never returns if there are none.
+    pub(super) async fn await_kills(&self, nodes: &[NodeId]) {
+        let is_killed = |own: &Holder| nodes.iter().all(|node| own.killed.contains_key(node));
+        self.wait_for(|own, _| !nodes.is_empty() && is_killed(own)).await;
+    }
+
+    /// Waits until the heal of every other fault on the nodes of this one has begun.
+    pub(super) async fn await_other_faults(&self) {
+        self.wait_for(|own, all| {
+            all.values().all(|other| other.is_healing || !own.overlaps(other))
+        })
+        .await;
+    }
+
+    /// Waits until `holds` is true of this fault and of all active faults.
+    async fn wait_for(&self, holds: impl Fn(&Holder, &Holders) -> bool) {
+        let mut holders = self.all.holders.subscribe();
+        // This handle keeps the sender alive, so the wait cannot fail.
+        let _ = holders.wait_for(|all| holds(&all[&self.claim.id], all)).await;
+    }
+
+    fn read<T>(&self, get: impl FnOnce(&Holder) -> T) -> T {
+        get(&self.all.holders.borrow()[&self.claim.id])
+    }
+
+    async fn lock(&self, node: NodeId) -> OwnedMutexGuard<()> {
+        let lock = {
+            let mut locks = self.all.locks.lock();
+            Arc::clone(locks.entry(node).or_default())
+        };
+        lock.lock_owned().await
+    }
+}

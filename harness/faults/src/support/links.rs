@@ -1,0 +1,239 @@
+//! The keys with which network faults select links: `node`, `direction` and `scope`, or `links`.
+
+use std::collections::BTreeSet;
+use std::fmt;
+
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+use splitbrain_history::operation::NodeId;
+use splitbrain_history::seed::Stream;
+use splitbrain_record::{Link, OnLinks, Party};
+
+use crate::selector::unknown_node;
+use crate::{ClusterView, Needs, Problem, Selector, Skip, VictimKinds};
+
+/// A direction of traffic, as seen from the victims.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "kebab-case")]
+pub enum Direction {
+    /// The traffic that the victims send.
+    Outbound,
+    /// The traffic that the victims receive.
+    Inbound,
+}
+
+impl fmt::Display for Direction {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.pad(match self {
+            Direction::Outbound => "outbound",
+            Direction::Inbound => "inbound",
+        })
+    }
+}
+
+/// The kinds of link that a fault affects.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub enum Scope {
+    /// Links between nodes. Clients still reach the victims.
+    #[default]
+    #[serde(rename = "peers")]
+    Peers,
+    /// Links between nodes, and links between the victims and their clients.
+    #[serde(rename = "peers+clients")]
+    PeersAndClients,
+    /// Links between nodes, and links between the victims and the services that all nodes share.
+    #[serde(rename = "peers+services")]
+    PeersAndServices,
+    /// Only links between the victims and their clients.
+    #[serde(rename = "clients")]
+    Clients,
+}
+
+impl Scope {
+    pub(crate) fn has_clients(self) -> bool {
+        matches!(self, Scope::PeersAndClients | Scope::Clients)
+    }
+
+    /// Returns the processes whose links to the victims can be affected.
+    pub fn peers(self, view: &ClusterView) -> Vec<NodeId> {
+        let services = if self == Scope::PeersAndServices { &view.services[..] } else { &[] };
+        // A service of one node has no peers of its own, so its links are those to its users.
+        let neighbors =
+            if view.nodes.len() == 1 && !self.has_clients() { &view.neighbors[..] } else { &[] };
+        [&view.nodes, services, neighbors].concat()
+    }
+
+    /// Returns the suffix that this scope adds to the description of a fault.
+    pub(crate) fn suffix(self) -> &'static str {
+        match self {
+            Scope::Peers => "",
+            Scope::PeersAndClients => ", clients too",
+            Scope::PeersAndServices => ", also from shared services",
+            Scope::Clients => ", clients only",
+        }
+    }
+}
+
+/// The links of a fault: those of the selected nodes that match a direction and a scope, or a list.
+pub(crate) struct LinkSelection<'a> {
+    pub node: Option<&'a Selector>,
+    pub links: &'a [Link],
+    /// `None` means both directions.
+    pub direction: Option<Direction>,
+    pub scope: Scope,
+}
+
+impl<'a> LinkSelection<'a> {
+    pub(crate) fn new(
+        node: &'a Option<Selector>,
+        links: &'a [Link],
+        direction: Option<Direction>,
+        scope: Scope,
+    ) -> Self {
+        LinkSelection { node: node.as_ref(), links, direction, scope }
+    }
+
+    pub(crate) fn needs(&self, effect: OnLinks) -> Needs {
+        let victims = if self.node.is_some() { VictimKinds::Nodes } else { VictimKinds::LinkEnds };
+        let has_peers = match self.node {
+            Some(_) => self.scope != Scope::Clients,
+            None => self.links.iter().any(Link::is_between_nodes),
+        };
+        Needs { victims, ..Needs::for_links(effect, has_peers) }
+    }
+
+    pub(crate) fn describe(&self) -> String {
+        let Some(node) = self.node else {
+            let links: Vec<String> = self.links.iter().map(Link::to_string).collect();
+            return format!("links {}", links.join(" "));
+        };
+        let direction = self.direction.map(|direction| format!(" {direction}"));
+        format!("{node}{}{}", direction.unwrap_or_default(), self.scope.suffix())
+    }
+
+    /// Validates the keys with which a fault names its links, for a cluster of `nodes` nodes: either
+    /// `node`, with `direction` and `scope`, or a list in `links`. The value of `node` is not checked here.
+    pub(crate) fn problems(&self, nodes: u16) -> Vec<Problem> {
+        let has_node = self.node.is_some();
+        let has_list = !self.links.is_empty();
+
+        let mut problems = Vec::new();
+        if !has_node && !has_list {
+            let message = "the fault has neither `node` nor `links`";
+            let help = "add `node: leader`, or `links: [n1->n2]`";
+            problems.push(Problem::at(&[], message).with_help(help));
+        }
+        if has_node && has_list {
+            let message = "`node` and `links` cannot be combined";
+            problems.push(Problem::at(&["links"], message).with_help("remove one"));
+        }
+
+        if has_list && self.direction.is_some() {
+            let message = "`links` already names a direction for every link";
+            problems.push(Problem::at(&["direction"], message).with_help("remove `direction`"));
+        }
+        if has_list && self.scope != Scope::Peers {
+            let message = "`links` names every link, including client links";
+            let help = "remove `scope`, and list links such as `client->n1`";
+            problems.push(Problem::at(&["scope"], message).with_help(help));
+        }
+        if self.node.is_some_and(|node| node.name().is_none())
+            && nodes < 2
+            && self.scope == Scope::Peers
+        {
+            let message = "a cluster of one node has no links between nodes";
+            problems.push(Problem::at(&[], message).with_help("add `scope: clients`"));
+        }
+
+        problems.extend(link_problems(self.links, nodes));
+        problems
+    }
+
+    /// Returns the victims and their links, both sorted. The victims of a list are its ends.
+    pub(crate) fn resolve(
+        &self,
+        view: &ClusterView,
+        rng: &mut Stream,
+    ) -> Result<(Vec<NodeId>, Vec<Link>), Skip> {
+        let Some(node) = self.node else {
+            let mut links = self.links.to_vec();
+            links.sort();
+            return Ok((view.all_free(ends_of(self.links))?, links));
+        };
+
+        let victims = node.pick(view, rng)?;
+        let peers = self.scope.peers(view);
+        let has_victim = |from, to| victims.contains(&from) || victims.contains(&to);
+        let links = select_links(&peers, &victims, self.direction, self.scope, &has_victim);
+        Ok((victims, links))
+    }
+}
+
+/// Returns the nodes at the ends of `links`, without duplicates.
+pub(crate) fn ends_of(links: &[Link]) -> impl Iterator<Item = NodeId> {
+    let ends = links.iter().flat_map(|link| [link.from, link.to]);
+    let nodes: BTreeSet<NodeId> = ends
+        .filter_map(|party| match party {
+            Party::Node(node) => Some(node),
+            Party::Clients => None,
+        })
+        .collect();
+    nodes.into_iter()
+}
+
+/// Validates the key `links` for a cluster of `nodes` nodes.
+pub(crate) fn link_problems(links: &[Link], nodes: u16) -> Vec<Problem> {
+    let unknown = ends_of(links).flat_map(|node| unknown_node(node, nodes, &["links"], ""));
+    let mut problems: Vec<Problem> = unknown.collect();
+    if has_duplicates(links) {
+        let message = "a link is named twice";
+        let help = "name each link once, such as `[n1->n2]`";
+        problems.push(Problem::at(&["links"], message).with_help(help));
+    }
+    problems
+}
+
+pub(crate) fn has_duplicates<T: PartialEq>(listed: &[T]) -> bool {
+    (1..listed.len()).any(|index| listed[..index].contains(&listed[index]))
+}
+
+/// Returns the directed links on which a network fault acts, sorted and unique.
+///
+/// `scope` says which of two sorts count: the links between nodes for which `is_affected(from, to)` holds,
+/// and the links between the victims and their clients. A `direction` keeps only those that lead from a
+/// victim, or to one.
+pub(crate) fn select_links(
+    nodes: &[NodeId],
+    victims: &[NodeId],
+    direction: Option<Direction>,
+    scope: Scope,
+    is_affected: &dyn Fn(NodeId, NodeId) -> bool,
+) -> Vec<Link> {
+    let mut links = BTreeSet::new();
+    if scope != Scope::Clients {
+        // A victim that is not a node, such as a lock service, has links to all nodes.
+        let all: BTreeSet<NodeId> = nodes.iter().chain(victims).copied().collect();
+        for &from in &all {
+            for &to in &all {
+                if from != to && is_affected(from, to) {
+                    links.insert(Link::peers(from, to));
+                }
+            }
+        }
+    }
+
+    if scope.has_clients() {
+        for &victim in victims {
+            links.insert(Link::to_node(victim));
+            links.insert(Link::to_clients(victim));
+        }
+    }
+
+    let is_victim = |party| matches!(party, Party::Node(node) if victims.contains(&node));
+    links.retain(|link| match direction {
+        None => true,
+        Some(Direction::Outbound) => is_victim(link.from),
+        Some(Direction::Inbound) => is_victim(link.to),
+    });
+    links.into_iter().collect()
+}

@@ -1,0 +1,75 @@
+//! Evidence that processes were replaced, for the faults that end a node and start it again.
+
+use splitbrain_history::operation::NodeId;
+use splitbrain_testbed::ProcessInfo;
+
+use crate::{Evidence, FaultContext};
+
+/// The main processes of some nodes before a fault.
+#[derive(Debug, Default)]
+pub(crate) struct ProcessSnapshot(Vec<(NodeId, Option<ProcessInfo>)>);
+
+impl ProcessSnapshot {
+    /// Records the current main processes of `nodes`.
+    pub(crate) async fn take(ctx: &FaultContext<'_>, nodes: &[NodeId]) -> ProcessSnapshot {
+        let mut processes = Vec::new();
+        for &node in nodes {
+            processes.push((node, ctx.process(node).await));
+        }
+        ProcessSnapshot(processes)
+    }
+
+    /// Returns whether the snapshot holds this process.
+    pub(crate) fn has(&self, process: &ProcessInfo) -> bool {
+        let mut all = self.0.iter().filter_map(|(_, old)| *old);
+        all.any(|old| (old.pid, old.started) == (process.pid, process.started))
+    }
+
+    /// Verifies that every node now has another process. Returns one line of evidence per node.
+    pub(crate) async fn replacements(&self, ctx: &FaultContext<'_>) -> Result<Vec<String>, String> {
+        let mut lines = Vec::new();
+        for &(node, old) in &self.0 {
+            let old = old.ok_or_else(|| format!("{node} had no process to stop"))?;
+            let new = ctx.process(node).await.ok_or_else(|| format!("{node} did not restart"))?;
+            lines.push(evidence_of_replacement(node, old, new)?);
+        }
+        Ok(lines)
+    }
+
+    /// Verifies that no node still has its old process. Unlike [`ProcessSnapshot::evidence`], this accepts a
+    /// node that refuses to start.
+    pub(crate) async fn exits(&self, ctx: &FaultContext<'_>) -> Evidence {
+        let mut lines = Vec::new();
+        for &(node, old) in &self.0 {
+            let old = old.ok_or_else(|| format!("{node} had no process to stop"))?;
+            lines.push(match ctx.process(node).await {
+                Some(new) => evidence_of_replacement(node, old, new)?,
+                None => format!("{node} did not start again"),
+            });
+        }
+        Ok(lines.join(", "))
+    }
+
+    /// Joins the lines of [`ProcessSnapshot::replacements`].
+    pub(crate) async fn evidence(&self, ctx: &FaultContext<'_>) -> Evidence {
+        Ok(self.replacements(ctx).await?.join(", "))
+    }
+}
+
+/// Verifies that `new` is another process than `old`.
+fn evidence_of_replacement(node: NodeId, old: ProcessInfo, new: ProcessInfo) -> Evidence {
+    if old.is_from_command() {
+        if old.started == new.started {
+            return Err(format!("the `process` command reports the same process for {node}"));
+        }
+        return Ok(format!("the `process` command reports that {node} was replaced"));
+    }
+
+    if (old.pid, old.started) == (new.pid, new.started) {
+        return Err(format!("{node} is still process {}", old.pid));
+    }
+    if old.pid == new.pid {
+        return Ok(format!("{node}'s container exited, and a new one replaced it"));
+    }
+    Ok(format!("process {} of {node} exited, process {} replaced it", old.pid, new.pid))
+}

@@ -1,0 +1,114 @@
+//! Evidence for network faults: the change in the traffic counters during the fault.
+
+use std::collections::BTreeMap;
+
+use splitbrain_history::operation::NodeId;
+use splitbrain_record::{Link, Party};
+use splitbrain_testbed::network::LinkEvidence;
+
+use crate::FaultContext;
+
+/// A snapshot of the counters of some links.
+#[derive(Default)]
+pub(crate) struct LinkCounters(BTreeMap<Link, Option<LinkEvidence>>);
+
+impl LinkCounters {
+    /// Reads the current counters of `links`.
+    pub(crate) fn read(ctx: &FaultContext<'_>, links: &[Link]) -> LinkCounters {
+        LinkCounters(links.iter().map(|link| (*link, ctx.links().traffic(*link))).collect())
+    }
+
+    /// Reads the bytes that have passed again, and keeps the other counters.
+    pub(crate) fn update_passed(&mut self, ctx: &FaultContext<'_>) {
+        for (link, before) in &mut self.0 {
+            let both = before.zip(ctx.links().traffic(*link));
+            *before = both.map(|(before, now)| LinkEvidence { passed: now.passed, ..before });
+        }
+    }
+
+    /// Returns the growth of each link's counters since the snapshot.
+    pub(crate) fn since(
+        &self,
+        ctx: &FaultContext<'_>,
+    ) -> Result<BTreeMap<Link, LinkEvidence>, String> {
+        let mut growth = BTreeMap::new();
+        for (&link, &before) in &self.0 {
+            let Some((now, before)) = ctx.links().traffic(link).zip(before) else {
+                return Err(format!("{link} has no counters"));
+            };
+            growth.insert(link, now.since(before));
+        }
+        Ok(growth)
+    }
+}
+
+/// Verifies that a fault affected traffic in each of its parts: between nodes, and for each victim
+/// on its links to nodes and on its links to clients. `was_hit` returns whether traffic on a link
+/// was affected. `nothing` starts the error message, such as "no connection was reset".
+pub(crate) fn check_every_part(
+    ctx: &FaultContext<'_>,
+    links: &[Link],
+    was_hit: impl Fn(Link) -> bool,
+    nothing: &str,
+) -> Result<(), String> {
+    // A part is missed if it has links, and traffic was affected on none of them.
+    let is_missed = |part: &[Link]| !part.is_empty() && !part.iter().any(|link| was_hit(*link));
+
+    let (peer_links, client_links): (Vec<Link>, Vec<Link>) =
+        links.iter().copied().partition(Link::is_between_nodes);
+    if is_missed(&peer_links) {
+        return Err(format!("{nothing} between nodes"));
+    }
+
+    for &victim in ctx.victims {
+        if is_missed(&links_of(victim, &peer_links)) && !uses_spared_link(ctx, links, victim) {
+            return Err(format!("{nothing} between {victim} and other nodes"));
+        }
+        if is_missed(&links_of(victim, &client_links)) {
+            return Err(format!("{nothing} between {victim} and its clients"));
+        }
+    }
+    Ok(())
+}
+
+/// Returns those of `links` that begin or end at `node`.
+fn links_of(node: NodeId, links: &[Link]) -> Vec<Link> {
+    let party = Party::Node(node);
+    links.iter().copied().filter(|link| link.from == party || link.to == party).collect()
+}
+
+/// Returns whether `node` uses a link to a node on its own side of the fault. A follower
+/// that is cut off together with its leader has no reason to contact the other side.
+fn uses_spared_link(ctx: &FaultContext<'_>, links: &[Link], node: NodeId) -> bool {
+    // Nodes are numbered from one, so the first link without counters ends the search.
+    for other in 1.. {
+        let link = Link::peers(node, NodeId(other));
+        let Some(seen) = ctx.links().traffic(link) else { break };
+
+        let is_spared = !links.contains(&link) && !links.contains(&link.reverse());
+        if link.from != link.to
+            && is_spared
+            && (seen.passed > 0 || has_carried(ctx, link.reverse()))
+        {
+            return true;
+        }
+    }
+    false
+}
+
+/// Returns whether `link` has ever carried a byte.
+pub(crate) fn has_carried(ctx: &FaultContext<'_>, link: Link) -> bool {
+    ctx.links().traffic(link).is_some_and(|seen| seen.passed > 0)
+}
+
+/// Sums a per-link count of connections. A connection counts on both of its links, but only once in
+/// the sum.
+pub(crate) fn connections(
+    seen: &BTreeMap<Link, LinkEvidence>,
+    count: impl Fn(&LinkEvidence) -> u64,
+) -> u64 {
+    let on = |link: &Link| seen.get(link).map_or(0, &count);
+    let pairs =
+        seen.keys().filter(|link| link.from < link.to || !seen.contains_key(&link.reverse()));
+    pairs.map(|link| on(link).max(on(&link.reverse()))).sum()
+}

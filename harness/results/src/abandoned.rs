@@ -1,0 +1,247 @@
+//! Recognizes our own result directories, and cleans up after a harness that was killed.
+//!
+//! A harness holds a lock on the file `running` in its directory, and removes the file when it ends.
+//! The kernel releases the lock however the harness ends, so a file that can be locked belongs to a
+//! harness that was killed. The clean-up removes the data of its nodes, which only fills the disk,
+//! and keeps histories, events and logs.
+//!
+//! Other users may be able to write to `--out`. So nothing is removed unless [`is_ours`] holds, and no
+//! link is followed.
+
+use std::fs::File;
+use std::io::{self, Read as _, Write as _};
+use std::os::unix::fs::MetadataExt as _;
+use std::path::{Path, PathBuf};
+
+use nix::fcntl::{Flock, FlockArg};
+use nix::unistd::geteuid;
+
+use super::directory::{has_nodes, remove_data};
+use super::nofollow::{self, Access, Dir};
+
+/// The locked file. It holds the process id of the harness.
+const RUNNING: &str = "running";
+
+/// The file that marks a directory as created by Splitbrain.
+const CLAIM: &str = ".splitbrain";
+
+/// Maximum depth of a run directory below a suite directory. The runs of a search are two levels
+/// down.
+const DEPTH_MAX: usize = 4;
+
+/// The text of [`CLAIM`]. The inode number tells the original from a copy, such as a CI artifact.
+fn claim_text(dir: &Dir) -> io::Result<String> {
+    Ok(format!("splitbrain results, version 1, inode {}\n", dir.as_file().metadata()?.ino()))
+}
+
+/// Records that we have just created this directory.
+pub fn claim(dir: &Dir) -> io::Result<()> {
+    if !is_owned(dir.as_file()) && !dir.list()?.is_empty() {
+        return Err(io::Error::other("another user replaced the new directory"));
+    }
+    dir.write(CLAIM, claim_text(dir)?.as_bytes())
+}
+
+/// Whether the current user owns a file or directory.
+pub(crate) fn is_owned(file: &File) -> bool {
+    file.metadata().is_ok_and(|metadata| metadata.uid() == geteuid().as_raw())
+}
+
+/// Whether Splitbrain created this very directory, as the current user.
+pub fn is_ours(dir: &Dir) -> bool {
+    let Ok(claim) = dir.file(CLAIM, Access::Read) else { return false };
+    if !is_owned(dir.as_file()) || !is_owned(&claim) {
+        return false;
+    }
+    claim_text(dir).is_ok_and(|wanted| read_prefix(&claim) == Some(wanted))
+}
+
+/// Reads the first 256 bytes only, because a foreign file with the same name may be of any size.
+fn read_prefix(file: &File) -> Option<String> {
+    io::read_to_string(file.take(256)).ok()
+}
+
+/// Marks a directory as in use until this value is dropped.
+#[derive(Debug)]
+pub struct InUseGuard {
+    dir: Dir,
+    _lock: Flock<File>,
+}
+
+impl InUseGuard {
+    /// Marks `dir`. Returns `None` if the file system has no locks; the directory is then never
+    /// swept.
+    pub fn mark(dir: Dir) -> io::Result<Option<InUseGuard>> {
+        let mut lock = None;
+        // Locked before it has its name, so that no sweep finds it unlocked.
+        let marked = dir.replace(Path::new(RUNNING), |mut file| {
+            writeln!(file, "splitbrain process {} is still writing here", std::process::id())?;
+            let locked = Flock::lock(file.try_clone()?, FlockArg::LockExclusiveNonblock);
+            lock = Some(locked.map_err(|_| io::ErrorKind::Unsupported)?);
+            Ok(())
+        });
+
+        match marked {
+            Err(error) if error.kind() != io::ErrorKind::Unsupported => Err(error),
+            _ => Ok(lock.map(|lock| InUseGuard { dir, _lock: lock })),
+        }
+    }
+}
+
+impl Drop for InUseGuard {
+    fn drop(&mut self) {
+        // The lock is still held. If the removal fails, a later sweep removes the nodes' data.
+        self.dir.remove(RUNNING).ok();
+    }
+}
+
+/// The harness that writes to a directory, or did until it was killed.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Writer {
+    /// Its process id, if the file names one.
+    pub process: Option<u32>,
+    /// Whether it still holds its lock.
+    pub alive: bool,
+}
+
+/// Returns the harness that writes to `folder`, or `None` if it ended normally.
+pub fn writer(folder: &Path) -> Option<Writer> {
+    let file = nofollow::open(&folder.join(RUNNING), Access::Read).ok()?;
+    let process = read_prefix(&file)?.split_whitespace().find_map(|word| word.parse().ok());
+    // A shared lock that is released at once blocks no harness.
+    let lock = Flock::lock(file, FlockArg::LockSharedNonblock);
+    Some(Writer { process, alive: lock.is_err() })
+}
+
+/// Removes the nodes' data from the directories in `out` whose harness was killed, and returns
+/// these directories. After an error, the next sweep tries again.
+pub fn sweep(out: &Path) -> io::Result<Vec<PathBuf>> {
+    let mut swept = Vec::new();
+    let parent = Dir::trusted(out)?;
+    for name in parent.subdirectories()? {
+        // Another harness may sweep the same directory, or end at this moment.
+        let Some(dir) = parent.dir(&name).ok().filter(is_ours) else { continue };
+        let Ok(file) = dir.file(RUNNING, Access::Update) else { continue };
+        let Ok(lock) = Flock::lock(file, FlockArg::LockExclusiveNonblock) else { continue };
+        // A harness that ends removes the file first and unlocks it afterwards.
+        if lock.metadata()?.nlink() == 0 {
+            continue;
+        }
+
+        remove_data_of_runs(&dir, DEPTH_MAX)?;
+        dir.remove(RUNNING)?;
+        swept.push(out.join(name));
+    }
+
+    swept.sort();
+    Ok(swept)
+}
+
+fn remove_data_of_runs(dir: &Dir, depth: usize) -> io::Result<()> {
+    for name in dir.subdirectories()? {
+        let inner = dir.dir(name)?;
+        if has_nodes(&inner) {
+            remove_data(&inner)?;
+        } else if depth > 0 {
+            remove_data_of_runs(&inner, depth - 1)?;
+        }
+    }
+    Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use std::fs;
+    use std::os::unix::fs::symlink;
+
+    use super::*;
+
+    /// Creates a suite directory with a history and the data of one node.
+    fn suite(out: &Path, name: &str) -> (PathBuf, PathBuf) {
+        let folder = out.join(name);
+        let data = folder.join("leader-killed/nodes/n1/data");
+        fs::create_dir_all(&data).unwrap();
+        claim(&Dir::open(&folder).unwrap()).unwrap();
+        fs::write(data.join("log"), "entries").unwrap();
+        fs::write(folder.join("leader-killed/history.jsonl"), "{}").unwrap();
+        (folder, data)
+    }
+
+    #[test]
+    fn a_directory_that_we_did_not_create_is_left_alone() {
+        let out = tempfile::tempdir().unwrap();
+        let (original, _) = suite(out.path(), "original");
+        let [unclaimed, copied, foreign] = ["a", "b", "c"].map(|name| suite(out.path(), name));
+        fs::remove_file(unclaimed.0.join(CLAIM)).unwrap();
+        fs::copy(original.join(CLAIM), copied.0.join(CLAIM)).unwrap();
+        let mut all = vec![unclaimed, copied];
+        // Only root can give a directory to another user.
+        if geteuid().is_root() {
+            std::os::unix::fs::chown(&foreign.0, Some(4242), None).unwrap();
+            all.push(foreign);
+        }
+        all.iter().for_each(|(folder, _)| fs::write(folder.join(RUNNING), "").unwrap());
+        assert_eq!(sweep(out.path()).unwrap(), Vec::<PathBuf>::new());
+        assert!(all.iter().all(|(_, data)| data.exists()));
+    }
+
+    #[test]
+    fn no_link_in_our_own_directory_is_followed() {
+        let out = tempfile::tempdir().unwrap();
+        let (theirs, data) = suite(out.path(), "theirs");
+        let (ours, _) = suite(out.path(), "ours");
+        fs::write(ours.join(RUNNING), "").unwrap();
+        let places = ["", "/nodes", "/nodes/n1", "/nodes/n1/data"];
+        for (number, place) in places.into_iter().enumerate() {
+            let link = ours.join(format!("run-{number}{place}"));
+            fs::create_dir_all(link.parent().unwrap()).unwrap();
+            symlink(theirs.join(format!("leader-killed{place}")), link).unwrap();
+        }
+        symlink(&data, ours.join("leader-killed/programs")).unwrap();
+        assert_eq!(sweep(out.path()).unwrap(), [ours]);
+        assert!(data.join("log").exists());
+    }
+
+    #[test]
+    fn sweep_removes_the_data_of_a_killed_harness_and_keeps_its_history() {
+        let out = tempfile::tempdir().unwrap();
+        let (folder, data) = suite(out.path(), "killed");
+        // A killed harness leaves the file without a lock.
+        fs::write(folder.join(RUNNING), "").unwrap();
+        assert_eq!(sweep(out.path()).unwrap(), vec![folder.clone()]);
+        assert!(!data.exists());
+        assert!(folder.join("leader-killed/history.jsonl").exists());
+        assert_eq!(sweep(out.path()).unwrap(), Vec::<PathBuf>::new(), "once is enough");
+    }
+
+    #[test]
+    fn writer_reports_the_process_and_whether_it_is_alive() {
+        let out = tempfile::tempdir().unwrap();
+        assert_eq!(writer(out.path()), None);
+        let mark = InUseGuard::mark(Dir::open(out.path()).unwrap())
+            .unwrap()
+            .expect("locks on this file system");
+        let process = Some(std::process::id());
+        assert_eq!(writer(out.path()), Some(Writer { process, alive: true }));
+        drop(mark);
+        assert_eq!(writer(out.path()), None, "it ended by itself");
+        fs::write(out.path().join(RUNNING), "splitbrain process 7 is still writing here").unwrap();
+        assert_eq!(writer(out.path()), Some(Writer { process: Some(7), alive: false }));
+    }
+
+    #[test]
+    fn sweep_skips_running_and_finished_suites() {
+        let out = tempfile::tempdir().unwrap();
+        let (in_use, data) = suite(out.path(), "in-use");
+        let mark = InUseGuard::mark(Dir::open(&in_use).unwrap())
+            .unwrap()
+            .expect("locks on this file system");
+        let (_, kept) = suite(out.path(), "finished");
+        assert_eq!(sweep(out.path()).unwrap(), Vec::<PathBuf>::new());
+        assert!(data.exists() && kept.exists());
+        drop(mark);
+        assert!(!in_use.join(RUNNING).exists());
+        assert_eq!(sweep(out.path()).unwrap(), Vec::<PathBuf>::new());
+        assert!(data.exists(), "a harness that ended normally decided what to keep");
+    }
+}

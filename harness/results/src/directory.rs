@@ -1,0 +1,506 @@
+//! The layout of the results directory. This module knows the names of files, not their contents.
+//!
+//! ```text
+//! runs/20261121-095148-release/       runs/latest -> ...
+//!   report.txt  summary.json
+//!   .splitbrain                                shows that Splitbrain created this directory
+//!   running                                    while a harness writes here
+//!   leader-killed/
+//!     plan.yaml  history.jsonl  events.jsonl  log-index.txt
+//!     counterexample.txt  minimal.jsonl  timeline.svg   on a failure
+//!     alongside-watch/                           the history and events of a further workload
+//!     commands/00001-first_setup.py/  scratch/   the files of the user's own workload
+//!     nodes/n1/{stdout.log,stderr.log,data/}
+//!     nodes/n1/frozen/                           if it was stopped early
+//!     nodes/n4/                                  the same of what runs beside the nodes,
+//!     nodes/sentinel-1 -> n4                     under its name
+//!     recording/n1.changes                       the file operations, if crash images are cut from this run
+//!     image/{image.json,start.sh,nodes/}         the crash image, if this run is the recovery from one
+//!     programs/                                  copies that nodes were upgraded to
+//! ```
+//!
+//! All links inside are relative, so the directory can be copied to another machine.
+
+use std::ffi::OsStr;
+use std::os::unix::fs::{PermissionsExt as _, symlink};
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+use std::time::SystemTime;
+use std::{fs, io};
+
+use anyhow::Context as _;
+use chrono::NaiveDateTime;
+use splitbrain_history::operation::NodeId;
+use splitbrain_record::{Execution, RunRecord};
+
+use super::abandoned::{self, InUseGuard};
+use super::logs::LOGS;
+use super::nofollow::{self, Dir};
+use super::sparse::{self, shrink};
+use super::{compressed, secret};
+
+const NODES: &str = "nodes";
+/// The subdirectory for the assertion files in a node's directory.
+pub const ASSERTIONS: &str = "assertions";
+
+const DATA: &str = "data";
+const SCRATCH: &str = "scratch";
+const IMAGE: &str = "image";
+/// A copy of the data, taken when a run is stopped early.
+const FROZEN: &str = "frozen";
+/// The control and counter files of a node's file layer.
+const DISK: &str = "disk";
+/// Copies of programs that nodes were upgraded to.
+const PROGRAMS: &str = "programs";
+/// The copy of the target's own program, in `PROGRAMS`.
+const PROGRAM_COPY: &str = "copy";
+
+/// Writes a whole file without following a link. The error names the path.
+pub fn write(path: &Path, contents: impl AsRef<[u8]>) -> anyhow::Result<()> {
+    nofollow::write(path, contents).with_context(|| format!("cannot write {}", path.display()))
+}
+
+/// The local time at which a suite directory was created, from its name.
+pub fn created_at(name: &str) -> Option<NaiveDateTime> {
+    let (stamp, rest) = name.split_at_checked("20261121-095148".len())?;
+    if !rest.starts_with('-') {
+        return None;
+    }
+    NaiveDateTime::parse_from_str(stamp, "%Y%m%d-%H%M%S").ok()
+}
+
+/// A path that begins with a part that the user named. Links are followed only in that part.
+#[derive(Clone, Debug)]
+struct Location {
+    trusted: PathBuf,
+    below: PathBuf,
+}
+
+impl Location {
+    fn trusted(path: &Path) -> Location {
+        Location { trusted: path.to_path_buf(), below: PathBuf::new() }
+    }
+
+    fn join(&self, name: &str) -> Location {
+        Location { trusted: self.trusted.clone(), below: self.below.join(name) }
+    }
+
+    fn open(&self) -> io::Result<Dir> {
+        Dir::trusted(&self.trusted)?.dir(&self.below)
+    }
+
+    fn remove(&self) -> anyhow::Result<()> {
+        let removed = Dir::trusted(&self.trusted).and_then(|dir| dir.remove(&self.below));
+        let path = self.trusted.join(&self.below);
+        removed.with_context(|| format!("cannot remove {}", path.display()))
+    }
+}
+
+/// The directory with the results of a suite.
+#[derive(Clone, Debug)]
+pub struct SuiteDirectory {
+    path: PathBuf,
+    location: Location,
+    /// Set if this process writes to the directory.
+    _in_use: Option<Arc<InUseGuard>>,
+}
+
+impl SuiteDirectory {
+    /// Creates a new directory in `out`, named after the time and the suite.
+    pub fn create(out: &Path, stamp: &str, suite: &str) -> io::Result<SuiteDirectory> {
+        fs::create_dir_all(out)?;
+
+        // Two harnesses may start within the same second.
+        let mut name = format!("{stamp}-{suite}");
+        let mut attempt = 2;
+        while let Err(error) = fs::create_dir(out.join(&name)) {
+            if error.kind() != io::ErrorKind::AlreadyExists {
+                return Err(error);
+            }
+            name = format!("{stamp}-{suite}-{attempt}");
+            attempt += 1;
+        }
+
+        let directory = SuiteDirectory::at(out).inner(&name);
+        let dir = directory.location.open()?;
+        abandoned::claim(&dir)?;
+        Ok(SuiteDirectory { _in_use: InUseGuard::mark(dir)?.map(Arc::new), ..directory })
+    }
+
+    /// Opens the directory of an earlier search in order to continue it.
+    pub fn resume(path: &Path) -> io::Result<SuiteDirectory> {
+        let in_use = InUseGuard::mark(Dir::trusted(path)?)?.map(Arc::new);
+        Ok(SuiteDirectory { _in_use: in_use, ..SuiteDirectory::at(path) })
+    }
+
+    /// Points the link `latest` in the parent directory at this one.
+    ///
+    /// # Errors
+    ///
+    /// When the link cannot be made, or when `latest` exists and is not one of our links.
+    pub fn link_as_latest(&self) -> io::Result<()> {
+        let latest = self.path.with_file_name("latest");
+        let is_ours = |target: PathBuf| target.to_str().and_then(created_at).is_some();
+        if latest.symlink_metadata().is_ok() && !fs::read_link(&latest).is_ok_and(is_ours) {
+            return Err(io::Error::other("it exists, and Splitbrain did not create it"));
+        }
+
+        // Replaced by a rename, so that there is always one; the loser of a race is as recent.
+        let name = self.path.file_name().unwrap_or_default();
+        let link = |path: &Path| symlink(name, path);
+        let fresh = tempfile::Builder::new().make_in(&self.location.trusted, link)?;
+        fresh.persist(latest).map_err(|failed| failed.error)
+    }
+
+    /// Opens the directory of a finished suite. Returns `None` if it has no summary.
+    pub fn open(path: &Path) -> Option<SuiteDirectory> {
+        let directory = SuiteDirectory::at(path);
+        directory.summary().is_file().then_some(directory)
+    }
+
+    /// Whether a directory holds results, even without a summary. Not enough to delete anything.
+    pub fn has_results(path: &Path) -> bool {
+        let directory = SuiteDirectory::at(path);
+        let is_run = |path: PathBuf| RunDirectory::with_nodes(&path).is_some();
+        let inner = fs::read_dir(path).into_iter().flatten().flatten();
+        directory.summary().is_file()
+            || directory.report().is_file()
+            || directory.attempts().path().is_dir()
+            || inner.map(|entry| entry.path()).any(is_run)
+    }
+
+    /// Treats `path` as a suite directory without checking it.
+    pub fn at(path: &Path) -> SuiteDirectory {
+        let location = Location::trusted(path);
+        SuiteDirectory { path: path.to_path_buf(), location, _in_use: None }
+    }
+
+    /// A directory of runs inside this one, which need not exist.
+    pub fn inner(&self, name: &str) -> SuiteDirectory {
+        let location = self.location.join(name);
+        SuiteDirectory { path: self.path.join(name), location, _in_use: None }
+    }
+
+    /// Removes a directory that [`SuiteDirectory::inner`] returned, without following a link.
+    pub fn remove(&self) -> anyhow::Result<()> {
+        self.location.remove()
+    }
+
+    /// The path of this directory.
+    pub fn path(&self) -> &Path {
+        &self.path
+    }
+
+    /// The text report.
+    pub fn report(&self) -> PathBuf {
+        self.path.join("report.txt")
+    }
+
+    /// The comparison of a replay with the original run.
+    pub fn replay(&self) -> PathBuf {
+        self.path.join("replay.txt")
+    }
+
+    /// The directory with the runs of a search.
+    pub fn attempts(&self) -> SuiteDirectory {
+        self.inner("attempts")
+    }
+
+    /// The results as JSON.
+    pub fn summary(&self) -> PathBuf {
+        self.path.join("summary.json")
+    }
+
+    /// The directory of a run, which need not exist.
+    pub fn run(&self, name: &str) -> RunDirectory {
+        RunDirectory { path: self.path.join(name), location: self.location.join(name) }
+    }
+}
+
+/// The directory with the files of one run.
+#[derive(Clone, Debug)]
+pub struct RunDirectory {
+    path: PathBuf,
+    location: Location,
+}
+
+impl RunDirectory {
+    /// Returns the run directory at `path`, which need not exist.
+    pub fn at(path: &Path) -> RunDirectory {
+        RunDirectory { path: path.to_path_buf(), location: Location::trusted(path) }
+    }
+
+    /// Opens the directory of an earlier run. Returns `None` if it has no history.
+    pub fn open(path: &Path) -> Option<RunDirectory> {
+        let directory = RunDirectory::at(path);
+        directory.history().is_file().then_some(directory)
+    }
+
+    /// Like [`RunDirectory::open`], but also accepts a run that failed before it had a history.
+    pub fn with_nodes(path: &Path) -> Option<RunDirectory> {
+        let directory = RunDirectory::at(path);
+        path.join(NODES).is_dir().then_some(directory)
+    }
+
+    /// The path of this directory.
+    pub fn path(&self) -> &Path {
+        &self.path
+    }
+
+    /// The subdirectory with the history and the events of a further workload, which need not exist.
+    pub fn inner(&self, name: &str) -> RunDirectory {
+        RunDirectory { path: self.path.join(name), location: self.location.join(name) }
+    }
+
+    /// The directory with the history and the events from which `record` was judged.
+    pub fn of_workload(&self, record: &RunRecord) -> RunDirectory {
+        record.subdirectory.as_ref().map_or_else(|| self.clone(), |name| self.inner(name))
+    }
+
+    /// Creates the directory, and one subdirectory for each node.
+    pub fn create(&self, nodes: u16) -> io::Result<()> {
+        fs::create_dir_all(&self.location.trusted)?;
+        let run = Dir::trusted(&self.location.trusted)?.create_dir_all(&self.location.below)?;
+        for node in NodeId::first(nodes) {
+            run.create_dir_all(&Path::new(NODES).join(node.to_string()))?;
+        }
+        Ok(())
+    }
+
+    /// Removes the whole directory, without following a link.
+    pub fn remove(&self) -> anyhow::Result<()> {
+        self.location.remove()
+    }
+
+    /// Removes everything that a run has written, except its plan.
+    pub fn remove_all_but_plan(&self) -> io::Result<()> {
+        let run = self.location.open()?;
+        let plan = self.plan();
+        for (name, _) in run.list()? {
+            if !plan.ends_with(&name) {
+                run.remove(name)?;
+            }
+        }
+        Ok(())
+    }
+
+    /// Opens the directory of a node, without following a link.
+    pub fn open_node(&self, node: NodeId) -> io::Result<Dir> {
+        self.location.join(NODES).join(&node.to_string()).open()
+    }
+
+    /// Creates the link `name` to the directory of a sidecar or service.
+    pub fn link_name(&self, process: NodeId, name: &str) -> io::Result<()> {
+        let entry = self.location.join(NODES).open()?.entry(name)?;
+        let link = entry.path();
+        if link.is_symlink() { Ok(()) } else { symlink(process.to_string(), link) }
+    }
+
+    /// Overwrites secrets in all files that the store, its commands or its driver wrote.
+    pub fn erase_secrets(&self) -> io::Result<()> {
+        secret::erase(
+            self.path(),
+            &[
+                NODES,
+                Execution::PARENT,
+                SCRATCH,
+                IMAGE,
+                "services",
+                "after.log",
+                "tasks.log",
+                "driver.log",
+            ],
+        )
+    }
+
+    /// The resolved plan, a suite of one run.
+    pub fn plan(&self) -> PathBuf {
+        self.path.join("plan.yaml")
+    }
+
+    /// The history, which is compressed once the run has ended.
+    pub fn history(&self) -> PathBuf {
+        compressed::find(&self.path.join("history.jsonl"))
+    }
+
+    /// The event log: phases, processes, roles and faults.
+    pub fn events(&self) -> PathBuf {
+        self.path.join("events.jsonl")
+    }
+
+    /// The times at which the nodes' logs grew.
+    pub fn log_index(&self) -> PathBuf {
+        self.path.join("log-index.txt")
+    }
+
+    /// The plots of a failed run.
+    pub fn timeline(&self) -> PathBuf {
+        self.path.join("timeline.svg")
+    }
+
+    /// The explanation of the first anomaly.
+    pub fn counterexample(&self) -> PathBuf {
+        self.path.join("counterexample.txt")
+    }
+
+    /// A history with only the operations that prove the first anomaly.
+    pub fn minimal(&self) -> PathBuf {
+        self.path.join("minimal.jsonl")
+    }
+
+    /// The directory with a node's logs and data. The data is removed if the run meets its
+    /// expectation.
+    pub fn node(&self, node: NodeId) -> PathBuf {
+        self.path.join(NODES).join(node.to_string())
+    }
+
+    /// The data directory of a node.
+    pub fn data(&self, node: NodeId) -> PathBuf {
+        self.node(node).join(DATA)
+    }
+
+    /// Returns the file with a node's command line.
+    pub fn command(&self, node: NodeId) -> PathBuf {
+        self.node(node).join("command.txt")
+    }
+
+    /// The copy of a node's data that is taken when a run is stopped early.
+    pub fn frozen(&self, node: NodeId) -> PathBuf {
+        self.node(node).join(FROZEN)
+    }
+
+    /// The directory with the control and counter files of a node's file layer.
+    pub fn disk(&self, node: NodeId) -> PathBuf {
+        self.node(node).join(DISK)
+    }
+
+    /// The directory that all of the user's commands share. No fault touches it.
+    pub fn scratch(&self) -> PathBuf {
+        self.path.join(SCRATCH)
+    }
+
+    /// The directory with the recordings of all file operations.
+    pub fn recordings(&self) -> RunDirectory {
+        self.inner("recording")
+    }
+
+    /// The recording of a node's data directory.
+    pub fn recording_of(&self, node: NodeId) -> PathBuf {
+        self.recordings().path.join(format!("{node}.changes"))
+    }
+
+    /// The recording of the scratch directory.
+    pub fn recording_of_scratch(&self) -> PathBuf {
+        self.recordings().path.join("scratch.changes")
+    }
+
+    /// The crash image from which this run has started. It has the layout of a run directory.
+    pub fn image(&self) -> RunDirectory {
+        self.inner(IMAGE)
+    }
+
+    /// Gives `to` the files beside a node's data that were created before `time`, such as its configuration.
+    pub fn copy_configuration(
+        &self,
+        node: NodeId,
+        time: SystemTime,
+        to: &RunDirectory,
+    ) -> io::Result<()> {
+        let is_ours = |name: &OsStr| {
+            [DATA, DISK, FROZEN, ASSERTIONS].iter().chain(&LOGS).any(|ours| name == *ours)
+        };
+        let is_wanted = |name: &OsStr, file: &fs::Metadata| {
+            !is_ours(name) && file.created().or(file.modified()).is_ok_and(|created| created < time)
+        };
+        sparse::copy_some(&self.open_node(node)?, &to.open_node(node)?, is_wanted)
+    }
+
+    /// The directory with programs that an `upgrade` fault copied.
+    pub fn programs(&self) -> PathBuf {
+        self.path.join(PROGRAMS)
+    }
+
+    /// A copy of the target's program.
+    pub fn copy_of_program(&self) -> PathBuf {
+        self.programs().join(PROGRAM_COPY)
+    }
+
+    /// Copies the target's program and syncs the copy. A later write-back would slow the store's
+    /// disk, which would be an unplanned fault.
+    pub fn copy_program(&self, program: &Path) -> io::Result<()> {
+        let programs = self.location.open()?.create_dir_all(Path::new(PROGRAMS))?;
+        let mut source = fs::File::open(program)?;
+        programs.replace(Path::new(PROGRAM_COPY), |mut copy| {
+            io::copy(&mut source, &mut copy)?;
+            copy.set_permissions(fs::Permissions::from_mode(0o755))?;
+            copy.sync_all()
+        })
+    }
+
+    /// Removes the nodes' data, its copies, and copies of programs. Logs stay.
+    pub fn remove_data(&self) -> io::Result<()> {
+        remove_data(&self.location.open()?)
+    }
+
+    /// Removes all but the end of each very long log.
+    pub fn trim_logs(&self) -> io::Result<()> {
+        let nodes = self.location.join(NODES).open()?;
+        nodes.subdirectories()?.iter().try_for_each(|node| super::logs::trim(&nodes.dir(node)?))
+    }
+
+    /// Keeps the nodes' data but frees its preallocated space, and removes copies of programs.
+    /// Fails if the file system cannot punch holes.
+    pub fn shrink_data(&self) -> io::Result<()> {
+        let run = self.location.open()?;
+        run.remove(PROGRAMS)?;
+        all_data(&run)?.iter().try_for_each(|data| shrink(&run.dir(data)?))
+    }
+}
+
+/// Whether a directory is that of a run that has nodes.
+pub(crate) fn has_nodes(run: &Dir) -> bool {
+    run.dir(NODES).is_ok()
+}
+
+/// [`RunDirectory::remove_data`] for a directory that is open.
+pub(crate) fn remove_data(run: &Dir) -> io::Result<()> {
+    run.remove(PROGRAMS)?;
+    all_data(run)?.iter().try_for_each(|data| run.remove(data))
+}
+
+/// Every subdirectory of every node, because a target may keep copies of its data in directories of
+/// its own. The reports of the file layer are not data.
+fn all_data(run: &Dir) -> io::Result<Vec<PathBuf>> {
+    let mut all = Vec::new();
+    for node in run.dir(NODES)?.subdirectories()? {
+        let node = Path::new(NODES).join(node);
+        let inner = run.dir(&node)?.subdirectories()?.into_iter();
+        all.extend(inner.filter(|name| name != DISK).map(|name| node.join(name)));
+    }
+    Ok(all)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn remove_data_covers_spare_nodes_and_keeps_logs() {
+        let folder = tempfile::tempdir().unwrap();
+        let run = SuiteDirectory::at(folder.path()).run("it");
+        run.create(4).unwrap();
+        for node in NodeId::first(4) {
+            fs::create_dir_all(run.data(node)).unwrap();
+            fs::create_dir_all(run.frozen(node)).unwrap();
+            fs::create_dir_all(run.node(node).join("backup/member")).unwrap();
+            fs::create_dir_all(run.disk(node)).unwrap();
+            fs::write(run.node(node).join("stderr.log"), "").unwrap();
+        }
+        run.remove_data().unwrap();
+        for node in NodeId::first(4) {
+            assert!(!run.data(node).exists() && !run.frozen(node).exists(), "{node}");
+            assert!(!run.node(node).join("backup").exists(), "{node}");
+            assert!(run.node(node).join("stderr.log").exists() && run.disk(node).exists());
+        }
+    }
+}

@@ -1,0 +1,212 @@
+//! Times the nodes' log lines as they arrive, whatever their format, and merges the logs by those times.
+//!
+//! The reaper writes the log files, so that a slow harness never blocks a node. A thread notes each file's
+//! growth in `log-index.txt`, with the time in microseconds and the new length:
+//!
+//! ```text
+//! log-index 1
+//! 3804112 n2 stderr.log 18211
+//! ```
+
+use std::collections::BTreeMap;
+use std::fs::File;
+use std::io::{self, BufRead as _, BufReader, Read as _, Write as _};
+use std::ops::RangeInclusive;
+use std::path::Path;
+use std::sync::mpsc::{self, RecvTimeoutError};
+use std::thread::{self, JoinHandle};
+use std::time::Duration;
+
+use splitbrain_history::Micros;
+use splitbrain_history::operation::NodeId;
+
+use super::directory::RunDirectory;
+use super::logs::{self, LOGS};
+use super::nofollow::{self, Access};
+
+const HEADER: &str = "log-index 1";
+
+/// The time between two looks at the logs, and so the error in a line's time.
+const INTERVAL: Duration = Duration::from_millis(20);
+
+/// A longer line is split.
+const LINE_MAX: u64 = 64 << 10;
+
+/// Writes the index until it is dropped.
+pub struct Indexer {
+    stop: mpsc::Sender<()>,
+    thread: Option<JoinHandle<io::Result<()>>>,
+}
+
+impl Indexer {
+    /// Starts to follow the logs of `nodes`. `now` reads the run's clock.
+    pub fn start(
+        run: &RunDirectory,
+        nodes: &[NodeId],
+        now: impl Fn() -> Micros + Send + 'static,
+    ) -> io::Result<Indexer> {
+        nofollow::write(&run.log_index(), format!("{HEADER}\n"))?;
+        let mut index = nofollow::open(&run.log_index(), Access::Append)?;
+        let logs = nodes.iter().flat_map(|node| {
+            LOGS.map(|log| (format!("{node} {log}"), run.node(*node).join(log), 0))
+        });
+        let mut logs = Vec::from_iter(logs);
+
+        let (stop, stopped) = mpsc::channel();
+        let thread = thread::Builder::new().name("log-index".into()).spawn(move || {
+            loop {
+                let is_last = stopped.recv_timeout(INTERVAL) != Err(RecvTimeoutError::Timeout);
+                let at = now().0;
+
+                let mut grown = Vec::new();
+                for (name, path, length) in &mut logs {
+                    if let Ok(file) = path.metadata()
+                        && file.len() > *length
+                    {
+                        *length = file.len();
+                        grown.push((file.modified().ok(), format!("{at} {name} {length}\n")));
+                    }
+                }
+                grown.sort();
+                index.write_all(
+                    String::from_iter(grown.into_iter().map(|(_, entry)| entry)).as_bytes(),
+                )?;
+
+                if is_last {
+                    return Ok(());
+                }
+            }
+        })?;
+        Ok(Indexer { stop, thread: Some(thread) })
+    }
+}
+
+impl Drop for Indexer {
+    fn drop(&mut self) {
+        self.stop.send(()).ok();
+        if let Some(Ok(Err(error))) = self.thread.take().map(JoinHandle::join) {
+            tracing::warn!(
+                "cannot write the log index, so `splitbrain logs` will be incomplete: {error}"
+            );
+        }
+    }
+}
+
+/// Calls `visit` in time order with each line that `nodes` logged during `period`, without its newline. It
+/// needs constant memory, and doesn't read the logs outside the period.
+///
+/// # Errors
+///
+/// If the index or a log cannot be read, or `visit` fails.
+pub fn merge(
+    run: &RunDirectory,
+    nodes: &[NodeId],
+    period: RangeInclusive<Micros>,
+    mut visit: impl FnMut(Micros, NodeId, &[u8]) -> io::Result<()>,
+) -> io::Result<()> {
+    let mut index = BufReader::new(nofollow::open(&run.log_index(), Access::Read)?).lines();
+    if index.next().transpose()?.as_deref() != Some(HEADER) {
+        return Err(io::Error::other(format!("the log index does not start with `{HEADER}`")));
+    }
+
+    let mut readers = BTreeMap::new();
+    for (node, log) in nodes.iter().flat_map(|node| LOGS.map(|log| (*node, log))) {
+        match LogReader::open(&run.node(node).join(log)) {
+            Ok(reader) => _ = readers.insert((node, log), reader),
+            // A spare node may never have started.
+            Err(error) if error.kind() == io::ErrorKind::NotFound => {}
+            Err(error) => return Err(error),
+        }
+    }
+
+    let mut line = Vec::new();
+    for entry in index {
+        // A killed harness can leave half an entry.
+        let Some((at, node, log, length)) = parse_entry(&entry?) else { continue };
+        let Some(reader) = readers.get_mut(&(node, log)) else { continue };
+        if at < *period.start() {
+            reader.skip_to(length)?;
+        } else if at > *period.end() {
+            break;
+        }
+
+        while reader.position < length && reader.read_line(&mut line)? {
+            visit(at, node, line.trim_ascii_end())?;
+        }
+    }
+    Ok(())
+}
+
+fn parse_entry(entry: &str) -> Option<(Micros, NodeId, &'static str, u64)> {
+    let [at, node, log, length] = Vec::from_iter(entry.split(' '))[..] else { return None };
+    let log = LOGS.into_iter().find(|known| *known == log)?;
+    Some((Micros(at.parse().ok()?), node.parse().ok()?, log, length.parse().ok()?))
+}
+
+struct LogReader {
+    file: BufReader<File>,
+    /// The offset that the next line had before the log was trimmed.
+    position: u64,
+}
+
+impl LogReader {
+    fn open(path: &Path) -> io::Result<LogReader> {
+        let mut file = BufReader::with_capacity(64 << 10, nofollow::open(path, Access::Read)?);
+        let position = logs::trimmed_bytes(file.fill_buf()?);
+        if position.is_some() {
+            file.skip_until(b'\n')?;
+        }
+        Ok(LogReader { file, position: position.unwrap_or(0) })
+    }
+
+    /// Skips all lines that start before the offset `length`.
+    fn skip_to(&mut self, length: u64) -> io::Result<()> {
+        if self.position < length {
+            self.file.seek_relative((length - 1 - self.position) as i64)?;
+            self.position = length - 1;
+            self.read_line(&mut Vec::new())?;
+        }
+        Ok(())
+    }
+
+    /// Returns `false` at the end of the file.
+    fn read_line(&mut self, line: &mut Vec<u8>) -> io::Result<bool> {
+        line.clear();
+        self.position += (&mut self.file).take(LINE_MAX).read_until(b'\n', line)? as u64;
+        Ok(!line.is_empty())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::fs;
+
+    use super::*;
+    use crate::directory::SuiteDirectory;
+
+    #[test]
+    fn lines_keep_their_times_if_they_arrive_in_pieces_or_the_log_is_trimmed() {
+        let suite = tempfile::tempdir().unwrap();
+        let run = SuiteDirectory::at(suite.path()).run("run");
+        run.create(3).unwrap();
+        fs::write(run.node(NodeId(1)).join(LOGS[0]), "one\ntwo\nend").unwrap();
+        fs::write(run.node(NodeId(2)).join(LOGS[1]), "old\nnew\n").unwrap();
+        logs::trim_file(&run.node(NodeId(2)), LOGS[1], 4).unwrap();
+        let index = "log-index 1\n1 n2 stderr.log 4\n2 n1 stdout.log 6\n3 n2 stderr.log 8\n4 n1 stdout.log 11\n5 n";
+        fs::write(run.log_index(), index).unwrap();
+
+        let between = |from, to| {
+            let mut lines = Vec::new();
+            let nodes = Vec::from_iter(NodeId::first(3));
+            merge(&run, &nodes, Micros(from)..=Micros(to), |at, node, line| {
+                lines.push(format!("{} {node} {}", at.0, String::from_utf8_lossy(line)));
+                Ok(())
+            })
+            .unwrap();
+            lines
+        };
+        assert_eq!(between(0, 9), ["2 n1 one", "2 n1 two", "3 n2 new", "4 n1 end"]);
+        assert_eq!(between(3, 4), ["3 n2 new", "4 n1 end"]);
+        assert_eq!(between(3, 3), ["3 n2 new"]);
+    }
+}

@@ -1,0 +1,331 @@
+//! Keeps secrets out of messages and saved files.
+//!
+//! A secret is a value that a suite reads with `{env.NAME}`, or an inherited variable whose name marks it as
+//! one, such as `API_TOKEN`. Plans hold the name, never the value. But a store or a command can print what it
+//! was given, so their output passes through [`masked`], and a run's files pass through [`erase`].
+
+use std::collections::BTreeMap;
+use std::ffi::OsString;
+use std::fs::{File, Permissions};
+use std::io;
+use std::ops::Range;
+use std::os::unix::fs::{FileExt as _, PermissionsExt as _};
+use std::path::Path;
+use std::sync::LazyLock;
+
+use base64::Engine;
+use base64::engine::general_purpose::STANDARD as BASE64;
+use parking_lot::RwLock;
+
+use super::nofollow::{Access, Dir};
+
+/// Shorter values are not masked: they occur in ordinary text, and are too short for a password.
+const LENGTH_MIN: usize = 4;
+
+/// The shortest line of a longer secret that is masked by itself.
+const LINE_LENGTH_MIN: usize = 8;
+
+/// Bytes of a file that are searched at a time.
+const CHUNK: usize = 1 << 20;
+
+/// The last word in the name of a variable that holds a secret, as in `MYSQL_PWD` or `PGPASSWORD`.
+const SECRET_SUFFIXES: [&str; 9] =
+    ["TOKEN", "SECRET", "PASSWORD", "PASSWD", "PASSPHRASE", "_PASS", "_PWD", "_AUTH", "_KEY"];
+
+/// Maps each spelling of each secret to the name of its variable.
+static SPELLINGS: LazyLock<RwLock<BTreeMap<String, String>>> = LazyLock::new(|| {
+    let text = |(name, value): (OsString, OsString)| {
+        Some((name.into_string().ok()?, value.into_string().ok()?))
+    };
+    let secrets =
+        std::env::vars_os().filter_map(text).filter(|(name, value)| looks_secret(name, value));
+    RwLock::new(
+        secrets
+            .flat_map(|(name, value)| spell(&value).map(move |form| (form, name.clone())))
+            .collect(),
+    )
+});
+
+/// The variables that [`define`] has set. A process with threads cannot change its own environment.
+static DEFINED: RwLock<BTreeMap<String, String>> = RwLock::new(BTreeMap::new());
+
+/// Gives `{env.NAME}` a value from the command line, and returns that name in braces.
+pub fn define(name: &str, value: &str) -> String {
+    DEFINED.write().insert(name.to_string(), value.to_string());
+    format!("{{env.{name}}}")
+}
+
+/// Returns whether the value comes from [`define`], so that a child process does not inherit it.
+pub fn is_defined(name: &str) -> bool {
+    DEFINED.read().contains_key(name)
+}
+
+/// Reads an environment variable, and masks its value from now on.
+///
+/// # Errors
+///
+/// When the variable is not set, or is not UTF-8.
+pub fn read(name: &str) -> Result<String, String> {
+    let defined = DEFINED.read().get(name).cloned();
+    let value = defined.map_or_else(|| std::env::var(name), Ok).map_err(|error| {
+        let what = match error {
+            std::env::VarError::NotPresent => "is not set",
+            std::env::VarError::NotUnicode(_) => "is not UTF-8",
+        };
+        format!("the environment variable {name} {what}, but `{{env.{name}}}` needs it")
+    })?;
+    remember(name, &value);
+    Ok(value)
+}
+
+/// Treats `value` as a secret, and prints it as `{env.NAME}` from now on.
+pub fn remember(name: &str, value: &str) {
+    let is_known = SPELLINGS.read().contains_key(value);
+    if !is_known {
+        SPELLINGS.write().extend(spell(value).map(|spelling| (spelling, name.to_string())));
+    }
+}
+
+/// Returns whether an inherited variable should be masked although no suite names it.
+fn looks_secret(name: &str, value: &str) -> bool {
+    let name = name.to_uppercase();
+    let is_marked = SECRET_SUFFIXES.iter().any(|suffix| name.ends_with(suffix))
+        || name.split('_').any(|word| SECRET_SUFFIXES[..3].contains(&word));
+
+    // With POSTGRES_PASSWORD=postgres or TOKEN_TTL=3600, masking would mangle every log and data file.
+    let is_word = value.len() < 12 && value.chars().all(|c| c.is_ascii_alphabetic());
+    let is_number = value.len() < 8 && value.chars().all(|c| c.is_ascii_digit());
+    let is_file = value.starts_with('/') && Path::new(value).exists();
+    is_marked && !is_word && !is_number && !is_file
+}
+
+/// Returns the forms in which programs print a value. [`find`] also sees through their URL escapes.
+fn spell(value: &str) -> impl Iterator<Item = String> + use<> {
+    let json = serde_json::Value::from(value).to_string();
+    let mut spellings = vec![
+        value.to_string(),
+        json[1..json.len() - 1].to_string(),
+        value.replace('\'', r"'\''"),
+        BASE64.encode(value),
+    ];
+
+    // Output is masked line by line, which would never match a private key or a value that ends in a newline.
+    let lines = value.lines().map(str::trim).filter(|line| line.len() >= LINE_LENGTH_MIN);
+    spellings.extend(lines.map(String::from));
+
+    // In a Basic authentication header the value follows a user name, so it can start at any of three offsets
+    // in a Base64 group. Leave out the characters at both ends that also depend on its neighbors.
+    for offset in 0..3_usize {
+        let encoded = BASE64.encode(" ".repeat(offset) + value);
+        let inner = encoded.get((offset * 8).div_ceil(6)..(offset + value.len()) * 8 / 6);
+        spellings.extend(inner.map(String::from));
+    }
+
+    let is_long_enough = value.len() >= LENGTH_MIN;
+    spellings.into_iter().filter(move |_| is_long_enough)
+}
+
+/// Returns the spellings, each with its variable's name. The longest is first, because one secret can contain
+/// another.
+fn spellings() -> Vec<(String, String)> {
+    let mut all: Vec<_> = SPELLINGS.read().clone().into_iter().collect();
+    all.sort_by_key(|(spelling, _)| std::cmp::Reverse(spelling.len()));
+    all
+}
+
+/// Returns where `spelling` occurs in `text`. Each URL or JSON encoder escapes a different set of characters, so
+/// any character but an ASCII letter or digit may appear escaped.
+fn find(text: &[u8], spelling: &str) -> Vec<Range<usize>> {
+    let bytes = spelling.as_bytes();
+    let literal = bytes.iter().take_while(|byte| byte.is_ascii_alphanumeric()).count();
+    let finder = memchr::memmem::Finder::new(&bytes[..literal]);
+    let next_candidate = |rest: &[u8]| match literal {
+        0 => memchr::memchr3(bytes[0], b'%', b'\\', rest),
+        _ => finder.find(rest),
+    };
+
+    let mut found = Vec::new();
+    let mut at = 0;
+    while let Some(skipped) = next_candidate(&text[at..]) {
+        at += skipped;
+        let length = match_escaped(&text[at..], spelling);
+        found.extend(length.map(|length| at..at + length));
+        at += length.unwrap_or(1);
+    }
+    found
+}
+
+/// Returns the length of the prefix of `text` that decodes to `wanted`, if there is one.
+fn match_escaped(text: &[u8], wanted: &str) -> Option<usize> {
+    if text.starts_with(wanted.as_bytes()) {
+        return Some(wanted.len());
+    }
+
+    let mut rest = text;
+    for character in wanted.chars() {
+        let plain = character.to_string();
+        let after_escape = match rest.first()? {
+            b'%' | b'\\' => strip_escape(rest, character),
+            b'+' if character == ' ' => Some(&rest[1..]),
+            _ => None,
+        };
+        rest = after_escape.or_else(|| rest.strip_prefix(plain.as_bytes()))?;
+    }
+    Some(text.len() - rest.len())
+}
+
+/// Strips a URL or JSON escape for `character`, such as `%2F`, `\u002f` or `\/`.
+fn strip_escape(text: &[u8], character: char) -> Option<&[u8]> {
+    let url = String::from_iter(character.to_string().bytes().map(|byte| format!("%{byte:02x}")));
+    let json = String::from_iter(
+        character.encode_utf16(&mut [0; 2]).iter().map(|unit| format!("\\u{unit:04x}")),
+    );
+
+    [url, json, format!("\\{character}")].iter().find_map(|escape| {
+        let (start, rest) = text.split_at_checked(escape.len())?;
+        start.eq_ignore_ascii_case(escape.as_bytes()).then_some(rest)
+    })
+}
+
+/// Returns `text` with `{env.NAME}` in place of each secret. Call it before you shorten or change the text.
+pub fn masked(text: &str) -> String {
+    let mut text = text.to_string();
+    for (spelling, name) in spellings() {
+        for range in find(text.as_bytes(), &spelling).into_iter().rev() {
+            text.replace_range(range, &format!("{{env.{name}}}"));
+        }
+    }
+    text
+}
+
+/// Overwrites each secret with asterisks, in these files of a directory and in all files
+/// below these subdirectories. It follows no link, and a name that does not exist is no error.
+///
+/// # Errors
+///
+/// The first file that cannot be read or written. All others are still changed.
+pub(crate) fn erase(directory: &Path, names: &[&str]) -> io::Result<()> {
+    let spellings: Vec<String> = spellings().into_iter().map(|(spelling, _)| spelling).collect();
+    if spellings.is_empty() {
+        return Ok(());
+    }
+    erase_in_directory(&Dir::open(directory)?, Some(names), &spellings)
+}
+
+/// Overwrites secrets in all files below a directory. `spellings` are the secrets in each encoding, such as
+/// Base64. `only` limits this to the entries of the directory with these names. Follows no links. Continues
+/// after an error, and returns the first one.
+fn erase_in_directory(
+    directory: &Dir,
+    only: Option<&[&str]>,
+    spellings: &[String],
+) -> io::Result<()> {
+    let mut result = Ok(());
+    for (name, kind) in directory.list()? {
+        let is_selected = only.is_none_or(|names| names.iter().any(|wanted| name == *wanted));
+        if !is_selected {
+            continue;
+        }
+
+        let erased = if kind.is_dir() {
+            directory.dir(&name).and_then(|below| erase_in_directory(&below, None, spellings))
+        } else if kind.is_file() {
+            erase_in_file(directory, Path::new(&name), spellings)
+        } else {
+            continue;
+        };
+        if result.is_ok()
+            && let Err(error) = erased
+        {
+            result = Err(io::Error::other(format!("{}: {error}", name.display())));
+        }
+    }
+    result
+}
+
+fn erase_in_file(directory: &Dir, name: &Path, spellings: &[String]) -> io::Result<()> {
+    let file = directory.file(name, Access::Read)?;
+
+    // Chunks overlap, so that we find a secret on a border even if all of its bytes are escaped.
+    let size = file.metadata()?.len();
+    let mut chunk = vec![0; (CHUNK + 6 * spellings[0].len()).min(size as usize)];
+    for offset in (0..size).step_by(CHUNK) {
+        let length = file.read_at(&mut chunk, offset)?;
+        for range in spellings.iter().flat_map(|spelling| find(&chunk[..length], spelling)) {
+            let writable = reopen_for_update(directory, name, &file)?;
+            writable.write_all_at(&vec![b'*'; range.len()], offset + range.start as u64)?;
+        }
+    }
+    Ok(())
+}
+
+/// Opens `file`, which has this name, for writing. Changes its permissions if they forbid that.
+fn reopen_for_update(directory: &Dir, name: &Path, file: &File) -> io::Result<File> {
+    match directory.file(name, Access::Update) {
+        // Programs make files with credentials read-only.
+        Err(error) if error.kind() == io::ErrorKind::PermissionDenied => {
+            file.set_permissions(Permissions::from_mode(0o600))?;
+            directory.file(name, Access::Update)
+        }
+        opened => opened,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::fs;
+
+    use super::*;
+
+    #[test]
+    fn a_value_is_masked_in_every_encoding_and_a_short_one_is_not() {
+        remember("WORD", "pa\"ss/wo rd");
+        remember("ONE", "1");
+        let text = r#"1 pa"ss/wo rd "pa\"ss/wo rd" ?p=pa%22ss%2Fwo%20rd cGEic3Mvd28gcmQ="#;
+        assert_eq!(masked(text), r#"1 {env.WORD} "{env.WORD}" ?p={env.WORD} {env.WORD}"#);
+    }
+
+    #[test]
+    fn any_url_escaping_and_a_basic_header_are_masked() {
+        remember("PASS", "s3cr3t-p@ss w!");
+        remember("KEY", "BEGIN\n11-long-line\n");
+        assert_eq!(masked("111-long-line"), "1{env.KEY}");
+        for escaped in ["s3cr3t-p%40ss%20w%21", "s3cr3t%2dp%40ss+w!", r"s3cr3t-p\u0040ss w!"] {
+            assert_eq!(masked(&format!("?p={escaped}&q")), "?p={env.PASS}&q");
+        }
+        for user in ["ab", "abc", "root"] {
+            let header = masked(&BASE64.encode(format!("{user}:s3cr3t-p@ss w!")));
+            assert!(header.replace("{env.PASS}", "").len() <= 10, "{header}");
+        }
+    }
+
+    #[test]
+    fn an_inherited_variable_is_secret_if_its_name_says_so_and_its_value_is_unusual() {
+        for name in
+            ["TOKEN", "PGPASSWORD", "AWS_SECRET_ACCESS_KEY", "TOKEN_PROD", "npm_config__auth"]
+        {
+            assert!(looks_secret(name, "hunter2"), "{name}");
+        }
+        for (name, value) in
+            [("PWD", "/a"), ("PGPASSWORD", "postgres"), ("TOKEN_TTL", "3600"), ("TOKEN_DIR", "/")]
+        {
+            assert!(!looks_secret(name, value), "{name}");
+        }
+    }
+
+    #[test]
+    fn a_value_is_erased_across_chunks_and_not_behind_a_link() {
+        remember("TOKEN", "tiger-lily-77");
+        let root = tempfile::tempdir().unwrap();
+        let (run, outside) = (root.path().join("run"), root.path().join("outside"));
+        fs::create_dir_all(run.join("data")).unwrap();
+        let padding = "x".repeat(CHUNK - 3);
+        fs::write(run.join("data/log"), format!("{padding}tiger-lily-77 end")).unwrap();
+        fs::write(&outside, "tiger-lily-77").unwrap();
+        std::os::unix::fs::symlink(&outside, run.join("link")).unwrap();
+        erase(&run, &["data", "link"]).unwrap();
+        let erased = fs::read_to_string(run.join("data/log")).unwrap();
+        assert_eq!(erased.strip_prefix(&padding), Some("************* end"));
+        assert_eq!(fs::read_to_string(outside).unwrap(), "tiger-lily-77");
+    }
+}

@@ -1,0 +1,80 @@
+//! Checks the free space of the results directory.
+//!
+//! On a full disk nodes crash and writes fail through no fault of the store. So a run does not
+//! start without enough space, and is aborted before the disk is full.
+
+use std::path::Path;
+use std::time::Duration;
+
+use nix::sys::statvfs::statvfs;
+use splitbrain_record::{Diagnostic, units};
+
+/// Bytes required at the start, once for the run and once for each node: stores preallocate their
+/// logs.
+const BYTES_AT_START: u64 = 64 << 20;
+
+/// The minimum free space. A run is aborted below it.
+const BYTES_MIN: u64 = 24 << 20;
+
+/// The minimum number of files that can still be created.
+const INODES_MIN: u64 = 16;
+
+const INTERVAL: Duration = Duration::from_millis(25);
+
+/// Returns an error if there is too little space to start a run with `nodes` nodes.
+pub fn require_for_start(folder: &Path, nodes: u16) -> anyhow::Result<()> {
+    require(folder, BYTES_AT_START * (u64::from(nodes) + 1))
+}
+
+/// Returns an error if the disk is nearly out of blocks or inodes.
+pub fn require_to_continue(folder: &Path) -> anyhow::Result<()> {
+    require(folder, BYTES_MIN)
+}
+
+/// Repeats a check of the free space until it fails, and returns its error.
+pub async fn poll(check: impl Fn() -> anyhow::Result<()>) -> anyhow::Error {
+    loop {
+        tokio::time::sleep(INTERVAL).await;
+        if let Err(error) = check() {
+            return error;
+        }
+    }
+}
+
+fn require(folder: &Path, needed: u64) -> anyhow::Result<()> {
+    // Continue if the file system does not report its free space.
+    let Ok(stats) = statvfs(folder) else { return Ok(()) };
+    let free = stats.blocks_available() * stats.fragment_size();
+    // File systems that allocate inodes on demand, such as Btrfs, report a total of 0.
+    let lacks_inodes = stats.files() > 0 && stats.files_available() < INODES_MIN;
+
+    let shortage = if free < needed {
+        format!("{} are free, and a run needs {}", units::bytes(free), units::bytes(needed))
+    } else if lacks_inodes {
+        format!("fewer than {INODES_MIN} inodes are free")
+    } else {
+        return Ok(());
+    };
+
+    let message = format!("the disk holding {} is full: {shortage}", folder.display());
+    let help =
+        "remove old results with `splitbrain prune`, or give --out a directory on another disk";
+    anyhow::bail!(Diagnostic::new(message, help))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_error_names_the_directory_and_both_sizes() {
+        let folder = tempfile::tempdir().unwrap();
+        assert!(require(folder.path(), 0).is_ok());
+        let error = require(folder.path(), u64::MAX).unwrap_err().to_string();
+        assert!(
+            error.starts_with(&format!("the disk holding {}", folder.path().display())),
+            "{error}"
+        );
+        assert!(error.contains(" are free, and a run needs "), "{error}");
+    }
+}

@@ -1,0 +1,163 @@
+//! Lists the results that earlier commands stored, and selects those that may be pruned.
+
+use std::fs;
+use std::path::Path;
+
+use anyhow::Context as _;
+use chrono::{Local, NaiveDateTime, TimeDelta};
+use splitbrain_record::{Diagnostic, RunResult, SuiteRecord};
+
+use super::abandoned;
+use super::directory::{SuiteDirectory, created_at};
+use super::nofollow::Dir;
+use super::sparse::on_disk;
+use splitbrain_config::usage::usage;
+
+/// The results of one earlier command.
+#[derive(Clone, Debug)]
+pub struct StoredRun {
+    /// The name of the directory, which begins with a timestamp.
+    pub name: String,
+    /// The summary. `shrink` and `cluster up` write none.
+    pub summary: Option<SuiteRecord>,
+    /// Whether the command is still running.
+    pub running: bool,
+    /// The size on disk.
+    pub bytes: u64,
+}
+
+/// Lists the results in `out`, oldest first. Ignores directories that hold no results.
+pub fn list(out: &Path) -> anyhow::Result<Vec<StoredRun>> {
+    if !out.is_dir() {
+        return Err(usage(Diagnostic::new(
+            format!("{} is not a directory", out.display()),
+            "give the --out of earlier commands; `splitbrain run` creates runs",
+        )));
+    }
+
+    let unreadable = || format!("cannot read {}", out.display());
+    let mut runs = Vec::new();
+    for entry in fs::read_dir(out).with_context(unreadable)? {
+        let entry = entry.with_context(unreadable)?;
+        let path = entry.path();
+        let name = entry.file_name().to_string_lossy().into_owned();
+        // False for a link such as `latest`.
+        let is_directory = entry.file_type().with_context(unreadable)?.is_dir();
+        if !is_directory || created_at(&name).is_none() || !SuiteDirectory::has_results(&path) {
+            continue;
+        }
+
+        runs.push(StoredRun {
+            name,
+            summary: SuiteDirectory::at(&path).read_summary().ok(),
+            running: abandoned::writer(&path).is_some_and(|writer| writer.alive),
+            bytes: on_disk(&path),
+        });
+    }
+
+    // A name begins with the time of creation.
+    runs.sort_by(|left, right| left.name.cmp(&right.name));
+    Ok(runs)
+}
+
+/// A retention policy. Results are kept if any of its rules applies.
+#[derive(Clone, Copy, Debug)]
+pub struct Retention {
+    /// The number of newest results to keep.
+    pub last: usize,
+    /// The age in days up to which all results are kept.
+    pub days: u16,
+    /// The age in days up to which results that did not pass are kept.
+    pub failed_days: u16,
+}
+
+impl Retention {
+    /// Returns the results that may be removed. `runs` is the [`list`] of `out`.
+    pub fn removable<'a>(self, out: &Path, runs: &'a [StoredRun]) -> Vec<&'a StoredRun> {
+        let latest = fs::read_link(out.join("latest")).unwrap_or_default();
+        let mut expired = self.expired(runs, Local::now().naive_local());
+        expired.retain(|run| latest.file_name() != Some(run.name.as_ref()));
+        expired.retain(|run| is_own_result(out, run));
+        expired
+    }
+
+    fn expired(self, runs: &[StoredRun], now: NaiveDateTime) -> Vec<&StoredRun> {
+        let older = &runs[..runs.len().saturating_sub(self.last)];
+        older.iter().filter(|run| !run.running && self.is_too_old(run, now)).collect()
+    }
+
+    fn is_too_old(self, run: &StoredRun, now: NaiveDateTime) -> bool {
+        // A directory without a summary, such as that of `shrink`, may hold a failure.
+        let passed = run.summary.as_ref().is_some_and(|suite| suite.result == RunResult::Pass);
+        let days = if passed { self.days } else { self.days.max(self.failed_days) };
+        created_at(&run.name).is_some_and(|time| now - time > TimeDelta::days(days.into()))
+    }
+}
+
+/// Returns whether a directory in `out` certainly holds results, and belongs to the current user.
+fn is_own_result(out: &Path, run: &StoredRun) -> bool {
+    let Ok(dir) = Dir::open(&out.join(&run.name)) else { return false };
+    // Copied results and those of older versions lack our marker, but have a readable summary.
+    abandoned::is_ours(&dir) || (run.summary.is_some() && abandoned::is_owned(dir.as_file()))
+}
+
+#[cfg(test)]
+mod tests {
+    use std::os::unix::fs::symlink;
+
+    use super::*;
+    use crate::summary;
+
+    #[test]
+    fn lists_only_our_results_and_marks_running_ones() {
+        let out = tempfile::tempdir().unwrap();
+        let create = |inner: &str| fs::create_dir_all(out.path().join(inner)).unwrap();
+        create("20261121-095149-shrink/attempts");
+        create("20261121-095148-killed/leader-killed/nodes/n1");
+        // The user's own files.
+        create("20261121-095148-notes/drafts");
+        create("baseline/leader-killed/nodes/n1");
+        create("20261121_095148-release/attempts");
+        fs::write(out.path().join("20261121-095150-file"), "").unwrap();
+        symlink("20261121-095149-shrink", out.path().join("latest")).unwrap();
+        let _in_use = SuiteDirectory::resume(&out.path().join("20261121-095149-shrink")).unwrap();
+        let runs = list(out.path()).unwrap();
+        let runs: Vec<_> = runs.iter().map(|run| (run.name.as_str(), run.running)).collect();
+        assert_eq!(runs, [("20261121-095148-killed", false), ("20261121-095149-shrink", true)]);
+    }
+
+    fn stored(name: &str, result: Option<RunResult>) -> StoredRun {
+        let summary = result.map(summary::empty);
+        StoredRun { name: name.to_string(), summary, running: false, bytes: 1 }
+    }
+
+    fn expired(runs: &[StoredRun], last: usize) -> Vec<&str> {
+        let now = created_at("20261201-120000-now").unwrap();
+        let expired = Retention { last, days: 1, failed_days: 30 }.expired(runs, now);
+        expired.into_iter().map(|run| run.name.as_str()).collect()
+    }
+
+    #[test]
+    fn a_pass_expires_after_a_day_and_other_results_after_a_month() {
+        let runs = [
+            stored("20261030-120000-failed", Some(RunResult::Fail)),
+            stored("20261030-120001-search", None),
+            stored("20261110-120000-failed", Some(RunResult::Fail)),
+            stored("20261110-120001-search", None),
+            stored("20261110-120002-undecided", Some(RunResult::Undecided)),
+            stored("20261130-110000-passed", Some(RunResult::Pass)),
+            stored("20261130-130000-passed", Some(RunResult::Pass)),
+        ];
+        let [failed, search, passed] = [&runs[0].name, &runs[1].name, &runs[5].name];
+        assert_eq!(expired(&runs, 0), [failed, search, passed]);
+        assert_eq!(expired(&runs, 6), [failed], "the last six are kept at any age");
+        assert_eq!(expired(&runs, 100), Vec::<&str>::new());
+    }
+
+    #[test]
+    fn a_running_suite_never_expires() {
+        let old = stored("20250101-120000-soak", None);
+        assert_eq!(expired(&[StoredRun { running: true, ..old.clone() }], 0), Vec::<&str>::new());
+        assert_eq!(expired(&[old], 0).len(), 1);
+    }
+}

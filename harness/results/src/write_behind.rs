@@ -1,0 +1,136 @@
+//! A file whose writes go to a buffer, which a background thread writes to disk.
+//!
+//! The history and the events are written this way. If clients waited for the harness's own disk, a
+//! stall of that disk would look like a slow store.
+
+use std::fs::File;
+use std::io::{self, Write};
+use std::os::unix::fs::OpenOptionsExt as _;
+use std::path::Path;
+use std::sync::Arc;
+use std::thread::{self, Thread};
+use std::time::Duration;
+
+use parking_lot::Mutex;
+
+/// Time between two writes to disk. It bounds what a killed harness loses, and the delay of the
+/// live check.
+const INTERVAL: Duration = Duration::from_millis(250);
+
+/// Limit of the buffer in bytes: ten seconds at the highest rate that a suite may set.
+const WAITING_MAX: usize = 256 << 20;
+
+/// A writer that never waits for the disk. Clones share the file.
+///
+/// After one write to disk has failed, all further writes fail.
+#[derive(Clone, Debug)]
+pub struct WriteBehind {
+    file: Arc<Shared>,
+    thread: Thread,
+}
+
+#[derive(Debug)]
+struct Shared {
+    waiting: Mutex<Buffer>,
+    /// Locked before `waiting`, and held during a write to disk.
+    disk: Mutex<Disk>,
+}
+
+#[derive(Debug, Default)]
+struct Buffer {
+    bytes: Vec<u8>,
+    /// The first error of a write to disk.
+    failure: Option<io::Error>,
+}
+
+#[derive(Debug)]
+struct Disk {
+    file: File,
+    /// The bytes being written. Swapped with the buffer, to reuse the allocation.
+    bytes: Vec<u8>,
+}
+
+impl WriteBehind {
+    /// Creates or truncates the file, without following a link.
+    pub fn create(path: &Path) -> io::Result<WriteBehind> {
+        let mut options = File::options();
+        options.write(true).create(true).truncate(true).custom_flags(nix::libc::O_NOFOLLOW);
+        let disk = Disk { file: options.open(path)?, bytes: Vec::new() };
+        let file = Arc::new(Shared { waiting: Mutex::default(), disk: Mutex::new(disk) });
+
+        let weak = Arc::downgrade(&file);
+        let writer = thread::Builder::new().name("write-behind".to_string()).spawn(move || {
+            // The thread ends when the last writer is dropped.
+            while let Some(file) = weak.upgrade() {
+                file.write_waiting();
+                drop(file);
+                thread::park_timeout(INTERVAL);
+            }
+        })?;
+        Ok(WriteBehind { file, thread: writer.thread().clone() })
+    }
+
+    /// Starts a write to disk now, without waiting for it.
+    pub fn hurry(&self) {
+        self.thread.unpark();
+    }
+}
+
+impl Write for WriteBehind {
+    fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
+        let mut waiting = self.file.waiting.lock();
+        if waiting.failure.is_none() && waiting.bytes.len() + bytes.len() > WAITING_MAX {
+            let what =
+                format!("the disk is stalled: {} MiB are waiting to be written", WAITING_MAX >> 20);
+            waiting.failure = Some(io::Error::new(io::ErrorKind::TimedOut, what));
+        }
+        if let Some(failure) = &waiting.failure {
+            return Err(clone_error(failure));
+        }
+
+        waiting.bytes.extend_from_slice(bytes);
+        Ok(bytes.len())
+    }
+
+    /// Waits until everything is handed to the operating system.
+    fn flush(&mut self) -> io::Result<()> {
+        self.file.write_waiting();
+        let waiting = self.file.waiting.lock();
+        waiting.failure.as_ref().map_or(Ok(()), |failure| Err(clone_error(failure)))
+    }
+}
+
+impl Drop for Shared {
+    fn drop(&mut self) {
+        self.write_waiting();
+    }
+}
+
+impl Shared {
+    /// Writes the buffer to disk. Writers can fill it again meanwhile.
+    fn write_waiting(&self) {
+        let mut disk = self.disk.lock();
+        let Disk { file, bytes } = &mut *disk;
+        {
+            let mut waiting = self.waiting.lock();
+            if waiting.failure.is_some() {
+                return;
+            }
+            std::mem::swap(&mut waiting.bytes, bytes);
+        }
+
+        let written = file.write_all(bytes);
+        bytes.clear();
+        if let Err(error) = written {
+            self.waiting.lock().failure.get_or_insert(error);
+        }
+    }
+}
+
+/// `io::Error` is not `Clone`, but every writer must get the error.
+fn clone_error(error: &io::Error) -> io::Error {
+    match error.raw_os_error() {
+        Some(code) => io::Error::from_raw_os_error(code),
+        None => io::Error::new(error.kind(), error.to_string()),
+    }
+}

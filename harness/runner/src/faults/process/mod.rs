@@ -1,9 +1,0 @@
-//! Faults that end, pause or replace processes.
-
-pub(crate) mod kill;
-pub(crate) mod pause;
-pub(crate) mod rolling_restart;
-pub(crate) mod slow;
-pub(crate) mod stall;
-pub(super) mod stop;
-pub(crate) mod upgrade;

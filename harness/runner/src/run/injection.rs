@@ -1,0 +1,79 @@
+//! Starts and heals a run's faults, and records how they ended.
+
+use crate::run::CleanupState;
+use crate::run::Run;
+use crate::run::by_hand::ByHand;
+use crate::suite::plan::PlannedRun;
+use splitbrain_faults::schedule::FaultPlan;
+use splitbrain_faults::{Injection, Injector};
+use splitbrain_record::{Event, FaultRecord, Phase};
+use splitbrain_testbed::events::EventLog;
+use std::sync::Arc;
+
+/// Starts to inject the faults of the load.
+pub(super) fn inject(run: &Run<'_>) -> Injection {
+    let mut plan = run.plan.fault_plan();
+    plan.faults.retain(|fault| !fault.start.is_in_first_start());
+    inject_plan(run, &plan)
+}
+
+/// Starts to inject the faults of `plan`, whose times count from now.
+pub(super) fn inject_plan(run: &Run<'_>, plan: &FaultPlan) -> Injection {
+    let clients = &run.observed().clients;
+    let recorder = clients.recorder.clone();
+    let injector = Injector {
+        testbed: run.cluster.clone(),
+        status: run.cluster.status(),
+        parent: None,
+        acknowledged: Arc::new(move |node| recorder.acknowledged(node)),
+        acknowledgements: clients.acknowledgements.clone(),
+        events: run.events.clone(),
+        clock: run.clock,
+    };
+    injector.start(plan)
+}
+
+pub(super) fn begin_heal(events: &EventLog) {
+    if !events.contains(&Event::Phase(Phase::Heal)) {
+        events.emit(Event::Phase(Phase::Heal));
+    }
+}
+
+/// Heals all faults and records each.
+pub(super) async fn heal(events: &EventLog, injection: &mut Injection) -> anyhow::Result<()> {
+    let (faults, healed) = injection.heal_all().await;
+    record_ended_faults(events, faults);
+    healed
+}
+
+pub(super) fn record_ended_faults(events: &EventLog, faults: Vec<FaultRecord>) {
+    for fault in faults {
+        events.emit(Event::FaultEnded(Box::new(fault)));
+    }
+}
+
+/// Returns the records of the load's faults, for a load that never begins.
+pub(super) fn pending_faults(plan: &PlannedRun) -> Vec<FaultRecord> {
+    let of_load = plan.faults.iter().filter(|fault| !fault.start.is_in_first_start());
+    of_load.map(|fault| FaultRecord::pending(fault.id, fault.fault.kind())).collect()
+}
+
+/// Ends the load and heals the faults, if the phases did not get that far. After an error, a
+/// violation that is already proven still needs its faults in the report.
+pub(super) async fn wind_up(events: &EventLog, unfinished: CleanupState) {
+    if unfinished.is_under_load {
+        events.emit(Event::LoadEnded { shed: 0, background_cpu: None });
+    }
+    record_ended_faults(events, unfinished.ended_faults);
+    if let Some(mut injection) = unfinished.injection {
+        heal(events, &mut injection).await.ok();
+    }
+}
+
+/// Returns whether regions or faults change the links, so that all traffic must use the proxies.
+pub(super) fn uses_links(run: &Run<'_>) -> bool {
+    let mut needs = run.plan.faults.iter().map(|planned| planned.fault.needs());
+    run.plan.regions.is_some()
+        || needs.any(|needs| needs.links.is_some())
+        || run.by_hand.as_ref().is_some_and(ByHand::uses_links)
+}

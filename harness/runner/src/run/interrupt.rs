@@ -1,0 +1,26 @@
+//! Lets Ctrl-C end a phase early.
+
+use splitbrain_record::Event;
+use splitbrain_testbed::events::EventLog;
+use tokio::sync::watch;
+
+/// Awaits `work` and returns `true`, or records an interrupt and returns `false`.
+pub(super) async fn unless_interrupted(
+    events: &EventLog,
+    interrupt: &watch::Receiver<bool>,
+    work: impl Future<Output = anyhow::Result<()>>,
+) -> anyhow::Result<bool> {
+    tokio::select! {
+        biased;
+        () = interrupted(interrupt) => {
+            events.emit(Event::Interrupted);
+            Ok(false)
+        }
+        result = work => result.map(|()| true),
+    }
+}
+
+/// Waits until the run must end early.
+pub(super) async fn interrupted(interrupt: &watch::Receiver<bool>) {
+    interrupt.clone().wait_for(|stop| *stop).await.ok();
+}

@@ -1,0 +1,196 @@
+//! The load phase: clients, faults and the backup run side by side until there is enough evidence.
+
+use crate::run::CleanupState;
+use crate::run::Run;
+use crate::run::Workload;
+use crate::run::audit::sample::sample_replicas;
+use crate::run::backup::back_up_under_load;
+use crate::run::injection::begin_heal;
+use crate::run::injection::heal;
+use crate::run::injection::inject;
+use crate::run::injection::uses_links;
+use crate::run::interrupt::interrupted;
+use crate::run::load::Load;
+use crate::run::load::after_faults::await_failover;
+use crate::run::load::after_faults::outcome_is_certain;
+use crate::run::load::clients::ClientPool;
+use crate::run::load::extension::await_evidence;
+use crate::run::load::live_check::LiveCheck;
+use crate::run::load::retirement::adjust_load_to_faults;
+use crate::run::load::routing::Router;
+use crate::run::observers::functions::record_functions;
+use crate::run::tolerated::restart_tolerated_nodes;
+use crate::suite::stop::Stop;
+use futures_util::future::try_join_all;
+use splitbrain_faults::Injection;
+use splitbrain_history::verdict::AnomalyKind;
+use splitbrain_judge::ongoing;
+use splitbrain_record::{Event, Phase, StopRecord};
+use splitbrain_testbed::Testbed as _;
+use splitbrain_testbed::cluster::Frozen;
+use splitbrain_testbed::linux::CpuTime;
+use std::pin::pin;
+use std::sync::Arc;
+use std::time::Duration;
+use tokio::sync::watch;
+
+/// Runs the clients, the faults and the backup until there is enough evidence or the run must stop.
+pub(in crate::run) async fn run_load(
+    run: &Run<'_>,
+    live_check: &LiveCheck,
+    unfinished: &mut CleanupState,
+) -> anyhow::Result<()> {
+    let loads = try_join_all(run.workloads().map(|workload| new_load(workload))).await?;
+    // Only now look for traffic that no fault can affect: during the setup, nodes may connect directly.
+    if uses_links(run) {
+        run.cluster.links().watch_bypasses()?;
+    }
+
+    run.events.emit(Event::Phase(Phase::Load));
+    let cpu_before = CpuTime::now();
+    let injection = unfinished.injection.insert(inject(run));
+    unfinished.is_under_load = true;
+
+    let shed_by_workload = drive_clients(run, loads, live_check, injection).await?;
+
+    let background_cpu = cpu_before.and_then(background_cpu_since);
+    for (workload, shed) in run.workloads().zip(shed_by_workload) {
+        workload.events.emit_own(Event::LoadEnded { shed, background_cpu });
+    }
+    unfinished.is_under_load = false;
+    Ok(())
+}
+
+/// Runs the clients of all workloads, and the tasks that accompany them. Returns the number of shed
+/// arrivals of each workload.
+async fn drive_clients(
+    run: &Run<'_>,
+    loads: Vec<Load>,
+    live_check: &LiveCheck,
+    injection: &mut Injection,
+) -> anyhow::Result<Vec<u64>> {
+    let plan = run.plan;
+    let routers: Vec<Arc<Router>> = loads.iter().map(|load| load.router.clone()).collect();
+
+    let (stop, is_stopped) = watch::channel(false);
+    let drives = run
+        .workloads()
+        .zip(loads)
+        .map(|(workload, load)| drive(workload, load, is_stopped.clone()));
+    let mut clients = pin!(try_join_all(Vec::from_iter(drives)));
+
+    // Sampling and adjusting never end; they are polled only so that they run.
+    let schedule =
+        async { tokio::join!(run_faults(run, injection), back_up_under_load(run.observed())).0 };
+    tokio::select! {
+        shed = &mut clients => return shed,
+        never = sample_replicas(run.observed()) => match never {},
+        never = adjust_load_to_faults(run, &routers) => match never {},
+        ended = schedule => ended?,
+        // A run that records the nodes' functions needs its load only for that.
+        recorded = record_functions(run.first()), if plan.records_functions => recorded?,
+        // During the stop, `clients` is not polled and starts no operation.
+        kind = live_check.proven() => stop_early(run.observed(), kind).await?,
+        () = interrupted(&run.interrupt) => {}
+    }
+
+    stop.send_replace(true);
+    clients.await
+}
+
+/// Runs this workload until `stop` becomes true. Returns the number of shed arrivals.
+async fn drive(
+    workload: &Workload<'_>,
+    load: Load,
+    mut stop: watch::Receiver<bool>,
+) -> anyhow::Result<u64> {
+    let Some(commands) = &workload.commands else {
+        return load.drive(workload.plan.duration.duration(), stop).await;
+    };
+    let ends = async {
+        stop.wait_for(|stop| *stop).await.ok();
+        commands.end().await;
+    };
+    tokio::select! {
+        biased;
+        () = interrupted(&workload.interrupt) => commands.abandon(),
+        () = ends => {}
+    }
+    Ok(0)
+}
+
+/// Lets the faults run for the planned duration, heals them, and waits until there is enough evidence.
+async fn run_faults(run: &Run<'_>, injection: &mut Injection) -> anyhow::Result<()> {
+    // A run with a backup does not stop after its faults, because the backup must be made under load.
+    let stops_after_faults = matches!(run.plan.stop, Stop::AfterFaults | Stop::AfterFailover)
+        && run.observed().plan.backup.is_none();
+    tokio::select! {
+        () = tokio::time::sleep(run.plan.duration.duration()) => {}
+        () = outcome_is_certain(run, injection.ended(), injection.failed()), if stops_after_faults => {}
+        over = await_failover(run.observed()), if run.plan.stop == Stop::AfterFailover => over?,
+    }
+
+    begin_heal(&run.events);
+    heal(&run.events, injection).await?;
+    if run.plan.stop == Stop::AfterFailover {
+        // The heal may bring the old primary back, which must not accept writes.
+        outcome_is_certain(run, async {}, injection.failed()).await;
+    }
+
+    restart_tolerated_nodes(run.plan, &run.cluster, &run.events).await?;
+    if !ongoing::has_failed_to_recover(&run.events.records()) {
+        try_join_all(run.workloads().map(|workload| await_evidence(workload))).await?;
+    }
+    Ok(())
+}
+
+/// Connects new clients for the workload.
+async fn new_load(workload: &Workload<'_>) -> anyhow::Result<Load> {
+    let plan = workload.plan;
+    let mut workers = Vec::new();
+    let balancer = workload.cluster.balancer();
+    let nodes =
+        balancer.as_ref().map_or_else(|| workload.target.client_nodes(), |selected| selected());
+    anyhow::ensure!(!nodes.is_empty(), "the Service selects none of the store's pods");
+
+    // The user's commands have clients of their own.
+    let clients = if workload.commands.is_some() { 0 } else { plan.clients };
+    for node in nodes.iter().cycle().take(clients.into()) {
+        workers.push(workload.clients.worker(*node).await?);
+    }
+
+    let routing = workload.target.description().client.routing;
+    let mut router = Router::new(routing, nodes.len(), workload.cluster.status());
+    router.balancer = balancer;
+    Ok(Load {
+        workers,
+        router: Arc::new(router),
+        generator: workload.generator.clone(),
+        queue_timeout: plan.timeout.duration(),
+        rate: plan.rate.per_second(),
+        arrivals: plan.seed.stream("arrivals"),
+    })
+}
+
+/// Waits until `count` more writes have been acknowledged.
+pub(in crate::run) async fn await_writes(clients: &ClientPool, count: u64) {
+    let acknowledged = || clients.recorder.acknowledged(None);
+    let enough = acknowledged() + count;
+    while acknowledged() < enough {
+        tokio::time::sleep(Duration::from_millis(10)).await;
+    }
+}
+
+/// Pauses the nodes and copies their data, so that it can be inspected as it was at the violation.
+async fn stop_early(workload: &Workload<'_>, kind: AnomalyKind) -> anyhow::Result<()> {
+    let at = workload.clock.now();
+    let Frozen { nodes: frozen, not: not_frozen, cluster } = workload.cluster.freeze().await?;
+    let stop = StopRecord { at, kind, frozen, cluster, not_frozen };
+    workload.events.emit_own(Event::StoppedEarly(stop));
+    Ok(())
+}
+
+/// Returns the share of the machine's processor time that other programs have used since `before`.
+fn background_cpu_since(before: CpuTime) -> Option<f64> {
+    Some(CpuTime::now()?.background_share_since(before))
+}

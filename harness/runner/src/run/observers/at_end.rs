@@ -1,0 +1,74 @@
+//! Records the facts that we know only at the end of a run, such as crashes that show only in a log.
+
+use crate::run::Run;
+use crate::run::injection::uses_links;
+use crate::run::preflight::replication::nodes_talk;
+use crate::suite::plan::PlannedRun;
+use splitbrain_record::{Event, ExitCause, ProcessChange};
+use splitbrain_results::directory::RunDirectory;
+use splitbrain_results::{logs, secret};
+use splitbrain_testbed::Testbed as _;
+use splitbrain_testbed::cluster::Cluster;
+use splitbrain_testbed::events::EventLog;
+use splitbrain_testbed::host::log_tail;
+use std::collections::BTreeSet;
+
+/// The characters of a log line that an event keeps. The reader of events rejects very long lines.
+const LOG_LINE_MAX: usize = 2_000;
+
+/// Records the traffic that the network did not treat as a real one would, or did not carry.
+pub(in crate::run) async fn record_network(run: &Run<'_>) -> anyhow::Result<()> {
+    if uses_links(run) {
+        let bypasses = run.cluster.links().bypasses().await?;
+        let of_drivers = run.workloads().flat_map(|workload| workload.clients.bypasses());
+        for bypass in bypasses.into_iter().chain(of_drivers) {
+            run.events.emit(Event::Bypass(bypass));
+        }
+    }
+
+    // Nodes that never exchanged a packet may have tried that socket instead, from the very start.
+    if run.target.nodes() > 1
+        && let Some(why) = run.cluster.links().unreachable_socket()
+        && !nodes_talk(&run.target, &run.cluster)
+    {
+        run.events.emit(Event::InstrumentFailed { why: why.to_string(), within: run.clock.now() });
+    }
+
+    run.cluster.record_network_findings()
+}
+
+/// Records the delays that were measured between the regions, if the run has any.
+pub(in crate::run) fn record_regions(plan: &PlannedRun, cluster: &Cluster, events: &EventLog) {
+    if let Some(regions) = &plan.regions {
+        let delay = |links: &[_]| cluster.measured_delay(links);
+        events.emit(Event::Regions(regions.record(&delay)));
+    }
+}
+
+/// Records the lines in the logs of the nodes that show a crash.
+pub(in crate::run) async fn record_logged_crashes(
+    cluster: &Cluster,
+    events: &EventLog,
+    directory: &RunDirectory,
+) {
+    for (node, line) in cluster.crashes_in_logs().await {
+        let line = secret::masked(&line).chars().take(LOG_LINE_MAX).collect();
+        events.emit(Event::CrashLogged { node, line });
+    }
+
+    // Such a line often only announces the error, as Python's "Traceback" does.
+    let crashed = events.records().into_iter().filter_map(|record| match record.event {
+        Event::CrashLogged { node, .. }
+        | Event::Process {
+            node,
+            change: ProcessChange::Exited { cause: ExitCause::Crash, .. },
+            ..
+        } => Some(node),
+        _ => None,
+    });
+    for node in BTreeSet::from_iter(crashed) {
+        if let Some(line) = log_tail::crash_line(&directory.node(node), |_| false) {
+            events.emit(Event::CrashCause { node, line: logs::printable(&line, LOG_LINE_MAX) });
+        }
+    }
+}

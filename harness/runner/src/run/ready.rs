@@ -1,0 +1,126 @@
+//! Waits until the cluster is ready, and explains why if it never is.
+
+use crate::run::Workload;
+use splitbrain_history::Micros;
+use splitbrain_history::operation::NodeId;
+use splitbrain_record::{Diagnostic, Event, Phase};
+use splitbrain_targets::GroupId;
+use splitbrain_targets::Target;
+use splitbrain_testbed::Testbed as _;
+use splitbrain_testbed::clock::Clock;
+use splitbrain_testbed::cluster::Cluster;
+use splitbrain_testbed::status::ClusterStatus;
+use std::time::Duration;
+
+/// The time for which a status must persist to count as stable: several polls of every node.
+const STABLE_FOR: Duration = Duration::from_millis(300);
+
+/// Waits until all nodes answer and, if the store has one leader, follow it. Fails at once if a
+/// process exits, because nothing would restart it.
+pub(super) async fn await_ready(workload: &Workload<'_>) -> anyhow::Result<()> {
+    let bound = workload.target.description().timeouts().start;
+    let stable = tokio::select! {
+        stable = await_stable(&workload.cluster, workload.clock, tokio::time::sleep(bound), ClusterStatus::is_ready) => stable,
+        ended = workload.cluster.exit_before_ready() => anyhow::bail!(ended),
+    };
+    if stable.is_none() {
+        return Err(explain_not_ready(&workload.target, &workload.cluster, bound).await);
+    }
+
+    workload.cluster.links().nodes_started()?;
+    workload.events.emit(Event::Phase(Phase::Ready));
+    Ok(())
+}
+
+/// Returns the error for a cluster that did not become ready within `bound`.
+async fn explain_not_ready(target: &Target, cluster: &Cluster, bound: Duration) -> anyhow::Error {
+    let silent = cluster.status().borrow().silent_nodes();
+    let (what, cause) = match silent.first() {
+        Some(node) => {
+            let names: Vec<String> = silent.iter().map(NodeId::to_string).collect();
+            let what = format!("{} did not respond", names.join(", "));
+            (what, cluster.why_not_ready(*node).await)
+        }
+        None => {
+            let status = cluster.status().borrow().clone();
+            let what = "the nodes do not all follow one leader".to_string();
+            (what, describe_leaders(&status).to_string())
+        }
+    };
+
+    let topology = cluster.topology();
+    let diagnosis = match target.diagnose_status(&topology, true, bound).await {
+        Some(diagnosis) => format!("; {diagnosis}"),
+        None => String::new(),
+    };
+    anyhow::anyhow!("{what} within {} s of the start{diagnosis}\n  {cause}", bound.as_secs())
+}
+
+/// Waits until `wanted` has held for [`STABLE_FOR`]. Returns when it began to hold, or `None` at the deadline.
+pub(super) async fn await_stable(
+    cluster: &Cluster,
+    clock: Clock,
+    deadline: impl Future<Output = ()>,
+    wanted: impl Fn(&ClusterStatus) -> bool,
+) -> Option<Micros> {
+    let mut status = cluster.status();
+    let mut deadline = std::pin::pin!(deadline);
+    let mut holds_since: Option<Micros> = None;
+
+    loop {
+        let now = clock.now();
+        let holds = wanted(&status.borrow_and_update());
+        if holds {
+            let since = *holds_since.get_or_insert(now);
+            if u128::from(now.0 - since.0) >= STABLE_FOR.as_micros() {
+                return Some(since);
+            }
+        } else {
+            holds_since = None;
+        }
+
+        tokio::select! {
+            () = &mut deadline => return None,
+            changed = status.changed() => changed.ok()?,
+        }
+    }
+}
+
+/// Returns a note on the leaders of a cluster that did not become ready, and the next step.
+fn describe_leaders(status: &ClusterStatus) -> Diagnostic {
+    let unready = status.groups().into_iter().find(|group| !status.is_group_ready(*group));
+    let group = unready.unwrap_or(GroupId::DEFAULT);
+    if !group.is_default() {
+        return describe_leaders_of_shard(status, group);
+    }
+
+    let leaders: Vec<String> = status.leaders(group).map(|(node, _)| node.to_string()).collect();
+    let (seen, help) = match &leaders[..] {
+        [] => (
+            "no node claims to be the leader".to_string(),
+            "if the store is leaderless, add `leaders: none` to the target; otherwise see",
+        ),
+        [leader] => (format!("only {leader} claims to be the leader"), "see"),
+        _ => (
+            format!("{} nodes claim to be the leader: {}", leaders.len(), leaders.join(", ")),
+            "if every node accepts writes, add `leaders: many` to the target; if the store is sharded, `group` and `owner`; otherwise see",
+        ),
+    };
+    Diagnostic::new(
+        format!("= note: {seen}"),
+        format!("{help} the logs in the run's nodes/ directory"),
+    )
+}
+
+/// Like [`describe_leaders`], for one group of a sharded store: says whom each replica follows.
+fn describe_leaders_of_shard(status: &ClusterStatus, group: GroupId) -> Diagnostic {
+    let mut views = Vec::new();
+    for (node, replica) in status.replicas(group) {
+        let leader = replica.leader.map_or("no node".to_string(), |leader| leader.to_string());
+        let epoch = replica.epoch.map_or(String::new(), |epoch| format!(" in epoch {epoch}"));
+        views.push(format!("{node} names {leader} as the leader{epoch}"));
+    }
+
+    let note = format!("= note: in group {group}, {}", views.join(", "));
+    Diagnostic::new(note, "see the logs in the run's nodes/ directory")
+}

@@ -1,0 +1,105 @@
+//! How suites describe faults, and which ones they refuse.
+
+use splitbrain_faults::{KINDS, Prerequisite};
+
+use crate::suite;
+
+#[test]
+fn every_fault_has_a_section_with_its_keys_and_valid_examples() {
+    for kind in KINDS {
+        let section = kind.markdown();
+        let examples = section.split("```").nth(1).unwrap().strip_prefix("yaml").unwrap();
+        let target = match (kind.prerequisite)() {
+            Some(Prerequisite::AnyTask) => {
+                "{ like: store, check: 'true', tasks: { reshard: { steps: [a], observe: b } } }"
+            }
+            _ => "{ store: { spares: 1 } }",
+        };
+        let text = format!(
+            "suite: s\ntarget: {target}\ntests:\n- name: a\n  workload: set\n  faults:{}",
+            examples.replace('\n', "\n  ")
+        );
+        let suite = suite::parse("suite.yaml", &text, &suite::testing::kinds())
+            .unwrap_or_else(|error| panic!("{error}"));
+
+        let mut required =
+            vec!["**Needs:**".to_string(), "**Evidence:**".into(), "**Heal:**".into()];
+        let documented = suite.tests[0].faults.iter().map(|spec| spec.fault.clone());
+        for fault in documented.chain((kind.examples)()) {
+            assert_eq!(fault.kind().name(), kind.name);
+            let parameters = serde_json::to_value(&fault).unwrap();
+            let keys = parameters.as_object().unwrap().keys().filter(|key| *key != "node");
+            required.extend(keys.map(|key| format!("- `{key}`")));
+        }
+        required.retain(|item| !section.contains(item));
+        assert!(required.is_empty(), "the section of {} lacks {required:?}", kind.name);
+    }
+}
+
+#[test]
+fn an_invalid_membership_change_is_refused_by_validation() {
+    for (fault, target, expected) in [
+        ("{ change: add, at: 1s, for: 1s }", "store", "needs a spare node"),
+        ("{ change: remove, at: 1s, for: 1s }", "store", "`remove` needs a `node`"),
+        ("{ change: add, node: n1, at: 1s, for: 1s }", "store", "`add` adds a spare node"),
+        (
+            "{ change: replace, node: all, at: 1s, for: 1s }",
+            "store",
+            "`all` can select several nodes",
+        ),
+        (
+            "{ change: remove, node: n2, at: 1s, for: 1s }",
+            "{ store: { nodes: 2 } }",
+            "too small to lose a member",
+        ),
+        ("{ change: remove, node: n4, at: 1s, for: 1s }", "store", "the cluster has no node `n4`"),
+    ] {
+        let suite = format!(
+            "suite: s\ntarget: {target}\ntests:\n- name: a\n  workload: set\n  faults:\n  - \
+             membership: {fault}\n"
+        );
+        let kinds = suite::testing::kinds();
+        let error = suite::parse("suite.yaml", &suite, &kinds).expect_err(fault);
+        assert!(error.to_string().contains(expected), "{fault}: {error}");
+    }
+}
+
+#[test]
+fn a_fault_that_another_one_would_block_is_refused() {
+    let parse = |second: &str| {
+        let suite = format!(
+            "suite: s\ntarget: store\ntests:\n- name: a\n  workload: set\n  duration: 20s\n  faults:\n  \
+             - pause: {{ node: n1, at: 1s, for: 10s }}\n  - {second}, at: 2s, for: 1s }}\n"
+        );
+        suite::parse("suite.yaml", &suite, &suite::testing::kinds())
+    };
+    for second in ["kill: { node: n1", "partition: { isolate: n1", "stop: { node: n2"] {
+        assert!(parse(second).is_ok(), "{second}");
+    }
+    let error = parse("stop: { node: all").unwrap_err().to_string();
+    assert!(
+        error.contains("this stop cannot hit a node while an earlier pause is active"),
+        "{error}"
+    );
+}
+
+#[test]
+fn damage_needs_a_declared_file_role_and_a_rollback_must_fit_into_the_run() {
+    for (target, fault, expected) in [
+        ("store", "disk-flip: { node: n1, files: data", "expected `log` or `snapshot`"),
+        (
+            "cache",
+            "disk-truncate: { node: n1, files: log",
+            "does not specify which files hold its log",
+        ),
+        ("store", "disk-rollback: { node: n1, age: 4s", "would restore it 4s later, after the end"),
+    ] {
+        let suite = format!(
+            "suite: s\ntarget: {target}\ntests:\n- name: a\n  workload: register\n  duration: 5s\n  \
+             faults:\n  - {fault}, at: 1s, for: 1s }}\n"
+        );
+        let kinds = suite::testing::kinds();
+        let error = suite::parse("suite.yaml", &suite, &kinds).expect_err(fault);
+        assert!(error.to_string().contains(expected), "{fault}: {error}");
+    }
+}

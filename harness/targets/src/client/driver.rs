@@ -1,0 +1,521 @@
+//! The client for stores without an HTTP API. A driver is an external program that reads operations
+//! and writes answers as JSON lines. Many requests can be in flight, and answers can come in any
+//! order:
+//!
+//! ```text
+//! > {"id":7,"node":"127.1.2.3:7001","timeout_ms":1000,"write":{"key":"r0","value":3}}
+//! < {"id":7,"ok":true}    or {"id":7,"failed":"not leader"}    or {"id":7,"unknown":"timeout"}
+//! ```
+//!
+//! docs/guides/drivers.md has the protocol. A protocol violation makes the outcome unknown and is blamed
+//! on the driver. The contents of a successful answer are attributed to the store.
+
+use std::collections::{BTreeMap, BTreeSet, HashMap};
+use std::net::SocketAddr;
+use std::path::{Path, PathBuf};
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{Arc, Weak};
+use std::time::Duration;
+
+use anyhow::Context as _;
+use async_trait::async_trait;
+use nix::sys::stat::Mode;
+use nix::unistd::mkfifo;
+use parking_lot::Mutex;
+use serde::Serialize;
+use serde_json::{Value as Json, json};
+use splitbrain_history::operation::{Consistency, NodeId, Op, Outcome, Reason, queue};
+use tokio::io::{AsyncBufReadExt, AsyncReadExt, AsyncWriteExt, BufReader};
+use tokio::net::unix::pipe;
+use tokio::sync::oneshot;
+use tokio::task::AbortHandle;
+
+use super::answer::{Answer, malformed};
+use crate::description::request::Response;
+use crate::program::find_program;
+use crate::{Child, Client, Launcher, RequestError, Topology};
+use splitbrain_results::secret;
+
+/// Extra time after a request's timeout, in which the driver can still report `unknown`.
+const GRACE: Duration = Duration::from_millis(250);
+
+/// The maximum length of an answer. Listing a large set takes a few megabytes, and a runaway driver
+/// must not exhaust the memory.
+const LINE_MAX: u64 = 64 << 20;
+
+/// The number of consecutive unanswered requests that makes a driver broken. A busy machine causes
+/// one or two.
+const SILENCES_MAX: u64 = 20;
+
+/// A running driver, shared by all clients of a run.
+pub struct Driver {
+    process: Box<dyn Child>,
+    /// The FIFOs for its standard input and output.
+    pipes: [PathBuf; 2],
+    requests: tokio::sync::Mutex<pipe::Sender>,
+    /// The callers that wait for an answer, by the ID of their request.
+    waiting: Mutex<HashMap<u64, oneshot::Sender<Json>>>,
+    next_id: AtomicU64,
+    /// With `urls`: the connection string for each address that a request can name.
+    urls: Mutex<HashMap<SocketAddr, String>>,
+    /// The number of consecutive requests that it did not answer in time.
+    silences: AtomicU64,
+    /// Its first protocol violation.
+    fault: Mutex<Option<String>>,
+    /// The task that reads answers. It never sees end-of-file, because we also hold the FIFO open
+    /// for writing.
+    reader: AbortHandle,
+}
+
+impl Drop for Driver {
+    fn drop(&mut self) {
+        self.reader.abort();
+    }
+}
+
+impl Driver {
+    /// Starts a driver. Its FIFOs and its log are created in `directory`.
+    pub async fn start(
+        launcher: &dyn Launcher,
+        directory: &Path,
+        argv: &[String],
+    ) -> anyhow::Result<Arc<Driver>> {
+        let directory = std::path::absolute(directory)?;
+        let input = directory.join("driver.in");
+        let output = directory.join("driver.out");
+        create_fifo(&input)?;
+        create_fifo(&output)?;
+
+        // Open each FIFO for both reading and writing, so that neither we nor the driver block in open(2).
+        let open = || pipe::OpenOptions::new().read_write(true).clone();
+        let requests = open().open_sender(&input).context("cannot open a pipe")?;
+        let answers = open().open_receiver(&output).context("cannot open a pipe")?;
+
+        let command = redirected_command(argv);
+        let process = launcher.spawn(&command, &directory, &directory.join("driver.log")).await?;
+
+        // The `Driver` and its reader task refer to each other. So the task is spawned first, and gets the
+        // `Driver` through this channel.
+        let (started, when_started) = oneshot::channel();
+        let reader = tokio::spawn(read_answers(answers, when_started));
+        let driver = Arc::new(Driver {
+            process,
+            pipes: [input, output],
+            requests: tokio::sync::Mutex::new(requests),
+            waiting: Mutex::default(),
+            next_id: AtomicU64::new(1),
+            urls: Mutex::default(),
+            silences: AtomicU64::new(0),
+            fault: Mutex::default(),
+            reader: reader.abort_handle(),
+        });
+        started.send(Arc::downgrade(&driver)).ok();
+        Ok(driver)
+    }
+
+    /// Returns a client of the node at `address` that follows no redirects. `limit` is the timeout
+    /// of an operation.
+    pub fn client(self: &Arc<Self>, address: SocketAddr, limit: Duration) -> Box<dyn Client> {
+        Box::new(DriverClient::new(self.clone(), address, None, limit))
+    }
+
+    /// Makes the driver connect to `url` for the requests that name `address`, which then only tells
+    /// its clients apart.
+    pub fn route(&self, address: SocketAddr, url: String) {
+        self.urls.lock().insert(address, url);
+    }
+
+    /// Returns the connection string that [`Driver::route`] has set for an address.
+    pub fn url_of(&self, address: SocketAddr) -> Option<String> {
+        self.urls.lock().get(&address).cloned()
+    }
+
+    /// Sends a request without parameters, such as `prepare`. The error is the driver's reason.
+    pub async fn carry_out(
+        &self,
+        address: SocketAddr,
+        what: &str,
+        limit: Duration,
+    ) -> Result<(), String> {
+        let Some(answer) = self.exchange(address, json!({ what: {} }), limit).await else {
+            return Err(match self.fault() {
+                Some(why) => format!("the driver is broken: {why}"),
+                None => "no response".to_string(),
+            });
+        };
+        if answer["ok"] == true {
+            return Ok(());
+        }
+
+        let reason = answer["failed"].as_str().or(answer["unknown"].as_str());
+        Err(reason.map_or_else(|| excerpt(&answer.to_string()), secret::masked))
+    }
+
+    /// Returns the process ID, by which the proxies recognize the driver's connections.
+    pub fn pid(&self) -> u32 {
+        self.process.pid()
+    }
+
+    /// Passes a line of the driver's output to the caller that waits for it.
+    fn dispatch(&self, line: &str) {
+        let answer: Json = serde_json::from_str(line).unwrap_or_default();
+        let Some(id) = answer["id"].as_u64() else {
+            self.blame(format!("it wrote a line that is not a response: {}", excerpt(line)));
+            return;
+        };
+
+        let caller = self.waiting.lock().remove(&id);
+        if let Some(caller) = caller {
+            // The caller may have timed out and dropped its receiver.
+            caller.send(answer).ok();
+        } else if id >= self.next_id.load(Ordering::Relaxed) {
+            self.blame(format!(
+                "it responded to a request that it was never given: {}",
+                excerpt(line)
+            ));
+        }
+    }
+
+    /// Records a protocol violation, unless there was an earlier one.
+    fn blame(&self, what: String) {
+        self.fault.lock().get_or_insert(what);
+    }
+
+    /// Returns how the driver exited or violated the protocol, if it did.
+    pub fn fault(&self) -> Option<String> {
+        let fault = self.fault.lock().clone();
+        let ended = || Some(format!("it exited unexpectedly ({})", self.process.exit_status()?));
+        ended().or(fault)
+    }
+
+    /// Kills the driver.
+    pub async fn stop(&self) {
+        self.process.kill().await;
+        // A leftover FIFO would block any program that reads the run directory.
+        for pipe in &self.pipes {
+            std::fs::remove_file(pipe).ok();
+        }
+    }
+
+    /// Sends a request that is no operation, such as `status`. The error quotes an unsuccessful
+    /// answer.
+    pub async fn query(
+        &self,
+        address: SocketAddr,
+        what: &str,
+        parameters: Json,
+        limit: Duration,
+    ) -> Result<Response, RequestError> {
+        let Some(answer) = self.exchange(address, json!({ what: parameters }), limit).await else {
+            return Err(match self.process.exit_status() {
+                Some(status) => {
+                    RequestError::Permanent(format!("the driver has exited ({status})"))
+                }
+                None => RequestError::Transient("the driver did not respond".to_string()),
+            });
+        };
+        let text = answer.to_string();
+        match answer["ok"].as_bool() {
+            Some(true) => Ok(Response::new(200, text)),
+            _ => Err(RequestError::Transient(format!("the driver returned {}", excerpt(&text)))),
+        }
+    }
+
+    /// Sends a request, and waits for the answer until shortly after `limit`; `None` if none comes. Too many
+    /// unanswered requests in a row count as a protocol violation.
+    async fn exchange(
+        &self,
+        address: SocketAddr,
+        mut request: Json,
+        limit: Duration,
+    ) -> Option<Json> {
+        let id = self.next_id.fetch_add(1, Ordering::Relaxed);
+        request["id"] = id.into();
+        request["node"] = address.to_string().into();
+        if let Some(url) = self.url_of(address) {
+            request["url"] = url.into();
+        }
+        request["timeout_ms"] = (limit.as_millis() as u64).into();
+
+        let (caller, answer) = oneshot::channel();
+        self.waiting.lock().insert(id, caller);
+        let asking = async {
+            // A write of up to PIPE_BUF bytes is atomic (pipe(7)), so a timeout leaves no partial
+            // line. A write error is ignored: a driver that has exited is detected by the timeout.
+            self.requests.lock().await.write_all(format!("{request}\n").as_bytes()).await.ok();
+            answer.await
+        };
+
+        let Ok(Ok(answer)) = tokio::time::timeout(limit + GRACE, asking).await else {
+            self.waiting.lock().remove(&id);
+            let silences = self.silences.fetch_add(1, Ordering::Relaxed) + 1;
+            if silences == SILENCES_MAX {
+                self.blame(format!("it did not respond to {SILENCES_MAX} requests in a row"));
+            }
+            return None;
+        };
+        self.silences.store(0, Ordering::Relaxed);
+        Some(answer)
+    }
+
+    /// Executes one operation at the address of a node or a proxy. `is_final` marks a final read,
+    /// which needs the newest value.
+    pub async fn ask(
+        &self,
+        address: SocketAddr,
+        op: &Op,
+        is_final: bool,
+        limit: Duration,
+    ) -> Outcome {
+        let request = encode_operation(op, is_final, 0);
+        let answer = self.exchange(address, request, limit + op.wait()).await;
+        self.outcome(op, answer)
+    }
+
+    /// Returns the outcome for the driver's answer to `op`, or for the lack of one.
+    fn outcome(&self, op: &Op, answer: Option<Json>) -> Outcome {
+        let Some(answer) = answer else {
+            return Outcome::Info(Reason::new("driver-silent"));
+        };
+
+        let text = answer.to_string();
+        decode_answer(op, answer, &text).unwrap_or_else(|| {
+            self.blame(format!("it returned {} for `{op}`", excerpt(&text)));
+            Outcome::Info(Reason::new("driver-broken"))
+        })
+    }
+}
+
+/// Creates a FIFO, in place of any file at its path.
+fn create_fifo(path: &Path) -> anyhow::Result<()> {
+    std::fs::remove_file(path).ok();
+    mkfifo(path, Mode::S_IRWXU).with_context(|| format!("cannot create {}", path.display()))
+}
+
+/// Wraps a driver's command line in a shell that connects its input and output to the FIFOs.
+fn redirected_command(argv: &[String]) -> Vec<String> {
+    // A shell would not look for the program in splitbrain's own directory.
+    let program = find_program(&argv[0]).map_or(argv[0].clone(), |at| at.display().to_string());
+    // A connection string can name a certificate by a path that is relative to the user's directory.
+    let cwd = format!("SPLITBRAIN_CWD={}", std::env::current_dir().unwrap_or_default().display());
+
+    let shell = ["env", &cwd, "sh", "-c", "exec \"$@\" <driver.in >driver.out", "sh", &program];
+    [&shell.map(str::to_string), &argv[1..]].concat()
+}
+
+/// Reads the driver's output line by line and dispatches it, until the driver is dropped.
+async fn read_answers(answers: pipe::Receiver, when_started: oneshot::Receiver<Weak<Driver>>) {
+    let Ok(driver) = when_started.await else { return };
+
+    let mut answers = BufReader::new(answers);
+    let mut line = Vec::new();
+    while let Ok(1..) = (&mut answers).take(LINE_MAX).read_until(b'\n', &mut line).await {
+        let Some(driver) = driver.upgrade() else { return };
+        driver.dispatch(String::from_utf8_lossy(&line).trim_end());
+        line.clear();
+    }
+}
+
+/// Returns the request for an operation. `seen` is the client's session position.
+fn encode_operation(op: &Op, is_final: bool, seen: u64) -> Json {
+    let encoded = queue::encoded(op);
+    let mut request = match encoded.as_ref().unwrap_or(op) {
+        // The values that the client saw are for the checker only.
+        Op::WriteSiblings { key, value, seen } => {
+            let context = Some(&seen.context).filter(|context| !context.is_empty());
+            json!({ "write-siblings": { "key": key, "value": value, "context": context } })
+        }
+        Op::Read { key, consistency: Consistency::Session } => {
+            json!({ "read": { "key": key, "consistency": { "session": seen } } })
+        }
+        sent => serde_json::to_value(sent).expect("an operation is plain data"),
+    };
+
+    if is_final
+        && let Some(parameters) = request.as_object_mut().and_then(|op| op.values_mut().next())
+        && parameters.get("consistency").is_none()
+    {
+        parameters["final"] = true.into();
+    }
+    request
+}
+
+/// Returns the outcome that a driver's answer to `op` reports, such as `{"id":7,"failed":"not leader"}`;
+/// `None` if the answer violates the driver protocol. `text` is the whole answer, for messages.
+fn decode_answer(op: &Op, mut answer: Json, text: &str) -> Option<Outcome> {
+    // Take out the fields of the protocol, so that only the operation's own remain, such as `value`.
+    // The first three say nothing about the outcome, and are read elsewhere.
+    let mut remove = |name: &str| answer.as_object_mut().and_then(|map| map.remove(name));
+    remove("id");
+    remove("seen");
+    remove("by");
+    let is_no_replica = remove("no_replica") == Some(Json::Bool(true));
+    let outcome_fields = ["ok", "failed", "unknown", "malformed"].map(remove);
+
+    if is_no_replica {
+        // The node has no replica of the key. That is a valid answer only to a read of its local data.
+        return if op.is_local() {
+            Some(Outcome::Fail(Reason::new(Reason::NO_REPLICA)))
+        } else {
+            None
+        };
+    }
+
+    let reason = |why: &Json| Reason::new(secret::masked(why.as_str().unwrap_or("not-told")));
+    // An answer must have exactly one of `ok`, `failed`, `unknown` and `malformed`.
+    match outcome_fields {
+        [Some(Json::Bool(true)), None, None, None] => {
+            serde_json::from_value::<Answer>(answer).ok().map(|fields| fields.outcome(op, text))
+        }
+        // Any other value, such as `false` or `null`, does not say that the operation failed. As a failure,
+        // it could hide a write that took effect.
+        [None, Some(why @ (Json::String(_) | Json::Bool(true))), None, None] => {
+            Some(Outcome::Fail(reason(&why)))
+        }
+        [None, None, Some(why), None] => Some(Outcome::Info(reason(&why))),
+        // The store has reported success, but with this text, which the driver could not parse.
+        [None, None, None, Some(Json::String(quoted))] => Some(malformed(&quoted)),
+        _ => None,
+    }
+}
+
+/// Returns the beginning of a line with secrets masked, for messages.
+fn excerpt(line: &str) -> String {
+    format!("{:.300}", secret::masked(line))
+}
+
+/// An item of `nodes` in a request, with which a driver follows redirects.
+#[derive(Debug, Serialize)]
+pub(crate) struct DriverNode {
+    name: NodeId,
+    /// The addresses by which the store may refer to the node.
+    addresses: BTreeSet<SocketAddr>,
+    /// The address at which this client reaches the node.
+    proxy: SocketAddr,
+}
+
+impl DriverNode {
+    /// Returns an item for each of a client's routes.
+    pub(crate) fn table(
+        topology: &Topology,
+        routes: &BTreeMap<NodeId, SocketAddr>,
+    ) -> Vec<DriverNode> {
+        let mut table = Vec::new();
+        for (&name, &proxy) in routes {
+            let endpoints = &topology.nodes[&name];
+            let mut addresses = BTreeSet::from([endpoints.client, endpoints.peer]);
+            addresses.extend(endpoints.advertised);
+            addresses
+                .extend(endpoints.ports.values().flat_map(|port| [port.listen, port.advertised]));
+            table.push(DriverNode { name, addresses, proxy });
+        }
+        table
+    }
+}
+
+/// One logical client of a driver.
+pub(crate) struct DriverClient {
+    driver: Arc<Driver>,
+    address: SocketAddr,
+    /// `None` unless the driver follows redirects.
+    nodes: Option<Vec<DriverNode>>,
+    limit: Duration,
+    /// The node that the last answer names in `by`.
+    redirected_to: Option<NodeId>,
+    /// The driver's answer to the last operation.
+    last: Option<Json>,
+    /// The highest position in this client's answers. Session reads send it back.
+    seen: u64,
+}
+
+#[async_trait]
+impl Client for DriverClient {
+    fn session_position(&self) -> Option<String> {
+        (self.seen > 0).then(|| self.seen.to_string())
+    }
+
+    fn resume_session(&mut self, position: Option<String>) {
+        self.seen = position.and_then(|position| position.parse().ok()).unwrap_or(0);
+    }
+
+    async fn call(&mut self, op: &Op) -> Outcome {
+        self.ask(op, false).await
+    }
+
+    async fn call_final(&mut self, op: &Op) -> Outcome {
+        self.ask(op, true).await
+    }
+
+    fn redirected_to(&self) -> Option<NodeId> {
+        self.redirected_to
+    }
+
+    fn last_answer(&self) -> String {
+        self.last.as_ref().map_or("nothing".to_string(), |answer| excerpt(&answer.to_string()))
+    }
+}
+
+impl DriverClient {
+    /// Creates a client of the node at `address`. With `nodes`, the driver follows redirects.
+    pub(crate) fn new(
+        driver: Arc<Driver>,
+        address: SocketAddr,
+        nodes: Option<Vec<DriverNode>>,
+        limit: Duration,
+    ) -> DriverClient {
+        DriverClient { driver, address, nodes, limit, redirected_to: None, last: None, seen: 0 }
+    }
+
+    async fn ask(&mut self, op: &Op, is_final: bool) -> Outcome {
+        let mut request = encode_operation(op, is_final, self.seen);
+        if let Some(nodes) = &self.nodes {
+            request["nodes"] = json!(nodes);
+        }
+        self.last = self.driver.exchange(self.address, request, self.limit + op.wait()).await;
+
+        let seen = self.last.as_ref().and_then(|answer| answer["seen"].as_u64());
+        self.seen = self.seen.max(seen.unwrap_or(0));
+
+        let by = self.last.as_ref().and_then(|answer| answer.get("by")).filter(|by| !by.is_null());
+        self.redirected_to = by.and_then(|by| self.node_named(by));
+        if let (Some(by), None) = (by, self.redirected_to) {
+            let what =
+                format!("it responded to `{op}` with \"by\":{by}, which is not a name in `nodes`");
+            self.driver.blame(what);
+            return Outcome::Info(Reason::new("driver-broken"));
+        }
+
+        self.driver.outcome(op, self.last.clone())
+    }
+
+    fn node_named(&self, name: &Json) -> Option<NodeId> {
+        self.nodes.iter().flatten().map(|node| node.name).find(|node| *name == json!(node))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use splitbrain_history::operation::{Key, Value};
+
+    use super::*;
+
+    #[test]
+    fn the_answer_failed_false_is_no_definite_failure() {
+        let write = Op::Write { key: Key::new("r0"), value: Value(1) };
+        let decode = |failed: bool| decode_answer(&write, json!({ "id": 7, "failed": failed }), "");
+
+        assert_eq!(decode(false), None);
+        assert_eq!(decode(true), Some(Outcome::Fail(Reason::new("not-told"))));
+    }
+
+    #[test]
+    fn a_failure_with_a_malformed_reason_is_not_definite() {
+        let write = Op::Write { key: Key::new("r0"), value: Value(1) };
+        let decode = |why: &Json| decode_answer(&write, json!({ "id": 7, "failed": why }), "");
+
+        for why in [Json::Null, json!(0), json!([]), json!({})] {
+            assert_eq!(decode(&why), None, "{why}");
+        }
+        assert_eq!(decode(&json!("busy")), Some(Outcome::Fail(Reason::new("busy"))));
+    }
+}

@@ -1,0 +1,202 @@
+//! The parts of an operation that the HTTP request of a description does not send to the store.
+//!
+//! A store cannot honor what it is never told, so such an omission would be blamed on a correct store.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use splitbrain_history::operation::{Consistency, Op, OpKind, queue};
+use splitbrain_record::Leaders;
+use splitbrain_workloads::WorkloadSpec;
+
+use super::http::request_of;
+use crate::description::Description;
+use crate::description::request::Request;
+use crate::template;
+
+/// Placeholders of which a request needs at least one. The first is the usual one.
+type Need = &'static [&'static str];
+
+const KEY: Need = &["key", "prefix", "lock", "resource"];
+
+/// A placeholder that the request for a kind of operation lacks.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub struct Omission {
+    /// The operation whose request is incomplete.
+    pub kind: OpKind,
+    /// The placeholder that the request lacks.
+    pub placeholder: &'static str,
+}
+
+/// Returns the placeholders that a valid `workload` needs on a cluster of `nodes`, but that are not sent.
+pub fn find(description: &Description, workload: &WorkloadSpec, nodes: u16) -> BTreeSet<Omission> {
+    let mut examples = workload.first_operations();
+    // With one node or many leaders, every read is local.
+    if nodes > 1 && description.general.leaders != Leaders::Many {
+        examples.extend(workload.first_reads(Consistency::Local));
+    }
+
+    let mut needs = Vec::new();
+    for kind in workload.kinds() {
+        needs.extend(arguments_of(description, kind).iter().map(|need| (kind, *need)));
+    }
+    for op in &examples {
+        needs.extend(level_of(description, op).map(|need| (sent_kind(op), need)));
+    }
+    needs.extend(kinds_with_several_objects(&examples).map(|kind| (kind, KEY)));
+
+    needs.retain(|(kind, need)| {
+        let request = description.client.http.get(kind);
+        request
+            .is_some_and(|request| lacks(description, request, need) && !selects_by(request, need))
+    });
+    needs.into_iter().map(|(kind, need)| Omission { kind, placeholder: need[0] }).collect()
+}
+
+/// Returns whether the request for `op` is the same for every key.
+pub fn ignores_key(description: &Description, op: &Op) -> bool {
+    let encoded = queue::encoded(op);
+    let request = request_of(description, encoded.as_ref().unwrap_or(op));
+    request.is_some_and(|request| lacks(description, request, KEY))
+}
+
+fn sent_kind(op: &Op) -> OpKind {
+    queue::encoded(op).as_ref().unwrap_or(op).kind()
+}
+
+/// Returns the arguments without which no store can execute an operation. The preflight tries those of
+/// plain writes and transactions, which depend on the workload.
+fn arguments_of(description: &Description, kind: OpKind) -> &'static [Need] {
+    match kind {
+        OpKind::Append | OpKind::Send => &[&["value"]],
+        OpKind::CompareAndSet => &[&["value"], &["expect", "version"]],
+        OpKind::WriteSiblings => &[&["value"], &["context"]],
+        OpKind::WriteGuarded => &[&["value"], &["token"]],
+        OpKind::Acquire if has_holders(description) => &[&["ttl-ms"], &["holder"]],
+        OpKind::Acquire => &[&["ttl-ms"]],
+        OpKind::Renew | OpKind::Release => &[&["token", "holder"]],
+        OpKind::Watch | OpKind::Poll => &[&["from"]],
+        _ => &[],
+    }
+}
+
+/// Returns whether the store's locks have named holders. Others have only tokens.
+fn has_holders(description: &Description) -> bool {
+    let mut requests = description.client.http.values();
+    requests.any(|request| request.holder.is_some() || request.names().contains(&"holder"))
+}
+
+/// Returns what a weak read must send to differ from an ordinary one. No response would reveal its absence.
+fn level_of(description: &Description, op: &Op) -> Option<Need> {
+    let client = &description.client;
+    let level = |name| client.consistency.get(name);
+
+    match op {
+        // A description can send session reads as local ones on purpose, to show what the token is for.
+        Op::Read { consistency: Consistency::Session, .. } => {
+            (client.seen.is_some() && level("session") != level("local")).then_some(&["seen"])
+        }
+        Op::Read { consistency: Consistency::Bounded(_), .. } => Some(&["consistency"]),
+        _ if op.is_local() && level("local").is_some() => Some(&["consistency"]),
+        _ => None,
+    }
+}
+
+/// Returns the kinds of operation that address several logs, lists, counters or locks. The preflight takes
+/// a request without a key to mean that the store has only one.
+fn kinds_with_several_objects(examples: &[Op]) -> impl Iterator<Item = OpKind> {
+    use OpKind::*;
+
+    let mut first_keys = BTreeMap::new();
+    let others = examples
+        .iter()
+        .filter(move |op| *first_keys.entry(op.kind()).or_insert(op.key()) != op.key());
+    // A set needs no keys for its elements, and a token can identify a lock.
+    others.map(Op::kind).filter(|kind| !matches!(kind, Read | Write | List | Renew | Release))
+}
+
+/// Returns whether a pointer selects from the response by one of these placeholders, as `/{key}` does.
+fn selects_by(request: &Request, need: Need) -> bool {
+    let pointers = [&request.value, &request.values, &request.results].into_iter().flatten();
+    pointers.flat_map(|pointer| template::names(pointer)).any(|name| need.contains(&name))
+}
+
+/// Returns whether `request` is sent with none of these placeholders.
+fn lacks(description: &Description, request: &Request, need: Need) -> bool {
+    let client = &description.client;
+    let mut sent = request.names();
+    sent.extend(client.headers.values().flat_map(|header| template::names(header)));
+    if sent.contains(&"consistency") {
+        sent.extend(client.consistency.values().flat_map(template::names_in));
+    }
+
+    client.driver.is_none() && !sent.iter().any(|name| need.contains(name))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Returns the omissions for a workload in JSON, as text such as `poll from`.
+    fn omissions(workload: &str, description: &str) -> String {
+        let workload = serde_json::from_str(workload).unwrap();
+        let found = find(&Description::parse(description).unwrap(), &workload, 3);
+        let texts = found.iter().map(|found| format!("{} {}", found.kind, found.placeholder));
+        texts.collect::<Vec<_>>().join(", ")
+    }
+
+    #[test]
+    fn only_the_requests_of_the_workload_need_their_arguments() {
+        let http =
+            "http: { poll: { GET: / }, send: { PUT: '/{key}/{value}' }, watch: { GET: '/{key}' } }";
+
+        assert_eq!(omissions(r#"{"log": {}}"#, http), "poll from, poll key");
+        assert_eq!(omissions(r#"{"watch": {}}"#, http), "watch from");
+        assert_eq!(omissions(r#"{"register": {}}"#, http), "");
+    }
+
+    #[test]
+    fn each_read_needs_the_level_unless_a_header_has_it_or_all_reads_are_local() {
+        let with = |more: &str| {
+            format!(
+                "http: {{ read: {{ GET: '/{{consistency}}/{{key}}' }}, list: {{ GET: /all }}, \
+                 read-guarded: {{ GET: '/{{key}}' }} }}\n\
+                 consistency: {{ linearizable: kv, local: own }}\n{more}"
+            )
+        };
+        let set = r#"{"set": {}}"#;
+
+        assert_eq!(omissions(r#"{"register": {}}"#, &with("")), "");
+        assert_eq!(omissions(r#"{"lock": {}}"#, &with("")), "read-guarded consistency");
+        assert_eq!(omissions(set, &with("")), "list consistency");
+        assert_eq!(omissions(set, &with("headers: { Level: '{consistency}' }")), "");
+        assert_eq!(omissions(set, &with("leaders: many")), "");
+    }
+
+    #[test]
+    fn a_session_read_must_send_its_token() {
+        let sessions = r#"{"sessions": {"consistency": "session"}}"#;
+        let with = |session: &str| {
+            format!(
+                "http: {{ read: {{ GET: '/{{key}}?{{consistency}}' }} }}\nseen: /index\n\
+                 consistency: {{ local: own, session: '{session}' }}"
+            )
+        };
+
+        assert_eq!(omissions(sessions, &with("after")), "read seen");
+        assert_eq!(omissions(sessions, &with("after={seen}")), "");
+    }
+
+    #[test]
+    fn a_lock_needs_a_holder_only_if_the_store_has_holders() {
+        let with = |release: &str| {
+            format!(
+                "http: {{ acquire: {{ PUT: '/{{key}}' }}, release: {{ DELETE: '/{release}' }} }}"
+            )
+        };
+        let lock = r#"{"lock": {}}"#;
+
+        assert_eq!(omissions(lock, &with("{token}")), "acquire ttl-ms");
+        assert_eq!(omissions(lock, &with("{holder}")), "acquire holder, acquire ttl-ms");
+        assert_eq!(omissions(lock, &with("")), "acquire ttl-ms, release token");
+    }
+}

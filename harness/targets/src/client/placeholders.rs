@@ -1,0 +1,197 @@
+//! The values of the placeholders in a client's HTTP request, such as `{key}` and `{timeout-ms}`.
+
+use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
+
+use serde_json::{Value as Json, json};
+use splitbrain_history::operation::{Condition, Consistency, Key, Op, Step, Value, lock};
+
+use super::http::{HttpClient, request_of};
+use crate::loading::spec::VALUE_SIZE;
+use crate::template;
+
+impl HttpClient {
+    /// Returns the value of the placeholder `name` in the request for `op`; `None` if it has none. `version`
+    /// is the one that was read before a compare-and-set, and `until` is the deadline of the operation.
+    pub(super) fn value(
+        &self,
+        name: &str,
+        op: &Op,
+        version: &Json,
+        until: Instant,
+    ) -> Option<Json> {
+        // `Once` wraps a write with an idempotency key. That key goes into a header, not a placeholder.
+        let op = if let Op::Once { op, .. } = op { op } else { op };
+        let text = |text: &dyn ToString| Some(Json::String(text.to_string()));
+
+        match (name, op) {
+            ("key" | "prefix" | "lock" | "resource", op) => text(op.key()),
+            (
+                "value",
+                Op::Write { value, .. }
+                | Op::CompareAndSet { value, .. }
+                | Op::Append { value, .. }
+                | Op::Send { value, .. }
+                | Op::WriteSiblings { value, .. }
+                | Op::WriteGuarded { value, .. },
+            ) => text(&self.padded(*value)),
+            // The end of the range of keys with this prefix: `k0` for `k/`.
+            ("after", Op::List { prefix, .. } | Op::Watch { prefix, .. }) => {
+                text(&range_end(prefix))
+            }
+            // The key is expected to be absent.
+            ("expect", Op::CompareAndSet { expect: None, .. }) => Some(Json::Null),
+            ("expect", Op::CompareAndSet { expect: Some(expect), .. }) => {
+                text(&self.padded(*expect))
+            }
+            ("version", _) => Some(version.clone()),
+            ("by", Op::Increment { by, .. } | Op::Add { by, .. }) => text(by),
+            // The causal context of an earlier read; empty for a blind write.
+            ("context", Op::WriteSiblings { seen, .. }) => match seen.context.as_str() {
+                "" => Some(Json::Null),
+                context => text(&context),
+            },
+            (
+                "holder",
+                Op::Acquire { holder, .. } | Op::Renew { holder, .. } | Op::Release { holder, .. },
+            ) => text(&lock::holder_name(*holder)),
+            ("from", Op::Watch { from, .. } | Op::Poll { from, .. }) => text(from),
+            ("wait-ms", Op::Watch { wait_ms, .. }) => text(wait_ms),
+            ("ttl-ms", Op::Acquire { ttl_ms, .. }) => text(ttl_ms),
+            (
+                "token",
+                Op::Renew { token, .. }
+                | Op::Release { token, .. }
+                | Op::WriteGuarded { token, .. },
+            ) => text(token),
+            ("conditions", Op::Transaction(transaction)) => {
+                self.conditions(op, &transaction.conditions)
+            }
+            ("then", Op::Transaction(transaction)) => self.steps(op, &transaction.then),
+            ("else", Op::Transaction(transaction)) => self.steps(op, &transaction.otherwise),
+            ("consistency", op) => self.consistency(op),
+            // The token from this client's login, and the store's position in its answers so far.
+            ("login", _) => self.login.clone(),
+            ("seen", _) => self.seen.as_ref().and_then(|seen| text(seen)),
+            ("timeout-ms", _) => text(&time_left(until).as_millis().max(1)),
+            ("deadline-us", _) => text(&since_epoch(until).as_micros()),
+            _ => self.constant(name),
+        }
+    }
+
+    /// Writes a value with as many leading zeros as the setting `value-size` asks for.
+    fn padded(&self, value: Value) -> String {
+        let size = self.settings.get(VALUE_SIZE).and_then(|size| size.parse().ok());
+        let digits = value.0.unsigned_abs().to_string();
+        let zeros = "0".repeat(size.unwrap_or(0usize).saturating_sub(digits.len()));
+        format!("{}{zeros}{digits}", if value.0 < 0 { "-" } else { "" })
+    }
+
+    /// Returns the value of a placeholder that is constant during a run.
+    fn constant(&self, name: &str) -> Option<Json> {
+        Some(Json::String(match name {
+            "cluster" => self.topology.token.clone(),
+            "cluster.password" => self.topology.password.clone()?,
+            _ => template::setting(self.settings.get(name)?),
+        }))
+    }
+
+    /// Returns the value of the placeholder `{consistency}`: the description's template for the level of a
+    /// read, filled in. `None` if `op` is no read, or if there is no such template.
+    ///
+    /// An example of a template is `session&after={seen}`. `seen` is the store's position in the last
+    /// answer to this client, and a session read must not return older data.
+    fn consistency(&self, op: &Op) -> Option<Json> {
+        let (Op::Read { consistency, .. }
+        | Op::List { consistency, .. }
+        | Op::ReadList { consistency, .. }
+        | Op::ReadSiblings { consistency, .. }
+        | Op::ReadGuarded { consistency, .. }) = op
+        else {
+            return None;
+        };
+
+        let level = match consistency {
+            Consistency::Linearizable => "linearizable",
+            // A new session has no position, so any state is acceptable.
+            Consistency::Session if self.seen.is_none() => "local",
+            Consistency::Local => "local",
+            Consistency::Session => "session",
+            Consistency::Bounded(_) => "bounded",
+        };
+
+        let value_of = |placeholder: &str| match (placeholder, consistency) {
+            ("seen", _) => self.seen.as_ref().map(|seen| json!(percent_encoded(seen))),
+            ("max-staleness-ms", Consistency::Bounded(ms)) => Some(json!(ms)),
+            _ => self.constant(placeholder),
+        };
+        let level_template = self.description.client.consistency.get(level)?;
+        Some(template::json(level_template, &value_of))
+    }
+
+    /// Returns the JSON list for `{conditions}`; `None` if the request lacks a template.
+    fn conditions(&self, op: &Op, conditions: &[Condition]) -> Option<Json> {
+        let request = request_of(&self.description, op)?;
+
+        let mut list = Vec::new();
+        for Condition(key, value) in conditions {
+            let form = match value {
+                Some(_) => request.condition.as_ref()?,
+                None => request.missing.as_ref().or(request.condition.as_ref())?,
+            };
+            list.push(self.expand_item(form, key, value.map(|value| self.padded(value))));
+        }
+        Some(Json::Array(list))
+    }
+
+    /// Returns the JSON list for `{then}` or `{else}`; `None` if the request lacks a template.
+    fn steps(&self, op: &Op, steps: &[Step]) -> Option<Json> {
+        let request = request_of(&self.description, op)?;
+
+        let mut list = Vec::new();
+        for step in steps {
+            let (kind, value) = match step {
+                Step::Read(_) => ("read", None),
+                Step::ReadList(_) => ("read-list", None),
+                Step::Write(_, value) => ("write", Some(self.padded(*value))),
+                Step::Delete(_) => ("delete", None),
+                Step::Increment(_, by) => ("increment", Some(by.to_string())),
+                Step::Append(_, value) => ("append", Some(self.padded(*value))),
+            };
+            list.push(self.expand_item(request.steps.get(kind)?, step.key(), value));
+        }
+        Some(Json::Array(list))
+    }
+
+    /// Expands the template of one condition or step of a transaction.
+    fn expand_item(&self, form: &Json, key: &Key, value: Option<String>) -> Json {
+        let values = |name: &str| match name {
+            "key" => Some(json!(key.to_string())),
+            "value" | "by" => Some(value.as_ref().map_or(Json::Null, |value| json!(value))),
+            _ => self.constant(name),
+        };
+        template::json(form, &values)
+    }
+}
+
+/// Returns the end of a prefix's key range. Our prefixes end in an ASCII character.
+fn range_end(prefix: &Key) -> String {
+    let mut end = prefix.as_str().as_bytes().to_vec();
+    if let Some(last) = end.last_mut() {
+        *last += 1;
+    }
+    String::from_utf8_lossy(&end).into_owned()
+}
+
+fn time_left(until: Instant) -> Duration {
+    until.saturating_duration_since(Instant::now())
+}
+
+/// Converts a deadline to wall-clock time. One that has passed becomes the current time.
+fn since_epoch(until: Instant) -> Duration {
+    let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
+    now + time_left(until)
+}
+
+fn percent_encoded(text: &str) -> String {
+    template::url("{text}", &|_| Some(json!(text)), "")
+}

@@ -1,0 +1,172 @@
+//! Gives the keys of each run a prefix of their own, for stores whose data may outlive a run.
+//!
+//! A value of an earlier run would look like a phantom. The prefix is added before a request is encoded,
+//! and the history does not show it.
+
+use async_trait::async_trait;
+use splitbrain_history::operation::{
+    Condition, Key, NodeId, Op, Outcome, Reply, Step, Transaction,
+};
+
+use crate::Client;
+use splitbrain_results::hash::sha256;
+
+/// The prefix of one run, such as `sb0123abcd-`. It is short, because stores limit the length of keys.
+#[derive(Clone, Copy, Debug)]
+pub struct KeyPrefix(u32);
+
+impl KeyPrefix {
+    /// Returns the prefix of the run with this `{cluster}`.
+    pub(crate) fn for_cluster(token: &str) -> KeyPrefix {
+        let hash = sha256(token);
+        KeyPrefix(u32::from_be_bytes([hash[0], hash[1], hash[2], hash[3]]))
+    }
+
+    /// Returns the key under which the store holds `key`.
+    pub fn prepend_to(self, key: &Key) -> Key {
+        Key::new(format!("sb{:08x}-{key}", self.0))
+    }
+
+    /// Returns a key of the store without the prefix; `None` if it is not of this run.
+    pub fn remove(self, key: &Key) -> Option<Key> {
+        key.as_str().strip_prefix(self.prepend_to(&Key::new("")).as_str()).map(Key::new)
+    }
+
+    /// Returns the number under which the store sees an idempotency key. The store may remember those of
+    /// earlier runs too, but a number cannot have a prefix. So the 32 bits of the prefix are combined with
+    /// its bits 20 to 51, by XOR, which keeps different numbers different.
+    fn add_to_idempotency_key(self, number: u64) -> u64 {
+        number ^ (u64::from(self.0) << 20)
+    }
+
+    /// Adds this run's prefix to every key of an operation, so that it does not meet the data that earlier
+    /// runs have left in the store.
+    fn add_to(self, op: &mut Op) {
+        match op {
+            Op::Read { key, .. }
+            | Op::Write { key, .. }
+            | Op::CompareAndSet { key, .. }
+            | Op::Delete { key }
+            | Op::List { prefix: key, .. }
+            | Op::Increment { key, .. }
+            | Op::Add { key, .. }
+            | Op::ReadSiblings { key, .. }
+            | Op::WriteSiblings { key, .. }
+            | Op::Append { key, .. }
+            | Op::ReadList { key, .. }
+            | Op::Enqueue { queue: key, .. }
+            | Op::Dequeue { queue: key, .. }
+            | Op::ReadQueue { queue: key, .. }
+            | Op::Acquire { lock: key, .. }
+            | Op::Renew { lock: key, .. }
+            | Op::Release { lock: key, .. }
+            | Op::Watch { prefix: key, .. }
+            | Op::Send { log: key, .. }
+            | Op::Poll { log: key, .. }
+            | Op::WriteGuarded { resource: key, .. }
+            | Op::ReadGuarded { resource: key, .. } => *key = self.prepend_to(key),
+            Op::Transaction(transaction) => self.add_to_transaction(transaction),
+            Op::Once { request, op } => {
+                request.0 = self.add_to_idempotency_key(request.0);
+                self.add_to(op);
+            }
+        }
+    }
+
+    fn add_to_transaction(self, transaction: &mut Transaction) {
+        for Condition(key, _) in &mut transaction.conditions {
+            *key = self.prepend_to(key);
+        }
+
+        for step in transaction.then.iter_mut().chain(&mut transaction.otherwise) {
+            let (Step::Read(key)
+            | Step::ReadList(key)
+            | Step::Write(key, _)
+            | Step::Delete(key)
+            | Step::Increment(key, _)
+            | Step::Append(key, _)) = step;
+            *key = self.prepend_to(key);
+        }
+    }
+}
+
+/// A client that adds the prefix to all keys that it sends, and removes it from those that it gets.
+pub(crate) struct PrefixedClient {
+    pub prefix: KeyPrefix,
+    pub client: Box<dyn Client>,
+}
+
+impl PrefixedClient {
+    fn sent(&self, op: &Op) -> Op {
+        let mut op = op.clone();
+        self.prefix.add_to(&mut op);
+        op
+    }
+
+    fn received(&self, mut outcome: Outcome) -> Outcome {
+        if let Outcome::Ok(Reply::Watched(watched)) = &mut outcome {
+            // A key that was not watched stays as it is, for the checker to find.
+            for event in &mut watched.events {
+                event.key = self.prefix.remove(&event.key).unwrap_or_else(|| event.key.clone());
+            }
+        }
+        outcome
+    }
+}
+
+#[async_trait]
+impl Client for PrefixedClient {
+    async fn call(&mut self, op: &Op) -> Outcome {
+        let op = self.sent(op);
+        let outcome = self.client.call(&op).await;
+        self.received(outcome)
+    }
+
+    async fn call_final(&mut self, op: &Op) -> Outcome {
+        let op = self.sent(op);
+        let outcome = self.client.call_final(&op).await;
+        self.received(outcome)
+    }
+
+    fn redirected_to(&self) -> Option<NodeId> {
+        self.client.redirected_to()
+    }
+
+    fn last_answer(&self) -> String {
+        self.client.last_answer()
+    }
+
+    fn as_curl(&self, op: &Op) -> Option<String> {
+        self.client.as_curl(&self.sent(op))
+    }
+
+    fn session_position(&self) -> Option<String> {
+        self.client.session_position()
+    }
+
+    fn resume_session(&mut self, position: Option<String>) {
+        self.client.resume_session(position);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use splitbrain_history::operation::Value;
+
+    use super::*;
+
+    #[test]
+    fn every_key_of_a_transaction_gets_the_prefix_of_its_run() {
+        let (prefix, key) = (KeyPrefix::for_cluster("one"), Key::new("k"));
+        let mut op = Op::Transaction(Box::new(Transaction {
+            conditions: vec![Condition(key.clone(), None)],
+            then: vec![Step::Write(key.clone(), Value(1))],
+            otherwise: vec![Step::Read(key.clone())],
+        }));
+        prefix.add_to(&mut op);
+        let stored = prefix.prepend_to(&key);
+        assert_eq!(op.keys(), [&stored; 3]);
+        assert_eq!(prefix.remove(&stored), Some(key));
+        assert_eq!(KeyPrefix::for_cluster("another").remove(&stored), None);
+    }
+}

@@ -1,0 +1,291 @@
+//! Interprets an HTTP response with the checks and pointers of a description: whether the operation
+//! failed, may have failed or succeeded, and what the fields of its [`Answer`] are.
+
+use std::time::Instant;
+
+use serde_json::{Value as Json, json};
+use splitbrain_history::operation::{Op, OpKind, Outcome, Reason};
+
+use super::answer::{Answer, malformed};
+use super::http::HttpClient;
+use crate::description::REDIRECT_BY_LOCATION;
+use crate::description::request::{NO_CONTENT, Request, Response, ResponseCheck, find, pointer};
+use crate::template;
+use splitbrain_results::secret;
+
+impl HttpClient {
+    /// Extracts the fields of a response. The error is the outcome of an unsuccessful or malformed
+    /// one.
+    pub(super) fn fields(
+        &self,
+        request: &Request,
+        op: &Op,
+        response: &Response,
+    ) -> Result<Answer, Outcome> {
+        let is_absent = if request.absent.is_given() {
+            request.absent.holds(response)
+        } else {
+            response.status == 404
+        };
+        let is_refused = request.refused.is_given() && request.refused.holds(response);
+        ResponseReader { client: self, request, op, response, is_absent, is_refused }.read()
+    }
+
+    /// Returns whether a response proves that the request did not and will not take effect.
+    pub(super) fn has_failed(&self, request: &Request, response: &Response) -> bool {
+        // Only these statuses ask for the same request again. 302 and 303 can follow a success
+        // (RFC 9110, section 15.4).
+        let is_redirect = self.description.client.redirect.as_deref() == Some(REDIRECT_BY_LOCATION)
+            && [307, 308].contains(&response.status);
+        let mut fails = request.fails.iter().chain(&self.description.client.fails);
+        is_redirect || fails.any(|check| check.holds(response))
+    }
+}
+
+/// A response, with the request that it answers.
+struct ResponseReader<'a> {
+    client: &'a HttpClient,
+    request: &'a Request,
+    op: &'a Op,
+    response: &'a Response,
+    /// Whether the response says that the key does not exist.
+    is_absent: bool,
+    /// Whether it matches `refused`. That is a valid answer, although its status is an error.
+    is_refused: bool,
+}
+
+impl ResponseReader<'_> {
+    /// Returns the fields of the answer, or else the outcome of an operation that failed, may have failed, or
+    /// got a malformed response.
+    fn read(&self) -> Result<Answer, Outcome> {
+        // The response proves a failure, as the description defines it, or leaves a delete uncertain.
+        if let Some(outcome) = self.failure() {
+            return Err(outcome);
+        }
+        // An absent key or an empty collection is a valid answer, even with a status such as 404.
+        if let Some(answer) = self.empty_answer() {
+            return Ok(answer);
+        }
+
+        // So is a response that matches the request's `refused`, such as that for a lock that is held.
+        if self.is_refused {
+            return self.extract_answer();
+        }
+
+        // The status is 2xx, but the body is not the JSON that it should be.
+        if let Some(outcome) = self.unparsable() {
+            return Err(outcome);
+        }
+        if self.is_conflict() {
+            // A compare-and-set that found another value is a valid answer too.
+            let value = self.field(&self.request.value);
+            return Ok(Answer { done: Some(false.into()), value, ..Answer::default() });
+        }
+        // Any other error leaves it unknown whether the operation took effect.
+        if !self.success_check().accepts(self.response) {
+            return Err(Outcome::Info(self.reason()));
+        }
+        self.extract_answer()
+    }
+
+    /// Returns the fields of a response that is a success or a refusal.
+    fn extract_answer(&self) -> Result<Answer, Outcome> {
+        match self.op {
+            Op::Watch { .. } => Ok(self.watch_answer()),
+            Op::Poll { .. } => Ok(self.poll_answer()),
+            _ => self.ordinary_answer(),
+        }
+    }
+
+    /// Returns the outcome of a response that the description declares as a failure, or that leaves
+    /// the effect of a delete open.
+    fn failure(&self) -> Option<Outcome> {
+        let description = &self.client.description;
+        let no_replica = &description.client.no_replica;
+        if self.op.is_local() && no_replica.is_given() && no_replica.holds(self.response) {
+            return Some(Outcome::Fail(Reason::new(Reason::NO_REPLICA)));
+        }
+        if !self.is_refused && self.client.has_failed(self.request, self.response) {
+            return Some(Outcome::Fail(self.reason()));
+        }
+
+        // Another node may have the key, and the answer does not say whether it is deleted there.
+        let is_delete = self.op.kind() == OpKind::Delete;
+        if is_delete && self.is_absent && !description.general.leaders.is_one() {
+            return Some(Outcome::Info(Reason::new(Reason::ABSENT)));
+        }
+        None
+    }
+
+    /// Returns the answer for a response that reports an absent key or an empty collection.
+    fn empty_answer(&self) -> Option<Answer> {
+        // A bare 404 is not enough for a collection, because a wrong path has that status too.
+        let is_empty = self.response.status == NO_CONTENT
+            || (self.request.absent.is_given() && self.is_absent);
+
+        match self.op.kind() {
+            OpKind::List | OpKind::ReadList | OpKind::Watch | OpKind::Poll if is_empty => {
+                Some(Answer::empty_collection())
+            }
+            // Deleting an absent key succeeds.
+            OpKind::Read | OpKind::ReadGuarded | OpKind::Delete if self.is_absent => {
+                Some(Answer { value: Some(Json::Null), ..Answer::default() })
+            }
+            OpKind::ReadSiblings if self.is_absent => {
+                let context = self.field(&self.request.context);
+                Some(Answer { values: Some(Json::Null), context, ..Answer::default() })
+            }
+            _ => None,
+        }
+    }
+
+    /// Returns the request's own `ok`, or else that of the description.
+    fn success_check(&self) -> &ResponseCheck {
+        let own = &self.request.ok;
+        if own.is_given() { own } else { &self.client.description.client.ok }
+    }
+
+    /// Returns whether the status means a mismatch of a compare-and-set that has no `refused`.
+    fn is_conflict(&self) -> bool {
+        self.op.kind() == OpKind::CompareAndSet
+            && !self.request.refused.is_given()
+            && [409, 412].contains(&self.response.status)
+    }
+
+    /// Returns the outcome of a 2xx response whose body should be JSON but is not. Pointers match
+    /// nothing in such a body, which would be mistaken for "absent" or "not done".
+    fn unparsable(&self) -> Option<Outcome> {
+        let ResponseReader { op, response, .. } = *self;
+        if !(200..300).contains(&response.status) || response.is_json() || response.is_an_error() {
+            return None;
+        }
+
+        let is_empty = response.text.trim().is_empty();
+        let needs_json = self.needs_json();
+        if is_empty && response.is_close_delimited && needs_json {
+            // The node may have been killed between the header and the body.
+            return Some(Outcome::Info(Reason::new("connection-lost")));
+        }
+
+        // An empty body is one way to say that a key is absent. The checkers notice if it is not.
+        let means_absent = is_empty
+            && op.is_read()
+            && op.kind() != OpKind::Poll
+            && !self.success_check().needs_json();
+        if (needs_json && !means_absent) || response.is_broken_json() {
+            return Some(malformed(&response.text));
+        }
+        None
+    }
+
+    /// Returns whether a pointer or a check of the request needs a JSON body in this response.
+    fn needs_json(&self) -> bool {
+        let Request { value, values, token, results, offset, done, .. } = self.request;
+        // A compare-and-set needs to return the current value only after a mismatch.
+        let is_swapped = self.op.kind() == OpKind::CompareAndSet && done.holds(self.response);
+        let mut pointers = [value, values, token, results, offset].into_iter().flatten();
+        let has_pointer = !is_swapped && pointers.any(|at| at.starts_with(['/', '{']));
+        has_pointer || self.success_check().needs_json() || done.needs_json()
+    }
+
+    fn watch_answer(&self) -> Answer {
+        let Request { revision, key, value, compacted, .. } = self.request;
+        let events = self.records(&[("revision", revision), ("key", key), ("value", value)]);
+        Answer { events, compacted: self.field(compacted), ..Answer::default() }
+    }
+
+    fn poll_answer(&self) -> Answer {
+        let Request { offset, value, .. } = self.request;
+        let messages = self.records(&[("offset", offset), ("value", value)]);
+        Answer { messages, ..Answer::default() }
+    }
+
+    /// Extracts the answer to any operation but a watch or a poll, with the JSON pointers that the
+    /// description gives in `request`. Its `done` says whether a conditional operation, such as a
+    /// compare-and-set, took effect. The error is the outcome of a malformed response.
+    fn ordinary_answer(&self) -> Result<Answer, Outcome> {
+        let ResponseReader { request, response, is_refused, .. } = *self;
+        let kind = self.op.kind();
+        let value = match (&request.value, kind) {
+            // Without a pointer, the value is the whole body.
+            (None, OpKind::Read | OpKind::Increment) => Some(response.find("")),
+            (at, _) => self.field(at),
+        };
+
+        // An empty value normally means an absent key. But if the description says in `absent` how the
+        // store reports that, any other response to a read must have a value.
+        let lacks_value = matches!(kind, OpKind::Read | OpKind::ReadGuarded)
+            && request.absent.is_given()
+            && value.as_ref().is_some_and(|value| template::plain(value).is_empty());
+        let has_malformed_done = !is_refused && request.done.finds_wrong_type(response);
+        if lacks_value || has_malformed_done {
+            return Err(malformed(&response.text));
+        }
+
+        Ok(Answer {
+            done: Some((!is_refused && request.done.holds(response)).into()),
+            value,
+            values: self.field(&request.values),
+            context: self.field(&request.context),
+            token: self.field(&request.token),
+            holder: self.field(&request.holder),
+            results: self.step_results(),
+            offset: self.field(&request.offset),
+            ..Answer::default()
+        })
+    }
+
+    /// Returns the `value` of each item of `results`; `null` if there is no such list.
+    fn step_results(&self) -> Json {
+        let Some(Json::Array(results)) = self.field(&self.request.results) else {
+            return Json::Null;
+        };
+        let at = self.request.value.as_deref().unwrap_or_default();
+        results.iter().map(|result| find(result, at)).collect()
+    }
+
+    /// Converts each item of `results` to a [`record`]; `None` if `results` is not a list.
+    fn records(&self, fields: &[(&str, &Option<String>)]) -> Option<Json> {
+        match self.field(&self.request.results).unwrap_or_default() {
+            Json::Array(items) => Some(items.iter().map(|item| record(item, fields)).collect()),
+            // Stores omit empty lists.
+            Json::Null => Some(json!([])),
+            _ => None,
+        }
+    }
+
+    /// Returns the value at a pointer template; `None` only if the request has no such pointer.
+    fn field(&self, at: &Option<String>) -> Option<Json> {
+        let at = at.as_ref()?;
+        let values = |name: &str| self.client.value(name, self.op, &Json::Null, Instant::now());
+        Some(self.response.find(&pointer(at, &values)))
+    }
+
+    /// Returns the reason of an error response as a short slug, for counting.
+    fn reason(&self) -> Reason {
+        let response = self.response;
+        let field = match &self.client.description.client.reason {
+            Some(at) => response.find(at),
+            None => {
+                let usual = ["/error", "/message"].map(|at| response.find(at));
+                usual.into_iter().find(Json::is_string).unwrap_or_default()
+            }
+        };
+
+        let text = secret::masked(&template::plain(&field));
+        // Drop a prefix that names the server.
+        let message = text.split_once(": ").map_or(text.as_str(), |(_, rest)| rest);
+        let short: String = message.chars().take(40).collect();
+        let slug = short.to_lowercase().replace(|c: char| !c.is_ascii_alphanumeric(), "-");
+
+        match slug.trim_matches('-') {
+            "" => Reason::new(format!("status-{}", response.status)),
+            slug => Reason::new(slug),
+        }
+    }
+}
+
+/// Returns a JSON object with the named fields, each taken from its pointer into `item`.
+fn record(item: &Json, fields: &[(&str, &Option<String>)]) -> Json {
+    fields.iter().map(|(name, at)| (*name, find(item, at.as_deref().unwrap_or_default()))).collect()
+}

@@ -1,0 +1,75 @@
+//! The target whose only node is the parent of the user's commands (`local/command_host.rs`).
+//!
+//! Beside another target it is a service. In a suite without a target it is the system under test, and the commands
+//! keep an embedded database in its data directory.
+
+use std::sync::Arc;
+
+use serde_json::json;
+
+use super::description::Description;
+use super::description::exploration::Promise;
+use super::loading::spec::TargetSpec;
+use splitbrain_config::from_json;
+
+/// The name by which faults, triggers and logs refer to the user's commands.
+pub const COMMANDS: &str = "commands";
+
+/// The faults that would hit only our own program.
+const ON_THE_PROGRAM: [&str; 3] = ["upgrade", "stall", "rolling-restart"];
+
+/// The faults that need a network.
+const ON_LINKS: [&str; 6] = ["partition", "delay", "bandwidth", "reset", "half-open", "packet"];
+
+/// The faults that a suite must ask for, because correct commands need not pass under them.
+const NOT_EXPLORED: [(&str, &str); 3] = [
+    ("disk-error", "a command that exits on a disk error would fail the test"),
+    ("disk-full", "a command that exits on a disk error would fail the test"),
+    ("clock-*", "an embedded database need not read a clock"),
+];
+
+fn command_line() -> String {
+    format!("{{splitbrain}} {COMMAND_HOST} {{client}} {{data}}")
+}
+
+impl Description {
+    /// Returns whether this is the target of the user's commands.
+    pub fn runs_commands(&self) -> bool {
+        self.launch.run == Some(command_line())
+    }
+}
+
+impl TargetSpec {
+    /// Returns the commands as a service of another target.
+    pub fn commands() -> TargetSpec {
+        TargetSpec::commands_refusing(&[])
+    }
+
+    /// Returns the target of a suite that has none.
+    pub fn embedded() -> TargetSpec {
+        let mut spec = TargetSpec::commands_refusing(&ON_LINKS);
+        let description = Arc::make_mut(spec.own.as_mut().expect("it is described here"));
+        let except = NOT_EXPLORED.map(|(fault, reason)| (fault.to_string(), reason.to_string()));
+        description.general.explore.promises =
+            vec![Promise { nodes: vec![1], except: except.into(), ..Promise::default() }];
+        spec
+    }
+
+    fn commands_refusing(on_links: &[&str]) -> TargetSpec {
+        let keys = json!({ "name": COMMANDS, "nodes": 1, "run": command_line() });
+        let mut description: Description = from_json(&keys).expect("these keys are valid");
+
+        let reasons = [
+            (&ON_THE_PROGRAM[..], "commands are not a server"),
+            (on_links, "a test without a target has no network"),
+        ];
+        for (faults, reason) in reasons {
+            let refusals = faults.iter().map(|fault| (fault.to_string(), reason.to_string()));
+            description.general.refuses.extend(refusals);
+        }
+        TargetSpec { nodes: 1, own: Some(Arc::new(description)), ..TargetSpec::named(COMMANDS) }
+    }
+}
+
+/// The hidden subcommand. Its arguments are the address for health checks and the data directory.
+pub const COMMAND_HOST: &str = "__commands";

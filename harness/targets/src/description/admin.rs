@@ -1,0 +1,46 @@
+//! The part of a description about administration.
+
+use std::collections::BTreeMap;
+
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+use splitbrain_record::Restart;
+
+use super::request::Request;
+use super::task::Task;
+
+/// What an operator can do to the cluster, and when the cluster needs one.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields, default, rename_all = "kebab-case")]
+pub struct Administration {
+    /// The command line of an interactive client, such as `kv-cli --port {client.port}`.
+    /// `splitbrain cluster up` prints it.
+    pub console: Option<String>,
+    /// The command that backs up the store, restores a copy, and prints the copy's data.
+    pub backup: Option<String>,
+    /// Whether the store guarantees availability while a majority is up and connected. With `leaders:
+    /// many` it is true by default, and means that every running node accepts writes.
+    pub progress: Option<bool>,
+    /// `false` for a store that accepts no write after a fault until an operator acts.
+    pub final_write: Option<bool>,
+    /// The failure that the data survives when it hits all nodes at once: `power-failure`, `kill` or
+    /// `nothing`. The final audit tests that. By default `power-failure`, or `nothing` if the target
+    /// never uses `{data}`.
+    pub survives: Option<Restart>,
+    /// The request that makes a node the leader, for the fault `promote`.
+    pub promote: Option<Request>,
+    /// The request that makes the node `{member}` a member.
+    pub add: Option<Request>,
+    /// The request that gives the learner `{member}` a vote, if the store does not do that by itself.
+    pub promote_learner: Option<Request>,
+    /// The request that removes the node `{member}` from the cluster.
+    pub remove: Option<Request>,
+    /// The exit codes with which a member may exit after its removal was requested. Any other exit
+    /// fails the `no-crash` gate.
+    pub exits_when_removed: Vec<i32>,
+    /// Whether a removed member cannot come back with its data. It then loses its data, and starts with
+    /// the command line of `spare`.
+    pub rejoin_empty: bool,
+    /// The operator tasks that the fault `task` can run, by name.
+    pub tasks: BTreeMap<String, Task>,
+}

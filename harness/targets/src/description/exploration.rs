@@ -1,0 +1,48 @@
+//! The key `explore` of a description: what the store promises with which settings, and its known bugs.
+
+use std::collections::BTreeMap;
+
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+use splitbrain_history::level::Level;
+use splitbrain_record::KnownBug;
+
+use splitbrain_config::units::Percent;
+
+/// What `splitbrain explore` must know to report only real and new bugs.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields, default)]
+pub struct Exploration {
+    /// The settings for all plans: the safest ones, and short timeouts.
+    pub set: BTreeMap<String, String>,
+    /// The guarantees that the plans test in turn. By default there is one: the strongest, under all
+    /// faults.
+    pub promises: Vec<Promise>,
+    /// How much slower or faster than real time the steady clock of a node may run without breaking a
+    /// guarantee. Without it, only wall clocks are skewed.
+    #[serde(rename = "max-drift")]
+    pub max_drift: Option<Percent>,
+    /// The known bugs, which the search adds to the `known` of each plan.
+    pub known: Vec<KnownBug>,
+}
+
+/// What a store guarantees in one configuration.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields, default, rename_all = "kebab-case")]
+pub struct Promise {
+    /// The name in reports.
+    pub name: Option<String>,
+    /// The additional settings that it needs.
+    pub set: BTreeMap<String, String>,
+    /// The cluster sizes for which it holds, the usual one first; by default 3, 1 and 5.
+    pub nodes: Vec<u16>,
+    /// The consistency level; by default the strongest, or `eventual` without a single leader.
+    pub consistency: Option<Level>,
+    /// The workloads for which it holds; by default all that the store supports.
+    pub workloads: Vec<String>,
+    /// The faults under which it does not hold, each with the reason: `KIND`, `KIND of leader` or
+    /// `KIND of majority`, where `KIND` can be a pattern such as `clock-*`.
+    pub except: BTreeMap<String, String>,
+    /// The shapes and parts of plans that do not apply to the store, each with the reason.
+    pub except_parts: BTreeMap<String, String>,
+}

@@ -1,0 +1,104 @@
+//! The part of a description about the store as a whole.
+
+use std::collections::BTreeMap;
+
+use schemars::JsonSchema;
+use serde::de::Error as _;
+use serde::{Deserialize, Deserializer, Serialize};
+use serde_json::Value as Json;
+use serde_with::skip_serializing_none;
+use splitbrain_record::Leaders;
+
+use super::exploration::Exploration;
+use super::timeouts::TimeoutsSpec;
+use crate::template;
+use splitbrain_config::{Either, from_json};
+
+/// The name, size and settings of the store, and the limits of waits on it.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields, default, rename_all = "kebab-case")]
+pub struct General {
+    /// The name in reports; by default the file name or the program name.
+    pub name: Option<String>,
+    /// Another target, by name or file, from which all other keys are inherited.
+    pub like: Option<String>,
+    /// One line for `splitbrain list targets`.
+    pub about: Option<String>,
+    /// The number of nodes, from 1 to 9, unless a suite sets it. By default 3, or the number that
+    /// `kinds`, `addresses`, `urls` or the `services` of a Compose file imply.
+    pub nodes: Option<u16>,
+    /// The number of leaders. With `many` or `none`, roles and positions in the status are ignored.
+    pub leaders: Leaders,
+    /// The settings that suites can change, with their defaults.
+    #[schemars(with = "BTreeMap<String, Either<Option<String>, Setting>>")]
+    pub set: BTreeMap<String, Setting>,
+    /// JSON merge patches (RFC 7396) to this target, by setting and value.
+    pub when: BTreeMap<String, BTreeMap<String, Json>>,
+    /// Timeouts for all waits on the store.
+    pub timeouts: TimeoutsSpec,
+    /// The command that prints the version, for the report.
+    pub version: Option<String>,
+    /// The name under which `splitbrain install` knows the store. The installed programs take precedence
+    /// over those on `PATH`, and the setting `version` selects among the installed versions.
+    pub package: Option<String>,
+    /// Installation instructions for a store without `package`, shown when its program is missing.
+    pub install: Option<String>,
+    /// A command that fails if the settings are invalid. It runs before the first run, and not in
+    /// `validate`. It may print `{"progress": true}`, and `{"invariants": false}` if they do not hold
+    /// with these settings.
+    pub check: Option<String>,
+    /// The settings, guarantees and known bugs for `splitbrain explore`; see
+    /// docs/reference/search.md.
+    pub explore: Exploration,
+    /// Faults that the store does not support, with the reason.
+    pub refuses: BTreeMap<String, String>,
+    /// The switches of the built-in store, which it reports itself; `None` for other stores.
+    #[serde(skip)]
+    pub switches: Option<Vec<String>>,
+}
+
+/// A target's setting. In YAML it is a map, or only the default value.
+#[skip_serializing_none]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, JsonSchema)]
+#[schemars(default, deny_unknown_fields)]
+pub struct Setting {
+    /// The default value; empty for none.
+    pub default: String,
+    /// The allowed values; empty for any.
+    pub values: Vec<String>,
+    /// The quantity that the value counts, which limits it by the cluster size.
+    pub counts: Option<Quantity>,
+    /// One line for `splitbrain list targets`.
+    pub about: String,
+}
+
+/// A quantity that depends on the cluster size.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "kebab-case")]
+pub enum Quantity {
+    /// All nodes.
+    Nodes,
+    /// All nodes except the leader.
+    Others,
+}
+
+impl<'de> Deserialize<'de> for Setting {
+    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Setting, D::Error> {
+        #[derive(Default, Deserialize)]
+        #[serde(deny_unknown_fields, default)]
+        struct Whole {
+            default: String,
+            values: Vec<String>,
+            counts: Option<Quantity>,
+            about: String,
+        }
+        match Json::deserialize(deserializer)? {
+            map @ Json::Object(_) => {
+                let Whole { default, values, counts, about } =
+                    from_json(&map).map_err(D::Error::custom)?;
+                Ok(Setting { default, values, counts, about })
+            }
+            scalar => Ok(Setting { default: template::plain(&scalar), ..Setting::default() }),
+        }
+    }
+}

@@ -1,0 +1,148 @@
+//! The part of a description about the processes of its nodes.
+
+use std::collections::BTreeMap;
+use std::net::Ipv4Addr;
+
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+
+use super::exits::ExitsByDesign;
+use super::files::{FilePattern, FileRole, Snapshots};
+use super::node_kinds::NodeKind;
+use super::request::{self, Request};
+use super::services::Services;
+use splitbrain_config::Either;
+
+/// How the processes of the nodes are started and stopped, and where they keep their data.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields, default, rename_all = "kebab-case")]
+pub struct Launch {
+    /// The command line of a node, at its first start and after every kill.
+    pub run: Option<String>,
+    /// Extra arguments for the very first start of `n1`, such as `--bootstrap`.
+    pub first: Option<String>,
+    /// The command line of a spare node, which joins later. The target also needs the setting
+    /// `spares`, which is their number.
+    pub spare: Option<String>,
+    /// The kinds of nodes, such as routers and data nodes, in the order in which they are numbered.
+    pub kinds: Vec<NodeKind>,
+    /// The names of the ports that each node, sidecar and service has in addition to `{client}` and
+    /// `{peer}`, such as `[gossip, bus]`.
+    pub ports: Vec<String>,
+    /// The command lines of extra processes of each node, such as an agent, by name. A fault on the
+    /// node also hits its sidecars.
+    pub sidecars: BTreeMap<String, String>,
+    /// What all nodes share, by name: a process, or any target, as in `db: store`. Services start
+    /// first. With `compose`, the list of the services that are the nodes.
+    #[schemars(with = "Either<BTreeMap<String, Either<Service, serde_json::Value>>, Vec<String>>")]
+    pub services: Services,
+    /// Environment variables of the nodes, sidecars and services, or of the Compose file.
+    pub env: BTreeMap<String, String>,
+    /// Files to write into each node's directory before its first start, from name to contents. The
+    /// contents can contain placeholders.
+    pub files: BTreeMap<String, String>,
+    /// More files for `files`, read from the target's directory, such as `[start.sh, kv.conf]`. Paths
+    /// and symbolic links are not allowed. `plan.yaml` contains them as `files`.
+    pub include: Vec<String>,
+    /// Files to copy unchanged into each node's directory, from name to absolute path. The input
+    /// files in a node's command line are added when the target is loaded.
+    pub copies: BTreeMap<String, String>,
+    /// Shell variables for scripts. They are written to `vars.sh` in each node's directory.
+    pub vars: BTreeMap<String, String>,
+    /// Commands that run once for each node, before its first start. Their output is in `before.log`.
+    pub before: Vec<String>,
+    /// Requests and commands that run once, for `n1`, after the first start of all nodes. Each is
+    /// repeated until it succeeds or times out. Their output is in `after.log`.
+    #[serde(deserialize_with = "request::steps")]
+    #[schemars(with = "Vec<Either<String, Request>>")]
+    pub after: Vec<Request>,
+    /// Like `after`, but each step runs for every node, after all steps of `after`.
+    #[serde(deserialize_with = "request::steps")]
+    #[schemars(with = "Vec<Either<String, Request>>")]
+    pub after_each: Vec<Request>,
+    /// Whether a node's start waits until the previous node is ready. With `first-start`, restarts do not wait,
+    /// because a restarted node may need the others to become ready.
+    pub one_by_one: OneByOne,
+    /// A fixed listen address, such as `127.0.0.1` for a program that can listen only there. By default
+    /// each run has its own loopback address.
+    pub host: Option<Ipv4Addr>,
+    /// How nodes reach each other.
+    pub links: Links,
+    /// The signal for a graceful shutdown by the faults `stop`, `rolling-restart` and `upgrade`;
+    /// `SIGTERM` by default.
+    pub stop: Option<String>,
+    /// The allowed exit codes after the signal `stop`, such as `[0, 143]`. Any other fails the
+    /// `no-crash` gate. By default every code is allowed that does not indicate a crash.
+    pub exits: Vec<i32>,
+    /// The exits that are the store's intended reaction to a fault.
+    pub exits_by_design: ExitsByDesign,
+    /// Strings in a node's log that indicate a crash or a failed assertion. They fail the `no-crash`
+    /// gate.
+    pub crash: Vec<String>,
+    /// Arguments that enable the store's own disk fault layer, controlled through `{folder}`.
+    pub disk: Option<String>,
+    /// Glob patterns for the log, data, snapshot and metadata files in `{data}`.
+    pub on_disk: BTreeMap<FileRole, FilePattern>,
+    /// How a search makes the store write and send snapshots.
+    pub snapshots: Option<Snapshots>,
+}
+
+/// The path of the traffic between nodes.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "kebab-case")]
+pub enum Links {
+    /// `namespaces` if the kernel allows them, unless the target has `host` or names a port at
+    /// localhost. Otherwise `proxies`.
+    #[default]
+    Auto,
+    /// Each node is configured with the addresses of proxies.
+    Proxies,
+    /// Each node has its own network namespace, and a packet switch connects them.
+    Namespaces,
+}
+
+/// A process that all nodes share.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields, default)]
+pub struct Service {
+    /// The command line.
+    pub run: String,
+    /// The request that succeeds when the service is ready.
+    pub ready: Option<Request>,
+}
+
+/// When nodes start one after the other.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(untagged, expecting = "`true`, `false` or `first-start`")]
+pub enum OneByOne {
+    /// At every start, or never.
+    Always(bool),
+    /// Only at the first start.
+    Only(FirstStart),
+}
+
+/// The value `first-start`.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "kebab-case")]
+pub enum FirstStart {
+    /// Only the first start forms the cluster one node at a time.
+    FirstStart,
+}
+
+impl Default for OneByOne {
+    fn default() -> OneByOne {
+        OneByOne::Always(false)
+    }
+}
+
+impl OneByOne {
+    /// Returns whether the first start is one by one.
+    pub fn at_first_start(self) -> bool {
+        self != OneByOne::Always(false)
+    }
+
+    /// Returns whether restarts are one by one too.
+    pub fn at_restarts(self) -> bool {
+        self == OneByOne::Always(true)
+    }
+}

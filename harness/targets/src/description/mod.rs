@@ -1,0 +1,473 @@
+//! The description of a store: how to start its processes, probe them and send requests.
+//! docs/reference/keys.md explains every key.
+//!
+//! A description needs `run` (or `compose`, or `addresses` for an external cluster) and a client
+//! (`http` or `driver`). The other keys enable more faults, workloads and gates.
+//!
+//! A [`Description`] is one map in YAML. Its keys are grouped into parts with a file each, such as
+//! [`General`], [`Launch`] and [`ClientSpec`]; keys with a larger value, such as a request, have a file
+//! too. `keys` says which placeholders each key can have, `merge` applies the patches of `like` and
+//! `when`, and `unset` omits unset keys when a description is written.
+
+mod admin;
+mod client;
+pub(crate) mod conformance;
+mod containers;
+pub(crate) mod exits;
+pub(crate) mod exploration;
+mod external;
+pub(crate) mod files;
+mod general;
+pub mod keys;
+mod kubernetes;
+mod launch;
+pub(crate) mod merge;
+pub(crate) mod network_needs;
+pub(crate) mod node_kinds;
+pub(crate) mod request;
+pub(crate) mod services;
+mod status;
+pub(crate) mod task;
+pub(crate) mod timeouts;
+pub(crate) mod unset;
+
+pub use self::conformance::Configuration;
+pub use self::exploration::{Exploration, Promise};
+pub use self::files::{FilePattern, FileRole, Files};
+pub use self::keys::Scope;
+pub use self::request::{Request, Response, ResponseCheck};
+pub use self::task::Task;
+
+use std::collections::BTreeMap;
+use std::net::SocketAddr;
+use std::path::Path;
+use std::sync::LazyLock;
+
+use schemars::JsonSchema;
+use serde::{Deserialize, Deserializer, Serialize};
+use serde_json::Value as Json;
+use splitbrain_history::operation::{Capability, NodeId, OpKind};
+use splitbrain_record::{Invariant, Leaders, Restart};
+
+pub use self::admin::Administration;
+pub use self::client::{ClientSpec, Routing};
+pub use self::containers::{ClientPort, Containers};
+pub use self::external::External;
+pub use self::general::{General, Quantity, Setting};
+pub use self::kubernetes::Kubernetes;
+pub use self::launch::{Launch, Links, Service};
+pub use self::status::Status;
+
+use self::merge::merge;
+use self::unset::strip;
+use super::template::{self, Values};
+use super::{Sidecar, installed};
+use crate::loading::spec::VALUE_SIZE;
+use splitbrain_config::{DocumentError, from_json};
+
+/// The script that assigns [`Launch::vars`].
+pub(super) const VARS_FILE: &str = "vars.sh";
+
+/// The value of [`ClientSpec::redirect`] for the header `Location`.
+pub(super) const REDIRECT_BY_LOCATION: &str = "location";
+
+/// The value of [`ClientSpec::redirect`] for a driver that follows redirects.
+pub(super) const REDIRECT_BY_DRIVER: &str = "driver";
+
+/// The keys that have a meaning only for nodes that are local processes.
+pub(super) const LOCAL_KEYS: [&str; 8] =
+    ["run", "first", "spare", "ports", "sidecars", "one-by-one", "links", "disk"];
+
+/// How to run and talk to a store. Its strings are templates; docs/reference/targets.md lists the
+/// placeholders.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, JsonSchema)]
+#[schemars(deny_unknown_fields, extend("x-docs" = "docs/reference/targets.md"))]
+pub struct Description {
+    /// The name, size and settings of the store, and the limits of waits on it.
+    #[serde(flatten)]
+    pub general: General,
+    /// How the processes of the nodes are started and stopped, and where they keep their data.
+    #[serde(flatten)]
+    pub launch: Launch,
+    /// The keys for nodes that Docker Compose starts.
+    #[serde(flatten)]
+    pub containers: Containers,
+    /// The keys for nodes that another program has started.
+    #[serde(flatten)]
+    pub external: External,
+    /// How a node is asked for its status, and where the answer has each value.
+    #[serde(flatten)]
+    pub status: Status,
+    /// What an operator can do to the cluster, and when the cluster needs one.
+    #[serde(flatten)]
+    pub admin: Administration,
+    /// How clients send operations and read the answers.
+    #[serde(flatten)]
+    pub client: ClientSpec,
+}
+
+impl<'de> Deserialize<'de> for Description {
+    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Description, D::Error> {
+        // Our reader of YAML takes a tuple of structs from one map, and keeps the paths of errors.
+        let (general, launch, containers, external, status, admin, client) =
+            Deserialize::deserialize(deserializer)?;
+
+        Ok(Description { general, launch, containers, external, status, admin, client })
+    }
+}
+
+impl Description {
+    /// Reads a description without following `like`.
+    pub fn parse(text: &str) -> Result<Description, DocumentError> {
+        splitbrain_config::parse("target", text).map(|(description, _)| description)
+    }
+
+    /// Returns whether it says how to send operations. Without that, only the user's commands can test it.
+    pub fn has_client(&self) -> bool {
+        self.client.driver.is_some() || !self.client.http.is_empty()
+    }
+
+    /// Returns the operations and read levels that the store's clients support.
+    pub fn capabilities(&self) -> Vec<Capability> {
+        if !self.has_client() {
+            return Vec::new();
+        }
+
+        // With many leaders every node answers from its own data, so an ordinary read is local.
+        let is_always_local = self.general.leaders == Leaders::Many;
+        if self.client.driver.is_some() {
+            let mut capabilities = self.client.can.clone();
+            if is_always_local && !capabilities.contains(&Capability::LocalRead) {
+                capabilities.push(Capability::LocalRead);
+            }
+            return capabilities;
+        }
+
+        let has = |kinds: &[OpKind]| kinds.iter().all(|kind| self.client.http.contains_key(kind));
+        let reads = |consistency: &str| self.client.consistency.contains_key(consistency);
+        let offered = [
+            (Capability::CompareAndSet, has(&[OpKind::CompareAndSet])),
+            (Capability::Delete, has(&[OpKind::Delete])),
+            (Capability::AtomicList, has(&[OpKind::List])),
+            (Capability::LocalRead, is_always_local || reads("local")),
+            (Capability::SessionRead, reads("session")),
+            (Capability::BoundedRead, reads("bounded")),
+            (Capability::Increment, has(&[OpKind::Increment])),
+            (Capability::Add, has(&[OpKind::Add])),
+            (Capability::Siblings, has(&[OpKind::ReadSiblings, OpKind::WriteSiblings])),
+            (Capability::ListAppend, has(&[OpKind::Append, OpKind::ReadList])),
+            (Capability::Transaction, has(&[OpKind::Transaction])),
+            (Capability::IdempotencyKey, self.client.once.is_some()),
+            (Capability::Lock, has(&[OpKind::Acquire, OpKind::Renew, OpKind::Release])),
+            (Capability::FencingToken, has(&[OpKind::WriteGuarded, OpKind::ReadGuarded])),
+            (Capability::Watch, has(&[OpKind::Watch])),
+            (Capability::Log, has(&[OpKind::Send, OpKind::Poll])),
+        ];
+        offered
+            .into_iter()
+            .filter(|(_, is_offered)| *is_offered)
+            .map(|(capability, _)| capability)
+            .collect()
+    }
+
+    /// Returns whether the store's clients can send a compare-and-set that expects an absent key.
+    pub fn offers_create(&self) -> bool {
+        let request = self.client.http.get(&OpKind::CompareAndSet);
+        self.client.driver.is_some() || request.is_some_and(|request| request.create.is_some())
+    }
+
+    /// Returns `name`, or else the name of the node program.
+    pub fn name(&self) -> String {
+        let name = self.general.name.clone().or_else(|| self.program_name());
+        name.unwrap_or_else(|| "cluster".to_string())
+    }
+
+    /// Returns the file name of the node program, or of its script if the program is an interpreter.
+    fn program_name(&self) -> Option<String> {
+        const INTERPRETERS: [&str; 6] = ["python3", "python", "node", "java", "sh", "bash"];
+        let line = self.node_commands().next()?;
+        let mut words = line.split_whitespace().map(|word| word.trim_matches(['\'', '"']));
+        let word = words.find(|word| !word.starts_with('-') && !INTERPRETERS.contains(word))?;
+
+        // A path with special characters is written as a placeholder.
+        let decoded = template::names(word).into_iter().next().and_then(template::path);
+        let program = Path::new(decoded.as_deref().unwrap_or(word));
+        Some(program.file_name()?.to_str()?.to_string())
+    }
+
+    /// Returns the command lines of the members: `run`, and those of the kinds.
+    pub fn node_commands(&self) -> impl Iterator<Item = &str> {
+        let of_kinds = self.launch.kinds.iter().filter_map(|kind| kind.run.as_deref());
+        self.launch.run.as_deref().into_iter().chain(of_kinds)
+    }
+
+    /// Returns whether `key` is a top-level key of descriptions.
+    pub fn has_key(key: &str) -> bool {
+        static KEYS: LazyLock<Json> =
+            LazyLock::new(|| serde_json::to_value(Description::default()).expect("plain data"));
+        KEYS.get(key).is_some()
+    }
+
+    /// Returns whether nodes have a separate port for peers, which is so if a template names it.
+    pub fn has_peer_port(&self) -> bool {
+        self.mentions(|name| name.split('.').any(|part| part == "peer"))
+    }
+
+    /// Returns whether any template has a placeholder whose name satisfies `is_wanted`.
+    pub fn mentions(&self, is_wanted: impl Fn(&str) -> bool) -> bool {
+        template::names_in(&self.own_keys()).into_iter().any(is_wanted)
+    }
+
+    /// Returns the keys as JSON, without the services that are targets.
+    fn own_keys(&self) -> Json {
+        let mut keys = to_json(self);
+        if let Some(Json::Object(shared)) = keys.get_mut("services") {
+            shared.retain(|_, service| !services::is_target(service));
+        }
+        keys
+    }
+
+    /// Returns whether a template, a patch or the package depends on a setting.
+    pub fn uses_setting(&self, setting: &str) -> bool {
+        let selects_package = setting == installed::VERSION && self.general.package.is_some();
+        let pads_values = setting == VALUE_SIZE && !self.client.http.is_empty();
+        selects_package
+            || pads_values
+            || self.general.when.contains_key(setting)
+            || template::names_in(&to_json(self)).contains(&setting)
+    }
+
+    /// Returns whether the nodes are an application's workers, which need not listen on any port.
+    pub fn is_worker(&self) -> bool {
+        !self.has_client() && self.status.ready.as_ref().is_some_and(|ready| ready.log.is_some())
+    }
+
+    /// Returns whether a template gives this sidecar or service a listen address.
+    pub fn listens(&self, name: &str) -> bool {
+        to_json(self).to_string().contains(&format!("{{{name}.client"))
+    }
+
+    /// Returns the base URL of a node.
+    pub(super) fn base(&self, address: SocketAddr) -> String {
+        format!("{}://{address}", if self.client.tls { "https" } else { "http" })
+    }
+
+    /// Returns the services and then the sidecars, numbered after `members` members and spares.
+    pub fn numbered_sidecars(&self, members: u16) -> BTreeMap<NodeId, Sidecar> {
+        let services =
+            self.service_names().map(|name| Sidecar { name: name.clone(), parent: None });
+        let sidecars = self.launch.sidecars.keys().flat_map(|name| {
+            NodeId::first(members).map(|node| Sidecar { name: name.clone(), parent: Some(node) })
+        });
+        (members + 1..).map(NodeId).zip(services.chain(sidecars)).collect()
+    }
+
+    /// Returns the names of the processes or containers that all nodes share.
+    pub fn service_names(&self) -> impl Iterator<Item = &String> {
+        let of_pods = self.external.kubernetes.iter().flat_map(Kubernetes::service_names);
+        self.launch.services.keys().chain(&self.containers.dependencies).chain(of_pods)
+    }
+
+    /// Returns whether the nodes are processes that splitbrain itself starts.
+    pub fn has_own_processes(&self) -> bool {
+        !self.is_external() && self.containers.compose.is_none()
+    }
+
+    /// Returns the hardest restart of all nodes that the store's data must survive.
+    pub fn survives(&self) -> Restart {
+        let has_data = self.mentions(|name| name == "data");
+        self.admin.survives.unwrap_or(if has_data {
+            Restart::PowerFailure
+        } else {
+            Restart::Nothing
+        })
+    }
+
+    /// Returns whether another program has started the nodes.
+    pub fn is_external(&self) -> bool {
+        !self.external.addresses.is_empty() || !self.external.urls.is_empty() || self.has_pods()
+    }
+
+    /// Returns whether the nodes are pods on Kubernetes.
+    pub fn has_pods(&self) -> bool {
+        self.external.kubernetes.is_some()
+    }
+
+    /// Returns the template of every pod's connection string, if there is one.
+    pub fn pod_url(&self) -> Option<&String> {
+        self.external.kubernetes.as_ref()?.url.as_ref()
+    }
+
+    /// Returns whether the status identifies the leader.
+    pub fn reports_leader(&self) -> bool {
+        self.status.leader.is_some() || self.status.role.is_some()
+    }
+
+    /// Returns whether the keys are divided among groups, each with its own leader.
+    pub fn is_sharded(&self) -> bool {
+        self.status.group.is_some()
+    }
+
+    /// Returns whether the status has log positions or a lag.
+    pub fn reports_position(&self) -> bool {
+        self.status.lag.is_some()
+            || (self.status.applied.is_some() && self.status.committed.is_some())
+    }
+
+    /// Returns `invariants`, or else those that the status has the fields for.
+    pub(super) fn checked_invariants(&self) -> Vec<Invariant> {
+        match &self.status.invariants {
+            Some(listed) => listed.clone(),
+            None => Invariant::ALL
+                .into_iter()
+                .filter(|invariant| self.has_fields_for(invariant))
+                .collect(),
+        }
+    }
+
+    fn has_fields_for(&self, invariant: &Invariant) -> bool {
+        let Status { epoch, applied, committed, .. } = &self.status;
+        match invariant {
+            Invariant::ElectionSafety => epoch.is_some() && self.reports_leader(),
+            Invariant::MonotonicEpoch => epoch.is_some(),
+            // One field for both is only the end of the node's log, which a new leader may cut off.
+            Invariant::MonotonicCommit => committed.is_some() && committed != applied,
+        }
+    }
+
+    /// Returns the default number of nodes, if the description implies one.
+    pub fn size(&self) -> Option<u16> {
+        let External { addresses, urls, .. } = &self.external;
+        let longest_list = addresses.len().max(urls.len()).max(self.launch.services.nodes().len());
+        let listed = u16::try_from(longest_list).ok().filter(|count| *count > 0);
+        self.general.nodes.or(listed).or(node_kinds::size(&self.launch.kinds))
+    }
+
+    /// Expands settings and environment variables in the keys that are the same for every node and
+    /// request, such as pointers and checks.
+    ///
+    /// # Errors
+    ///
+    /// If an environment variable that any key uses is not set, or a value is invalid for its key.
+    pub(super) fn with_constants(
+        &self,
+        settings: &BTreeMap<String, String>,
+    ) -> Result<Description, String> {
+        let values = |name: &str| Some(Json::String(template::setting(settings.get(name)?)));
+        let mut environment =
+            settings.values().try_for_each(|value| template::require_environment(value));
+
+        let mut json = to_json(self);
+        keys::visit(&mut json, &mut |_, scope, text| {
+            // The visitor cannot fail, so the first error is kept for later.
+            if environment.is_ok() && !matches!(scope, Scope::Prose | Scope::Setting) {
+                environment = template::require_environment(text);
+            }
+            if let Scope::Constant(later) = scope {
+                *text = expand_except(text, &values, later);
+            }
+        });
+
+        environment?;
+        from_json(&json)
+    }
+
+    /// Applies the patches of `when` that match the settings, completes each `create` request, and
+    /// removes the keys that have a meaning only with one leader.
+    pub fn with(&self, settings: &BTreeMap<String, String>) -> Result<Description, String> {
+        let mut json = to_json(self);
+        for (name, value) in settings {
+            if let Some(patch) = self.patch_for(name, value) {
+                merge(&mut json, patch);
+            }
+        }
+        let mut whole: Description = from_json(&json)?;
+
+        for request in whole.client.http.values_mut() {
+            let create = request.create.take();
+            request.create = create.map(|create| Box::new(create.over(request)));
+        }
+
+        if !whole.general.leaders.is_one() {
+            whole.remove_single_leader_keys();
+        }
+        // With many leaders an ordinary read is local.
+        if whole.general.leaders == Leaders::Many
+            && let Some(ordinary) = whole.client.consistency.get("linearizable").cloned()
+        {
+            whole.client.consistency.entry("local".to_string()).or_insert(ordinary);
+        }
+        Ok(whole)
+    }
+
+    /// Returns the patch of `when` for the value of a setting. `*` matches any value but the empty one.
+    fn patch_for(&self, setting: &str, value: &str) -> Option<&Json> {
+        let patches = self.general.when.get(setting)?;
+        match patches.get(value) {
+            None if !value.is_empty() => patches.get("*"),
+            exact => exact,
+        }
+    }
+
+    fn remove_single_leader_keys(&mut self) {
+        let Status { leader, role, epoch, applied, committed, lag, group, replicas, .. } =
+            &mut self.status;
+        for pointer in [leader, role, epoch, applied, committed, lag, group, replicas] {
+            *pointer = None;
+        }
+        self.status.owner = None;
+        self.admin.promote = None;
+    }
+}
+
+/// Expands a template, but keeps the placeholders with the names in `later`.
+fn expand_except(text: &str, values: Values<'_>, later: &[&str]) -> String {
+    template::replace(text, |placeholder| {
+        if later.contains(&placeholder.name) {
+            placeholder.renamed(placeholder.name)
+        } else {
+            template::plain(&placeholder.value(values))
+        }
+    })
+}
+
+/// Serializes a description without its unset keys.
+pub fn to_json(description: &Description) -> Json {
+    let mut json = serde_json::to_value(description).expect("plain data");
+    strip(&mut json);
+
+    // These two keys have a default that is not empty.
+    if let Json::Object(keys) = &mut json {
+        if description.general.leaders == Leaders::One {
+            keys.retain(|key, _| key != "leaders");
+        }
+        if description.client.routing == Routing::Mixed {
+            keys.retain(|key, _| key != "routing");
+        }
+    }
+    json
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_empty_create_inherits_the_compare_and_set_request() {
+        let text = "http: { compare-and-set: { POST: /swap, create: {} } }";
+        let description = Description::parse(text).unwrap().with(&BTreeMap::new()).unwrap();
+        let create = description.client.http[&OpKind::CompareAndSet].create.as_ref();
+        assert_eq!(create.and_then(|create| create.post.as_deref()), Some("/swap"));
+    }
+
+    #[test]
+    fn invariants_follow_from_the_fields_unless_they_are_listed() {
+        let checked = |text: &str| {
+            Description::parse(text).unwrap().with(&BTreeMap::new()).unwrap().checked_invariants()
+        };
+        let raft = "role: /r\nepoch: /e\napplied: /a\ncommitted: /c\n";
+        assert_eq!(checked(raft), Invariant::ALL);
+        assert!(checked(&format!("{raft}invariants: []")).is_empty());
+        assert!(checked("role: /r\napplied: /offset\ncommitted: /offset").is_empty());
+    }
+}

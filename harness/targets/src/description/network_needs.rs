@@ -1,0 +1,108 @@
+//! What a description requires of the network between its nodes.
+
+use std::collections::BTreeSet;
+
+use super::{Description, Links};
+use crate::template;
+
+/// The names of the loopback interface, each followed by the colon before a port.
+const LOCALHOST: [&str; 4] = ["127.0.0.1:", "localhost:", "[::1]:", "::1:"];
+
+/// A placeholder for the real addresses of peers, at which no proxy can be.
+pub(crate) struct RealAddress<'a> {
+    /// The key of the command line that has it.
+    pub key: &'static str,
+    pub name: &'a str,
+    /// What would work with proxies.
+    pub(crate) advice: String,
+}
+
+impl Description {
+    /// Returns the part of the description that works only if each node has a network of its own.
+    pub fn needs_own_networks(&self) -> Option<String> {
+        if self.launch.links == Links::Namespaces {
+            return Some("`links: namespaces`".to_string());
+        }
+        if self.mentions(|name| name.ends_with(".ipv6")) {
+            return Some("a placeholder with `.ipv6`".to_string());
+        }
+        self.real_addresses().first().map(|address| format!("`{{{}}}`", address.name))
+    }
+
+    /// Returns why the nodes must share the network of the machine, if they must.
+    pub fn needs_shared_network(&self) -> Option<String> {
+        if self.launch.links == Links::Proxies {
+            return Some("the target has `links: proxies`".to_string());
+        }
+        if let Some(host) = self.launch.host {
+            return Some(format!("the target has `host: {host}`"));
+        }
+        // The usual port of a service that is a target is forwarded from each node's localhost.
+        if self.needs_own_networks().is_some() || self.launch.services.targets().next().is_some() {
+            return None;
+        }
+        self.localhost_with_port().map(|host| format!("the target names a port at {host}"))
+    }
+
+    /// In its own namespace, a node would find neither another node nor a service of the machine there.
+    fn localhost_with_port(&self) -> Option<&'static str> {
+        let text = self.text_without_prose();
+        let is_port =
+            |rest: &str| rest.starts_with(|first: char| first == '{' || first.is_ascii_digit());
+        LOCALHOST.into_iter().find(|host| text.split(host).skip(1).any(is_port))?.strip_suffix(':')
+    }
+
+    /// Returns the ports at localhost that the description gives as numbers. Where a placeholder completes
+    /// the number, as in `700{id}`, the digits before it stand for all of those ports.
+    pub fn fixed_local_ports(&self) -> BTreeSet<u16> {
+        let text = self.text_without_prose();
+        LOCALHOST
+            .into_iter()
+            .flat_map(|host| text.split(host).skip(1))
+            .filter_map(|rest| rest.split(|next: char| !next.is_ascii_digit()).next()?.parse().ok())
+            .filter(|port| *port != 0)
+            .collect()
+    }
+
+    fn text_without_prose(&self) -> String {
+        let mut keys = self.own_keys();
+        for prose in ["about", "install"] {
+            keys[prose].take();
+        }
+        keys.to_string()
+    }
+
+    /// Returns the placeholders for real addresses of peers in the command lines of nodes.
+    pub(crate) fn real_addresses(&self) -> Vec<RealAddress<'_>> {
+        let of_kinds = self.launch.kinds.iter().map(|kind| ("kinds", &kind.run));
+        let lines =
+            [("run", &self.launch.run), ("spare", &self.launch.spare)].into_iter().chain(of_kinds);
+
+        let mut found = Vec::new();
+        for (key, line) in lines {
+            for name in line.iter().flat_map(|line| template::names(line)) {
+                if let Some(advice) = self.proxied_form(name) {
+                    found.push(RealAddress { key, name, advice });
+                }
+            }
+        }
+        found
+    }
+
+    /// Returns what to write for proxies, if a placeholder stands for the real addresses of peers.
+    fn proxied_form(&self, name: &str) -> Option<String> {
+        let (nodes, rest) = name.split_once('.')?;
+        let is_kind = self.launch.kinds.iter().any(|kind| kind.name == nodes);
+        if !is_kind && !["all", "others", "previous", "next"].contains(&nodes) {
+            return None;
+        }
+
+        match rest.rsplit('.').next()? {
+            "client" | "peer" => Some("`dial` instead of `client` or `peer`".to_string()),
+            last if self.launch.ports.iter().any(|port| port == last) => {
+                Some(format!("`{{{name}.dial}}`"))
+            }
+            _ => None,
+        }
+    }
+}

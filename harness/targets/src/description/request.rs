@@ -1,0 +1,482 @@
+//! A request template of a description, and the checks and pointers that interpret its response.
+//!
+//! ```yaml
+//! { POST: "/key/{key}", body: { value: "{value}" }, ok: { /header: present }, value: /old }
+//! ```
+//!
+//! Clients, status probes and administrative requests all use these types.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use base64::Engine;
+use base64::engine::general_purpose::STANDARD as BASE64;
+use reqwest::{Client, Method, RequestBuilder};
+use schemars::JsonSchema;
+use serde::de::value::MapAccessDeserializer;
+use serde::de::{MapAccess, Visitor};
+use serde::{Deserialize, Deserializer, Serialize};
+use serde_json::{Map, Value as Json};
+
+use super::unset::strip;
+use crate::template::{self, Values};
+use splitbrain_config::from_json;
+use splitbrain_results::secret;
+
+/// The keys that select the kind of a request. At most one can be given.
+pub(super) const KINDS: [&str; 8] =
+    ["GET", "POST", "PUT", "PATCH", "DELETE", "command", "driver", "log"];
+
+/// The HTTP status of a success without a body.
+pub(crate) const NO_CONTENT: u16 = 204;
+
+/// A request to a node. Its strings are templates.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields, default)]
+pub struct Request {
+    /// The path of a GET request. A full URL addresses another server.
+    #[serde(rename = "GET")]
+    pub get: Option<String>,
+    /// The path of a POST request.
+    #[serde(rename = "POST")]
+    pub post: Option<String>,
+    /// The path of a PUT request.
+    #[serde(rename = "PUT")]
+    pub put: Option<String>,
+    /// The path of a PATCH request.
+    #[serde(rename = "PATCH")]
+    pub patch: Option<String>,
+    /// The path of a DELETE request.
+    #[serde(rename = "DELETE")]
+    pub delete: Option<String>,
+    /// A command to run instead. Its output is the response, and its exit code the status.
+    pub command: Option<String>,
+    /// A driver operation to send instead, such as `status`.
+    pub driver: Option<String>,
+    /// A string that must appear in the node's log since its last start.
+    pub log: Option<String>,
+    /// Headers for this request, in addition to the target's headers.
+    pub headers: BTreeMap<String, String>,
+    /// The body. A string is sent unchanged, and any other value as JSON.
+    pub body: Option<Json>,
+    /// The fields of a form, which is sent instead of a body.
+    pub form: BTreeMap<String, String>,
+    /// A matcher that a successful response must satisfy. The status must also be 2xx, unless the
+    /// matcher has `status`. It replaces the target's `ok`.
+    pub ok: ResponseCheck,
+    /// Responses that mean that the operation did not and will not take effect.
+    pub fails: Vec<ResponseCheck>,
+    /// The response for an absent key. By default status 404, or a `value` that is `null`, empty or
+    /// missing.
+    pub absent: ResponseCheck,
+    /// The response to a compare-and-set, lock or transaction that took effect. It tells an applied
+    /// operation from a refused one, if both have a successful status.
+    pub done: ResponseCheck,
+    /// The response to a refused operation, such as a compare-and-set that did not match, if that is
+    /// not a success. For a compare-and-set the default is status 409 or 412.
+    pub refused: ResponseCheck,
+    /// A pointer to the value; by default the whole response. `:base64` at its end decodes the value.
+    pub value: Option<String>,
+    /// A pointer to the values of a list, such as `/kvs/*/value`; `*` matches every item. `:base64` at
+    /// its end decodes them.
+    pub values: Option<String>,
+    /// In `read`: a pointer to the value's version, for a compare-and-set that uses `{version}`.
+    pub version: Option<String>,
+    /// In `read-siblings`: a pointer to the context, which `write-siblings` sends back as `{context}`.
+    pub context: Option<String>,
+    /// A pointer to the fencing token of a lock.
+    pub token: Option<String>,
+    /// A pointer to the group in the response to `owner`; `/group` by default.
+    pub group: Option<String>,
+    /// A pointer to the holder of a lock.
+    pub holder: Option<String>,
+    /// A pointer to the results of a transaction's steps, the events of a watch or the messages of a
+    /// poll. `value` is relative to each result.
+    pub results: Option<String>,
+    /// A pointer to the key within each event of a watch.
+    pub key: Option<String>,
+    /// A pointer to the revision within each event of a watch.
+    pub revision: Option<String>,
+    /// A pointer to the oldest revision that can be watched, in the response to a watch from an older
+    /// one.
+    pub compacted: Option<String>,
+    /// A pointer to the offset in the response to `send`, or within each message of a poll.
+    pub offset: Option<String>,
+    /// The keys that differ in a compare-and-set that expects an absent key; `{}` if none does. Without
+    /// `create`, no such compare-and-set is sent.
+    pub create: Option<Box<Request>>,
+    /// The JSON of one condition of a transaction: `{key}` has `{value}`.
+    pub condition: Option<Json>,
+    /// The JSON of a transaction's condition that `{key}` is absent; by default `condition` with the
+    /// value `null`.
+    pub missing: Option<Json>,
+    /// The JSON of one step of a transaction, by kind: `read`, `write`, `delete`, `increment`, `append`
+    /// and `read-list`.
+    pub steps: BTreeMap<String, Json>,
+}
+
+/// Deserializes a list of requests, each as [`step`] does.
+pub(crate) fn steps<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Vec<Request>, D::Error> {
+    #[derive(Deserialize)]
+    #[serde(transparent)]
+    struct Step(#[serde(deserialize_with = "step")] Request);
+    Ok(Vec::<Step>::deserialize(deserializer)?.into_iter().map(|step| step.0).collect())
+}
+
+/// Deserializes a request, for which a string is short for `{ command: STRING }`.
+pub(crate) fn step<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Request, D::Error> {
+    struct StepVisitor;
+    impl<'de> Visitor<'de> for StepVisitor {
+        type Value = Request;
+
+        fn expecting(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+            f.write_str("a command, or a request such as `{ POST: /join }`")
+        }
+
+        fn visit_str<E>(self, command: &str) -> Result<Request, E> {
+            Ok(Request { command: Some(command.to_string()), ..Request::default() })
+        }
+
+        fn visit_map<A: MapAccess<'de>>(self, map: A) -> Result<Request, A::Error> {
+            Request::deserialize(MapAccessDeserializer::new(map))
+        }
+    }
+    deserializer.deserialize_any(StepVisitor)
+}
+
+/// Conditions on a response, which must all hold. `status` is a status or a list of them, `text` must
+/// appear in the body, and a JSON pointer (RFC 6901) must lead to the given value, to any non-empty
+/// value (`*`), or to none (an empty string).
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(transparent)]
+pub struct ResponseCheck(pub BTreeMap<String, Json>);
+
+impl ResponseCheck {
+    /// Returns whether there is any condition.
+    pub(crate) fn is_given(&self) -> bool {
+        !self.0.is_empty()
+    }
+
+    /// Returns whether a condition needs a JSON body.
+    pub(crate) fn needs_json(&self) -> bool {
+        self.0.iter().any(|(key, wanted)| key.starts_with('/') && wanted.as_str() != Some(""))
+    }
+
+    /// Returns whether the answer has a non-boolean where this check expects a boolean.
+    pub(crate) fn finds_wrong_type(&self, answer: &Response) -> bool {
+        let is_wrong = |found: Json| !["", "true", "false"].contains(&&*template::plain(&found));
+        self.0.iter().any(|(key, wanted)| wanted.is_boolean() && is_wrong(answer.find(key)))
+    }
+
+    /// Returns whether an HTTP response is a success, with this check as `ok`. Conditions on the
+    /// status replace the default of 2xx, and those on the body replace the search for an error.
+    pub(crate) fn accepts(&self, answer: &Response) -> bool {
+        let checks_status = self.0.contains_key("status");
+        let checks_body = self.0.keys().any(|key| key != "status");
+
+        self.holds(answer)
+            && (checks_status || (200..300).contains(&answer.status))
+            && (checks_body || !answer.is_an_error())
+    }
+
+    /// Returns whether the answer meets all conditions.
+    pub fn holds(&self, answer: &Response) -> bool {
+        self.0.iter().all(|(key, wanted)| match (key.as_str(), wanted) {
+            ("status", Json::Array(several)) => several.contains(&answer.status.into()),
+            ("status", single) => single.as_u64() == Some(answer.status.into()),
+            ("text", wanted) => answer.text.contains(&template::plain(wanted)),
+            (pointer, wanted) => {
+                let found = answer.find(pointer);
+                match wanted.as_str() {
+                    Some("*") => !template::plain(&found).is_empty(),
+                    _ => template::plain(&found) == template::plain(wanted),
+                }
+            }
+        })
+    }
+}
+
+/// A complete answer to a request: an HTTP response, or the output of a command or a driver.
+#[derive(Clone, Debug, Default)]
+pub struct Response {
+    /// The status code.
+    pub status: u16,
+    /// The body.
+    pub text: String,
+    /// The parsed body; `null` if it is not JSON.
+    pub json: Json,
+    /// Whether the body ended only by the connection closing, so that it may be truncated.
+    pub(crate) is_close_delimited: bool,
+    /// The header `Location`.
+    pub location: Option<String>,
+}
+
+impl Response {
+    /// Creates a response from its status code and body.
+    pub fn new(status: u16, text: String) -> Response {
+        let json = serde_json::from_str(&text).unwrap_or_default();
+        Response { status, text, json, is_close_delimited: false, location: None }
+    }
+
+    /// Returns the beginning of the body with secrets masked, for messages.
+    pub(crate) fn excerpt(&self) -> String {
+        format!("{:.300}", secret::masked(&self.text))
+    }
+
+    /// Returns the value at a pointer: `null` if there is none, and a list if the pointer has a
+    /// `*`. The empty pointer returns the whole body, even if it is not JSON.
+    pub fn find(&self, pointer: &str) -> Json {
+        match pointer {
+            "" if self.json.is_null() => Json::String(self.text.trim().to_string()),
+            _ => find(&self.json, pointer),
+        }
+    }
+
+    /// Whether neither the framing nor the content shows that the body is complete. `12` may be the
+    /// beginning of `123`.
+    pub(crate) fn may_be_truncated(&self) -> bool {
+        self.is_close_delimited && !self.json.is_object() && !self.json.is_array()
+    }
+
+    /// Whether the body is a JSON document.
+    pub(crate) fn is_json(&self) -> bool {
+        !self.json.is_null() || self.text.trim() == "null"
+    }
+
+    /// Whether the body begins like a JSON object but is none. Several objects in a row are fine.
+    pub(crate) fn is_broken_json(&self) -> bool {
+        let rest = self.text.trim_start().strip_prefix('{');
+        let mut documents = serde_json::Deserializer::from_str(&self.text).into_iter::<Json>();
+        !self.is_json()
+            && rest.is_some_and(|rest| rest.trim_start().starts_with('"'))
+            && documents.any(|document| document.is_err())
+    }
+
+    /// Whether the body reports an error. Some stores send those with status 200, and others have a
+    /// field `error` in every answer, which is `false`, `0` or empty after a success. `{}` is an error:
+    /// JavaScript serializes its exceptions like that.
+    pub(crate) fn is_an_error(&self) -> bool {
+        let begins = self.text.trim_start().get(..5);
+        let error = template::plain(&self.find("/error"));
+        begins.is_some_and(|word| word.eq_ignore_ascii_case("error"))
+            || !["", "false", "0", "[]"].contains(&error.as_str())
+    }
+}
+
+/// Resolves a pointer as [`Response::find`] does. The suffix `:base64` decodes the result.
+pub(crate) fn find(json: &Json, pointer: &str) -> Json {
+    if let Some(pointer) = pointer.strip_suffix(":base64") {
+        return decoded(find(json, pointer));
+    }
+    let Some((before, after)) = pointer.split_once("/*") else {
+        return json.pointer(pointer).cloned().unwrap_or_default();
+    };
+    match json.pointer(before) {
+        Some(Json::Array(items)) => items.iter().map(|item| find(item, after)).collect(),
+        Some(Json::Object(map)) => map.values().map(|item| find(item, after)).collect(),
+        _ => Json::Null,
+    }
+}
+
+fn decoded(json: Json) -> Json {
+    match json {
+        Json::Array(items) => items.into_iter().map(decoded).collect(),
+        Json::String(text) => match BASE64.decode(&text) {
+            Ok(bytes) => Json::String(String::from_utf8_lossy(&bytes).into_owned()),
+            // Keep the string. It is reported later as a value that is not an integer.
+            Err(_) => Json::String(text),
+        },
+        other => other,
+    }
+}
+
+/// Expands a pointer template such as `/{key}`, escaping the values.
+pub(crate) fn pointer(template: &str, values: Values<'_>) -> String {
+    // Escaping comes after the filter, whose result is the name of the field.
+    template::replace(template, |placeholder| {
+        template::plain(&placeholder.value(values)).replace('~', "~0").replace('/', "~1")
+    })
+}
+
+/// Expands the template of a full URL, or of a path below `base`.
+fn expand_url(template: &str, base: &str, values: Values<'_>) -> String {
+    let mut origin = base.to_string();
+    let mut path = template;
+    if let Some(rest) = template.strip_prefix("http://").or(template.strip_prefix("https://")) {
+        path = rest.trim_start_matches(|c| c != '/' && c != '?');
+        let (login, address) = split_before_host(&template[..template.len() - path.len()]);
+        // The colon in an address such as `{admin}` must not be encoded.
+        origin = template::url(login, values, "") + &template::text(address, values);
+    }
+
+    // `{consistency}` is itself a piece of a URL.
+    origin + &template::url(path, values, "consistency")
+}
+
+/// Splits `scheme://user:password@host` at the `@`. Without a login, the first part is empty.
+fn split_before_host(origin: &str) -> (&str, &str) {
+    origin.split_at(origin.rfind('@').unwrap_or(0))
+}
+
+impl Request {
+    /// Returns the HTTP method and the path, if this is an HTTP request.
+    pub fn line(&self) -> Option<(Method, &str)> {
+        let lines = [
+            (Method::GET, &self.get),
+            (Method::POST, &self.post),
+            (Method::PUT, &self.put),
+            (Method::PATCH, &self.patch),
+            (Method::DELETE, &self.delete),
+        ];
+        lines.into_iter().find_map(|(method, path)| Some((method, path.as_deref()?)))
+    }
+
+    /// Returns those of [`KINDS`] that are given.
+    pub fn kinds(&self) -> Vec<&'static str> {
+        let Request { get, post, put, patch, delete, command, driver, log, .. } = self;
+        let given = KINDS.into_iter().zip([get, post, put, patch, delete, command, driver, log]);
+        given.filter_map(|(kind, value)| value.as_ref().map(|_| kind)).collect()
+    }
+
+    /// Returns a short form of the request, for messages.
+    pub fn title(&self) -> String {
+        match (self.line(), &self.command, &self.driver, &self.log) {
+            (Some((method, path)), ..) => format!("{method} {path}"),
+            (_, Some(command), ..) => command.clone(),
+            (_, _, Some(operation), _) => format!("driver: {operation}"),
+            (_, _, _, Some(text)) => format!("log: {text}"),
+            _ => "a connection".to_string(),
+        }
+    }
+
+    /// Returns this request with its unset keys taken from `base`.
+    pub fn over(&self, base: &Request) -> Request {
+        let mut whole = Request { create: None, ..base.clone() }.given_keys();
+        // A method of its own replaces that of `base`.
+        if self.line().is_some() {
+            whole.retain(|key, _| !KINDS.contains(&key.as_str()));
+        }
+
+        whole.extend(self.given_keys());
+        from_json(&Json::Object(whole)).expect("two requests make one")
+    }
+
+    /// Serializes the request without its unset keys.
+    fn given_keys(&self) -> Map<String, Json> {
+        let mut json = serde_json::to_value(self).expect("plain data");
+        strip(&mut json);
+        json.as_object().cloned().unwrap_or_default()
+    }
+
+    /// Returns the names of the placeholders in everything that is sent.
+    pub fn names(&self) -> Vec<&str> {
+        let mut names = Vec::new();
+        for text in self.headers.values().chain(self.form.values()).chain(&self.command) {
+            names.extend(template::names(text));
+        }
+        if let Some((_, path)) = self.line() {
+            names.extend(template::names(path));
+        }
+
+        let conditions = self.condition.iter().chain(&self.missing);
+        for json in self.body.iter().chain(conditions).chain(self.steps.values()) {
+            names.extend(template::names_in(json));
+        }
+        names
+    }
+
+    /// Builds the HTTP request from a node's base URL and the headers of all requests, with `values` for
+    /// its placeholders. `None` if this is no HTTP request, but for example a command.
+    pub fn build(
+        &self,
+        client: &Client,
+        (base, headers): (&str, &BTreeMap<String, String>),
+        values: Values<'_>,
+        limit: Duration,
+    ) -> Option<RequestBuilder> {
+        let (method, path) = self.line()?;
+        let url = expand_url(path, base, values);
+        let mut request = client.request(method, url).timeout(limit);
+
+        for (name, value) in headers.iter().chain(&self.headers) {
+            let value = template::text(value, values);
+            // A header is left out if it expands to nothing, as a placeholder without a value does.
+            if !value.is_empty() {
+                request = request.header(name, value);
+            }
+        }
+
+        if !self.form.is_empty() {
+            // The empty name exempts no placeholder from the encoding.
+            let encode = |text: &str| template::url(text, values, "");
+            let pairs = self.form.iter().map(|(name, text)| format!("{name}={}", encode(text)));
+            request = request
+                .header("content-type", "application/x-www-form-urlencoded")
+                .body(pairs.collect::<Vec<_>>().join("&"));
+        }
+        Some(match &self.body {
+            None => request,
+            Some(Json::String(text)) => request.body(template::text(text, values)),
+            Some(json) => request.json(&template::json(json, values)),
+        })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    #[test]
+    fn a_key_in_a_pointer_is_encoded_before_it_is_escaped() {
+        let key = |_: &str| Some(Json::from("s/?"));
+
+        assert_eq!(pointer("/{key}", &key), "/s~1?");
+        assert_eq!(pointer("/{key:base64}", &key), "/cy8~1");
+    }
+
+    #[test]
+    fn a_star_does_not_match_an_empty_string() {
+        let check = ResponseCheck([("/leader".to_string(), Json::from("*"))].into());
+
+        assert!(check.holds(&Response::new(200, r#"{"leader":"n1"}"#.into())));
+        assert!(!check.holds(&Response::new(200, r#"{"leader":""}"#.into())));
+    }
+
+    fn check(check: Json, answer: &Response) -> bool {
+        serde_json::from_value::<ResponseCheck>(check).unwrap().holds(answer)
+    }
+
+    #[test]
+    fn a_check_needs_status_text_and_all_pointers_to_match() {
+        let answer = Response::new(503, r#"{"error":{"code":"14"},"kvs":[]}"#.to_string());
+        assert!(answer.is_an_error());
+        assert!(Response::new(200, "Error: database is locked".to_string()).is_an_error());
+        assert!(!Response::new(200, "done".to_string()).is_an_error());
+        assert!(check(json!({ "status": [500, 503], "text": "code", "/error/code": 14 }), &answer));
+        assert!(!check(json!({ "status": 503, "/error/code": 15 }), &answer));
+        assert!(check(json!({ "/header": "", "/kvs": "*" }), &answer));
+        assert!(check(json!({}), &answer));
+    }
+
+    #[test]
+    fn a_star_matches_every_item_of_a_list_or_map() {
+        let answer = Response::new(200, r#"{"kvs":[{"v":"1"},{}],"all":{"b":2,"a":1}}"#.into());
+        assert_eq!(answer.find("/kvs/*/v"), json!(["1", null]));
+        assert_eq!(answer.find("/all/*"), json!([1, 2]));
+        assert_eq!(answer.find("/none/*"), Json::Null);
+        assert_eq!(Response::new(200, " 7\n".into()).find(""), json!(7));
+        assert_eq!(Response::new(200, "done".into()).find(""), json!("done"));
+        assert_eq!(pointer("/{key}", &|_| Some(json!("s/1"))), "/s~11");
+    }
+
+    #[test]
+    fn values_are_encoded_everywhere_in_a_url_but_in_its_address() {
+        let url = |template| expand_url(template, "http://node", &|_| Some("a:1".into()));
+
+        assert_eq!(url("/{key}?{consistency}"), "http://node/a%3A1?a:1");
+        assert_eq!(url("http://{admin}/{key}"), "http://a:1/a%3A1");
+        assert_eq!(url("https://me:{word}@{admin}?{key}"), "https://me:a%3A1@a:1?a%3A1");
+    }
+}

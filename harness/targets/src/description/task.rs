@@ -1,0 +1,25 @@
+//! An operator's task in a description, such as resharding or a compaction.
+
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+
+use super::request::{self, Request};
+use splitbrain_config::Either;
+
+/// An operator task, which the fault `task` runs.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields, rename_all = "kebab-case")]
+pub struct Task {
+    /// Requests and commands, in order. Each is repeated until it succeeds.
+    #[serde(deserialize_with = "request::steps")]
+    #[schemars(with = "Vec<Either<String, Request>>")]
+    pub steps: Vec<Request>,
+    /// A request that changes nothing. The task must change its response, or the part that `value`
+    /// points to.
+    #[serde(deserialize_with = "request::step")]
+    #[schemars(with = "Either<String, Request>")]
+    pub observe: Request,
+    /// Whether the task is meant to move no key between the groups of a sharded store.
+    #[serde(default)]
+    pub keeps_owners: bool,
+}

@@ -1,0 +1,201 @@
+//! The harness's own requests to a node: probes and administrative requests. They go directly to the
+//! node, not through the proxies.
+
+use std::net::SocketAddr;
+use std::time::Duration;
+
+use serde_json::{Value as Json, json};
+use splitbrain_history::operation::{Key, NodeId, Outcome};
+use tokio::net::TcpStream;
+use tokio::time::timeout;
+
+use super::RequestError::{self, Permanent, Transient};
+use super::client::exchange;
+use super::description::request::{Request, Response};
+use super::names::Names;
+use super::{Question, Target, Topology, template};
+use splitbrain_results::secret;
+
+/// How long a proxy may take to close a connection when nothing listens behind it.
+const PROXY_CLOSE_DELAY: Duration = Duration::from_millis(50);
+
+impl Target {
+    /// Sends a probe or an administrative request directly to a node. The error quotes an unexpected
+    /// answer.
+    pub(super) async fn ask(
+        &self,
+        request: &Request,
+        topology: &Topology,
+        node: NodeId,
+        member: Option<NodeId>,
+        limit: Duration,
+    ) -> Result<Response, RequestError> {
+        self.ask_about(None, request, topology, node, member, limit).await
+    }
+
+    /// Sends a probe or an administrative request directly to `node`. `key` is the value of `{key}`, and
+    /// `member` is the node that joins or leaves, if the request is about one.
+    pub(super) async fn ask_about(
+        &self,
+        key: Option<&Key>,
+        request: &Request,
+        topology: &Topology,
+        node: NodeId,
+        member: Option<NodeId>,
+        limit: Duration,
+    ) -> Result<Response, RequestError> {
+        // If the node is on another machine, commands, logs and tests of ports are handled there.
+        if let Some(remote) = &topology.remote
+            && request.needs_host()
+        {
+            let key = key.map(|key| key.as_str().to_string());
+            let question = Question { node, request: request.clone(), member, key, limit };
+            let (status, text) = remote.ask(question).await?;
+            return Ok(Response::new(status, text));
+        }
+
+        let names = Names { topology, node, spec: self.spec(), member, routes: None };
+        let endpoints = &topology.nodes[&node];
+        // A `log` request sends nothing. It succeeds if its text is in the node's log.
+        if let Some(text) = &request.log {
+            if !endpoints.logged(&names.text(text)) {
+                return Err(Transient(format!("{text:?} is not in its log")));
+            }
+            return Ok(Response::default());
+        }
+
+        let address = endpoints.client;
+        DirectRequest { target: self, request, names, address, key, limit }.execute().await
+    }
+}
+
+/// A request to one node, with the values of its placeholders.
+struct DirectRequest<'a> {
+    target: &'a Target,
+    request: &'a Request,
+    names: Names<'a>,
+    /// The node's real listen address for clients.
+    address: SocketAddr,
+    /// The value of `{key}`.
+    key: Option<&'a Key>,
+    limit: Duration,
+}
+
+impl DirectRequest<'_> {
+    /// Runs a command, asks the driver, or sends an HTTP request. An empty request only connects.
+    async fn execute(self) -> Result<Response, RequestError> {
+        let answer = if let Some(command) = &self.request.command {
+            self.run_command(command).await?
+        } else if let Some(operation) = &self.request.driver {
+            self.ask_driver(operation).await?
+        } else if self.request.line().is_some() {
+            self.send_http().await?
+        } else if is_listening(self.address, self.limit).await {
+            return Ok(Response::default());
+        } else {
+            return Err(Transient(format!("nothing is listening at {}", self.address)));
+        };
+
+        if self.is_success(&answer) { Ok(answer) } else { Err(self.error_for(&answer)) }
+    }
+
+    async fn run_command(&self, command: &str) -> Result<Response, RequestError> {
+        let Some(launcher) = &self.names.topology.commands else {
+            return Err(Permanent("no command can be run".into()));
+        };
+
+        let line = match self.key {
+            Some(key) => command.replace("{key}", key.as_str()),
+            None => command.to_string(),
+        };
+        let words = self.names.words(&line).map_err(Permanent)?;
+        let program = self.target.programs.find(&words[0]);
+        program.map_err(|missing| Permanent(secret::masked(&missing.message)))?;
+
+        let ended = launcher.run(&words, self.limit).await;
+        let (status, text) = ended.map_err(|error| Transient(format!("{error:#}")))?;
+        Ok(Response::new(status, text))
+    }
+
+    async fn ask_driver(&self, operation: &str) -> Result<Response, RequestError> {
+        let Some(driver) = &self.names.topology.driver else {
+            return Err(Permanent("the target has no `driver`".into()));
+        };
+
+        let values = |name: &str| self.names.value(name).map(Json::String);
+        let mut parameters = match &self.request.body {
+            Some(body) => template::json(body, &values),
+            None => json!({}),
+        };
+        if let (Some(key), Some(named)) = (self.key, parameters.as_object_mut()) {
+            named.insert("key".to_string(), json!(key));
+        }
+
+        driver.query(self.address, operation, parameters, self.limit).await
+    }
+
+    async fn send_http(&self) -> Result<Response, RequestError> {
+        let description = self.target.description();
+        let base = description.base(self.address);
+        let headers = &description.client.headers;
+        let values = |name: &str| self.http_value(name);
+        let client = &self.target.direct_client;
+        let built = self.request.build(client, (&base, headers), &values, self.limit);
+
+        let answer = exchange::send(built.expect("the request has a method")).await;
+        answer.map_err(|outcome| match outcome {
+            Outcome::Fail(_) => Permanent("its URL or one of its headers is not valid".to_string()),
+            _ => Transient(format!("no response within {} ms", self.limit.as_millis())),
+        })
+    }
+
+    /// Returns the value of a placeholder in an HTTP request.
+    fn http_value(&self, name: &str) -> Option<Json> {
+        match name {
+            "key" => self.key.map(|key| key.as_str().into()),
+            "timeout-ms" => Some(Json::from(self.limit.as_millis().max(1) as u64)),
+            name => self.names.value(name).map(Json::String),
+        }
+    }
+
+    /// Returns whether an answer passes `ok`. Unless that has a condition on the status, a command must
+    /// also exit with 0, and any other answer must have a status of 2xx.
+    fn is_success(&self, answer: &Response) -> bool {
+        let Request { ok, command, .. } = self.request;
+        let has_good_status = if command.is_some() {
+            answer.status == 0
+        } else {
+            (200..300).contains(&answer.status)
+        };
+        (ok.0.contains_key("status") || has_good_status) && ok.holds(answer)
+    }
+
+    /// Returns the error that quotes an unsuccessful answer.
+    fn error_for(&self, answer: &Response) -> RequestError {
+        let status = answer.status;
+        let text = answer.excerpt();
+        if self.request.command.is_none() {
+            return Transient(format!("status {status}: {text}"));
+        }
+
+        match status {
+            // The shell's exit codes for a command that it cannot execute or find.
+            126 | 127 => Permanent(format!("exit code {status}: {text}")),
+            _ if text.is_empty() => Transient(format!("exit code {status} and no output")),
+            _ => Transient(format!("exit code {status}: {text}")),
+        }
+    }
+}
+
+/// Returns whether a node accepts connections at an address.
+async fn is_listening(address: SocketAddr, limit: Duration) -> bool {
+    let Ok(Ok(stream)) = timeout(limit, TcpStream::connect(address)).await else { return false };
+
+    // A proxy may listen at this address. It closes the connection if the node is down.
+    let mut first_byte = [0];
+    let peeked = timeout(PROXY_CLOSE_DELAY, stream.peek(&mut first_byte)).await;
+    match peeked {
+        Ok(received) => received.is_ok_and(|bytes| bytes > 0),
+        Err(_) => true,
+    }
+}

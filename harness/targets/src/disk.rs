@@ -1,0 +1,191 @@
+//! The control protocol of a node's disk fault layer: two JSON files in a control directory
+//! (docs/internals/store-on-disk.md).
+//!
+//! The built-in store has its own layer. Any other store is started on splitbrain's FUSE file
+//! system, which uses the same protocol.
+
+use std::fs;
+use std::io;
+use std::path::Path;
+use std::process::Command;
+use std::sync::OnceLock;
+
+use nix::fcntl::{Flock, FlockArg};
+use nix::unistd::geteuid;
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+use serde_with::skip_serializing_none;
+pub use splitbrain_file_layer::belongs_to_layer;
+use splitbrain_file_layer::{JOURNAL_FILE, KEPT_DIRECTORY};
+
+use splitbrain_results::nofollow::{Access, Dir};
+
+/// Returns why the FUSE layer cannot be mounted on this machine, or `None` if it can. The result is
+/// cached.
+pub fn cannot_mount() -> Option<&'static str> {
+    static WHY: OnceLock<Option<String>> = OnceLock::new();
+    WHY.get_or_init(find_mount_obstacle).as_deref()
+}
+
+fn find_mount_obstacle() -> Option<String> {
+    let device = "/dev/fuse";
+    if let Err(error) = fs::File::options().read(true).write(true).open(device) {
+        return Some(format!("it needs {device}, which cannot be opened here: {error}"));
+    }
+
+    // Containers and some distributions forbid mount namespaces.
+    let user = if geteuid().is_root() { None } else { Some("--user") };
+    let tried = Command::new("unshare").args(user).args(["--mount", "true"]).output().ok()?;
+    if tried.status.success() {
+        return None;
+    }
+
+    let stderr = String::from_utf8_lossy(&tried.stderr);
+    let why = format!("it needs a mount namespace, which cannot be created here: {stderr}");
+    Some(why.trim_end().to_string())
+}
+
+/// Wraps a node's command line so that it runs with the FUSE layer mounted on `data`. Returns it
+/// unchanged if the layer cannot be mounted. `forwards_calls` says whether the harness intercepts
+/// the calls that FUSE does not get. The layer appends all changes to `recording`, if that is given.
+pub fn wrap_command(
+    data: &Path,
+    orders: &Path,
+    recording: Option<&Path>,
+    forwards_calls: bool,
+    words: Vec<String>,
+) -> io::Result<Vec<String>> {
+    if cannot_mount().is_some() {
+        return Ok(words);
+    }
+
+    let mut line = vec![
+        std::env::current_exe()?.display().to_string(),
+        "disk".to_string(),
+        "--data".to_string(),
+        data.display().to_string(),
+        "--orders".to_string(),
+        orders.display().to_string(),
+    ];
+    if forwards_calls && !data.exists() {
+        line.push("--absent".to_string());
+    }
+    if let Some(recording) = recording {
+        line.extend(["--record".to_string(), recording.display().to_string()]);
+    }
+    line.push("--".to_string());
+    line.extend(words);
+    Ok(line)
+}
+
+/// Waits until the layer of a killed node has exited, and marks all its data as synced. The undo
+/// log becomes invalid once another process changes the files.
+pub fn settle(data: &Path) -> io::Result<()> {
+    let opened = Dir::open(data).and_then(|dir| Ok((dir.file(JOURNAL_FILE, Access::Update)?, dir)));
+    let (undo_log, dir) = match opened {
+        Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(()),
+        opened => opened?,
+    };
+
+    // The layer holds this lock while it runs.
+    let locked = Flock::lock(undo_log, FlockArg::LockExclusive).map_err(|(_, error)| error)?;
+    locked.set_len(0)?;
+    dir.remove(KEPT_DIRECTORY)
+}
+
+/// The faults that the layer injects, from the next file system call on. The default is none.
+#[skip_serializing_none]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+#[serde(rename_all = "kebab-case")]
+pub struct DiskControl {
+    /// The format version, 1.
+    pub version: u32,
+    /// A power cut: unsynced changes are undone at the next start.
+    pub power_cut: Option<PowerCut>,
+    /// The writes that fail with `ENOSPC`.
+    pub full: Option<FullDiskMode>,
+    /// The calls that fail with `EIO`.
+    pub fail: Option<FailingCall>,
+    /// The delay of every sync, in milliseconds.
+    pub sync_delay_ms: u64,
+    /// Whether syncs block.
+    pub stall_syncs: bool,
+    /// Makes all earlier changes durable, like sync(1). This takes effect only once for each node.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub sync_all: bool,
+}
+
+/// A loss of power.
+#[skip_serializing_none]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
+pub struct PowerCut {
+    /// One more than [`DiskReport::power_cuts`] says.
+    pub number: u64,
+    /// For a torn write, the seed that selects which unsynced sectors survive.
+    pub torn: Option<u64>,
+    /// For a torn write, whether all names and lengths survive.
+    #[serde(rename = "only-contents", skip_serializing_if = "std::ops::Not::not")]
+    pub only_contents: bool,
+}
+
+/// The writes that fail on a full disk.
+#[derive(Clone, Copy, Debug, Default, Deserialize, PartialEq, Eq, Serialize, JsonSchema)]
+#[serde(rename_all = "kebab-case")]
+pub enum FullDiskMode {
+    /// Writes that need new space, as on file systems that overwrite in place, such as ext4 and
+    /// XFS.
+    #[default]
+    Growth,
+    /// All writes, as on copy-on-write file systems such as Btrfs and ZFS.
+    Writes,
+}
+
+/// The kind of call that fails with an I/O error.
+#[derive(Clone, Copy, Debug, Deserialize, PartialEq, Eq, Serialize, JsonSchema)]
+#[serde(rename_all = "kebab-case")]
+pub enum FailingCall {
+    /// Writes fail.
+    Writes,
+    /// Syncs fail.
+    Syncs,
+}
+
+impl Default for DiskControl {
+    fn default() -> DiskControl {
+        DiskControl {
+            version: 1,
+            power_cut: None,
+            full: None,
+            fail: None,
+            sync_delay_ms: 0,
+            stall_syncs: false,
+            sync_all: false,
+        }
+    }
+}
+
+/// Counters of the faults that a layer has injected, across all restarts of its node.
+#[derive(Clone, Debug, Default, Deserialize, PartialEq, Eq)]
+#[serde(default, rename_all = "kebab-case")]
+pub struct DiskReport {
+    /// Power cuts that were applied.
+    pub power_cuts: u64,
+    /// Bytes that power cuts reverted.
+    pub lost_bytes: u64,
+    /// The files that lost bytes or their name in the last power cut, relative to the data directory.
+    pub lost_files: Vec<String>,
+    /// File creations, renames and removals that power cuts reverted.
+    pub lost_names: u64,
+    /// Unsynced sectors that survived a torn write.
+    pub kept_sectors: u64,
+    /// Calls that failed with `ENOSPC`.
+    pub refused: u64,
+    /// Writes that failed.
+    pub failed_writes: u64,
+    /// Syncs that failed.
+    pub failed_syncs: u64,
+    /// Syncs that were delayed.
+    pub late_syncs: u64,
+    /// The total delay of those syncs, in milliseconds.
+    pub late_ms: u64,
+}

@@ -1,0 +1,23 @@
+//! The targets whose drivers take a connection string, and manage their own tables or keys. A store's
+//! `url.yaml` has the keys that differ between them.
+
+use serde_json::json;
+
+use crate::description::{Description, to_json};
+use crate::embedded;
+use splitbrain_config::from_json;
+
+const FILE: &str = "url.yaml";
+
+/// Returns a store's target without its URLs; `None` if the store cannot be tested by URL.
+pub fn description(store: &str) -> Option<Description> {
+    let (own, _) = splitbrain_config::parse(FILE, embedded::file(store, FILE)?)
+        .expect("an embedded file is well-formed");
+
+    let mut target = to_json(&own);
+    target["status"] = json!({ "driver": "status" });
+    target["can"] = json!(["compare-and-set", "delete", "list-append", "transaction"]);
+    // The harness knows nothing about the replication.
+    target["invariants"] = json!([]);
+    Some(from_json(&target).expect("these keys are valid"))
+}

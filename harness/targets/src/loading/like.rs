@@ -1,0 +1,265 @@
+//! Resolves a description: follows `like`, inlines `include`, and makes file paths absolute.
+
+use std::path::{Path, PathBuf};
+
+use serde_json::Value as Json;
+
+use super::anchor::anchor_files;
+use super::by_url;
+use super::spec::TargetSpec;
+use crate::description::merge::merge;
+use crate::description::{Description, LOCAL_KEYS, to_json};
+use crate::{KnownTargets, template};
+use splitbrain_config::{Document, DocumentError, Problem, from_json, similar};
+use splitbrain_results::nofollow::{Access, Dir};
+
+/// The keys that need local processes in addition to [`LOCAL_KEYS`], separated by spaces. Scripts, and
+/// requests that run them, expect the programs and the data on this machine.
+const MORE_LOCAL_KEYS: &str = "nodes client-port kinds services env files vars before host version check package install console \
+    backup on-disk snapshots members voters learners add promote-learner remove exits-when-removed rejoin-empty";
+
+/// The keys that would reconfigure a cluster that is not ours.
+const OPERATOR_KEYS: [&str; 4] = ["after", "after-each", "tasks", "promote"];
+
+/// An unresolved description and its position in a file.
+pub struct Source<'a> {
+    /// The file that contains it.
+    pub document: &'a Document,
+    /// Its path in that file.
+    pub at: splitbrain_config::Path,
+    /// The keys that are written there.
+    pub own: &'a Description,
+}
+
+impl Source<'_> {
+    /// Returns the resolved description. `including` lists the files that lead here through `like`,
+    /// to detect cycles.
+    pub fn resolve(
+        &self,
+        kinds: &KnownTargets,
+        including: &[PathBuf],
+    ) -> Result<Description, DocumentError> {
+        let mut whole = match &self.own.general.like {
+            Some(like) => self.inherit(&self.base(like, kinds, including)?)?,
+            None => self.resolve_files(to_json(self.own))?,
+        };
+        for (name, written) in self.own.launch.services.targets() {
+            whole["services"][name] = self.resolve_service(name, written, kinds, including)?;
+        }
+
+        from_json(&whole).map_err(|why| {
+            self.error("like", why, "docs/reference/targets.md explains `like`".into())
+        })
+    }
+
+    /// Resolves a service that the user has described, here or in a file, so that a saved plan needs no other
+    /// file. A shipped target keeps its name.
+    fn resolve_service(
+        &self,
+        name: &str,
+        written: &Json,
+        kinds: &KnownTargets,
+        including: &[PathBuf],
+    ) -> Result<Json, DocumentError> {
+        let source = Source { at: self.at.key("services"), ..*self };
+        let help = "write a target from `splitbrain list targets`, or `run` and `ready` for a single process";
+        let mut spec: TargetSpec =
+            from_json(written).map_err(|why| source.error(name, why, help.into()))?;
+
+        let mut description = match &spec.own {
+            Some(own) => {
+                Source { at: source.at.key(name), own, ..*self }.resolve(kinds, including)?
+            }
+            None if is_yaml(spec.kind.as_ref()) => source.base(&spec.kind, kinds, including)?,
+            None => return Ok(written.clone()),
+        };
+        description.general.name.get_or_insert(name.to_string());
+        if spec.nodes == 0 {
+            spec.nodes = description.size().unwrap_or(1);
+        }
+        Ok(serde_json::to_value(spec.with_description(description, kinds)).expect("plain data"))
+    }
+
+    /// Returns `base`, patched with the keys that are written here.
+    fn inherit(&self, base: &Description) -> Result<Json, DocumentError> {
+        let mut whole = to_json(base);
+        if base.has_own_processes() && !self.own.has_own_processes() {
+            keep_clients_only(&mut whole, self.own);
+        }
+
+        let mut own = self.own.clone();
+        own.general.like = None;
+        let with_defaults = serde_json::to_value(own).expect("plain data");
+        let written = self.document.root.follow(&self.at).written_in(&with_defaults);
+
+        merge(&mut whole, &self.resolve_files(written)?);
+        Ok(whole)
+    }
+
+    /// Makes the paths of the user's files absolute, and inlines the included files.
+    fn resolve_files(&self, mut description: Json) -> Result<Json, DocumentError> {
+        let directory = self.directory();
+        anchor_files(&mut description, directory);
+
+        let help = "name a file in the target's directory";
+        inline_files(&mut description, &|name| read(&directory.join(name)))
+            .map_err(|why| self.error("include", why, help.into()))?;
+        Ok(description)
+    }
+
+    /// Returns the resolved description that `like` names: a known target, or else a file. `including` lists
+    /// the files that have led here through `like`, to detect a cycle.
+    fn base(
+        &self,
+        like: &str,
+        kinds: &KnownTargets,
+        including: &[PathBuf],
+    ) -> Result<Description, DocumentError> {
+        if let Some(kind) = kinds.get(like) {
+            // A local target's driver expects its own users and tables.
+            if self.own.has_pods()
+                && let Some(by_url) = by_url::description(like)
+            {
+                if self.own.pod_url().is_some() {
+                    return Ok(by_url);
+                }
+                if kind.client.driver.is_some() {
+                    let help = format!(
+                        "add `url: \"{like}://USER:{{env.PASSWORD}}@{{client}}/DATABASE\"`"
+                    );
+                    return Err(self.error(
+                        "kubernetes",
+                        format!("{like} on Kubernetes needs a login"),
+                        help,
+                    ));
+                }
+            }
+            return Ok(kind.clone());
+        }
+
+        let file = self.directory().join(like);
+        let mut chain = including.to_vec();
+        if let Ok(own_file) = Path::new(&self.document.file).canonicalize() {
+            chain.push(own_file);
+        }
+        if file.canonicalize().is_ok_and(|file| chain.contains(&file)) {
+            let message = format!("`like: {like}` leads back to this target");
+            return Err(self.error("like", message, "remove one `like` of the cycle".into()));
+        }
+
+        in_file(&file, kinds, &chain)?.ok_or_else(|| {
+            let fallback =
+                "name a target from `splitbrain list targets`, or a .yaml file beside this one";
+            let help = similar(like, kinds.names(), fallback).unwrap_or_default();
+            self.error("like", format!("there is no target `{like}`"), help)
+        })
+    }
+
+    /// Returns the directory to which the paths in the description are relative.
+    fn directory(&self) -> &Path {
+        Path::new(&self.document.file).parent().unwrap_or(Path::new(""))
+    }
+
+    fn error(&self, key: &str, message: String, help: String) -> DocumentError {
+        let problem = Problem::new(self.at.key(key), message);
+        self.document.error(Problem { help: Some(help), ..problem })
+    }
+}
+
+/// Removes from a description how it starts local processes, and the settings that only this used.
+/// `heir` starts the nodes in another way.
+fn keep_clients_only(base: &mut Json, heir: &Description) {
+    remove_local_keys(base, heir);
+
+    // Switches of the built-in store are passed on its command line, so they are gone too.
+    let settings = base["set"].clone();
+    if let Some(Json::Object(when)) = base.get_mut("when") {
+        when.retain(|name, _| settings.get(name).is_some());
+    }
+
+    // Remove the settings that nothing uses any more.
+    let rest = base.clone();
+    if let Some(Json::Object(settings)) = base.get_mut("set") {
+        settings.retain(|name, _| {
+            template::names_in(&rest).contains(&name.as_str())
+                || rest["when"].get(name).is_some()
+                || heir.uses_setting(name)
+        });
+    }
+}
+
+/// Removes the keys that need local processes, from a description and from its patches. A setting whose
+/// patches all become empty is removed from `when`.
+fn remove_local_keys(description: &mut Json, heir: &Description) {
+    let Json::Object(keys) = description else { return };
+    keys.retain(|key, _| !is_local_key(key));
+    if heir.has_pods() {
+        keys.retain(|key, _| !OPERATOR_KEYS.contains(&key.as_str()));
+    }
+
+    let Some(Json::Object(when)) = keys.get_mut("when") else { return };
+    when.retain(|_, patches| {
+        let Json::Object(patches) = patches else { return false };
+        patches.values_mut().for_each(|patch| remove_local_keys(patch, heir));
+        patches.values().filter_map(Json::as_object).any(|patch| !patch.is_empty())
+    });
+}
+
+fn is_local_key(key: &str) -> bool {
+    LOCAL_KEYS.contains(&key) || MORE_LOCAL_KEYS.split(' ').any(|local| local == key)
+}
+
+/// Returns whether a name has the extension of a YAML file.
+pub fn is_yaml(file: &Path) -> bool {
+    file.extension().is_some_and(|extension| extension == "yaml" || extension == "yml")
+}
+
+/// Reads and resolves the description in a file; `None` if there is no such file.
+pub fn in_file(
+    file: &Path,
+    kinds: &KnownTargets,
+    including: &[PathBuf],
+) -> Result<Option<Description>, DocumentError> {
+    if !is_yaml(file) || !file.is_file() {
+        return Ok(None);
+    }
+
+    let text = std::fs::read_to_string(file).unwrap_or_default();
+    let (own, document) =
+        splitbrain_config::parse::<Description>(&file.display().to_string(), &text)?;
+    let source = Source { document: &document, at: splitbrain_config::Path::root(), own: &own };
+    let mut whole = source.resolve(kinds, including)?;
+
+    let stem = file.file_stem().map(|stem| stem.to_string_lossy().into_owned());
+    whole.general.name = own.general.name.or(stem);
+    Ok(Some(whole))
+}
+
+/// Replaces `include` by entries of `files`, so that a saved plan depends on no other file.
+pub(super) fn inline_files(
+    description: &mut Json,
+    read: &dyn Fn(&str) -> Result<String, String>,
+) -> Result<(), String> {
+    let names = description.as_object_mut().and_then(|keys| keys.remove("include"));
+    for name in names.iter().filter_map(Json::as_array).flatten().filter_map(Json::as_str) {
+        let text = if name.contains('/') {
+            Err("expected a file name, got a path".to_string())
+        } else if description["files"].get(name).is_some() {
+            Err("it is already in `files`".to_string())
+        } else {
+            read(name)
+        };
+        description["files"][name] =
+            text.map_err(|why| format!("cannot include `{name}`: {why}"))?.into();
+    }
+    Ok(())
+}
+
+/// Reads an included file. It must not be a symbolic link: `validate` runs on untrusted suites, and could
+/// otherwise be made to quote any file of the user.
+fn read(file: &Path) -> Result<String, String> {
+    let file = std::path::absolute(file).map_err(|error| error.to_string())?;
+    let (directory, name) = file.parent().zip(file.file_name()).ok_or("it is not a file")?;
+    let opened = Dir::trusted(directory).and_then(|directory| directory.file(name, Access::Read));
+    opened.and_then(std::io::read_to_string).map_err(|error| error.to_string())
+}

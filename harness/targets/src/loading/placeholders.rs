@@ -1,0 +1,243 @@
+//! Finds the placeholders of a template that have no value in its scope, and suggests what was meant.
+
+use std::collections::BTreeSet;
+
+use splitbrain_history::operation::{NodeId, OpKind};
+
+use super::spec::TargetSpec;
+use crate::description::keys::Scope;
+use crate::description::{ClientSpec, Description, Launch};
+use crate::template::{self, shell};
+use splitbrain_config::nearest;
+
+/// The words that select several nodes.
+const LISTS: [&str; 3] = ["all", "others", "spares"];
+/// The addresses that every process has.
+const ADDRESSES: [&str; 4] = ["client", "peer", "dial", "advertised"];
+/// The words that select one node by its relation to this node or to the request.
+const RELATIVES: [&str; 4] = ["seed", "previous", "next", "member"];
+/// The other properties of a process.
+const OF_A_PROCESS: [&str; 5] = ["node", "id", "folder", "data", "log"];
+/// The names that have a value before any node exists.
+const BEFORE_CLUSTER: [&str; 5] = ["installed", "nodes", "set", "splitbrain", "user"];
+/// The properties of a running cluster.
+const OF_THE_CLUSTER: [&str; 2] = ["cluster", "cluster.password"];
+
+/// Returns the words that have a meaning in braces in any description.
+pub(super) fn reserved_names() -> Vec<&'static str> {
+    let others = ["kind", "port", "host", "ipv6", "env", "pid", "run", "timeout-ms"];
+    let groups: [&[&'static str]; _] =
+        [&LISTS, &RELATIVES, &ADDRESSES, &OF_A_PROCESS, &BEFORE_CLUSTER, &OF_THE_CLUSTER, &others];
+    groups.concat()
+}
+
+/// Checks the placeholders of one target.
+pub struct NameChecker<'a> {
+    /// The description with the patches of `when` applied.
+    pub description: &'a Description,
+    /// The target as the suite names it.
+    pub spec: &'a TargetSpec,
+    /// The names of the store's switches.
+    pub switches: &'a [String],
+}
+
+impl NameChecker<'_> {
+    /// Returns a message for each placeholder in a template that is not valid in its scope.
+    pub fn unknown_in(&self, text: &str, scope: Scope) -> Vec<String> {
+        if scope == Scope::Prose {
+            return Vec::new();
+        }
+
+        let mut messages = Vec::new();
+        for name in template::names(text).into_iter().filter(|name| !self.has(name, scope)) {
+            let place = describe_scope(scope);
+            let advice = self.advice_on(name, scope);
+            messages.push(format!("`{{{name}}}` is not defined {place}; {advice}"));
+        }
+
+        for word in text.split_whitespace().filter(|word| self.mixes_lists(word)) {
+            messages.push(format!(
+                "`{word}` has lists of different nodes; use only one of `all`, `others`, `spares` \
+                 and the kinds"
+            ));
+        }
+
+        // Report words in braces that were probably meant as placeholders, such as `{Key}`.
+        for (written, name) in template::near_misses(text) {
+            if name == "env" {
+                messages.push(format!(
+                    "`{{{written}}}` is not a valid placeholder; write `{{env.NAME}}`"
+                ));
+            } else if self.has(&name, scope) {
+                let filters = "`:base64`, `:number` or `:literal`";
+                let advice = format!("write `{{{name}}}`, alone or with {filters}");
+                messages.push(format!("`{{{written}}}` is not a valid placeholder; {advice}"));
+            }
+        }
+        messages
+    }
+
+    /// Returns the advice for a name that has no value in a scope.
+    fn advice_on(&self, name: &str, scope: Scope) -> String {
+        if name == "pid" && matches!(scope, Scope::Node(["pid"])) {
+            "this target's nodes are not local processes".to_string()
+        } else if name.starts_with("env.") {
+            "a variable name consists of letters, digits and `_`".to_string()
+        } else if let Some(meant) = nearest(name, self.names(scope)) {
+            format!("did you mean `{{{meant}}}`?")
+        } else if scope == Scope::Setting {
+            format!("write `{{{name}:literal}}` for the text")
+        } else {
+            format!("a setting needs `set`, and `{{{name}:literal}}` is the text itself")
+        }
+    }
+
+    /// Returns whether a word has lists of different nodes, whose items cannot be paired.
+    fn mixes_lists(&self, word: &str) -> bool {
+        let heads = template::names(word).into_iter().filter_map(|name| name.split('.').next());
+        let lists: BTreeSet<&str> =
+            heads.filter(|head| LISTS.contains(head) || self.is_kind(head)).collect();
+        lists.len() > 1
+    }
+
+    /// Returns whether a placeholder has a value in a scope.
+    fn has(&self, name: &str, scope: Scope) -> bool {
+        if let Some(variable) = name.strip_prefix(template::ENVIRONMENT) {
+            return shell::is_variable_name(variable);
+        }
+
+        // A command could signal an unrelated process that has this ID here.
+        let compose = &self.description.containers.compose;
+        let process = &self.description.external.process;
+        if name == "pid" && (compose.is_some() || process.is_some() || self.description.has_pods())
+        {
+            return false;
+        }
+
+        let is_of_a_process = match scope {
+            Scope::Node(more) => self.is_of_a_process(name, more.contains(&"member")),
+            _ => false,
+        };
+        is_of_a_process || template::path(name).is_some() || self.names(scope).contains(&name)
+    }
+
+    /// Returns the names of a scope, except those of other processes.
+    fn names(&self, scope: Scope) -> Vec<&str> {
+        let mut names: Vec<&str> = match scope {
+            Scope::Prose | Scope::Setting => return Vec::new(),
+            Scope::Constant(more) => more.to_vec(),
+            Scope::BeforeCluster => [&BEFORE_CLUSTER[..], &["folder"]].concat(),
+            Scope::Node(more) => {
+                [more, &ADDRESSES, &OF_A_PROCESS, &BEFORE_CLUSTER, &OF_THE_CLUSTER].concat()
+            }
+            Scope::Client(kind) => self.client_names(kind),
+            Scope::Step => [&["key", "value", "by"][..], &OF_THE_CLUSTER].concat(),
+            Scope::Consistency => vec!["seen", "max-staleness-ms"],
+        };
+        names.extend(self.description.general.set.keys().chain(self.switches).map(String::as_str));
+        names
+    }
+
+    /// Returns the names that have a value in the request for `kind`, or in any request if that is
+    /// `None`.
+    fn client_names(&self, kind: Option<OpKind>) -> Vec<&'static str> {
+        use OpKind::*;
+        let ClientSpec { consistency, login, seen, http, .. } = &self.description.client;
+        let is = |kinds: &[OpKind]| kind.is_none_or(|kind| kinds.contains(&kind));
+        let reads = [Read, List, ReadList, ReadGuarded, ReadSiblings];
+        let has_versions = http.get(&Read).is_some_and(|read| read.version.is_some());
+
+        // Each row has a condition, and the names that have a value if it holds.
+        let names: [(bool, &[&str]); _] = [
+            (true, &["key", "prefix", "lock", "resource", "timeout-ms", "deadline-us"]),
+            (true, &OF_THE_CLUSTER),
+            (is(&[Write, CompareAndSet, Append, WriteGuarded, WriteSiblings, Send]), &["value"]),
+            (is(&[Watch, Poll]), &["from"]),
+            (is(&[Watch]), &["wait-ms"]),
+            (is(&[WriteSiblings]), &["context"]),
+            (is(&[List, Watch]), &["after"]),
+            (is(&[CompareAndSet]), &["expect"]),
+            (is(&[CompareAndSet]) && has_versions, &["version"]),
+            (is(&[Increment, Add]), &["by"]),
+            (is(&[Acquire, Renew, Release]), &["holder"]),
+            (is(&[Acquire]), &["ttl-ms"]),
+            (is(&[Renew, Release, WriteGuarded]), &["token"]),
+            (is(&[Transaction]), &["conditions", "then", "else"]),
+            (is(&reads) && !consistency.is_empty(), &["consistency"]),
+            (login.is_some(), &["login"]),
+            (seen.is_some(), &["seen"]),
+        ];
+        names.into_iter().filter(|(has, _)| *has).flat_map(|(_, names)| names).copied().collect()
+    }
+
+    /// Returns whether a name has the form `[NODES.][PROCESS.]PROPERTY[.host|.port]`.
+    fn is_of_a_process(&self, name: &str, has_member: bool) -> bool {
+        let Launch { services, sidecars, .. } = &self.description.launch;
+        let words: Vec<&str> = name.split('.').collect();
+
+        // The processes of a service that is a target are not known here.
+        if let [service, ref rest @ ..] = words[..]
+            && services.is_target(service)
+        {
+            return rest.iter().any(|word| ["client", "dial", "folder", "data"].contains(word));
+        }
+
+        let mut rest = &words[..];
+        if self.selects_nodes(rest[0], has_member) {
+            rest = &rest[1..];
+        }
+        if let Some(&word) = rest.first()
+            && (services.contains_key(word) || sidecars.contains_key(word))
+        {
+            rest = &rest[1..];
+        }
+        self.is_property(rest)
+    }
+
+    /// Returns whether a word names a list of nodes, or one process.
+    fn selects_nodes(&self, word: &str, has_member: bool) -> bool {
+        let members = self.spec.nodes + self.spec.spares();
+        let processes = usize::from(members) + self.description.numbered_sidecars(members).len();
+
+        LISTS.contains(&word)
+            || self.is_kind(word)
+            || (RELATIVES.contains(&word) && (word != "member" || has_member))
+            || word.parse::<NodeId>().is_ok_and(|node| usize::from(node.0) <= processes)
+    }
+
+    /// Returns whether the words of a name, such as `peer` and `host`, are a property of a process.
+    fn is_property(&self, words: &[&str]) -> bool {
+        match *words {
+            ["kind"] => !self.description.launch.kinds.is_empty(),
+            [port, ref rest @ ..] if self.is_port(port) => matches!(
+                rest,
+                [] | ["dial" | "advertised" | "host" | "ipv6" | "port"]
+                    | ["dial" | "advertised", "host" | "ipv6" | "port"]
+            ),
+            [property] => ADDRESSES.contains(&property) || OF_A_PROCESS.contains(&property),
+            [address, "host" | "ipv6" | "port"] => ADDRESSES.contains(&address),
+            _ => false,
+        }
+    }
+
+    fn is_kind(&self, name: &str) -> bool {
+        self.description.launch.kinds.iter().any(|kind| kind.name == name)
+    }
+
+    fn is_port(&self, name: &str) -> bool {
+        self.description.launch.ports.iter().any(|port| port == name)
+    }
+}
+
+/// Returns a phrase for a scope in messages.
+fn describe_scope(scope: Scope) -> &'static str {
+    match scope {
+        Scope::Prose | Scope::Setting => "in the value of a setting",
+        Scope::Constant(_) => "here, where only settings are filled in",
+        Scope::BeforeCluster => "before the cluster exists",
+        Scope::Node(_) => "in a command, a file or a request to a node",
+        Scope::Client(_) => "in this request",
+        Scope::Step => "in a transaction",
+        Scope::Consistency => "in `consistency`",
+    }
+}

@@ -1,0 +1,668 @@
+//! Validation of a description: missing keys, conflicting keys and unknown placeholders. It starts
+//! no process.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::path::Path;
+
+use serde_json::Value as Json;
+use splitbrain_history::operation::{NodeId, OpKind};
+use splitbrain_record::Leaders;
+
+pub use super::placeholders::NameChecker;
+use super::placeholders::reserved_names;
+use super::spec::TargetSpec;
+use crate::COMMANDS;
+use crate::description::ClientPort;
+use crate::description::network_needs::RealAddress;
+use crate::description::request::Request;
+use crate::description::{
+    ClientSpec, Containers, Description, External, LOCAL_KEYS, Launch, Links, REDIRECT_BY_DRIVER,
+    REDIRECT_BY_LOCATION, Status, VARS_FILE, keys, node_kinds, to_json,
+};
+use crate::template::{self, operators, shell};
+use splitbrain_config::Problem;
+use splitbrain_results::nofollow;
+
+/// Returns the problems of a description with the target's settings, and those of each of its patches.
+///
+/// `when: { sync: { "0": PATCH } }` changes the description if the setting `sync` is 0, so it is validated
+/// again with that value. `switches` are further names of settings: those of the built-in store.
+pub fn problems(spec: &TargetSpec, description: &Description, switches: &[String]) -> Vec<Problem> {
+    let problems_with = |settings: &BTreeMap<String, String>| match description.with(settings) {
+        Ok(patched) => {
+            let mut found = validate(&patched, spec, switches);
+            found.extend(check_local_level(description, &patched, spec.nodes));
+            found
+        }
+        Err(why) => vec![problem(&["when"], why)],
+    };
+
+    let mut all = problems_with(&spec.all_settings());
+    for (name, patches) in &description.general.when {
+        for value in patches.keys() {
+            let mut settings = spec.all_settings();
+            settings.insert(name.clone(), value.clone());
+            let mut of_patch = problems_with(&settings);
+            of_patch.retain(|problem| !all.contains(problem));
+            if let Some(why) = why_never_applied(description, switches, name, value) {
+                of_patch.push(problem(&[], format!("this never applies: {why}")));
+            }
+
+            // The new problems are reported inside the patch that causes them.
+            let patch_path = splitbrain_config::Path::from_keys(&["when", name, value]);
+            for new in of_patch {
+                all.push(Problem { path: patch_path.join(&new.path), ..new });
+            }
+        }
+    }
+    all
+}
+
+/// Rejects local reads that are sent like linearizable ones. The reverse is fine: a patch may weaken the
+/// ordinary reads of `base` to local ones, for a canary.
+fn check_local_level(base: &Description, patched: &Description, nodes: u16) -> Option<Problem> {
+    let local = template::plain(patched.client.consistency.get("local")?);
+    let is_linearizable_in = |description: &Description| {
+        let level = description.client.consistency.get("linearizable");
+        level.map(template::plain).unwrap_or_default() == local
+    };
+
+    let must_differ =
+        nodes > 1 && patched.general.leaders != Leaders::Many && patched.client.driver.is_none();
+    if !must_differ || !is_linearizable_in(base) || !is_linearizable_in(patched) {
+        return None;
+    }
+
+    let message =
+        "`local` is the same as `linearizable`, so the leader would be compared with itself";
+    let help = "give `local` the value that makes a node read its own data, or remove it";
+    Some(Problem::at(&["consistency", "local"], message).with_help(help))
+}
+
+/// Returns why the patch for a value of a setting can never apply, if that is so.
+fn why_never_applied(
+    description: &Description,
+    switches: &[String],
+    name: &str,
+    value: &str,
+) -> Option<String> {
+    let Some(setting) = description.general.set.get(name) else {
+        let is_switch = switches.iter().any(|switch| switch == name);
+        return if is_switch { None } else { Some(format!("`{name}` is not a setting")) };
+    };
+
+    let is_possible = value == "*"
+        || value == setting.default
+        || setting.values.is_empty()
+        || setting.values.iter().any(|allowed| allowed == value);
+    if is_possible { None } else { Some(format!("`{name}` cannot be `{value}`")) }
+}
+
+/// Returns the problems of a description to which the patches of `when` have been applied.
+fn validate(description: &Description, spec: &TargetSpec, switches: &[String]) -> Vec<Problem> {
+    let mut validator = Validator { description, nodes: spec.nodes, problems: Vec::new() };
+
+    validator.check_required_keys();
+    validator.check_read_siblings();
+    validator.check_no_replica();
+    validator.check_stream_pointers();
+    validator.check_redirect();
+    validator.check_tasks();
+    validator.check_addresses();
+    validator.check_settings_and_variables();
+    validator.check_file_names();
+    validator.check_shared_network();
+    validator.check_read_levels();
+
+    validator.check_external_commands();
+    validator.check_pods();
+    if description.containers.compose.is_some() {
+        validator.check_compose_conflicts();
+        validator.check_compose_services();
+        validator.check_compose_settings();
+    } else {
+        validator.check_no_compose_keys();
+    }
+
+    validator.check_groups();
+    validator.check_kinds_and_ports();
+    validator.check_names_of_kinds_and_ports();
+    validator.check_request_kinds();
+    validator.check_status_pointers();
+    validator.check_request_pointers();
+
+    validator.check_placeholders(&NameChecker { description, spec, switches });
+    validator.check_shell_operators();
+    validator.problems
+}
+
+/// Creates a problem at a path of keys. Within a list, a key that is a number is an index.
+fn problem(keys: &[&str], message: String) -> Problem {
+    let is_list = matches!(
+        keys,
+        ["kinds" | "ports" | "before" | "after" | "after-each", ..] | ["tasks", _, "steps", ..]
+    );
+    let path = keys.iter().fold(splitbrain_config::Path::root(), |path, key| match key.parse() {
+        Ok(index) if is_list => path.index(index),
+        _ => path.key(key),
+    });
+    Problem {
+        help: Some("docs/reference/keys.md explains every key".into()),
+        ..Problem::new(path, message)
+    }
+}
+
+/// Collects the problems of one description.
+struct Validator<'a> {
+    description: &'a Description,
+    /// The size of the cluster.
+    nodes: u16,
+    problems: Vec<Problem>,
+}
+
+impl Validator<'_> {
+    /// Adds a problem at a path of keys, unless it is already known.
+    fn add(&mut self, keys: &[&str], message: impl Into<String>) {
+        let problem = problem(keys, message.into());
+        if !self.problems.contains(&problem) {
+            self.problems.push(problem);
+        }
+    }
+
+    /// Checks that there is a way to start the nodes, and one to send operations.
+    fn check_required_keys(&mut self) {
+        let description = self.description;
+        let Launch { run, kinds, .. } = &description.launch;
+        let has_own_commands = !kinds.is_empty() && kinds.iter().all(|kind| kind.run.is_some());
+        if description.launch.services.targets().next().is_some()
+            && !description.has_own_processes()
+        {
+            self.add(
+                &["services"],
+                "a service can be a target only if the nodes are local processes",
+            );
+        }
+        if run.is_none() && !has_own_commands && description.has_own_processes() {
+            self.add(&["name"], "a target needs `run`, the command that starts a node");
+        }
+
+        let ClientSpec { http, driver, .. } = &description.client;
+        let has_registers = http.contains_key(&OpKind::Read) && http.contains_key(&OpKind::Write);
+        if driver.is_none() && !http.is_empty() && !has_registers {
+            self.add(&["http"], "a target needs `http` with `read` and `write`, or a `driver`");
+        }
+    }
+
+    fn check_read_siblings(&mut self) {
+        let Some(read) = self.description.client.http.get(&OpKind::ReadSiblings) else { return };
+        if read.values.is_none() || read.context.is_none() {
+            let message = "`read-siblings` needs the pointers `values` and `context`";
+            self.add(&["http", "read-siblings"], message);
+        }
+    }
+
+    /// Checks that `no-replica` has a condition that the answer for an absent key does not have.
+    fn check_no_replica(&mut self) {
+        let ClientSpec { http, no_replica, .. } = &self.description.client;
+        let Some(read) = http.get(&OpKind::Read) else { return };
+        if !no_replica.is_given() {
+            return;
+        }
+
+        let by_default = BTreeMap::from([("status".to_string(), Json::from(404))]);
+        let absent = if read.absent.is_given() { &read.absent.0 } else { &by_default };
+        if no_replica.0.iter().all(|(key, wanted)| absent.get(key) == Some(wanted)) {
+            let message = "`no-replica` also matches the response for an absent key, so a node \
+                           that has lost a key would not be compared; add a condition";
+            self.add(&["no-replica"], message);
+        }
+    }
+
+    /// Checks that the requests for watches and logs have the pointers that their answers need.
+    fn check_stream_pointers(&mut self) {
+        let description = self.description;
+        for (kind, request) in &description.client.http {
+            let Request { results, key, revision, offset, value, .. } = request;
+            let needed = match kind {
+                OpKind::Watch if [results, revision, key, value].contains(&&None) => {
+                    "pointers `results`, `revision`, `key` and `value`"
+                }
+                OpKind::Send if offset.is_none() => "pointer `offset`",
+                OpKind::Poll if [results, offset, value].contains(&&None) => {
+                    "pointers `results`, `offset` and `value`"
+                }
+                _ => continue,
+            };
+            self.add(&["http", kind.name()], format!("`{kind}` needs the {needed}"));
+        }
+    }
+
+    fn check_redirect(&mut self) {
+        let ClientSpec { redirect, driver, .. } = &self.description.client;
+        let Some(redirect) = redirect.as_deref() else { return };
+
+        // With a driver, a pointer that `like` has inherited counts as `driver`.
+        if redirect.is_empty() || redirect.starts_with(['/', '{']) {
+            return;
+        }
+
+        if driver.is_some() && redirect != REDIRECT_BY_DRIVER {
+            let message = format!("expected `driver` for a target with a driver, got `{redirect}`");
+            self.add(&["redirect"], message);
+        } else if driver.is_none() && redirect != REDIRECT_BY_LOCATION {
+            let message = format!("expected a JSON pointer or `location`, got `{redirect}`");
+            self.add(&["redirect"], message);
+        }
+    }
+
+    fn check_tasks(&mut self) {
+        let description = self.description;
+        for (name, task) in &description.admin.tasks {
+            if task.steps.is_empty() {
+                self.add(&["tasks", name], format!("the task `{name}` has no steps"));
+            }
+        }
+    }
+
+    /// Checks the `addresses` and `urls` of an external cluster.
+    fn check_addresses(&mut self) {
+        let description = self.description;
+        let External { addresses, urls, .. } = &description.external;
+        let nodes = usize::from(self.nodes);
+
+        let given = addresses.len();
+        if given > 0 && given != nodes {
+            let message = format!("expected one address for each of {nodes} nodes, got {given}");
+            self.add(&["addresses"], message);
+        }
+
+        let has_driver = description.client.driver.is_some();
+        if !urls.is_empty() && (urls.len() != nodes || given > 0 || !has_driver) {
+            let message = format!(
+                "expected one URL for each of {nodes} nodes, a `driver` and no `addresses`"
+            );
+            self.add(&["urls"], message);
+        }
+
+        if given > 0 && description.launch.links == Links::Namespaces {
+            self.add(&["links"], "nodes at given `addresses` cannot be put into namespaces");
+        }
+    }
+
+    fn check_settings_and_variables(&mut self) {
+        let description = self.description;
+        let Launch { include, vars, files, .. } = &description.launch;
+
+        if description.general.set.contains_key("splitbrain") {
+            self.add(&["set", "splitbrain"], "`splitbrain` cannot be the name of a setting");
+        }
+        // Loading has inlined `include`, so only a patch can have brought it back.
+        if !include.is_empty() {
+            self.add(&["include"], "`include` cannot depend on a setting; use `files`");
+        }
+
+        for name in vars.keys().filter(|name| !shell::is_variable_name(name)) {
+            self.add(&["vars", name], format!("`{name}` is not a valid shell variable name"));
+        }
+        if files.contains_key(VARS_FILE) && !vars.is_empty() {
+            self.add(&["vars"], format!("`vars` would replace the file `{VARS_FILE}`"));
+        }
+    }
+
+    /// Checks the names that become a part of a path.
+    fn check_file_names(&mut self) {
+        let Launch { files, sidecars, services, .. } = &self.description.launch;
+        for name in files.keys() {
+            self.check_file_name("files", name);
+        }
+        for name in sidecars.keys() {
+            self.check_file_name("sidecars", name);
+        }
+        for name in services.keys().chain(services.targets().map(|(name, _)| name)) {
+            self.check_file_name("services", name);
+            if name == COMMANDS {
+                self.add(&["services", name], "`commands` is the name of your workload's commands");
+            }
+        }
+    }
+
+    fn check_file_name(&mut self, key: &str, name: &str) {
+        if !nofollow::stays_below(Path::new(name)) {
+            let message = format!("`{name}` points outside the node's directory; use a plain name");
+            self.add(&[key, name], message);
+        } else if !template::names(name).is_empty() {
+            self.add(&[key, name], format!("the name `{name}` cannot contain a placeholder"));
+        }
+    }
+
+    /// If the nodes must share the machine's network, checks that nothing needs namespaces.
+    fn check_shared_network(&mut self) {
+        let description = self.description;
+        let Some(why) = description.needs_shared_network() else { return };
+
+        for RealAddress { key, name, advice } in description.real_addresses() {
+            let message = format!(
+                "`{{{name}}}` bypasses the proxies, so links could not be cut; write {advice}"
+            );
+            self.add(&[key], message);
+        }
+        if description.launch.links == Links::Namespaces {
+            self.add(&["links"], format!("each namespace has its own address, but {why}"));
+        }
+    }
+
+    fn check_read_levels(&mut self) {
+        let description = self.description;
+        for level in description.client.consistency.keys() {
+            if !["linearizable", "local", "session", "bounded"].contains(&level.as_str()) {
+                let expected = "expected `linearizable`, `local`, `session` or `bounded`";
+                self.add(&["consistency", level], format!("{expected}, got `{level}`"));
+            }
+        }
+    }
+
+    /// Checks the commands that observe the nodes of an external cluster.
+    fn check_external_commands(&mut self) {
+        let description = self.description;
+        let External { addresses, process, paused, .. } = &description.external;
+        if addresses.is_empty() {
+            for key in given_keys(description, &["process", "paused"]) {
+                self.add(&[key], format!("`{key}` needs `addresses`"));
+            }
+        }
+        if paused.is_some() && process.is_none() {
+            self.add(&["paused"], "`paused` needs `process`");
+        }
+    }
+
+    fn check_pods(&mut self) {
+        let Some(spec) = &self.description.external.kubernetes else { return };
+
+        let others = [
+            "addresses",
+            "urls",
+            "compose",
+            "services",
+            "start",
+            "kill",
+            "pause",
+            "resume",
+            "logs",
+            "before",
+            "after",
+            "after-each",
+        ];
+        for key in given_keys(self.description, &[&LOCAL_KEYS[..], &others].concat()) {
+            self.add(&[key], format!("`{key}` cannot be used with `kubernetes`"));
+        }
+
+        // To kubectl, an empty value means the current context or namespace, or all pods.
+        for (key, value) in
+            [("context", &spec.context), ("namespace", &spec.namespace), ("pods", &spec.pods)]
+        {
+            if value.trim().is_empty() {
+                self.add(&["kubernetes", key], format!("`{key}` cannot be empty"));
+            }
+        }
+
+        let has_driver = self.description.client.driver.is_some();
+        if spec.url.as_ref().is_some_and(|url| !has_driver || !url.contains("{client")) {
+            self.add(
+                &["kubernetes", "url"],
+                "`url` needs a `driver`, and `{client}` as its host and port",
+            );
+        }
+    }
+
+    /// Checks that a target without `compose` has none of the keys that need it.
+    fn check_no_compose_keys(&mut self) {
+        let mut misplaced = given_keys(self.description, &["dependencies"]);
+        if !self.description.launch.services.nodes().is_empty() {
+            misplaced.push("services");
+        }
+
+        for key in misplaced {
+            self.add(&[key], format!("`{key}` in this form needs `compose`, a Compose file"));
+        }
+    }
+
+    /// Checks that a target with `compose` has no other way to start or control its nodes.
+    fn check_compose_conflicts(&mut self) {
+        let others = ["addresses", "start", "kill", "pause", "resume", "logs", "before"];
+        let conflicting = [&LOCAL_KEYS[..], &others[..]].concat();
+        for key in given_keys(self.description, &conflicting) {
+            self.add(
+                &[key],
+                format!("`{key}` cannot be used with `compose`, which starts the nodes"),
+            );
+        }
+
+        if self.description.launch.kinds.iter().any(|kind| kind.run.is_some()) {
+            let message = "a kind cannot have `run` with `compose`, which starts the nodes";
+            self.add(&["kinds"], message);
+        }
+    }
+
+    /// Checks that each node is one service of the Compose file.
+    fn check_compose_services(&mut self) {
+        let description = self.description;
+        let services = description.launch.services.nodes();
+        let given = services.len();
+        let nodes = usize::from(self.nodes);
+        if given == 0 {
+            self.add(&["compose"], "`compose` needs `services`, a list of the nodes");
+        } else if given != nodes {
+            let message = format!("expected one service for each of {nodes} nodes, got {given}");
+            self.add(&["services"], message);
+        }
+
+        let Containers { dependencies, client_port, .. } = &description.containers;
+        if let Some(ClientPort::PerNode(ports)) = client_port
+            && ports.len() != nodes
+        {
+            self.add(
+                &["client-port"],
+                format!("expected one port for each of {nodes} nodes, got {}", ports.len()),
+            );
+        }
+
+        let mut seen = BTreeSet::new();
+        for name in services.iter().chain(dependencies) {
+            if !seen.insert(name) {
+                self.add(&["services"], format!("the service `{name}` is listed twice"));
+            }
+        }
+    }
+
+    /// Checks that every setting has an effect. A report would name it as a setting of the store.
+    fn check_compose_settings(&mut self) {
+        let description = self.description;
+        for name in description.general.set.keys().filter(|name| !description.uses_setting(name)) {
+            let help =
+                format!("pass it to the Compose file with `env: {{ NAME: \"{{{name}}}\" }}`");
+            self.add(&["set", name], format!("the setting `{name}` would have no effect; {help}"));
+        }
+    }
+
+    /// Checks that the keys of a sharded store come together.
+    fn check_groups(&mut self) {
+        let Status { group, replicas, owner, .. } = &self.description.status;
+        for (key, is_given) in [("replicas", replicas.is_some()), ("owner", owner.is_some())] {
+            if is_given && group.is_none() {
+                self.add(
+                    &[key],
+                    format!("`{key}` needs `group`, a pointer to the group of a replica"),
+                );
+            }
+        }
+        if group.is_some() && owner.as_ref().is_none_or(|owner| owner.kinds().is_empty()) {
+            self.add(&["group"], "`group` needs `owner`, a request for the group of `{key}`");
+        }
+    }
+
+    fn check_kinds_and_ports(&mut self) {
+        let description = self.description;
+        if let Some(message) = node_kinds::problem(&description.launch.kinds, self.nodes) {
+            self.add(&["kinds"], message);
+        }
+        if !description.launch.ports.is_empty() && !description.external.addresses.is_empty() {
+            self.add(&["ports"], "nodes at given `addresses` cannot be given more ports");
+        }
+    }
+
+    /// Checks that the name of each kind of node and of each port can be used in a placeholder, and has no
+    /// other meaning there.
+    fn check_names_of_kinds_and_ports(&mut self) {
+        let description = self.description;
+        let Launch { kinds, ports, sidecars, services, .. } = &description.launch;
+
+        let mut taken: Vec<&str> = reserved_names();
+        let settings = description.general.set.keys();
+        taken.extend(sidecars.keys().chain(services.keys()).chain(settings).map(String::as_str));
+
+        let kinds = kinds.iter().map(|kind| ("kinds", kind.name.as_str()));
+        let ports = ports.iter().map(|port| ("ports", port.as_str()));
+        for (key, name) in kinds.chain(ports) {
+            // A name is well-formed if `{name}` is parsed as exactly this placeholder.
+            let is_placeholder = template::names(&format!("{{{name}}}")) == [name];
+            if !is_placeholder || name.contains('.') {
+                self.add(
+                    &[key],
+                    format!("expected a name of letters, digits and `-`, got `{name}`"),
+                );
+            } else if taken.contains(&name) || name.parse::<NodeId>().is_ok() {
+                self.add(&[key], format!("`{name}` is already a placeholder; use another name"));
+            }
+            taken.push(name);
+        }
+    }
+
+    /// Checks that each request has at most one method, command, driver operation or log text.
+    fn check_request_kinds(&mut self) {
+        for (path, request) in requests(self.description) {
+            if let [first, second, ..] = request.kinds()[..] {
+                self.add(&path, format!("a request has either `{first}` or `{second}`, not both"));
+            }
+        }
+    }
+
+    fn check_status_pointers(&mut self) {
+        let status = &self.description.status;
+        let pointers = [
+            ("id", &status.id),
+            ("group", &status.group),
+            ("replicas", &status.replicas),
+            ("leader", &status.leader),
+            ("role", &status.role),
+            ("epoch", &status.epoch),
+            ("applied", &status.applied),
+            ("committed", &status.committed),
+            ("lag", &status.lag),
+            ("seconds-behind", &status.seconds_behind),
+            ("voters", &status.voters),
+            ("learners", &status.learners),
+        ];
+        for (key, pointer) in pointers {
+            self.check_pointer(&[key], pointer.as_deref());
+        }
+
+        if let Some(owner) = &status.owner {
+            self.check_pointer(&["owner", "group"], owner.group.as_deref());
+        }
+    }
+
+    fn check_request_pointers(&mut self) {
+        for (path, request) in requests(self.description) {
+            let pointers = [
+                ("value", &request.value),
+                ("values", &request.values),
+                ("version", &request.version),
+                ("context", &request.context),
+                ("key", &request.key),
+                ("revision", &request.revision),
+                ("compacted", &request.compacted),
+                ("offset", &request.offset),
+                ("token", &request.token),
+                ("holder", &request.holder),
+                ("results", &request.results),
+            ];
+            for (key, pointer) in pointers {
+                self.check_pointer(&[&path[..], &[key]].concat(), pointer.as_deref());
+            }
+        }
+    }
+
+    /// Checks that a pointer has the form of RFC 6901, or begins with a filter or a placeholder.
+    fn check_pointer(&mut self, path: &[&str], pointer: Option<&str>) {
+        let Some(text) = pointer else { return };
+        if !text.is_empty() && !text.starts_with(['/', ':', '{']) {
+            self.add(path, format!("`{text}` is not a JSON pointer; write `/{text}`"));
+        }
+    }
+
+    fn check_placeholders(&mut self, names: &NameChecker<'_>) {
+        let mut json = to_json(self.description);
+        keys::visit(&mut json, &mut |path, scope, text| {
+            for message in names.unknown_in(text, scope) {
+                self.add(path, message);
+            }
+        });
+    }
+
+    fn check_shell_operators(&mut self) {
+        let mut json = to_json(self.description);
+        keys::visit(&mut json, &mut |path, scope, text| {
+            if keys::is_command_line(path, scope)
+                && let Some(found) = operators::problem(text)
+            {
+                self.problems.push(Problem { help: found.help, ..problem(path, found.message) });
+            }
+        });
+    }
+}
+
+/// Returns those of the top-level `keys` that a description sets.
+fn given_keys(description: &Description, keys: &[&'static str]) -> Vec<&'static str> {
+    let mut json = to_json(description);
+    // `links` is serialized even if it has its default.
+    if description.launch.links == Links::default() {
+        json["links"].take();
+    }
+    keys.iter().copied().filter(|key| !json[*key].is_null()).collect()
+}
+
+/// Returns the requests that are validated, each with the keys at which its problems are reported.
+fn requests(description: &Description) -> Vec<(Vec<&str>, &Request)> {
+    let Description { launch, status, admin, client, .. } = description;
+    let mut requests = Vec::new();
+
+    let single = [
+        ("ready", &status.ready),
+        ("status", &status.request),
+        ("promote", &admin.promote),
+        ("add", &admin.add),
+        ("promote-learner", &admin.promote_learner),
+        ("remove", &admin.remove),
+        ("members", &status.members),
+        ("owner", &status.owner),
+        ("login", &client.login),
+    ];
+    for (key, request) in single {
+        requests.extend(request.iter().map(|request| (vec![key], request)));
+    }
+    for kind in &launch.kinds {
+        requests
+            .extend(kind.ready.iter().chain(&kind.status).map(|request| (vec!["kinds"], request)));
+    }
+
+    requests.extend(launch.after.iter().map(|step| (vec!["after"], step)));
+    requests.extend(launch.after_each.iter().map(|step| (vec!["after-each"], step)));
+    for (name, task) in &admin.tasks {
+        let name = name.as_str();
+        requests.extend(task.steps.iter().map(|step| (vec!["tasks", name, "steps"], step)));
+        requests.push((vec!["tasks", name, "observe"], &task.observe));
+    }
+
+    requests.extend(client.http.iter().map(|(kind, request)| (vec!["http", kind.name()], request)));
+    requests
+}

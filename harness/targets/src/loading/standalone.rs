@@ -1,0 +1,49 @@
+//! Reads and validates a description in a file of its own, without a suite.
+
+use std::path::Path;
+
+use super::like::Source;
+use super::problems::problems;
+use super::spec::{DEFAULT_NODES, TargetSpec};
+use crate::KnownTargets;
+use crate::description::Description;
+use splitbrain_config::{Document, DocumentError};
+
+/// Returns the text of `file` if it holds a description: it has a key that starts or reaches nodes,
+/// and none of a suite.
+pub fn text_of(file: &Path) -> Option<String> {
+    // A pipe can be read only once, and the reader of suites reports a file that is too large.
+    let metadata = std::fs::metadata(file).ok()?;
+    if !metadata.is_file() || metadata.len() > splitbrain_config::FILE_MAX as u64 {
+        return None;
+    }
+
+    let text = std::fs::read_to_string(file).ok()?;
+    let document = Document::parse("", &text).ok()?;
+    let has_any = |keys: &[&str]| keys.iter().any(|key| document.root.get(key).is_some());
+    let is_description = has_any(&["like", "run", "compose", "addresses", "http", "driver"])
+        && !has_any(&["suite", "tests", "target"]);
+    is_description.then_some(text)
+}
+
+/// Returns the target that `text` describes, with its default size.
+///
+/// # Errors
+///
+/// Every problem of the description, at its line in `file`.
+pub fn parse(file: &Path, text: &str, kinds: &KnownTargets) -> Result<TargetSpec, DocumentError> {
+    let (own, mut document) =
+        splitbrain_config::parse::<Description>(&file.display().to_string(), text)?;
+    let source = Source { document: &document, at: splitbrain_config::Path::root(), own: &own };
+    let whole = source.resolve(kinds, &[])?;
+
+    let nodes = whole.size().unwrap_or(DEFAULT_NODES);
+    let spec = TargetSpec { nodes, ..TargetSpec::named("") }.with_description(whole, kinds);
+    let kind = spec.kind_in(kinds).expect("the target has its own description");
+    let switches = kind.general.switches.as_deref().unwrap_or_default();
+
+    for problem in problems(&spec.with_defaults(kinds), kind, switches) {
+        document.report(problem);
+    }
+    document.finish(Some(spec))
+}

@@ -1,0 +1,137 @@
+//! Finds the programs of one target, and says how to install those that are missing.
+
+use std::collections::BTreeMap;
+use std::path::PathBuf;
+
+use splitbrain_record::Diagnostic;
+
+use super::description::{Description, keys, to_json};
+use super::installed::{self, Installation, Package};
+use super::loading::spec::TargetSpec;
+use super::program::{find_program_in, output};
+use super::template;
+use crate::embedded;
+use splitbrain_config::from_json;
+
+/// The placeholder for the directory of a target's installation.
+const INSTALLED: &str = "installed";
+
+/// The place of a target's programs: its installation if it has one, and then `PATH`.
+pub(super) struct Programs {
+    installation: Option<Installation>,
+    /// The variables that make a process find the installed programs and libraries.
+    environment: BTreeMap<String, String>,
+    remedy: Remedy,
+}
+
+/// What the user can do about a missing program.
+enum Remedy {
+    /// Run `splitbrain install` with this argument.
+    Install(Package),
+    /// Follow the description's `install`.
+    Instructions(String),
+    Unknown,
+}
+
+impl Programs {
+    /// Looks for the installation of a target's `package`.
+    ///
+    /// # Errors
+    ///
+    /// If it is not installed, and programs on `PATH` cannot replace it: the target asks for a version, or
+    /// uses `{installed}`.
+    pub(super) fn locate(
+        spec: &TargetSpec,
+        description: &Description,
+    ) -> Result<Programs, Diagnostic> {
+        let package = spec.package(description);
+        let installation = package.as_ref().and_then(Package::find);
+        let needs_installation = package.as_ref().is_some_and(|package| package.version.is_some())
+            || description.mentions(|name| name == INSTALLED);
+
+        let remedy = match (package, &description.general.install) {
+            (Some(package), _) => Remedy::Install(install_argument(spec, package)),
+            (None, Some(instructions)) => Remedy::Instructions(instructions.clone()),
+            (None, None) => Remedy::Unknown,
+        };
+        if needs_installation && installation.is_none() {
+            return Err(match &remedy {
+                Remedy::Install(package) => not_installed(package),
+                _ => Diagnostic::new(
+                    format!(
+                        "the target `{}` uses {{{INSTALLED}}}, but has no `package`",
+                        spec.kind
+                    ),
+                    "set `package`, or write the path of your own files",
+                ),
+            });
+        }
+
+        let environment = installation.as_ref().map(Installation::environment).unwrap_or_default();
+        Ok(Programs { installation, environment, remedy })
+    }
+
+    /// Returns the variables with which the target's processes find the installed programs.
+    pub(super) fn environment(&self) -> &BTreeMap<String, String> {
+        &self.environment
+    }
+
+    /// Replaces `{installed}` in a description by the directory of the installation.
+    pub(super) fn expand(&self, description: Description) -> Result<Description, String> {
+        let Some(installation) = &self.installation else { return Ok(description) };
+        let placeholder = format!("{{{INSTALLED}}}");
+        let directory = template::of_path(&installation.directory);
+
+        let mut json = to_json(&description);
+        keys::visit(&mut json, &mut |_, _, text| *text = text.replace(&placeholder, &directory));
+        from_json(&json)
+    }
+
+    /// Finds a program by its path or its name.
+    pub(super) fn find(&self, word: &str) -> Result<PathBuf, Diagnostic> {
+        find_program_in(word, &self.environment).map_err(|error| {
+            match installed::shipped_driver(word) {
+                Some(store) => Diagnostic::new(
+                    format!("the driver {word} is not installed"),
+                    format!("run `splitbrain install {store} --driver-only`"),
+                ),
+                None => self.with_remedy(error),
+            }
+        })
+    }
+
+    /// Runs a command before the cluster exists, and returns its standard output.
+    pub(super) fn output(&self, words: &[String]) -> Result<String, String> {
+        output(words, &self.environment)
+    }
+
+    /// Adds the way to install the store to an error that a missing program can explain.
+    pub(super) fn with_remedy(&self, error: Diagnostic) -> Diagnostic {
+        match &self.remedy {
+            Remedy::Install(package) if self.installation.is_none() => {
+                let Diagnostic { message, help } = not_installed(package);
+                // Of a stack trace, only the last line says what is missing.
+                let cause = error.message.lines().next_back().unwrap_or_default();
+                Diagnostic::new(format!("{message}: {cause}"), help)
+            }
+            Remedy::Instructions(instructions) => Diagnostic::new(error.message, instructions),
+            Remedy::Install(_) | Remedy::Unknown => error,
+        }
+    }
+}
+
+/// Returns the error for a package that is missing.
+pub fn not_installed(package: &Package) -> Diagnostic {
+    Diagnostic::new(
+        format!("{package} is not installed"),
+        format!("run `splitbrain install {package}`"),
+    )
+}
+
+/// Prefers the name of the target's own suite, which can need another driver than the package's suite.
+fn install_argument(spec: &TargetSpec, package: Package) -> Package {
+    if embedded::suites_beside(&spec.kind).is_empty() {
+        return package;
+    }
+    Package { name: spec.kind.clone(), ..package }
+}

@@ -1,0 +1,687 @@
+//! A store that is ready to be tested: its command lines, probes and clients.
+//!
+//! The built-in store gets no special treatment. [`names`](super::names) expands the templates,
+//! [`direct`](super::direct) sends requests to nodes, and [`status_probe`](super::status_probe) reads
+//! their status.
+
+use std::collections::BTreeMap;
+use std::io;
+use std::net::SocketAddr;
+use std::ops::RangeInclusive;
+use std::os::unix::fs::PermissionsExt as _;
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::Duration;
+
+use anyhow::Context as _;
+use serde_json::Value as Json;
+use splitbrain_history::operation::{Capability, NodeId};
+use splitbrain_record::{Diagnostic, Invariant, Leaders};
+use tempfile::TempDir;
+
+use super::client::driver::{DriverClient, DriverNode};
+use super::client::http::{self, HttpClient};
+use super::client::prefix::{KeyPrefix, PrefixedClient};
+use super::description::node_kinds::{self, NodeKind};
+use super::description::request::{Request, Response, ResponseCheck};
+use super::description::{Description, Launch, Status, VARS_FILE, keys, to_json};
+use super::loading::catalog;
+use super::loading::spec::TargetSpec;
+use super::names::Names;
+use super::programs::Programs;
+use super::template::{self, shell};
+use super::{Client, MemberChange, Members, RequestError, Routes, Sidecar, Topology};
+use splitbrain_results::nofollow::Dir;
+use splitbrain_results::secret;
+
+/// A description with its settings applied and its programs found.
+pub struct Target {
+    spec: TargetSpec,
+    settings: Arc<BTreeMap<String, String>>,
+    description: Arc<Description>,
+    pub(super) programs: Programs,
+    program: PathBuf,
+    version: String,
+    progress: bool,
+    invariants: Vec<Invariant>,
+    /// See [`Topology::offset`].
+    offset: u16,
+    /// The services that are targets, by name. Their processes are numbered after ours.
+    services: BTreeMap<String, Arc<Target>>,
+    /// The HTTP client for the harness's own requests, which go directly to the nodes.
+    pub(super) direct_client: reqwest::Client,
+}
+
+impl Target {
+    /// Makes a description ready for use: applies the settings of `spec`, finds the programs, and runs the
+    /// description's commands `version` and `check`. Its processes are numbered from `offset + 1`.
+    pub(super) fn open(
+        spec: &TargetSpec,
+        description: &Description,
+        offset: u16,
+    ) -> Result<Target, Diagnostic> {
+        let settings = spec.all_settings();
+        let patched = description.with(&settings).map_err(unusable)?;
+        let programs = Programs::locate(spec, &patched)?;
+        let located = programs.expand(patched).map_err(unusable)?;
+        let description = located.with_constants(&settings).map_err(unusable)?;
+
+        // The driver comes last, because the command that installs a missing store also builds it.
+        let program = find_node_programs(spec, &description, &programs)?;
+        let version = if SKIPS_VERSION.load(Ordering::Relaxed) {
+            String::new()
+        } else {
+            read_version(spec, &description, &programs)?
+        };
+        if let Some(line) = &description.client.driver {
+            find_first_word(line, spec, &programs)?;
+        }
+
+        // `check` may print what the store promises with these settings. `{"progress": true}` adds the
+        // promise to keep serving without an operator, and `{"invariants": false}` withdraws those about
+        // its status, such as one leader per epoch.
+        let promises = run_check(spec, &description, &programs)?;
+        let has_many_leaders = description.general.leaders == Leaders::Many;
+        let declares_progress = description.admin.progress.unwrap_or(has_many_leaders);
+        let progress = declares_progress || promises.find("/progress") == Json::Bool(true);
+        let invariants = match promises.find("/invariants") {
+            Json::Bool(false) => Vec::new(),
+            _ => description.checked_invariants(),
+        };
+
+        let direct_client = http::client(Duration::from_secs(1), &description)
+            .map_err(|error| unusable(format!("{error:#}")))?;
+        let mut target = Target {
+            offset,
+            services: BTreeMap::new(),
+            spec: spec.clone(),
+            settings: Arc::new(settings),
+            description: Arc::new(description),
+            programs,
+            program,
+            version,
+            progress,
+            invariants,
+            direct_client,
+        };
+        target.open_services()?;
+        Ok(target)
+    }
+
+    fn open_services(&mut self) -> Result<(), Diagnostic> {
+        let kinds = catalog::embedded_targets();
+        for (name, spec) in
+            self.description.service_targets(&self.settings, kinds).map_err(unusable)?
+        {
+            let service = catalog::open_after(&spec, self.processes())?;
+            self.services.insert(name, service);
+        }
+        Ok(())
+    }
+
+    /// Returns the services that are targets, by name.
+    pub fn services(&self) -> &BTreeMap<String, Arc<Target>> {
+        &self.services
+    }
+
+    /// Returns the processes with these numbers in the cluster's own numbering.
+    fn numbered(&self, numbers: RangeInclusive<u16>) -> impl Iterator<Item = NodeId> + use<> {
+        let offset = self.offset;
+        numbers.map(move |number| NodeId(offset + number))
+    }
+
+    /// Returns the initial members.
+    pub fn initial_nodes(&self) -> impl Iterator<Item = NodeId> + use<> {
+        self.numbered(1..=self.nodes())
+    }
+
+    /// Returns the nodes that can join later.
+    pub fn spare_nodes(&self) -> impl Iterator<Item = NodeId> + use<> {
+        self.numbered(self.nodes() + 1..=self.nodes() + self.spares())
+    }
+
+    /// Returns whether a process is a member or a spare, and not a sidecar or a service.
+    pub fn is_node(&self, process: NodeId) -> bool {
+        self.initial_nodes().chain(self.spare_nodes()).any(|node| node == process)
+    }
+
+    /// Returns all processes, except those of the [`Target::services`].
+    pub fn own_processes(&self) -> impl Iterator<Item = NodeId> + use<> {
+        self.numbered(1..=self.nodes() + self.spares() + self.sidecars().len() as u16)
+    }
+
+    /// Returns the number of processes that other clusters in the same run have before this one.
+    pub fn offset(&self) -> u16 {
+        self.offset
+    }
+
+    /// Returns the processes that each name stands for, except those of the [`Target::services`].
+    pub fn named_processes(&self) -> BTreeMap<String, Vec<NodeId>> {
+        let mut named = self.description.named_processes(&self.spec);
+        named.values_mut().flatten().for_each(|process| process.0 += self.offset);
+        named
+    }
+
+    /// Returns the name in reports of each process that is not one of this target's nodes.
+    pub fn process_names(&self) -> BTreeMap<NodeId, String> {
+        let sidecars = self.sidecars().into_iter().map(|(id, sidecar)| (id, sidecar.to_string()));
+        let mut names = BTreeMap::from_iter(sidecars);
+
+        for (name, service) in &self.services {
+            let mut within = service.process_names();
+            for (own, id) in NodeId::first(u16::MAX).zip(service.own_processes()) {
+                names.insert(
+                    id,
+                    match within.remove(&id) {
+                        Some(sidecar) => format!("{name}.{sidecar}"),
+                        None if service.nodes() + service.spares() == 1 => name.clone(),
+                        None => format!("{name}.{own}"),
+                    },
+                );
+            }
+        }
+        names
+    }
+
+    fn names<'a>(&'a self, topology: &'a Topology, node: NodeId) -> Names<'a> {
+        Names { topology, node, spec: &self.spec, member: None, routes: None }
+    }
+
+    /// Returns the name used in suites and reports.
+    pub fn name(&self) -> &str {
+        &self.spec.kind
+    }
+
+    /// Returns the specification from which the target was opened.
+    pub fn spec(&self) -> &TargetSpec {
+        &self.spec
+    }
+
+    /// Returns the number of initial members.
+    pub fn nodes(&self) -> u16 {
+        self.spec.nodes
+    }
+
+    /// Returns the initial members with their kinds; none if the description has no `kinds`.
+    pub fn kinds(&self) -> impl Iterator<Item = (NodeId, &NodeKind)> {
+        let kinds = node_kinds::assign(&self.description.launch.kinds, self.spec.nodes);
+        self.initial_nodes().zip(kinds.map(|(_, kind)| kind))
+    }
+
+    fn kind(&self, node: NodeId) -> Option<&NodeKind> {
+        self.kinds().find(|(member, _)| *member == node).map(|(_, kind)| kind)
+    }
+
+    /// Returns the initial members to which clients send operations. There is at least one.
+    pub fn client_nodes(&self) -> Vec<NodeId> {
+        let has_clients = |node: &NodeId| self.kind(*node).is_none_or(|kind| kind.clients);
+        self.initial_nodes().filter(has_clients).collect()
+    }
+
+    /// Returns whether a node holds replicas, unlike a router or a controller.
+    pub fn holds_data(&self, node: NodeId) -> bool {
+        self.kind(node).is_none_or(|kind| kind.data)
+    }
+
+    /// Returns a node's `ready` request, or else its `status`.
+    pub(super) fn ready_request(&self, node: NodeId) -> Option<&Request> {
+        let own = self.kind(node).and_then(|kind| kind.ready.as_ref().or(kind.status.as_ref()));
+        own.or(self.description.status.ready.as_ref()).or(self.description.status.request.as_ref())
+    }
+
+    /// Returns a node's `status` request. That of the description is meant for nodes with data.
+    pub(super) fn status_request(&self, node: NodeId) -> Option<&Request> {
+        let own = self.kind(node).and_then(|kind| kind.status.as_ref());
+        if self.holds_data(node) { own.or(self.description.status.request.as_ref()) } else { own }
+    }
+
+    /// Returns the number of nodes that can join later. They are numbered after the initial members.
+    pub fn spares(&self) -> u16 {
+        self.spec.spares()
+    }
+
+    /// Returns the number of all processes: members, spares, services and sidecars.
+    pub fn processes(&self) -> u16 {
+        let of_services: u16 = self.services.values().map(|service| service.processes()).sum();
+        self.own_processes().count() as u16 + of_services
+    }
+
+    /// Returns the sidecars, and the services that are single processes. They are numbered after the members and spares.
+    pub fn sidecars(&self) -> BTreeMap<NodeId, Sidecar> {
+        let in_run = |process: NodeId| NodeId(self.offset + process.0);
+        let sidecars = self.description.numbered_sidecars(self.nodes() + self.spares());
+        let shifted = sidecars.into_iter().map(|(id, Sidecar { name, parent })| {
+            (in_run(id), Sidecar { name, parent: parent.map(in_run) })
+        });
+        shifted.collect()
+    }
+
+    /// Returns the settings that have a value, for the report.
+    pub fn settings(&self) -> BTreeMap<String, String> {
+        let settings = self.spec.all_settings().into_iter();
+        settings.filter(|(_, value)| !value.is_empty()).collect()
+    }
+
+    /// Returns the path of the node program; empty for an external cluster.
+    pub fn program(&self) -> &Path {
+        &self.program
+    }
+
+    /// Returns the version that the program reports.
+    pub fn version(&self) -> &str {
+        &self.version
+    }
+
+    /// Returns the description, with the settings applied.
+    pub fn description(&self) -> &Description {
+        &self.description
+    }
+
+    /// Returns whether a client can read a node's local state.
+    pub fn reads_locally(&self) -> bool {
+        self.description.capabilities().contains(&Capability::LocalRead)
+    }
+
+    /// Returns whether the store promises to serve, without an operator, while a majority is up and
+    /// connected, or with many leaders at every running node.
+    pub fn promises_progress(&self) -> bool {
+        self.progress
+    }
+
+    /// Returns the invariants that the store's status must satisfy.
+    pub fn invariants(&self) -> Vec<Invariant> {
+        self.invariants.clone()
+    }
+
+    /// Returns the command line that starts a node, sidecar or service.
+    pub fn command(
+        &self,
+        node: NodeId,
+        topology: &Topology,
+        is_first_start: bool,
+    ) -> anyhow::Result<Vec<String>> {
+        let names = self.names(topology, topology.parent(node));
+        let mut words = Vec::new();
+        if let Some(line) = self.command_template(node, topology) {
+            words.extend(names.words(line).map_err(anyhow::Error::msg)?);
+        }
+        if is_first_start
+            && node == topology.first()
+            && let Some(arguments) = &self.description.launch.first
+        {
+            words.extend(names.words(arguments).map_err(anyhow::Error::msg)?);
+        }
+
+        let program = words.first_mut().context("there is no command that starts a node")?;
+        *program = self.programs.find(program)?.display().to_string();
+        Ok(words)
+    }
+
+    /// Returns the unexpanded command line of a service, a sidecar, a spare or an initial member.
+    fn command_template(&self, process: NodeId, topology: &Topology) -> Option<&String> {
+        let Launch { run, spare, services, sidecars, .. } = &self.description.launch;
+        match topology.sidecars.get(&process) {
+            Some(Sidecar { name, parent: None }) => Some(&services[name].run),
+            Some(Sidecar { name, .. }) => Some(&sidecars[name]),
+            None if topology.own_name(process).0 > self.spec.nodes => spare.as_ref(),
+            None if topology.has_rejoined(process) => spare.as_ref(),
+            None => self.kind(process).and_then(|kind| kind.run.as_ref()).or(run.as_ref()),
+        }
+    }
+
+    /// Returns the environment variables of a node, sidecar or service.
+    pub fn environment(&self, node: NodeId, topology: &Topology) -> BTreeMap<String, String> {
+        let names = self.names(topology, topology.parent(node));
+        let env = self.description.launch.env.iter();
+        let own = env.map(|(name, text)| (name.clone(), names.expand(text).join(",")));
+        self.command_environment(topology).into_iter().chain(own).collect()
+    }
+
+    /// Returns the environment variables of the description's commands and of the driver.
+    pub fn command_environment(&self, topology: &Topology) -> BTreeMap<String, String> {
+        self.programs.environment().clone().into_iter().chain(topology.environment()).collect()
+    }
+
+    /// Expands the value of an environment variable for the user's commands, which connect through `routes`. A
+    /// word with a list is repeated with commas.
+    pub fn variable(&self, text: &str, topology: &Topology, routes: &Routes) -> String {
+        Names { routes: Some(routes), ..self.names(topology, NodeId(1)) }.variable(text)
+    }
+
+    /// Like [`Target::variable`], for a command line.
+    pub fn command_line(
+        &self,
+        line: &str,
+        topology: &Topology,
+        routes: &Routes,
+    ) -> anyhow::Result<Vec<String>> {
+        let names = Names { routes: Some(routes), ..self.names(topology, NodeId(1)) };
+        names.words(line).map_err(anyhow::Error::msg)
+    }
+
+    /// Expands a command line template for a node.
+    pub fn argv(
+        &self,
+        line: &str,
+        node: NodeId,
+        topology: &Topology,
+    ) -> anyhow::Result<Vec<String>> {
+        let names = self.names(topology, node);
+        names.words(line).map_err(anyhow::Error::msg)
+    }
+
+    /// Returns the files to write into a node's directory before its first start, by name.
+    ///
+    /// # Errors
+    ///
+    /// If a value cannot be inserted into a script safely.
+    pub fn files(
+        &self,
+        node: NodeId,
+        topology: &Topology,
+    ) -> anyhow::Result<BTreeMap<String, String>> {
+        let names = self.names(topology, node);
+        let Launch { files, vars, .. } = &self.description.launch;
+
+        // Any string of the description may pass a file to a shell, which makes that file a script.
+        let mut callers = Vec::new();
+        keys::visit(&mut to_json(&self.description), &mut |_, _, text| callers.push(text.clone()));
+
+        let mut expanded = BTreeMap::new();
+        for (name, text) in files {
+            let is_script = shell::is_script_file(name, text, callers.iter().map(String::as_str));
+            let contents =
+                names.file(text, is_script).map_err(|why| anyhow::anyhow!("{name}: {why}"))?;
+            expanded.insert(name.clone(), contents);
+        }
+        if !vars.is_empty() {
+            let assignments = names.assignments(vars).map_err(anyhow::Error::msg)?;
+            expanded.insert(VARS_FILE.to_string(), assignments);
+        }
+        Ok(expanded)
+    }
+
+    /// Returns the arguments that enable the store's own disk fault layer, which is controlled through
+    /// files in `folder`; `None` if the store has no such layer.
+    pub fn disk_layer(&self, folder: &Path) -> Option<Vec<String>> {
+        let folder = folder.display().to_string();
+        let disk = self.description.launch.disk.as_ref()?;
+        Some(disk.split_whitespace().map(|word| word.replace("{folder}", &folder)).collect())
+    }
+
+    /// Probes whether a process is ready. The error quotes its answer.
+    pub async fn ready(
+        &self,
+        topology: &Topology,
+        node: NodeId,
+        limit: Duration,
+    ) -> Result<(), String> {
+        let services = &self.description.launch.services;
+        let request = match topology.sidecars.get(&node) {
+            // A sidecar need not listen anywhere.
+            Some(Sidecar { parent: Some(_), .. }) => return Ok(()),
+            Some(Sidecar { name, .. }) => match services.get(name) {
+                Some(service) => service.ready.as_ref(),
+                // A container, which has no address on this machine.
+                None => return Ok(()),
+            },
+            None => self.ready_request(node),
+        };
+
+        let request = request.cloned().unwrap_or_default();
+        let answer = self.ask(&request, topology, node, None, limit).await;
+        answer.map(drop).map_err(|why| format!("`{}`: {}", request.title(), String::from(why)))
+    }
+
+    /// Asks a node directly to become the leader. The error quotes its answer.
+    pub async fn promote(
+        &self,
+        topology: &Topology,
+        node: NodeId,
+        limit: Duration,
+    ) -> Result<(), String> {
+        let request =
+            self.description.admin.promote.as_ref().ok_or("the target has no `promote`")?;
+        self.ask(request, topology, node, None, limit).await.map(drop).map_err(String::from)
+    }
+
+    /// Asks the node `via` directly to change the membership. The error quotes its answer.
+    pub async fn change_members(
+        &self,
+        topology: &Topology,
+        via: NodeId,
+        change: MemberChange,
+        limit: Duration,
+    ) -> Result<(), String> {
+        let (_, request) = change.request(&self.description);
+        let Some(request) = request else {
+            return match change {
+                // The store promotes its learners by itself.
+                MemberChange::Promote(_) => Ok(()),
+                _ => Err("the target cannot change its members".to_string()),
+            };
+        };
+
+        let answer = self.ask(request, topology, via, Some(change.member()), limit).await;
+        answer.map(drop).map_err(String::from)
+    }
+
+    /// Asks a node directly for the members of the cluster. The error quotes its answer.
+    pub async fn members(
+        &self,
+        topology: &Topology,
+        node: NodeId,
+        limit: Duration,
+    ) -> Result<Members, String> {
+        let Status { members, request: status, .. } = &self.description.status;
+        let request = members.as_ref().or(status.as_ref()).ok_or("the target has no `members`")?;
+        let answer = self.ask(request, topology, node, None, limit).await?;
+        Members::parse(&answer, &self.description, topology)
+    }
+
+    /// Tries one step of `after`, `after-each` or a task for a node. Returns its output, or the part
+    /// that its `value` points to. `ok` applies to an HTTP step that has no check of its own.
+    pub async fn try_step(
+        &self,
+        topology: &Topology,
+        step: &Request,
+        ok: &ResponseCheck,
+        node: NodeId,
+        limit: Duration,
+    ) -> Result<String, RequestError> {
+        let answer = self.ask(step, topology, node, None, limit).await?;
+
+        // A full URL names another server, whose answers have another form.
+        let is_for_the_store = step.line().is_some_and(|(_, path)| !path.starts_with("http"));
+        if is_for_the_store && !step.ok.is_given() && !ok.accepts(&answer) {
+            let why =
+                format!("status {}, but `ok` does not match: {}", answer.status, answer.excerpt());
+            return Err(RequestError::Transient(why));
+        }
+
+        Ok(match &step.value {
+            Some(pointer) => template::plain(&answer.find(pointer)),
+            None => answer.text,
+        })
+    }
+
+    /// Creates a client that sends requests to `address`, with the timeout `limit`. If the target
+    /// redirects, `routes` has the address at which this client reaches each node.
+    pub fn client(
+        &self,
+        topology: &Arc<Topology>,
+        address: SocketAddr,
+        routes: &BTreeMap<NodeId, SocketAddr>,
+        limit: Duration,
+    ) -> Box<dyn Client> {
+        let client = self.plain_client(topology, address, routes, limit);
+        match self.key_prefix(topology) {
+            Some(prefix) => Box::new(PrefixedClient { prefix, client }),
+            None => client,
+        }
+    }
+
+    /// Returns the prefix that the keys of a run have in the store, if any.
+    pub fn key_prefix(&self, topology: &Topology) -> Option<KeyPrefix> {
+        let is_wanted =
+            self.description.client.key_prefix.unwrap_or(!self.description.has_own_processes());
+        is_wanted.then(|| KeyPrefix::for_cluster(&topology.token))
+    }
+
+    /// Creates a client that sends requests to `address`, through the driver if there is one and else over
+    /// HTTP. Unlike [`Target::client`], it adds no prefix to keys. `routes` has the address at which it
+    /// reaches each node, for following redirects.
+    fn plain_client(
+        &self,
+        topology: &Arc<Topology>,
+        address: SocketAddr,
+        routes: &BTreeMap<NodeId, SocketAddr>,
+        limit: Duration,
+    ) -> Box<dyn Client> {
+        if let Some(driver) = topology.driver.clone() {
+            // A driver follows redirects itself if it gets the table of nodes, so only `redirect` allows
+            // that.
+            let redirect = self.description.client.redirect.as_ref();
+            let nodes = redirect.map(|_| DriverNode::table(topology, routes));
+            return Box::new(DriverClient::new(driver, address, nodes, limit));
+        }
+
+        Box::new(HttpClient {
+            description: self.description.clone(),
+            topology: topology.clone(),
+            settings: self.settings.clone(),
+            client: http::client(limit, &self.description)
+                .expect("the same configuration worked when the target was opened"),
+            address,
+            routes: routes.clone(),
+            redirected_to: None,
+            limit,
+            seen: None,
+            login: None,
+            last: Response::default(),
+        })
+    }
+}
+
+/// Returns the error for a description that cannot be used.
+fn unusable(message: String) -> Diagnostic {
+    let help = "see the target keys in docs/reference/targets.md";
+    Diagnostic::new(secret::masked(&message), help)
+}
+
+/// Checks that the programs of all nodes exist, and returns the first node's.
+fn find_node_programs(
+    spec: &TargetSpec,
+    description: &Description,
+    programs: &Programs,
+) -> Result<PathBuf, Diagnostic> {
+    let found = description.node_commands().map(|line| find_first_word(line, spec, programs));
+    let found = found.collect::<Result<Vec<_>, _>>()?;
+
+    // An external cluster has no program.
+    Ok(found.into_iter().next().unwrap_or_default())
+}
+
+/// Finds the program of a command line.
+fn find_first_word(
+    line: &str,
+    spec: &TargetSpec,
+    programs: &Programs,
+) -> Result<PathBuf, Diagnostic> {
+    let words = expand_early(line, spec).map_err(unusable)?;
+    programs.find(&words[0])
+}
+
+/// Runs `version` and returns the version number; it is empty if there is no such command.
+fn read_version(
+    spec: &TargetSpec,
+    description: &Description,
+    programs: &Programs,
+) -> Result<String, Diagnostic> {
+    let Some(line) = &description.general.version else { return Ok(String::new()) };
+    let printed = run_early(line, spec, description, programs)
+        .map_err(|why| programs.with_remedy(unusable(why)))?;
+    Ok(version_in(&printed))
+}
+
+/// Runs `check` and returns its output; it is empty if there is no such command.
+fn run_check(
+    spec: &TargetSpec,
+    description: &Description,
+    programs: &Programs,
+) -> Result<Response, Diagnostic> {
+    let Some(line) = &description.general.check else { return Ok(Response::default()) };
+    match run_early(line, spec, description, programs) {
+        Ok(printed) => Ok(Response::new(0, printed)),
+        Err(why) => {
+            Err(unusable(format!("the target `{}` refuses these settings: {why}", spec.kind)))
+        }
+    }
+}
+
+/// Extracts the version number from the output of the `version` command.
+fn version_in(text: &str) -> String {
+    let line = text.lines().next().unwrap_or_default();
+    let is_version =
+        |word: &&str| word.trim_start_matches('v').starts_with(|c: char| c.is_ascii_digit());
+    line.split([' ', '\t', '=']).find(is_version).unwrap_or(line).to_string()
+}
+
+/// Runs the `check` command of a description, if it has one. If a setting comes from the environment, or
+/// the store is not installed, the check is left until the target is opened.
+pub fn check(spec: &TargetSpec, description: &Description) -> Result<(), String> {
+    let Some(line) = &description.general.check else { return Ok(()) };
+    let is_known = spec.all_settings().values().all(|value| template::names(value).is_empty());
+    match Programs::locate(spec, description) {
+        Ok(programs) if is_known => run_early(line, spec, description, &programs).map(drop),
+        _ => Ok(()),
+    }
+}
+
+/// Runs `version` or `check`, before any node exists, and returns its output. Here `{folder}` is a
+/// temporary directory with those `files` that have no placeholders.
+fn run_early(
+    line: &str,
+    spec: &TargetSpec,
+    description: &Description,
+    programs: &Programs,
+) -> Result<String, String> {
+    if !template::names(line).contains(&"folder") {
+        return programs.output(&expand_early(line, spec)?);
+    }
+
+    let directory = write_constant_files(description)
+        .map_err(|error| format!("cannot write temporary files: {error}"))?;
+    let line = line.replace("{folder}", &template::of_path(directory.path()));
+    programs.output(&expand_early(&line, spec)?)
+}
+
+/// Expands a command line before any node exists, when only settings have values.
+fn expand_early(line: &str, spec: &TargetSpec) -> Result<Vec<String>, String> {
+    let topology = Topology::default();
+    let names = Names { topology: &topology, node: NodeId(1), spec, member: None, routes: None };
+    names.words(line)
+}
+
+/// Creates a private temporary directory with those `files` that have no placeholders.
+fn write_constant_files(description: &Description) -> io::Result<TempDir> {
+    let private = std::fs::Permissions::from_mode(0o700);
+    let directory = tempfile::Builder::new().permissions(private).tempdir()?;
+
+    let opened = Dir::trusted(directory.path())?;
+    for (name, text) in &description.launch.files {
+        if template::names(text).is_empty() {
+            opened.write(name, template::text(text, &|_| None).as_bytes())?;
+        }
+    }
+    Ok(directory)
+}
+
+static SKIPS_VERSION: AtomicBool = AtomicBool::new(false);
+
+/// Stops this process from asking stores for their version. A process that tests one crash image doesn't need it,
+/// and asking can take longer than the recovery.
+pub fn skip_version_queries() {
+    SKIPS_VERSION.store(true, Ordering::Relaxed);
+}

@@ -1,0 +1,552 @@
+//! [`Host`] for the containers of a Compose project: the engine starts them, and their agents do the rest.
+
+use std::collections::BTreeMap;
+use std::os::unix::fs::PermissionsExt as _;
+use std::path::{Path, PathBuf};
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, OnceLock};
+use std::time::{Duration, Instant};
+
+use anyhow::{Context as _, anyhow, bail, ensure};
+use async_trait::async_trait;
+use futures_util::future::join_all;
+use nix::sys::signal::Signal as UnixSignal;
+use parking_lot::Mutex;
+use splitbrain_history::operation::NodeId;
+use splitbrain_record::{Event, ProcessChange, TargetFailure};
+use tempfile::TempDir;
+use tokio::sync::{OnceCell, watch};
+use tokio::task::spawn_blocking;
+use tokio::time::timeout;
+
+use super::assertions::{self, Copier};
+use super::engine::Cleanup;
+use super::links::Agents;
+use super::message::{ComposeCall, NodeProcesses, ProcessCall};
+use super::startup::{ProjectPlan, StartedProject, compose_arguments};
+use crate::events::EventLog;
+use crate::host::files::NodeFiles;
+use crate::host::local::files::LocalFiles;
+use crate::host::{Containers, ExitStatus, Host, ProcessInfo, Program, Replacement, Signal};
+use crate::network::Links;
+use crate::process::command::Commands;
+use crate::process::command_host::Invocation;
+use crate::process::handle::{Exit, Purpose, exit_cause};
+use crate::process::stopping::StopRequest;
+use splitbrain_results::{directory, secret};
+use splitbrain_targets::{Launcher as _, Target, Topology};
+
+/// How long `docker compose up` may take. It may pull or build images.
+const UP_TIMEOUT: Duration = Duration::from_secs(1800);
+
+/// How long the engine may take to start a container, or to report its end.
+const ENGINE_TIMEOUT: Duration = Duration::from_secs(60);
+
+/// How long the kernel may take to confirm a signal that a process cannot handle.
+const SIGNAL_TIMEOUT: Duration = Duration::from_secs(10);
+
+/// The variable by which the processes of a command's execution are found in a container.
+const EXECUTION: &str = "SPLITBRAIN_EXECUTION";
+
+/// Longer than any run.
+const FOREVER: Duration = Duration::from_secs(365 * 86_400);
+
+const KILLED: ExitStatus = ExitStatus::Signal(UnixSignal::SIGKILL as i32);
+
+/// Appends the output of the container `$1` since the time `$2` to the logs in `$3`. When the container
+/// has ended, prints its exit code and the time.
+const FOLLOW: &str = r#"
+docker logs --follow --since "$2" "$1" >>"$3/stdout.log" 2>>"$3/stderr.log"
+docker wait "$1" >/dev/null && docker inspect --format '{{.State.ExitCode}} {{.State.FinishedAt}}' "$1""#;
+
+/// Held by the run that has a project up. Two copies could share bind mounts, or ask for the same subnet.
+static TURN: tokio::sync::Mutex<()> = tokio::sync::Mutex::const_new(());
+
+/// The containers of one run. A node's container has the name `{cluster}-{node}`.
+pub(crate) struct ComposeHost {
+    target: Arc<Target>,
+    topology: Arc<Topology>,
+    /// Holds the logs. The data of the nodes is in their containers.
+    files: LocalFiles,
+    commands: Commands,
+    events: Arc<EventLog>,
+    /// Tell the cluster about the main processes of nodes.
+    on_start: Box<dyn Fn(NodeId, u32) + Send + Sync>,
+    on_exit: Arc<dyn Fn(Exit) + Send + Sync>,
+    agents: Arc<Agents>,
+    assertions: Mutex<Option<Copier>>,
+    /// The services that are neither nodes nor dependencies. They end with the agent of the switch.
+    others: Vec<String>,
+    /// Holds the derived Compose file, in which variables are replaced by possibly secret values.
+    private: TempDir,
+    is_up: OnceCell<()>,
+    latest: Mutex<BTreeMap<NodeId, Arc<MainProcess>>>,
+    /// The first error that kept the host from observing a node.
+    lost: Arc<OnceLock<String>>,
+    cleanup: Mutex<Option<(Cleanup, tokio::sync::MutexGuard<'static, ()>)>>,
+}
+
+/// One start of a node's container.
+struct MainProcess {
+    node: NodeId,
+    /// Its ID in the container; 0 if it had already exited when the agent looked.
+    pid: u32,
+    was_killed: AtomicBool,
+    /// The first stop request, and when it was sent.
+    stop: OnceLock<(StopRequest, Instant)>,
+    exit: watch::Sender<Option<ExitStatus>>,
+    /// The engine's time of the container's end, once the logs are complete.
+    finished: watch::Sender<Option<String>>,
+    on_exit: Arc<dyn Fn(Exit) + Send + Sync>,
+}
+
+impl MainProcess {
+    /// Reports the exit, unless it is already known.
+    fn exited(&self, status: ExitStatus) {
+        let is_stop = |(stop, sent): &(StopRequest, Instant)| stop.explains(status, sent.elapsed());
+        let is_kill = status == KILLED && self.was_killed.load(Ordering::SeqCst);
+        let cause = exit_cause(status, is_kill || self.stop.get().is_some_and(is_stop));
+
+        self.exit.send_modify(|known| {
+            if known.is_none() {
+                let purpose = Purpose::Node(self.node);
+                (self.on_exit)(Exit { purpose, pid: self.pid, status, cause });
+                *known = Some(status);
+            }
+        });
+    }
+}
+
+/// Waits at most `within` until a channel has a value.
+async fn value_of<T: Clone>(channel: &watch::Sender<Option<T>>, within: Duration) -> Option<T> {
+    timeout(within, async { channel.subscribe().wait_for(Option::is_some).await.is_ok() })
+        .await
+        .ok();
+    channel.borrow().clone()
+}
+
+impl ComposeHost {
+    /// Derives the run's own Compose project from the user's, and starts its *agents*: containers that run
+    /// this program beside the services. The services start only with the first [`Host::start`].
+    pub(crate) async fn create(
+        target: Arc<Target>,
+        topology: Arc<Topology>,
+        files: LocalFiles,
+        commands: Commands,
+        events: Arc<EventLog>,
+        on_start: impl Fn(NodeId, u32) + Send + Sync + 'static,
+        on_exit: impl Fn(Exit) + Send + Sync + 'static,
+    ) -> anyhow::Result<ComposeHost> {
+        // Only one run at a time may have a project up. The lock is held until the cleanup.
+        let turn = TURN.lock().await;
+        let plan = ProjectPlan::new(&target, &topology)?;
+        // Other users must not read the derived Compose file, which may contain secrets.
+        let mode = std::fs::Permissions::from_mode(0o700);
+        let private = tempfile::Builder::new().prefix("splitbrain-").permissions(mode).tempdir()?;
+        // A process that removes the project and this directory at `finish`, or when the harness is killed.
+        let cleanup = Cleanup::start(&plan.creator, private.path())?;
+
+        let StartedProject { agents, others } = match plan.start(private.path(), &topology).await {
+            Ok(started) => started,
+            Err(error) => {
+                spawn_blocking(|| cleanup.finish()).await?;
+                return Err(error);
+            }
+        };
+
+        let agents = Arc::new(agents);
+        Ok(ComposeHost {
+            assertions: Mutex::new(Some(Copier::start(agents.clone(), files.0.clone()))),
+            target,
+            topology,
+            files,
+            commands,
+            events,
+            on_start: Box::new(on_start),
+            on_exit: Arc::new(on_exit),
+            agents,
+            others,
+            private,
+            is_up: OnceCell::new(),
+            latest: Mutex::default(),
+            lost: Arc::default(),
+            cleanup: Mutex::new(Some((cleanup, turn))),
+        })
+    }
+
+    /// Returns the links between the containers.
+    pub(crate) fn links(&self) -> Arc<dyn Links> {
+        self.agents.clone()
+    }
+
+    fn container(&self, node: NodeId) -> String {
+        format!("{}-{node}", self.topology.token)
+    }
+
+    fn latest(&self, node: NodeId) -> Option<Arc<MainProcess>> {
+        self.latest.lock().get(&node).cloned()
+    }
+
+    async fn call(&self, node: NodeId, request: ProcessCall) -> anyhow::Result<NodeProcesses> {
+        let answer = self.agents.of_nodes[&node].call(ComposeCall::Processes(request)).await;
+        answer.inspect_err(|error| drop(self.lost.set(format!("{error:#}"))))
+    }
+
+    /// Runs `docker` with these arguments, and returns its output.
+    async fn docker(&self, arguments: &[&str], limit: Duration) -> anyhow::Result<String> {
+        let argv: Vec<String> =
+            ["docker"].iter().chain(arguments).map(|word| word.to_string()).collect();
+        let (code, output) = self.commands.run(&argv, limit).await?;
+
+        let mut lines: Vec<&str> = output.lines().collect();
+        if code != 0 {
+            lines.retain(|line| !is_progress(line));
+        }
+        let output = secret::masked(&lines.join("\n"));
+        ensure!(code == 0, "`{}` failed with exit code {code}:\n{output}", argv.join(" "));
+        Ok(output)
+    }
+
+    async fn compose(&self, arguments: &[&str], limit: Duration) -> anyhow::Result<String> {
+        let common = compose_arguments(self.private.path(), &self.topology);
+        let all: Vec<&str> =
+            common.iter().map(String::as_str).chain(arguments.iter().copied()).collect();
+        self.docker(&all, limit).await
+    }
+
+    /// Copies the output of a container to its node's logs, and reports its exit.
+    fn follow(&self, process: Arc<MainProcess>, since: &str) {
+        let container = self.container(process.node);
+        let folder = self.topology.nodes[&process.node].folder.to_string_lossy();
+        let argv = ["sh", "-c", FOLLOW, "splitbrain", &container, since, &folder].map(String::from);
+
+        let commands = self.commands.clone();
+        let lost = self.lost.clone();
+        tokio::spawn(async move {
+            let output = match commands.run(&argv, FOREVER).await {
+                Ok((_, output)) => output,
+                Err(error) => format!("{error:#}"),
+            };
+
+            if let Some((code, time)) = parse_container_end(&output) {
+                // The engine reports a death by signal N as the exit code 128 + N.
+                process.exited(ExitStatus::Code(code).behind_shell());
+                process.finished.send_replace(Some(time.to_string()));
+            } else {
+                lost.set(format!("the engine has lost the container {container}: {output}")).ok();
+                process.finished.send_replace(Some("0".to_string()));
+            }
+        });
+    }
+
+    /// Starts a node's container again, once its `previous` start has ended. Returns the time of that end.
+    async fn restart_container(&self, previous: &MainProcess) -> anyhow::Result<String> {
+        let node = previous.node;
+        let finished = value_of(&previous.finished, ENGINE_TIMEOUT).await;
+        let finished = finished.with_context(|| format!("{node}'s container did not exit"))?;
+
+        self.topology.nodes[&node].mark_log_start();
+        self.agents.of_nodes[&node].call::<()>(ComposeCall::RotateAssertions).await?;
+        self.docker(&["start", &self.container(node)], ENGINE_TIMEOUT).await?;
+        Ok(finished)
+    }
+
+    async fn kill(&self, process: &MainProcess) -> anyhow::Result<()> {
+        process.was_killed.store(true, Ordering::SeqCst);
+        // No live process counts as done, so this continues until none is left.
+        let was_alive = self.signal_until(process.node, UnixSignal::SIGKILL, |_| false).await?;
+        if was_alive {
+            // The engine would report it much later than it happened.
+            process.exited(KILLED);
+        }
+
+        value_of(&process.exit, SIGNAL_TIMEOUT).await;
+        Ok(())
+    }
+
+    /// Sends the stop signal to the main process, and waits a bounded time for its exit.
+    async fn terminate(&self, process: &MainProcess) -> anyhow::Result<()> {
+        let description = self.target.description();
+        let within = description.timeouts().stop;
+        let signal = self.stop_signal(process.node).await?;
+        let request = StopRequest { signal, exits: description.launch.exits.clone(), within };
+
+        process.stop.set((request, Instant::now())).ok();
+        self.call(process.node, ProcessCall::SignalMain(signal)).await?;
+        self.await_exit(process, within).await;
+        Ok(())
+    }
+
+    /// Returns the exit status of a process, waiting at most `within` for it to exit.
+    async fn await_exit(&self, process: &MainProcess, within: Duration) -> Option<ExitStatus> {
+        match value_of(&process.exit, within).await {
+            // The agent sees an exit before the engine reports its status. A slow engine must not make
+            // it seem that the node still runs.
+            None if self.main_process(process.node).await.is_none() => {
+                value_of(&process.exit, ENGINE_TIMEOUT).await
+            }
+            status => status,
+        }
+    }
+
+    /// Emits the event for a pause or a resume. If the process was not alive for it, that is a finding.
+    async fn record_change(
+        &self,
+        process: &MainProcess,
+        was_alive: bool,
+        change: ProcessChange,
+    ) -> anyhow::Result<()> {
+        let node = process.node;
+        if !was_alive {
+            let status = value_of(&process.exit, ENGINE_TIMEOUT).await;
+            let status = status.with_context(|| format!("{node}'s container did not exit"))?;
+            bail!(TargetFailure::new(format!("{node}: the process has exited ({status})")));
+        }
+
+        self.events.emit(Event::Process { node, pid: process.pid, change });
+        Ok(())
+    }
+
+    /// Saves the logs of these services, or of all if none is named. A failure is only a warning.
+    async fn save_logs(&self, services: &[String]) {
+        let mut arguments = vec!["logs", "--no-color"];
+        arguments.extend(services.iter().map(String::as_str));
+        let logs = self.compose(&arguments, ENGINE_TIMEOUT).await;
+
+        let file = self.files.0.path().join("compose.log");
+        if let Err(error) = logs.and_then(|logs| directory::write(&file, logs + "\n")) {
+            tracing::warn!("cannot save the logs of the other services: {error:#}");
+        }
+    }
+
+    /// Signals all processes of a node until `is_done` holds twice in a row, because a process that was
+    /// being forked may miss a signal. Returns whether the main process got the first one.
+    async fn signal_until(
+        &self,
+        node: NodeId,
+        signal: UnixSignal,
+        is_done: fn(&ProcessInfo) -> bool,
+    ) -> anyhow::Result<bool> {
+        let request = ProcessCall::SignalAll(signal as i32);
+        let was_alive = self.call(node, request.clone()).await?.main.is_some();
+
+        let deadline = Instant::now() + SIGNAL_TIMEOUT;
+        let mut confirmed = 0;
+        while confirmed < 2 {
+            if self.call(node, request.clone()).await?.all.iter().all(is_done) {
+                confirmed += 1;
+            } else {
+                ensure!(Instant::now() < deadline, "{node}: the kernel did not confirm {signal}");
+                confirmed = 0;
+                tokio::time::sleep(Duration::from_millis(1)).await;
+            }
+        }
+        Ok(was_alive)
+    }
+
+    /// Returns the description's stop signal, or else the one that `docker stop` would send.
+    async fn stop_signal(&self, node: NodeId) -> anyhow::Result<i32> {
+        let name = match &self.target.description().launch.stop {
+            Some(name) => name.clone(),
+            None => {
+                let format = r#"{{or (index .Config "StopSignal") "SIGTERM"}}"#;
+                let arguments = ["inspect", "--format", format, &self.container(node)];
+                self.docker(&arguments, ENGINE_TIMEOUT).await?
+            }
+        };
+
+        // It may be `SIGTERM`, `TERM` or `15`.
+        let named = format!("SIG{}", name.trim_start_matches("SIG")).parse::<UnixSignal>();
+        let number = named.map(|signal| signal as i32).ok().or(name.parse().ok());
+        number.with_context(|| format!("there is no signal {name}"))
+    }
+}
+
+#[async_trait]
+impl Host for ComposeHost {
+    fn owns_nodes(&self) -> bool {
+        true
+    }
+
+    fn has_file_layer(&self) -> bool {
+        false
+    }
+
+    /// Starts a node's container unless it is running, and follows its output and its exit.
+    async fn start(&self, node: NodeId, program: Option<&Replacement>) -> anyhow::Result<()> {
+        ensure!(program.is_none(), "a container's program cannot be replaced");
+
+        // Start the container. Its log also has the output of earlier starts, so note the time at which
+        // that of this start begins, for `docker logs --since`. "0" selects all output.
+        let output_since = match self.latest(node) {
+            None => {
+                // The first call starts all services at once, so that Compose observes `depends_on`.
+                let up = async || self.compose(&["up", "--detach"], UP_TIMEOUT).await.map(drop);
+                self.is_up.get_or_try_init(up).await?;
+                "0".to_string()
+            }
+            Some(previous) => {
+                let is_running = self.call(node, ProcessCall::Observe).await?.main.is_some();
+                if is_running {
+                    return Ok(());
+                }
+                self.restart_container(&previous).await?
+            }
+        };
+
+        // Our agent beside the container looks for the new main process. The ID is 0 if that has exited.
+        let pid = self.call(node, ProcessCall::Adopt).await?.main.map_or(0, |main| main.pid);
+        let process = Arc::new(MainProcess {
+            node,
+            pid,
+            was_killed: AtomicBool::new(false),
+            stop: OnceLock::new(),
+            exit: watch::Sender::default(),
+            finished: watch::Sender::default(),
+            on_exit: self.on_exit.clone(),
+        });
+
+        (self.on_start)(node, pid);
+        self.events.emit(Event::Process { node, pid, change: ProcessChange::Started });
+        self.latest.lock().insert(node, process.clone());
+        self.follow(process, &output_since);
+        Ok(())
+    }
+
+    async fn signal(&self, node: NodeId, signal: Signal) -> anyhow::Result<()> {
+        let process = self.latest(node).with_context(|| format!("{node} was never started"))?;
+        match signal {
+            Signal::Kill => self.kill(&process).await,
+            Signal::Terminate => self.terminate(&process).await,
+            Signal::PauseSome(sample) => {
+                self.call(node, ProcessCall::PauseSome(sample)).await.map(drop)
+            }
+            Signal::Pause => {
+                let was_alive =
+                    self.signal_until(node, UnixSignal::SIGSTOP, |info| info.is_stopped).await?;
+                self.record_change(&process, was_alive, ProcessChange::Stopped).await
+            }
+            Signal::Resume => {
+                let was_alive =
+                    self.signal_until(node, UnixSignal::SIGCONT, |info| !info.is_stopped).await?;
+                self.record_change(&process, was_alive, ProcessChange::Continued).await
+            }
+        }
+    }
+
+    async fn forbid_writes(&self, node: NodeId, forbid: bool) -> anyhow::Result<()> {
+        self.call(node, ProcessCall::ForbidWrites(forbid)).await.map(drop)
+    }
+
+    async fn main_process(&self, node: NodeId) -> Option<ProcessInfo> {
+        self.call(node, ProcessCall::Observe).await.ok()?.main
+    }
+
+    async fn processes(&self, node: NodeId) -> Vec<ProcessInfo> {
+        self.call(node, ProcessCall::Observe).await.unwrap_or_default().all
+    }
+
+    async fn exit_status(&self, node: NodeId, within: Duration) -> Option<ExitStatus> {
+        let process = self.latest(node)?;
+        self.await_exit(&process, within).await
+    }
+
+    async fn program(&self, _: NodeId) -> Option<Program> {
+        None
+    }
+
+    async fn run(
+        &self,
+        _: NodeId,
+        argv: &[String],
+        limit: Duration,
+    ) -> anyhow::Result<(u16, String)> {
+        self.commands.run(argv, limit).await
+    }
+
+    async fn set_cleanup(&self, node: NodeId, line: Option<&str>) -> anyhow::Result<()> {
+        self.commands.set_cleanup(&self.target, &self.topology, node, line).await
+    }
+
+    fn containers(&self) -> Option<&dyn Containers> {
+        Some(self)
+    }
+
+    fn files(&self) -> &dyn NodeFiles {
+        &self.files
+    }
+
+    async fn shutdown(&self) -> anyhow::Result<()> {
+        let Some((cleanup, _turn)) = self.cleanup.lock().take() else { return Ok(()) };
+
+        let processes: Vec<_> = self.latest.lock().values().cloned().collect();
+        // An error of an agent is kept in `lost`.
+        join_all(processes.iter().map(|process| Host::signal(self, process.node, Signal::Kill)))
+            .await;
+        join_all(processes.iter().map(|process| value_of(&process.finished, SIGNAL_TIMEOUT))).await;
+
+        if processes.is_empty() {
+            // After a failed `up`, no log was followed.
+            self.save_logs(&[]).await;
+        } else if !self.others.is_empty() {
+            self.save_logs(&self.others).await;
+        }
+
+        let copier = self.assertions.lock().take().expect("the host shuts down once");
+        if let Err(error) = copier.finish().await {
+            self.lost.set(format!("cannot copy the nodes' assertions: {error:#}")).ok();
+        }
+
+        let lost = self.lost.get().cloned();
+        spawn_blocking(|| cleanup.finish()).await?;
+        lost.map_or(Ok(()), |why| Err(anyhow!(why)))
+    }
+}
+
+#[async_trait]
+impl Containers for ComposeHost {
+    async fn programs(&self, process: NodeId, directory: &Path) -> anyhow::Result<Vec<PathBuf>> {
+        self.agents.of_nodes[&process].call(ComposeCall::Programs(directory.into())).await
+    }
+
+    fn wrap(&self, process: NodeId, number: u32, invocation: &mut Invocation) {
+        invocation.env.insert(EXECUTION.to_string(), number.to_string());
+        invocation
+            .env
+            .insert("ANTITHESIS_SDK_LOCAL_OUTPUT".to_string(), assertions::file_for(number));
+
+        // The values pass through the environment of `docker`, because they may be secret.
+        let mut argv = vec!["docker".to_string(), "exec".to_string()];
+        argv.extend(invocation.env.keys().map(|name| format!("--env={name}")));
+        argv.push(self.container(process));
+        invocation.argv.splice(..0, argv);
+    }
+
+    async fn signal(
+        &self,
+        process: NodeId,
+        execution: Option<u32>,
+        signal: UnixSignal,
+    ) -> anyhow::Result<()> {
+        // `docker exec` does not pass signals on.
+        let call = match execution {
+            Some(number) => {
+                ProcessCall::SignalMarked(signal as i32, format!("{EXECUTION}={number}"))
+            }
+            None => ProcessCall::SignalAll(signal as i32),
+        };
+        self.call(process, call).await.map(drop)
+    }
+}
+
+/// Parses the last line that [`FOLLOW`] has printed: the exit code of the container, and the time.
+fn parse_container_end(output: &str) -> Option<(i32, &str)> {
+    let (code, time) = output.lines().last()?.split_once(' ')?;
+    Some((code.parse().ok()?, time))
+}
+
+/// Returns whether a line only reports the progress of Compose.
+fn is_progress(line: &str) -> bool {
+    let last_word = line.split_whitespace().next_back().unwrap_or_default();
+    ["Creating", "Created", "Starting", "Started"].contains(&last_word)
+}

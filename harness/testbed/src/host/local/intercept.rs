@@ -1,0 +1,345 @@
+//! Intercepts the system calls of a node, and passes those on its data to the [`Breakpoints`].
+//!
+//! The node's command line is wrapped in the hidden subcommand `__intercept`, which installs a seccomp
+//! filter, sends its listener to the harness over a socket in the node's directory, and execs the node. In
+//! the harness, one thread per started node answers the calls.
+
+use std::ffi::{CStr, OsStr, OsString};
+use std::fs::{self, File};
+use std::io::{self, Write as _};
+use std::os::fd::{AsFd as _, AsRawFd as _};
+use std::os::unix::ffi::OsStrExt as _;
+use std::os::unix::fs::{FileExt as _, MetadataExt as _};
+use std::os::unix::net::UnixStream;
+use std::os::unix::process::CommandExt as _;
+use std::path::{Path, PathBuf};
+use std::process::{Command, ExitCode};
+use std::sync::{Arc, OnceLock};
+use std::time::Duration;
+
+use anyhow::{Context as _, bail};
+use nix::errno::Errno;
+use nix::libc::{self, c_long, seccomp_notif};
+use splitbrain_file_layer::{LayerCall, health};
+use splitbrain_history::operation::NodeId;
+
+use crate::host::breakpoints::{Breakpoints, FileCall, HeldCall, Waiting};
+use crate::linux::descriptor;
+use crate::linux::seccomp::{self, Listener, Subcall};
+use splitbrain_targets::disk;
+
+/// The hidden subcommand.
+pub(crate) const COMMAND: &str = "__intercept";
+
+/// How long the harness waits for the wrapper, which may first have to wait for a file layer.
+const CONNECT_TIMEOUT: Duration = Duration::from_secs(60);
+
+/// The libc crate has no name for this call on Arm.
+const SYS_RENAMEAT: c_long = if cfg!(target_arch = "x86_64") { 264 } else { 38 };
+
+/// The arguments of a system call that name a file, by their positions.
+#[derive(Clone, Copy)]
+enum Operand {
+    Descriptor(usize),
+    /// A path, relative to the working directory.
+    Path(usize),
+    /// A directory's descriptor, followed by a path relative to it.
+    At(usize),
+}
+
+/// The number, the family and the operands of each system call that can be intercepted.
+const CALLS: &[(c_long, FileCall, &[Operand])] = {
+    use Operand::{At, Descriptor, Path};
+    &[
+        (libc::SYS_write, FileCall::Write, &[Descriptor(0)]),
+        (libc::SYS_writev, FileCall::Write, &[Descriptor(0)]),
+        (libc::SYS_pwrite64, FileCall::Write, &[Descriptor(0)]),
+        (libc::SYS_pwritev, FileCall::Write, &[Descriptor(0)]),
+        (libc::SYS_pwritev2, FileCall::Write, &[Descriptor(0)]),
+        (libc::SYS_fsync, FileCall::Sync, &[Descriptor(0)]),
+        (libc::SYS_fdatasync, FileCall::Sync, &[Descriptor(0)]),
+        #[cfg(target_arch = "x86_64")]
+        (libc::SYS_sync_file_range, FileCall::Sync, &[Descriptor(0)]),
+        #[cfg(target_arch = "x86_64")]
+        (libc::SYS_rename, FileCall::Rename, &[Path(0), Path(1)]),
+        (SYS_RENAMEAT, FileCall::Rename, &[At(0), At(2)]),
+        (libc::SYS_renameat2, FileCall::Rename, &[At(0), At(2)]),
+        #[cfg(target_arch = "x86_64")]
+        (libc::SYS_unlink, FileCall::Unlink, &[Path(0)]),
+        (libc::SYS_unlinkat, FileCall::Unlink, &[At(0)]),
+        (libc::SYS_truncate, FileCall::Truncate, &[Path(0)]),
+        (libc::SYS_ftruncate, FileCall::Truncate, &[Descriptor(0)]),
+        (libc::SYS_fallocate, FileCall::Truncate, &[Descriptor(0)]),
+    ]
+};
+
+/// The calls that are forwarded to a FUSE file layer. Every filter has them, because they are rare.
+const LAYER_CALLS: &[c_long] = &[
+    libc::SYS_sync,
+    libc::SYS_syncfs,
+    libc::SYS_mkdirat,
+    #[cfg(target_arch = "x86_64")]
+    libc::SYS_mkdir,
+];
+
+/// The calls that fail with `EXDEV` if only one of their two paths is on a FUSE file layer.
+const TWO_PATHS: &[(c_long, &str, [Operand; 2])] = {
+    use Operand::*;
+    &[
+        #[cfg(target_arch = "x86_64")]
+        (libc::SYS_rename, "rename()", [Path(0), Path(1)]),
+        (SYS_RENAMEAT, "rename()", [At(0), At(2)]),
+        (libc::SYS_renameat2, "rename()", [At(0), At(2)]),
+        #[cfg(target_arch = "x86_64")]
+        (libc::SYS_link, "link()", [Path(0), Path(1)]),
+        (libc::SYS_linkat, "link()", [At(0), At(2)]),
+    ]
+};
+
+/// The calls that ext4 and XFS support, but that the kernel refuses on FUSE without asking the file layer.
+const UNSUPPORTED: [(Subcall, &str); 3] = [
+    (
+        Subcall(libc::SYS_fallocate, libc::FALLOC_FL_COLLAPSE_RANGE as u32),
+        "fallocate(FALLOC_FL_COLLAPSE_RANGE)",
+    ),
+    (
+        Subcall(libc::SYS_fallocate, libc::FALLOC_FL_INSERT_RANGE as u32),
+        "fallocate(FALLOC_FL_INSERT_RANGE)",
+    ),
+    (Subcall(libc::SYS_ioctl, 0xc020_660b), "ioctl(FS_IOC_FIEMAP)"),
+];
+
+/// Returns why this machine cannot intercept system calls, if it cannot.
+pub fn unavailable() -> Option<&'static str> {
+    static WHY: OnceLock<Option<String>> = OnceLock::new();
+    WHY.get_or_init(|| {
+        // The filter matches no call, and ends with its thread.
+        let error = std::thread::spawn(|| seccomp::install(&[], &[]).err()).join().ok()??;
+        Some(format!("it needs seccomp user notification of Linux 5.19, which fails here: {error}"))
+    })
+    .as_deref()
+}
+
+/// Wraps a node's command line. `directory` is the node's own, as an absolute path.
+pub(crate) fn wrap(
+    directory: &Path,
+    calls: &[FileCall],
+    argv: Vec<String>,
+) -> io::Result<Vec<String>> {
+    let calls: Vec<&str> = calls.iter().map(|call| call.name()).collect();
+    let own = std::env::current_exe()?.display().to_string();
+    let wrapper = [own, COMMAND.to_string(), directory.display().to_string(), calls.join(",")];
+    Ok(wrapper.into_iter().chain(argv).collect())
+}
+
+/// Runs the wrapper. Returns only if it fails.
+pub(crate) fn main(args: Vec<OsString>) -> ExitCode {
+    let Err(error) = exec_under_filter(&args);
+    writeln!(io::stderr(), "splitbrain: cannot intercept system calls: {error:#}").ok();
+    ExitCode::from(127)
+}
+
+fn exec_under_filter(args: &[OsString]) -> anyhow::Result<std::convert::Infallible> {
+    let [directory, families, program, arguments @ ..] = args else {
+        bail!("expected a directory, calls and a program")
+    };
+
+    let families = families.to_string_lossy();
+    let wanted = |call: FileCall| families.split(',').any(|name| name == call.name());
+    let mut numbers: Vec<c_long> =
+        CALLS.iter().filter(|(_, call, _)| wanted(*call)).map(|(number, ..)| *number).collect();
+    numbers.extend(TWO_PATHS.iter().map(|(number, ..)| number));
+
+    let harness = UnixStream::connect(socket_in(&File::open(directory)?)).context("connect")?;
+    let listener =
+        seccomp::install(&[&numbers, LAYER_CALLS].concat(), &UNSUPPORTED.map(|(call, _)| call))
+            .context("install the filter")?;
+    descriptor::send(&harness, listener.0.as_fd()).context("send the listener")?;
+    // If the harness is gone, the calls must fail instead of waiting for this process itself.
+    drop(listener);
+
+    let error = Command::new(program).args(arguments).exec();
+    Err(error).with_context(|| format!("exec {}", program.display()))
+}
+
+/// Returns the path of the socket. A direct one could exceed the limit of 108 bytes (unix(7)).
+fn socket_in(directory: &File) -> PathBuf {
+    format!("/proc/self/fd/{}/calls.sock", directory.as_raw_fd()).into()
+}
+
+/// Answers the calls of the next process that [`wrap`] starts in `directory`, and of all its children.
+/// `layer` is the directory with the orders of its FUSE file layer, if it has one.
+pub(crate) fn supervise(
+    node: NodeId,
+    directory: &Path,
+    breakpoints: Arc<Breakpoints>,
+    layer: Option<PathBuf>,
+) -> io::Result<()> {
+    let data = fs::canonicalize(directory)?.join("data");
+    let interceptor = Interceptor { node, data, breakpoints, layer };
+
+    let directory = File::open(directory)?;
+    fs::remove_file(socket_in(&directory)).ok();
+    let socket = tokio::net::UnixListener::bind(socket_in(&directory))?;
+
+    // After an error the wrapper or the node fails, and that is reported.
+    tokio::spawn(async move {
+        let (wrapper, _) = tokio::time::timeout(CONNECT_TIMEOUT, socket.accept()).await??;
+        fs::remove_file(socket_in(&directory))?;
+        let wrapper = wrapper.into_std()?;
+        wrapper.set_nonblocking(false)?;
+        std::thread::Builder::new()
+            .name(format!("calls-{node}"))
+            .spawn(move || interceptor.serve(&wrapper))
+    });
+    Ok(())
+}
+
+/// Decides what happens to the intercepted calls of one start of a node.
+struct Interceptor {
+    node: NodeId,
+    /// The node's data directory, as an absolute path.
+    data: PathBuf,
+    breakpoints: Arc<Breakpoints>,
+    /// The directory with the orders of its FUSE file layer, if it has one.
+    layer: Option<PathBuf>,
+}
+
+impl Interceptor {
+    /// Receives the listener from the wrapper, and answers calls until no process is left under its filter.
+    fn serve(&self, wrapper: &UnixStream) -> io::Result<()> {
+        let listener = Arc::new(Listener(descriptor::receive(wrapper)?));
+        while let Some(notification) = listener.receive() {
+            if let Some(orders) = &self.layer
+                && let Some(call) = unsupported(&notification, &self.data)
+            {
+                health::record_unsupported(orders, &call);
+            }
+
+            // If neither branch takes the call, it is dropped, and so continues.
+            let waiting = WaitingCall { listener: listener.clone(), id: notification.id };
+            if let Some((call, files)) = identify(&notification, &self.data, &self.breakpoints) {
+                let held = HeldCall { node: self.node, call, files, waiting: Arc::new(waiting) };
+                self.breakpoints.offer(&held);
+            } else if let Some(orders) = &self.layer
+                && let Some(call) = layer_call(&notification, &self.data)
+            {
+                waiting.forward(call, orders.clone());
+            }
+        }
+        Ok(())
+    }
+}
+
+/// Returns the family of a call and its files in `data`, unless no breakpoint can match it.
+fn identify(
+    notification: &seccomp_notif,
+    data: &Path,
+    breakpoints: &Breakpoints,
+) -> Option<(FileCall, Vec<PathBuf>)> {
+    let number = c_long::from(notification.data.nr);
+    let (_, call, operands) = CALLS.iter().find(|(known, ..)| *known == number)?;
+    if !breakpoints.has(*call) {
+        return None;
+    }
+
+    let files: Vec<PathBuf> =
+        operands.iter().filter_map(|operand| file_in_data(notification, *operand, data)).collect();
+    if files.is_empty() { None } else { Some((*call, files)) }
+}
+
+/// Returns the path of an operand relative to `data`, unless it is outside or belongs to the file layer.
+fn file_in_data(notification: &seccomp_notif, operand: Operand, data: &Path) -> Option<PathBuf> {
+    let path = resolve(notification.pid, &notification.data.args, operand)?;
+    let file = path.strip_prefix(data).ok().filter(|file| !disk::belongs_to_layer(file))?;
+    Some(if file.as_os_str().is_empty() { ".".into() } else { file.to_path_buf() })
+}
+
+/// Describes a call that will fail only because `data` is on a FUSE file layer.
+fn unsupported(notification: &seccomp_notif, data: &Path) -> Option<String> {
+    if let Some((_, name)) = UNSUPPORTED.iter().find(|(call, _)| call.matches(notification)) {
+        return file_in_data(notification, Operand::Descriptor(0), data).map(|_| name.to_string());
+    }
+
+    let (_, name, operands) =
+        TWO_PATHS.iter().find(|(number, ..)| *number == c_long::from(notification.data.nr))?;
+    let [from, to] =
+        operands.map(|operand| resolve(notification.pid, &notification.data.args, operand));
+    let from = from?;
+    let to = to?;
+
+    let device = |path: &Path| Some(path.parent()?.metadata().ok()?.dev());
+    let crosses = from.starts_with(data) != to.starts_with(data) && device(&from) == device(&to);
+    crosses.then(|| format!("{name} into or out of `{{data}}`"))
+}
+
+/// Returns what the file layer over `data` must do for a call, if anything.
+fn layer_call(notification: &seccomp_notif, data: &Path) -> Option<LayerCall> {
+    let thread = notification.pid;
+    let args = &notification.data.args;
+    let (directory, mode) = match c_long::from(notification.data.nr) {
+        libc::SYS_sync | libc::SYS_syncfs => return Some(LayerCall::SyncAll { thread }),
+        libc::SYS_mkdirat => (Operand::At(0), args[2]),
+        #[cfg(target_arch = "x86_64")]
+        libc::SYS_mkdir => (Operand::Path(0), args[1]),
+        _ => return None,
+    };
+
+    let is_root = resolve(thread, args, directory)? == data;
+    is_root.then_some(LayerCall::CreateRoot { thread, mode: mode as u32 })
+}
+
+/// Returns the absolute path that an operand of a thread's call refers to.
+fn resolve(thread: u32, args: &[u64; 6], operand: Operand) -> Option<PathBuf> {
+    let opened = |descriptor: i32| match descriptor {
+        libc::AT_FDCWD => fs::read_link(format!("/proc/{thread}/cwd")).ok(),
+        _ => fs::read_link(format!("/proc/{thread}/fd/{descriptor}")).ok(),
+    };
+    let (base, address) = match operand {
+        Operand::Descriptor(at) => return opened(args[at] as i32),
+        Operand::Path(at) => (libc::AT_FDCWD, args[at]),
+        Operand::At(at) => (args[at] as i32, args[at + 1]),
+    };
+
+    // The argument is the address of a C string in the memory of the thread.
+    let mut bytes = [0; libc::PATH_MAX as usize];
+    File::open(format!("/proc/{thread}/mem")).ok()?.read_at(&mut bytes, address).ok()?;
+    let name = Path::new(OsStr::from_bytes(CStr::from_bytes_until_nul(&bytes).ok()?.to_bytes()));
+
+    let path = if name.is_absolute() { name.to_path_buf() } else { opened(base)?.join(name) };
+    // The node may reach its data through a symbolic link. The file itself need not exist.
+    Some(fs::canonicalize(path.parent()?).ok()?.join(path.file_name()?))
+}
+
+/// A system call that waits for its answer. Dropping it lets the kernel execute the call.
+struct WaitingCall {
+    listener: Arc<Listener>,
+    id: u64,
+}
+
+impl WaitingCall {
+    /// Answers with the result from the file layer. A stalled sync must not hold up other calls.
+    fn forward(self, call: LayerCall, orders: PathBuf) {
+        std::thread::spawn(move || {
+            let result = call.send(&orders).unwrap_or(Err(Errno::EIO));
+            self.listener.answer(self.id, Some(result));
+        });
+    }
+}
+
+impl Waiting for WaitingCall {
+    fn is_waiting(&self) -> bool {
+        self.listener.is_waiting(self.id)
+    }
+
+    fn fail(&self, error: Errno) -> bool {
+        self.listener.answer(self.id, Some(Err(error)))
+    }
+}
+
+impl Drop for WaitingCall {
+    fn drop(&mut self) {
+        // The kernel refuses this if the call was answered, or its thread was killed.
+        self.listener.answer(self.id, None);
+    }
+}

@@ -1,0 +1,144 @@
+//! The tracers of the nodes on this machine.
+
+use std::collections::BTreeMap;
+use std::fs;
+use std::io::ErrorKind;
+use std::sync::Arc;
+use std::time::Duration;
+
+use anyhow::{anyhow, bail, ensure};
+use parking_lot::Mutex;
+use splitbrain_history::operation::NodeId;
+use splitbrain_record::Diagnostic;
+use splitbrain_tracer::{PRIVILEGE_HELP, Tracer};
+use tokio::time::{Instant, sleep};
+
+use super::workers::listening_on;
+use crate::host::ProcessInfo;
+use crate::linux::process_table::{self, ProcessStat};
+use crate::process::handle::{Process, TIMEOUT};
+
+/// The state in `/proc` of a thread that is stopped for its tracer, for whatever reason.
+const TRACING_STOP: char = 't';
+
+#[derive(Default)]
+pub(crate) struct Tracers(Mutex<BTreeMap<NodeId, Arc<Tracer>>>);
+
+impl Tracers {
+    pub(crate) fn get_or_start(&self, node: NodeId) -> anyhow::Result<Arc<Tracer>> {
+        let mut tracers = self.0.lock();
+        if let Some(tracer) = tracers.get(&node) {
+            return Ok(tracer.clone());
+        }
+
+        let tracer = Arc::new(Tracer::start(&node.to_string())?);
+        tracers.insert(node, tracer.clone());
+        Ok(tracer)
+    }
+
+    /// Like [`ProcessStat::info`], but a process that only waits for its tracer does not count as stopped.
+    pub(crate) async fn info(&self, node: NodeId, process: ProcessStat) -> Option<ProcessInfo> {
+        let mut info = process.info()?;
+        let tracer = self.0.lock().get(&node).cloned();
+        if process.state == TRACING_STOP
+            && let Some(tracer) = tracer
+        {
+            info.is_stopped = tracer.is_stopped(process.pid).await;
+        }
+        Some(info)
+    }
+
+    /// Returns all live processes of a node.
+    pub(crate) async fn family(&self, node: NodeId, main: &Process) -> Vec<ProcessInfo> {
+        let mut family = Vec::new();
+        for process in main.family() {
+            family.extend(self.info(node, process).await);
+        }
+        family
+    }
+
+    /// Waits until the tracer of a paused node, if it has one, has passed SIGSTOP on to all processes.
+    pub(crate) async fn await_pause(&self, node: NodeId, main: &Process) -> anyhow::Result<()> {
+        if !self.0.lock().contains_key(&node) {
+            return Ok(());
+        }
+
+        let deadline = Instant::now() + TIMEOUT;
+        while !self.family(node, main).await.iter().all(|process| process.is_stopped) {
+            ensure!(Instant::now() < deadline, "the tracer of {node} did not confirm its pause");
+            sleep(Duration::from_millis(1)).await;
+            main.pause().await.ok();
+        }
+        Ok(())
+    }
+
+    /// Ends all tracers.
+    pub(crate) fn shutdown(&self) {
+        self.0.lock().clear();
+    }
+
+    /// Fails if a tracer has failed.
+    pub(crate) fn check(&self) -> anyhow::Result<()> {
+        let failure = self.0.lock().values().find_map(|tracer| tracer.failure());
+        failure.map_or(Ok(()), |why| Err(anyhow!(why)))
+    }
+}
+
+/// Returns the processes of a node that run the same program as the one that listens on its client port. Others
+/// say nothing about the store: a script may read a false clock although its server does not.
+///
+/// # Errors
+///
+/// If a process of the node may not be inspected.
+pub(crate) async fn server(main: Option<Process>, port: u16) -> anyhow::Result<Vec<u32>> {
+    let Some(main) = main else { return Ok(Vec::new()) };
+    tokio::task::spawn_blocking(move || find_server(&main, port)).await?
+}
+
+/// Returns the user's processes in the family of `main`, for a worker or commands that are not a server.
+pub(crate) async fn workers(main: Option<Process>) -> anyhow::Result<Vec<u32>> {
+    let Some(main) = main else { return Ok(Vec::new()) };
+    let ours = fs::read_link("/proc/self/exe")?;
+    let is_users =
+        move |pid: &u32| fs::read_link(format!("/proc/{pid}/exe")).is_ok_and(|exe| exe != ours);
+    let search = move || main.family().into_iter().map(|stat| stat.pid).filter(is_users).collect();
+    Ok(tokio::task::spawn_blocking(search).await?)
+}
+
+/// Returns the processes of the store's server, as opposed to the scripts and helpers of a node: those in
+/// the family of its `main` process that run the same program as one that listens on `port`.
+fn find_server(main: &Process, port: u16) -> anyhow::Result<Vec<u32>> {
+    let mut programs = BTreeMap::new();
+    let mut uninspectable = None;
+    for ProcessStat { pid, .. } in main.family() {
+        match fs::read_link(format!("/proc/{pid}/exe")) {
+            Ok(program) => drop(programs.insert(pid, program)),
+            Err(error) if error.kind() == ErrorKind::PermissionDenied => uninspectable = Some(pid),
+            Err(_) => {}
+        }
+    }
+
+    // `listening_on` searches the network namespace of a process. Take the first that has such sockets.
+    let mut by_namespace = programs.keys().map(|pid| listening_on(port, *pid));
+    let listening = by_namespace.find(|sockets| !sockets.is_empty()).unwrap_or_default();
+
+    let mut server_programs = Vec::new();
+    for (&pid, program) in &programs {
+        let holds_listener = process_table::sockets(pid).any(|socket| listening.contains(&socket));
+        if holds_listener {
+            server_programs.push(program);
+        }
+    }
+
+    // Any process hides its program for a moment while it starts or exits. So that is an error only if the
+    // process could be the server: the port is open, but no other process was found to listen on it.
+    if let Some(pid) = uninspectable
+        && server_programs.is_empty()
+        && !listening_on(port, pid).is_empty()
+    {
+        bail!(Diagnostic::new(format!("cannot inspect process {pid}"), PRIVILEGE_HELP));
+    }
+
+    let servers = programs.iter().filter(|(_, program)| server_programs.contains(program));
+    Ok(servers.map(|(pid, _)| *pid).collect())
+}

@@ -1,0 +1,248 @@
+//! Notices the exits of the processes that a node has started itself, which a supervisor would hide.
+//!
+//! Helpers of a store fail all the time, so an error matters only in its *server*: the one innermost
+//! process that holds the listening socket for clients. A pool of such processes has no server.
+
+use std::collections::BTreeMap;
+use std::fs::File;
+use std::io::{BufRead as _, BufReader};
+
+use crate::host::ExitStatus;
+use crate::linux::pidfd::{self, Pidfd};
+use crate::linux::process_table::{self, ProcessStat};
+
+/// A worker's sockets are read at each of this many first surveys, and then once in as many.
+const YOUNG: u32 = 16;
+
+/// The age from which a listener counts. A child that was forked for another job holds the socket for a
+/// moment too, so one survey is not enough.
+const LISTENER_AGE: u32 = 2;
+
+/// The exit of a worker.
+pub(crate) struct Ended {
+    pub pid: u32,
+    /// `None` if the kernel does not tell.
+    pub status: Option<ExitStatus>,
+    pub was_server: bool,
+}
+
+struct Worker {
+    stat: ProcessStat,
+    pidfd: Option<Pidfd>,
+    /// The number of surveys that have seen it.
+    age: u32,
+    /// Whether it holds a socket that listens on the client port.
+    listens: bool,
+}
+
+impl Worker {
+    fn is_alive(&self) -> bool {
+        ProcessStat::read(self.stat.pid)
+            .is_some_and(|now| now.started == self.stat.started && !now.is_dead())
+    }
+
+    fn exit_status(&self) -> Option<ExitStatus> {
+        let stat = process_table::open(self.stat.pid).and_then(|process| process.stat().ok());
+        match stat {
+            Some(zombie) if zombie.starttime == self.stat.started => {
+                zombie.exit_code.map(pidfd::decode)
+            }
+            _ => self.pidfd.as_ref()?.exit_status(),
+        }
+    }
+}
+
+/// The descendants of one main process.
+pub(crate) struct Workers {
+    client_port: u16,
+    /// The sockets that listen on that port. The kernel needs milliseconds to list them, so they are kept.
+    sockets: Vec<u32>,
+    surveys: u32,
+    known: BTreeMap<u32, Worker>,
+    /// Whether several of them have ever served side by side.
+    is_pool: bool,
+}
+
+impl Workers {
+    pub(crate) fn new(client_port: u16) -> Workers {
+        Workers {
+            client_port,
+            sockets: Vec::new(),
+            surveys: 0,
+            known: BTreeMap::new(),
+            is_pool: false,
+        }
+    }
+
+    /// Records the current descendants of a node's main process as its *workers*, and finds out which of
+    /// them listen on the client port, and so could be its server. This *survey* is repeated regularly, and
+    /// the age of a worker is the number of surveys that have seen it.
+    pub(crate) fn survey(&mut self, descendants: impl Iterator<Item = ProcessStat>) {
+        self.surveys += 1;
+        // Listing the sockets that listen on the port takes milliseconds, so most surveys reuse the list.
+        let mut must_list_sockets =
+            self.sockets.is_empty() || self.surveys.is_multiple_of(YOUNG / 2);
+
+        for stat in descendants.filter(|stat| !stat.is_dead()) {
+            let worker = self.known.entry(stat.pid).or_insert_with(|| Worker {
+                stat,
+                pidfd: Pidfd::open(stat.pid),
+                age: 0,
+                listens: false,
+            });
+            worker.age += 1;
+
+            // Reading a worker's sockets is slow too. A server opens its port early, so a young worker is
+            // checked at every survey, and an older one only now and then.
+            let is_due = worker.age < YOUNG || worker.age.is_multiple_of(YOUNG);
+            // No check is needed of a known listener, or once the workers are a pool (see below).
+            let is_settled = (worker.listens && worker.age > LISTENER_AGE) || self.is_pool;
+            if is_settled || !is_due {
+                continue;
+            }
+
+            let held: Vec<u32> = process_table::sockets(stat.pid).collect();
+            if must_list_sockets && !held.is_empty() {
+                self.sockets = listening_on(self.client_port, stat.pid);
+                must_list_sockets = false;
+            }
+            worker.listens = held.iter().any(|socket| self.sockets.contains(socket));
+        }
+
+        // Several workers that listen side by side are a pool, in which none counts as the server. A
+        // listener with a listening child does not count: it may be a supervisor that passed on its socket.
+        self.is_pool |= self.innermost_listeners().len() > 1;
+    }
+
+    /// Returns the workers that have exited since the last call.
+    pub(crate) fn take_ended(&mut self) -> Vec<Ended> {
+        let servers = if self.is_pool { Vec::new() } else { self.innermost_listeners() };
+        let ended: Vec<_> = self.known.extract_if(.., |_, worker| !worker.is_alive()).collect();
+        if ended.iter().any(|(_, worker)| worker.listens) {
+            self.sockets.clear();
+        }
+
+        ended
+            .into_iter()
+            .map(|(pid, worker)| Ended {
+                pid,
+                status: worker.exit_status(),
+                was_server: servers.contains(&pid),
+            })
+            .collect()
+    }
+
+    /// Returns the listening workers that have no listening child. Only those of [`LISTENER_AGE`] or
+    /// older count.
+    fn innermost_listeners(&self) -> Vec<u32> {
+        let listeners =
+            self.known.values().filter(|worker| worker.listens && worker.age >= LISTENER_AGE);
+        let parents: Vec<u32> = listeners.clone().map(|worker| worker.stat.parent).collect();
+        listeners.map(|worker| worker.stat.pid).filter(|pid| !parents.contains(pid)).collect()
+    }
+}
+
+/// Returns the inodes of the sockets that listen on `port`, in the network namespace of a process.
+pub(crate) fn listening_on(port: u16, pid: u32) -> Vec<u32> {
+    let all = ["tcp", "tcp6"].into_iter().flat_map(|table| listeners(pid, table));
+    all.filter(|(at, _)| *at == port).map(|(_, inode)| inode).collect()
+}
+
+/// Returns the port and the inode of each listening socket in the network namespace of a process. They
+/// come first in the kernel's table, which `procfs` would parse to its end.
+fn listeners(pid: u32, table: &str) -> impl Iterator<Item = (u16, u32)> {
+    const LISTEN: &str = "0A";
+
+    let file = File::open(format!("/proc/{pid}/net/{table}")).into_iter();
+    file.flat_map(|file| BufReader::new(file).lines().skip(1)).map_while(|line| {
+        let line = line.ok()?;
+        let fields: Vec<&str> = line.split_whitespace().collect();
+        let [_, local, _, LISTEN, _, _, _, _, _, inode, ..] = fields[..] else { return None };
+        Some((u16::from_str_radix(local.split_once(':')?.1, 16).ok()?, inode.parse().ok()?))
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use std::net::TcpListener;
+    use std::os::fd::OwnedFd;
+    use std::process::{Child, Command};
+
+    use super::*;
+
+    /// A process that holds a listening socket, and is killed when this is dropped.
+    struct Holder {
+        child: Child,
+        stat: ProcessStat,
+    }
+
+    impl Holder {
+        /// Starts the process. Its `stat` names `parent`, although it is a child of the test.
+        fn start(socket: &TcpListener, parent: u32) -> Holder {
+            let copy = OwnedFd::from(socket.try_clone().unwrap());
+            let child = Command::new("sleep").arg("600").stdin(copy).spawn().unwrap();
+            let stat = ProcessStat { parent, ..ProcessStat::read(child.id()).unwrap() };
+            Holder { child, stat }
+        }
+    }
+
+    impl Drop for Holder {
+        fn drop(&mut self) {
+            self.child.kill().ok();
+            self.child.wait().ok();
+        }
+    }
+
+    fn listen() -> (TcpListener, Workers) {
+        let socket = TcpListener::bind("127.0.0.1:0").unwrap();
+        let workers = Workers::new(socket.local_addr().unwrap().port());
+        (socket, workers)
+    }
+
+    fn ended_servers(workers: &mut Workers) -> usize {
+        workers.take_ended().iter().filter(|ended| ended.was_server).count()
+    }
+
+    #[test]
+    fn two_children_that_hold_the_socket_in_one_survey_are_no_pool() {
+        let (socket, mut workers) = listen();
+        let server = Holder::start(&socket, 1);
+        let first = Holder::start(&socket, server.stat.pid);
+        let second = Holder::start(&socket, server.stat.pid);
+        workers.survey([server.stat].into_iter());
+        workers.survey([server.stat, first.stat, second.stat].into_iter());
+
+        drop((first, second));
+        assert_eq!(ended_servers(&mut workers), 0);
+        drop(server);
+        assert_eq!(ended_servers(&mut workers), 1);
+    }
+
+    #[test]
+    fn a_child_that_has_closed_the_socket_does_not_hide_the_server() {
+        let (socket, mut workers) = listen();
+        let server = Holder::start(&socket, 1);
+        // The process of this test plays the child.
+        let own = ProcessStat::read(std::process::id()).unwrap();
+        let child = ProcessStat { parent: server.stat.pid, ..own };
+
+        workers.survey([server.stat, child].into_iter());
+        drop(socket);
+        workers.survey([server.stat, child].into_iter());
+
+        drop(server);
+        assert_eq!(ended_servers(&mut workers), 1);
+    }
+
+    #[test]
+    fn workers_that_keep_listening_side_by_side_have_no_server() {
+        let (socket, mut workers) = listen();
+        let first = Holder::start(&socket, 1);
+        let second = Holder::start(&socket, 1);
+        workers.survey([first.stat, second.stat].into_iter());
+        workers.survey([first.stat, second.stat].into_iter());
+
+        drop(first);
+        assert_eq!(ended_servers(&mut workers), 0);
+    }
+}

@@ -1,0 +1,82 @@
+//! Nodes on other machines, which the system's OpenSSH reaches.
+//!
+//! ```text
+//! harness: clients, client proxies, status --ssh--> agent: LocalHost, proxies --tunnel--> other agents
+//! ```
+//!
+//! For each run, this program runs on each host as an [`agent`]. The agent has a `LocalHost` and `Proxies`
+//! of its own, and executes the harness's calls on them. Every machine uses the same loopback addresses: that
+//! of a node elsewhere leads through a tunnel to its host. So descriptions need no change, and no store listens
+//! on a public address.
+
+pub mod agent;
+mod connection;
+mod copy;
+mod host;
+mod hosts;
+mod inspect;
+mod message;
+mod session;
+
+use std::fmt;
+use std::str::FromStr;
+
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+
+pub(crate) use host::SshHost;
+pub(crate) use hosts::{Callbacks, Hosts, HostsSpec};
+pub use inspect::Inspector;
+pub use message::Inspection;
+
+/// A destination of `ssh`: a name from `ssh_config`, an address, or `user@host`.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, JsonSchema)]
+#[serde(try_from = "String", into = "String")]
+pub struct HostName(String);
+
+impl FromStr for HostName {
+    type Err = String;
+
+    fn from_str(text: &str) -> Result<HostName, String> {
+        let is_allowed = |c: char| c.is_ascii_alphanumeric() || "._-@:/".contains(c);
+        if text.is_empty() || text.starts_with('-') || !text.chars().all(is_allowed) {
+            return Err(format!("expected a host such as `db1` or `user@db1`, got `{text}`"));
+        }
+        Ok(HostName(text.to_string()))
+    }
+}
+
+impl TryFrom<String> for HostName {
+    type Error = String;
+
+    fn try_from(text: String) -> Result<HostName, String> {
+        text.parse()
+    }
+}
+
+impl From<HostName> for String {
+    fn from(name: HostName) -> String {
+        name.0
+    }
+}
+
+impl fmt::Display for HostName {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(&self.0)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_host_name_cannot_be_an_option_or_a_command() {
+        for name in ["db1", "user@10.0.0.1", "ssh://db1:2222"] {
+            assert!(name.parse::<HostName>().is_ok(), "{name}");
+        }
+        for name in ["", "-oProxyCommand", "a b", "a;b", "$(a)"] {
+            assert!(name.parse::<HostName>().is_err(), "{name}");
+        }
+    }
+}

@@ -1,0 +1,390 @@
+//! One network namespace per node (network_namespaces(7)). Its only way out is a veth(4) pair, whose
+//! other end is a port of the switch.
+//!
+//! A node's address is in 127.0.0.0/8, so that an unprivileged harness can offer its ports on the machine
+//! at the same address. Within the namespace, only 127.0.0.0/16 is local.
+//!
+//! A helper process stays in the namespace and creates sockets there. It passes them to the harness
+//! over a Unix socket, and the proxies use them like any other. The helper exits when the harness
+//! does, and the namespace disappears with its last process and socket.
+
+use std::convert::Infallible;
+use std::ffi::OsString;
+use std::fs::{self, File};
+use std::io::{self, BufRead, BufReader, Read, Write};
+use std::net::{Ipv4Addr, TcpStream};
+use std::os::fd::{AsFd, OwnedFd};
+use std::os::unix::net::UnixStream;
+use std::os::unix::process::CommandExt;
+use std::path::Path;
+use std::process::{Child, Command, ExitCode, Stdio};
+use std::sync::{Arc, OnceLock};
+
+use anyhow::{Context as _, Result, bail, ensure};
+use nix::mount::{MsFlags, mount};
+use nix::sched::{CloneFlags, setns, unshare};
+use nix::sys::socket::{AddressFamily, SockFlag, SockProtocol, SockType, socket};
+use nix::unistd::{getegid, geteuid};
+use parking_lot::Mutex;
+
+use super::address::RunAddress;
+use super::interfaces::{Interface, Mac};
+use super::{descriptor, packet_socket, sandbox};
+use splitbrain_targets::ipv6_of;
+
+/// The hidden subcommand of the helper.
+pub(crate) const COMMAND: &str = "__namespace";
+
+/// The hidden subcommand that starts a program in a helper's namespace.
+pub(crate) const ENTER: &str = "__enter";
+
+/// The option of [`ENTER`] that names a hosts file.
+const HOSTS_OPTION: &str = "--hosts";
+
+/// The advice to give if the kernel refuses to create a namespace.
+pub(crate) const HELP: &str = "run as root, or let users create namespaces, for example with \
+     `sysctl kernel.unprivileged_userns_clone=1` or `sysctl \
+     kernel.apparmor_restrict_unprivileged_userns=0`; `user.max_net_namespaces` must not be 0";
+
+/// The running program, even if its file has been replaced. The launcher of a node is the same program.
+const OWN_PROGRAM: &str = "/proc/self/exe";
+
+pub(crate) const LOOPBACK: Interface = Interface { name: "lo", index: 1 };
+
+/// The two ends of the veth pair. With equal indices, the kernel would take a second to activate them.
+const NODE_END: Interface = Interface { name: "eth0", index: 100 };
+const SWITCH_END: Interface = Interface { name: "port", index: 101 };
+
+/// Returns why the kernel does not let this user create a namespace, if so. It is tried only once.
+pub(crate) fn refusal_of_kernel() -> Option<&'static str> {
+    static REFUSAL: OnceLock<Option<String>> = OnceLock::new();
+    if sandbox::is_entered() {
+        return None;
+    }
+    REFUSAL.get_or_init(|| Some(Namespace::make().err()?.to_string())).as_deref()
+}
+
+/// A kind of socket that the helper can create.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum SocketKind {
+    Tcp,
+    /// For sock_diag(7).
+    Diag,
+    /// A packet socket on the loopback interface.
+    Loopback,
+    UnixStream,
+    UnixDatagram,
+    UnixSeqPacket,
+}
+
+impl SocketKind {
+    const ALL: [SocketKind; 6] = [
+        SocketKind::Tcp,
+        SocketKind::Diag,
+        SocketKind::Loopback,
+        SocketKind::UnixStream,
+        SocketKind::UnixDatagram,
+        SocketKind::UnixSeqPacket,
+    ];
+
+    /// Creates such a socket in the namespace of the calling process.
+    pub(crate) fn open(self) -> io::Result<OwnedFd> {
+        let flags = SockFlag::SOCK_CLOEXEC;
+        Ok(match self {
+            SocketKind::Tcp => socket(AddressFamily::Inet, SockType::Stream, flags, None)?,
+            SocketKind::Diag => socket(
+                AddressFamily::Netlink,
+                SockType::Datagram,
+                flags,
+                SockProtocol::NetlinkSockDiag,
+            )?,
+            SocketKind::Loopback => packet_socket::open(LOOPBACK.name)?,
+            SocketKind::UnixStream => socket(AddressFamily::Unix, SockType::Stream, flags, None)?,
+            SocketKind::UnixDatagram => {
+                socket(AddressFamily::Unix, SockType::Datagram, flags, None)?
+            }
+            SocketKind::UnixSeqPacket => {
+                socket(AddressFamily::Unix, SockType::SeqPacket, flags, None)?
+            }
+        })
+    }
+}
+
+/// The network namespace of one node. Cheap to clone; the helper ends with the last clone.
+#[derive(Clone, Debug)]
+pub struct Namespace {
+    helper: Arc<Helper>,
+    /// A packet socket on the far end of the veth pair.
+    port: Arc<OwnedFd>,
+}
+
+#[derive(Debug)]
+struct Helper {
+    /// The node's own loopback address.
+    address: RunAddress,
+    process: Child,
+    sockets: Mutex<SocketSource>,
+}
+
+/// The number of TCP sockets that are requested before they are needed. On a busy machine, waiting
+/// for the helper would make new connections miss their timeouts.
+const PREFETCHED: usize = 8;
+
+/// The connection to the helper, which answers each [`SocketKind`] byte with a socket.
+#[derive(Debug)]
+struct SocketSource {
+    stream: UnixStream,
+    /// The TCP sockets that were requested and not yet received.
+    requested: usize,
+}
+
+impl SocketSource {
+    /// Waits until the helper has created the namespace, and returns its port.
+    fn await_port(&self) -> Result<OwnedFd> {
+        let mut reply = String::new();
+        BufReader::with_capacity(1, &self.stream).read_line(&mut reply)?;
+        ensure!(reply == "ready\n", "{}", reply.trim_end());
+        Ok(descriptor::receive(&self.stream)?)
+    }
+
+    /// Returns a new socket. TCP sockets are requested [`PREFETCHED`] ahead.
+    fn take(&mut self, kind: SocketKind) -> io::Result<OwnedFd> {
+        if kind == SocketKind::Tcp {
+            self.stream.write_all(&vec![kind as u8; PREFETCHED + 1 - self.requested])?;
+            self.requested = PREFETCHED;
+        } else {
+            // The answers come in order, so the prefetched sockets must be discarded first.
+            for _ in 0..std::mem::take(&mut self.requested) {
+                descriptor::receive(&self.stream).ok();
+            }
+            self.stream.write_all(&[kind as u8])?;
+        }
+        descriptor::receive(&self.stream)
+    }
+}
+
+impl Drop for Helper {
+    fn drop(&mut self) {
+        // The helper may have exited already, but its ID cannot be reused before the wait.
+        let _ = self.process.kill();
+        let _ = self.process.wait();
+    }
+}
+
+impl Namespace {
+    /// Creates an empty namespace.
+    ///
+    /// # Errors
+    ///
+    /// If the kernel refuses; see [`HELP`].
+    pub fn make() -> Result<Namespace> {
+        Namespace::with_address(RunAddress::take()?)
+    }
+
+    /// Like [`Namespace::make`], for a node with this address.
+    pub fn with_address(address: RunAddress) -> Result<Namespace> {
+        let (mut sockets, theirs) = UnixStream::pair().context("cannot create a socket")?;
+        sockets.write_all(&address.ip().octets())?;
+
+        let process = Command::new(OWN_PROGRAM)
+            .arg0("splitbrain")
+            .arg(COMMAND)
+            .stdin(Stdio::from(OwnedFd::from(theirs)))
+            .stdout(Stdio::null())
+            .stderr(Stdio::null())
+            // Keep terminal signals away from the helper.
+            .process_group(0)
+            .spawn()
+            .context("cannot start a process for a namespace")?;
+
+        let helper = Helper {
+            address,
+            process,
+            sockets: Mutex::new(SocketSource { stream: sockets, requested: 0 }),
+        };
+        let port = helper.sockets.lock().await_port()?;
+        Ok(Namespace { helper: Arc::new(helper), port: Arc::new(port) })
+    }
+
+    /// Returns the address of the namespace's node.
+    pub fn address(&self) -> &RunAddress {
+        &self.helper.address
+    }
+
+    /// Wraps a command line so that it runs in the namespace.
+    pub fn wrap(&self, argv: Vec<String>) -> Vec<String> {
+        let enter =
+            [OWN_PROGRAM.to_string(), ENTER.to_string(), self.helper.process.id().to_string()];
+        enter.into_iter().chain(argv).collect()
+    }
+
+    /// Like [`Namespace::wrap`], and the program sees `hosts` as its `/etc/hosts`.
+    pub(crate) fn wrap_with_hosts(&self, hosts: &Path, argv: Vec<String>) -> Vec<String> {
+        self.wrap([vec![HOSTS_OPTION.to_string(), hosts.display().to_string()], argv].concat())
+    }
+
+    /// Returns the Ethernet address of the namespace's node.
+    pub(crate) fn mac(&self) -> Mac {
+        mac_of(self.address().ip())
+    }
+
+    /// Returns a packet socket that has all frames from and to the node.
+    pub fn port(&self) -> io::Result<OwnedFd> {
+        self.port.try_clone()
+    }
+
+    /// Creates an unconnected TCP socket in the namespace. Takes some tens of microseconds.
+    pub fn unconnected(&self) -> io::Result<TcpStream> {
+        self.socket(SocketKind::Tcp).map(TcpStream::from)
+    }
+
+    /// Returns the namespace's `/proc/net/unix`.
+    pub(crate) fn unix_sockets(&self) -> io::Result<String> {
+        let table = fs::read(format!("/proc/{}/net/unix", self.helper.process.id()))?;
+        Ok(String::from_utf8_lossy(&table).into_owned())
+    }
+
+    /// Creates a socket in the namespace.
+    pub(crate) fn socket(&self, kind: SocketKind) -> io::Result<OwnedFd> {
+        self.helper.sockets.lock().take(kind)
+    }
+}
+
+/// Runs the helper: reads the four bytes of the node's address from standard input, creates a
+/// namespace, and serves sockets until standard input closes.
+pub(crate) fn main() -> ExitCode {
+    let Ok(harness) = io::stdin().as_fd().try_clone_to_owned() else { return ExitCode::FAILURE };
+    let mut harness = UnixStream::from(harness);
+    let served = make(&mut harness).and_then(|port| Ok(serve(&mut harness, port)?));
+    let Err(error) = served else { return ExitCode::SUCCESS };
+
+    // The harness may already be gone.
+    writeln!(harness, "{error:#}").ok();
+    ExitCode::FAILURE
+}
+
+/// Lets an unprivileged process create namespaces and mounts, by moving it into a new user namespace
+/// (user_namespaces(7)). The process keeps its user and group IDs.
+pub(crate) fn gain_namespace_privileges() -> Result<()> {
+    let user = geteuid();
+    let group = getegid();
+    if !user.is_root() {
+        unshare(CloneFlags::CLONE_NEWUSER).context("cannot create a user namespace")?;
+        fs::write("/proc/self/setgroups", "deny")?;
+        fs::write("/proc/self/uid_map", format!("{user} {user} 1"))?;
+        fs::write("/proc/self/gid_map", format!("{group} {group} 1"))?;
+    }
+    Ok(())
+}
+
+/// Moves this process into a new namespace, and returns its port.
+fn make(harness: &mut UnixStream) -> Result<OwnedFd> {
+    let mut octets = [0; 4];
+    harness.read_exact(&mut octets)?;
+    let address = Ipv4Addr::from(octets);
+
+    gain_namespace_privileges()?;
+    unshare(CloneFlags::CLONE_NEWNET).context("cannot create a network namespace")?;
+    let of_node = File::open("/proc/self/ns/net")?;
+
+    // The node must not see the far end. That gets a second namespace, which its socket keeps alive.
+    unshare(CloneFlags::CLONE_NEWNET).context("cannot create a network namespace")?;
+    SWITCH_END
+        .add_veth(NODE_END, mac_of(address), of_node.as_fd())
+        .context("cannot create a veth pair")?;
+    SWITCH_END.set_up()?;
+    let port = packet_socket::open(SWITCH_END.name).context("cannot open a packet socket")?;
+
+    setns(of_node, CloneFlags::CLONE_NEWNET)?;
+    configure(address).context("cannot configure a network namespace")?;
+    Ok(port)
+}
+
+fn configure(address: Ipv4Addr) -> io::Result<()> {
+    LOOPBACK.set_up()?;
+    LOOPBACK.delete_address(Ipv4Addr::LOCALHOST.into(), 8)?;
+    LOOPBACK.add_address(Ipv4Addr::LOCALHOST.into(), 16)?;
+
+    // Otherwise the kernel confines 127.0.0.0/8 to the loopback interface.
+    LOOPBACK.route_localnet()?;
+    NODE_END.route_localnet()?;
+    NODE_END.set_up()?;
+    NODE_END.add_address(address.into(), 8)?;
+    let multicast = Ipv4Addr::new(224, 0, 0, 0);
+    NODE_END.add_route(multicast, 4, address)?;
+    NODE_END.add_route(Ipv4Addr::BROADCAST, 32, address)?;
+
+    // A machine without IPv6 can still test every store that does not ask for it.
+    NODE_END.add_address(ipv6_of(address).into(), 64).ok();
+    Ok(())
+}
+
+/// Returns a locally administered Ethernet address that ends in the IP address.
+fn mac_of(address: Ipv4Addr) -> Mac {
+    let [a, b, c, d] = address.octets();
+    [2, 0, a, b, c, d]
+}
+
+fn serve(harness: &mut UnixStream, port: OwnedFd) -> io::Result<()> {
+    harness.write_all(b"ready\n")?;
+    descriptor::send(harness, port.as_fd())?;
+    drop(port);
+
+    let mut byte = [0];
+    while harness.read(&mut byte)? > 0 {
+        let socket = SocketKind::ALL[usize::from(byte[0])].open()?;
+        descriptor::send(harness, socket.as_fd())?;
+    }
+    Ok(())
+}
+
+/// Execs a program in the namespace of a helper. `args` are the helper's ID, the program and its
+/// arguments.
+pub(crate) fn enter(args: Vec<OsString>) -> ExitCode {
+    let error = match exec_in_namespace(args) {
+        Ok(never) => match never {},
+        Err(error) => error,
+    };
+    // Standard error is the node's log, where the user will look.
+    let _ = writeln!(io::stderr(), "splitbrain: {error:#}");
+    ExitCode::FAILURE
+}
+
+fn exec_in_namespace(args: Vec<OsString>) -> Result<Infallible> {
+    let (process, hosts, program, rest) = match &args[..] {
+        [process, option, hosts, program, rest @ ..] if option == HOSTS_OPTION => {
+            (process, Some(hosts), program, rest)
+        }
+        [process, program, rest @ ..] => (process, None, program, rest),
+        _ => bail!("expected a process and a program"),
+    };
+
+    let process = process.to_string_lossy();
+    let open = |kind: &str| {
+        let path = format!("/proc/{process}/ns/{kind}");
+        File::open(&path).with_context(|| format!("cannot open {path}"))
+    };
+    let user = open("user")?;
+    let network = open("net")?;
+
+    if !geteuid().is_root() {
+        setns(user, CloneFlags::CLONE_NEWUSER).context("cannot enter a user namespace")?;
+    }
+    setns(network, CloneFlags::CLONE_NEWNET).context("cannot enter a network namespace")?;
+
+    // Some containers forbid mounts. A program that uses addresses works all the same.
+    if let Some(Err(error)) = hosts.map(|hosts| replace_hosts(hosts.as_ref())) {
+        writeln!(io::stderr(), "splitbrain: host names such as n1 are unavailable: {error}")?;
+    }
+
+    Err(Command::new(program).args(rest).exec())
+        .with_context(|| format!("cannot run {}", program.display()))
+}
+
+/// Mounts a file over `/etc/hosts`, in a mount namespace that only this process and its children see.
+fn replace_hosts(hosts: &Path) -> nix::Result<()> {
+    const NONE: Option<&str> = None;
+    unshare(CloneFlags::CLONE_NEWNS)?;
+    mount(NONE, "/", NONE, MsFlags::MS_REC | MsFlags::MS_SLAVE, NONE)?;
+    mount(Some(hosts), "/etc/hosts", NONE, MsFlags::MS_BIND, NONE)
+}

@@ -1,0 +1,52 @@
+//! The exit status of a process that is not our child, through a pidfd (pidfd_open(2)).
+#![expect(unsafe_code, reason = "neither nix nor rustix wraps the ioctl PIDFD_GET_INFO")]
+
+use std::os::fd::{AsRawFd as _, OwnedFd};
+
+use nix::libc;
+use rustix::process::{Pid, PidfdFlags, pidfd_open};
+
+use crate::host::ExitStatus;
+
+/// `PIDFD_GET_INFO` of linux/pidfd.h, for the first version of its structure.
+const GET_INFO: u32 = 0xc040_ff0b;
+
+/// `PIDFD_INFO_EXIT` of linux/pidfd.h.
+const INFO_EXIT: u64 = 1 << 3;
+
+/// The first version of `struct pidfd_info`.
+#[repr(C)]
+#[derive(Default)]
+struct Info {
+    mask: u64,
+    cgroup: u64,
+    ids: [u32; 11],
+    wait_status: i32,
+}
+
+/// A handle that keeps the exit status of a process available after its parent has reaped it.
+pub(crate) struct Pidfd(OwnedFd);
+
+impl Pidfd {
+    /// Returns `None` if the process is gone, or the kernel has no pidfds.
+    pub(crate) fn open(pid: u32) -> Option<Pidfd> {
+        pidfd_open(Pid::from_raw(pid as i32)?, PidfdFlags::empty()).ok().map(Pidfd)
+    }
+
+    /// Returns `None` until the process is reaped, and always before Linux 6.15.
+    pub(crate) fn exit_status(&self) -> Option<ExitStatus> {
+        let mut info = Info { mask: INFO_EXIT, ..Info::default() };
+        // SAFETY: this request reads and writes the 64 bytes of one `Info`.
+        let result = unsafe { libc::ioctl(self.0.as_raw_fd(), GET_INFO as _, &raw mut info) };
+        (result == 0 && info.mask & INFO_EXIT != 0).then(|| decode(info.wait_status))
+    }
+}
+
+/// Decodes a status of wait(2).
+pub(crate) fn decode(wait_status: i32) -> ExitStatus {
+    if libc::WIFSIGNALED(wait_status) {
+        ExitStatus::Signal(libc::WTERMSIG(wait_status))
+    } else {
+        ExitStatus::Code(libc::WEXITSTATUS(wait_status))
+    }
+}

@@ -1,0 +1,316 @@
+//! The kernel's process table, read from `/proc`.
+//!
+//! It finds all processes of a node, even those that have left its process group. Reading the table takes
+//! some milliseconds on a busy machine, so no hot path does it.
+
+use std::collections::BTreeSet;
+use std::ffi::OsStr;
+use std::fs;
+use std::net::{SocketAddr, UdpSocket};
+use std::path::{Path, PathBuf};
+
+use nix::sys::signal::{Signal, kill};
+use nix::unistd::Pid;
+use procfs::net::TcpState;
+use procfs::process::{Process, Status};
+
+use super::limits;
+use crate::host::ProcessInfo;
+
+/// The environment variable that holds a node's directory in all of its processes. A workload's commands
+/// have it too. It is empty in other commands and in drivers.
+pub(crate) const DIRECTORY_VARIABLE: &str = "SPLITBRAIN_FOLDER";
+
+/// The fields of `/proc/<pid>/stat` that the harness uses.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct ProcessStat {
+    /// The process ID.
+    pub pid: u32,
+    /// The ID of the parent process.
+    pub parent: u32,
+    /// The ID of the process group.
+    pub group: u32,
+    /// The state letter: `R`, `S`, `T` for stopped, `Z` for a zombie, and so on.
+    pub state: char,
+    /// The start time in clock ticks since boot. It tells apart processes that had the same ID.
+    pub started: u64,
+    /// The CPU time in clock ticks, including that of reaped children.
+    pub ticks: u64,
+}
+
+impl ProcessStat {
+    /// Reads the state of one process; `None` if it does not exist.
+    pub fn read(pid: u32) -> Option<ProcessStat> {
+        ProcessStat::from_process(&open(pid)?)
+    }
+
+    fn from_process(process: &Process) -> Option<ProcessStat> {
+        let stat = process.stat().ok()?;
+
+        // The first thread may exit before the others, and then stays as a zombie.
+        let state = if stat.state == 'Z' && stat.num_threads > 1 {
+            state_of_live_thread(process).unwrap_or(stat.state)
+        } else {
+            stat.state
+        };
+
+        Some(ProcessStat {
+            pid: stat.pid as u32,
+            parent: stat.ppid as u32,
+            group: stat.pgrp as u32,
+            state,
+            started: stat.starttime,
+            ticks: stat.utime + stat.stime + (stat.cutime + stat.cstime) as u64,
+        })
+    }
+
+    /// Returns whether the process cannot execute another instruction: it is stopped, dead, or in a
+    /// system call with SIGSTOP pending. A vfork(2) parent stays there while its child is stopped.
+    pub fn is_stopped(&self) -> bool {
+        let stops_next = |status: Status| {
+            status.state.starts_with('T') || contains(status.shdpnd, Signal::SIGSTOP)
+        };
+        matches!(self.state, 'T' | 't')
+            || self.is_dead()
+            || self.state == 'D' && status(self.pid).is_some_and(stops_next)
+    }
+
+    /// Returns whether the process has exited, even if it has not been reaped.
+    pub fn is_dead(&self) -> bool {
+        matches!(self.state, 'Z' | 'X' | 'x')
+    }
+
+    /// Returns the process as a host reports it; `None` if it is dead.
+    pub fn info(self) -> Option<ProcessInfo> {
+        (!self.is_dead()).then(|| ProcessInfo {
+            pid: self.pid,
+            started: self.started,
+            is_stopped: self.is_stopped(),
+            may_write_files: limits::file_size(self.pid) != Some(0),
+        })
+    }
+
+    /// Returns whether the process catches, ignores or blocks a signal.
+    pub(crate) fn handles(&self, signal: Signal) -> bool {
+        status(self.pid)
+            .is_some_and(|status| contains(status.sigcgt | status.sigign | status.sigblk, signal))
+    }
+
+    /// Sends a signal, unless the process has exited and its ID has been reused.
+    pub(crate) fn signal(&self, signal: Signal) {
+        if ProcessStat::read(self.pid).is_some_and(|now| now.started == self.started) {
+            // The process may exit at any moment.
+            let _ = kill(Pid::from_raw(self.pid as i32), signal);
+        }
+    }
+}
+
+/// Opens the `/proc` directory of a process.
+pub(crate) fn open(pid: u32) -> Option<Process> {
+    Process::new(pid as i32).ok()
+}
+
+/// Returns the state letter of the first thread of a process that has not exited.
+fn state_of_live_thread(process: &Process) -> Option<char> {
+    let threads = process.tasks().ok()?.flatten();
+    let mut states = threads.filter_map(|thread| Some(thread.stat().ok()?.state));
+    states.find(|state| !matches!(state, 'Z' | 'X'))
+}
+
+fn status(pid: u32) -> Option<Status> {
+    open(pid)?.status().ok()
+}
+
+fn contains(mask: u64, signal: Signal) -> bool {
+    mask >> (signal as i32 - 1) & 1 == 1
+}
+
+/// Returns the inodes of a process's sockets; none if access is denied.
+///
+/// The proxies call this for every connection, and `procfs` would also stat every descriptor.
+pub(crate) fn sockets(pid: u32) -> impl Iterator<Item = u32> {
+    let descriptors = fs::read_dir(format!("/proc/{pid}/fd")).into_iter().flatten().flatten();
+    descriptors.filter_map(|descriptor| {
+        let target = fs::read_link(descriptor.path()).ok()?;
+        target.to_str()?.strip_prefix("socket:[")?.strip_suffix(']')?.parse().ok()
+    })
+}
+
+/// Returns whether a process has the socket with this inode open.
+pub(crate) fn holds(pid: u32, inode: u32) -> bool {
+    sockets(pid).any(|held| held == inode)
+}
+
+/// Returns the oldest visible process that listens at an address.
+///
+/// The user's commands may kill the result, so a local wildcard listener is never taken for a node on
+/// another machine.
+pub(crate) fn listening_at(address: SocketAddr) -> Option<ProcessStat> {
+    let is_local = UdpSocket::bind((address.ip(), 0)).is_ok();
+    let table = [procfs::net::tcp(), procfs::net::tcp6()].into_iter().flatten().flatten();
+    let listeners = table.filter(|socket| {
+        let ip = socket.local_address.ip().to_canonical();
+        socket.state == TcpState::Listen
+            && socket.local_address.port() == address.port()
+            && (ip == address.ip() || is_local && ip.is_unspecified())
+    });
+    let inodes: Vec<u64> = listeners.map(|socket| socket.inode).collect();
+
+    let mut processes = ProcessTable::read().processes;
+    processes.sort_by_key(|process| process.started);
+    processes
+        .into_iter()
+        .find(|process| inodes.iter().any(|inode| holds(process.pid, *inode as u32)))
+}
+
+/// The main process of a node, with the data needed to recognize its daemons. A daemon leaves both its
+/// parent and its process group.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Root {
+    /// The ID of the main process and of its process group.
+    pub pid: u32,
+    /// The node's own working directory.
+    pub directory: PathBuf,
+    /// The process that inherits orphans. Without it, only descendants and the process group are found.
+    pub reaper: Option<u32>,
+}
+
+impl Root {
+    /// Returns the root of a process that has no directory of its own.
+    pub fn alone(pid: u32) -> Root {
+        Root { pid, directory: PathBuf::new(), reaper: None }
+    }
+
+    /// Returns whether an orphan belongs to this node: by its environment or, if it has cleared that, by
+    /// its working directory.
+    pub(crate) fn includes_orphan(&self, pid: u32) -> bool {
+        let Some(process) = open(pid) else { return false };
+        let environment = process.environ().unwrap_or_default();
+        let Some(directory) = environment.get(OsStr::new(DIRECTORY_VARIABLE)).map(Path::new) else {
+            return process.cwd().is_ok_and(|cwd| cwd.starts_with(&self.directory));
+        };
+
+        // A script that sets the variable may know the directory through a symbolic link.
+        let real = |path: &Path| path.canonicalize().ok();
+        let is_same = || real(directory).is_some_and(|path| Some(path) == real(&self.directory));
+        directory.starts_with(&self.directory)
+            || directory.file_name() == self.directory.file_name() && is_same()
+    }
+}
+
+/// A snapshot of all processes. It may miss those that start or exit while it is read.
+#[derive(Clone, Debug)]
+pub struct ProcessTable {
+    processes: Vec<ProcessStat>,
+}
+
+impl ProcessTable {
+    /// Reads the table. It is empty if `/proc` is unreadable.
+    pub fn read() -> ProcessTable {
+        let all = procfs::process::all_processes().into_iter().flatten().flatten();
+        ProcessTable {
+            processes: all.filter_map(|process| ProcessStat::from_process(&process)).collect(),
+        }
+    }
+
+    /// Reads at least a reaper and its descendants, for a caller that does so often. `foreign` keeps
+    /// the IDs of other processes between calls, so that they are not read again.
+    pub(crate) fn read_below(reaper: u32, foreign: &mut BTreeSet<u32>) -> ProcessTable {
+        let entries = fs::read_dir("/proc").into_iter().flatten().flatten();
+        let pids = entries.filter_map(|entry| entry.file_name().to_str()?.parse::<u32>().ok());
+        let known = std::mem::take(foreign);
+
+        let mut processes = Vec::new();
+        for pid in pids {
+            if known.contains(&pid) {
+                foreign.insert(pid);
+            } else if let Some(process) = ProcessStat::read(pid) {
+                let has_foreign_parent = process.parent == 0 || known.contains(&process.parent);
+                if has_foreign_parent && pid != reaper {
+                    foreign.insert(pid);
+                }
+                processes.push(process);
+            }
+        }
+        ProcessTable { processes }
+    }
+
+    /// Returns a process, the members of its process group and their descendants, sorted by ID.
+    pub fn family(&self, root: u32) -> Vec<ProcessStat> {
+        self.with_descendants(&|process| process.pid == root || process.group == root)
+    }
+
+    /// Returns all processes of a node, including its daemons, sorted by ID.
+    ///
+    /// `started` lists the process groups that the harness has started. They are never taken for
+    /// daemons, although a sidecar may work in its node's directory.
+    pub fn node(&self, root: &Root, started: &[u32]) -> Vec<ProcessStat> {
+        let below_reaper = root.reaper.map(|reaper| self.family(reaper)).unwrap_or_default();
+        let ours: BTreeSet<u32> = below_reaper.iter().map(|process| process.pid).collect();
+
+        self.with_descendants(&|process| {
+            let is_orphan = ours.contains(&process.pid) && !started.contains(&process.group);
+            process.pid == root.pid
+                || process.group == root.pid
+                || is_orphan && root.includes_orphan(process.pid)
+        })
+    }
+
+    /// Returns the children of a process.
+    pub fn children(&self, parent: u32) -> impl Iterator<Item = &ProcessStat> {
+        self.processes.iter().filter(move |process| process.parent == parent)
+    }
+
+    /// Returns the processes for which `is_root` holds and their descendants, sorted by ID.
+    fn with_descendants(&self, is_root: &dyn Fn(&ProcessStat) -> bool) -> Vec<ProcessStat> {
+        let (mut family, mut others): (Vec<_>, Vec<_>) =
+            self.processes.iter().partition(|process| is_root(process));
+
+        // A breadth-first search, with `family` as its queue.
+        let mut next = 0;
+        while let Some(&ProcessStat { pid, .. }) = family.get(next) {
+            family.extend(others.extract_if(.., |process| process.parent == pid));
+            next += 1;
+        }
+
+        family.sort_by_key(|process| process.pid);
+        family
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    impl ProcessTable {
+        /// Builds a table from the ID, the parent and the process group of each process.
+        pub fn of(processes: impl IntoIterator<Item = (u32, u32, u32)>) -> ProcessTable {
+            let stat = |(pid, parent, group)| ProcessStat {
+                pid,
+                parent,
+                group,
+                state: 'S',
+                started: 0,
+                ticks: 0,
+            };
+            ProcessTable { processes: processes.into_iter().map(stat).collect() }
+        }
+    }
+
+    #[test]
+    fn a_wildcard_listener_is_found_only_at_a_local_address() {
+        let pid_at = |ip: [u8; 4], port| listening_at((ip, port).into()).map(|process| process.pid);
+        // It accepts no connection, and lives only for a moment.
+        let wildcard = std::net::TcpListener::bind("0.0.0.0:0").unwrap();
+        let port = wildcard.local_addr().unwrap().port();
+        assert_eq!(pid_at([127, 0, 0, 1], port), Some(std::process::id()));
+        assert_eq!(pid_at([203, 0, 113, 9], port), None, "that is another machine");
+    }
+
+    #[test]
+    fn a_family_has_the_process_group_and_all_descendants() {
+        let table = ProcessTable::of([(2, 9, 2), (5, 1, 5), (6, 1, 5), (7, 1, 7), (9, 6, 9)]);
+        let family = table.family(5);
+        assert_eq!(family.iter().map(|process| process.pid).collect::<Vec<_>>(), [2, 5, 6, 9]);
+    }
+}

@@ -1,0 +1,214 @@
+//! Runs the user's commands and drivers under the reaper, so that none outlives the harness.
+
+use std::collections::BTreeMap;
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::time::Duration;
+
+use anyhow::Context as _;
+use async_trait::async_trait;
+use parking_lot::Mutex;
+use splitbrain_history::operation::NodeId;
+
+use super::handle::{PreparedProcess, Process, ProcessError, ProcessSpec, Processes, Purpose};
+use crate::host::ExitStatus;
+use crate::host::log_tail::tail;
+use splitbrain_results::secret;
+use splitbrain_targets::{Child, Launcher, Target, Topology};
+
+/// The bytes at the end of a command's output that are read.
+const OUTPUT_MAX: u64 = 64 << 20;
+
+/// The error that a command did not end in time, and was killed. Secrets are masked.
+#[derive(Debug, thiserror::Error)]
+#[error("`{command}` did not finish within {limit:?}; it printed: {output}")]
+pub struct TimedOut {
+    command: String,
+    limit: Duration,
+    /// The output until then.
+    pub output: String,
+}
+
+/// The launcher for the commands of one run. Cheap to clone.
+#[derive(Clone)]
+pub struct Commands {
+    processes: Arc<Processes>,
+    directory: PathBuf,
+    env: BTreeMap<String, String>,
+    number: Arc<AtomicU64>,
+    /// The deferred commands of [`Commands::set_cleanup`].
+    cleanups: Arc<Mutex<BTreeMap<NodeId, Process>>>,
+}
+
+/// Where the standard error of a command goes.
+#[derive(Clone, Copy)]
+enum Stderr {
+    InOutput,
+    Discarded,
+}
+
+impl Commands {
+    /// Creates a launcher that buffers the output of commands in `directory`.
+    pub fn new(
+        processes: Arc<Processes>,
+        directory: PathBuf,
+        env: BTreeMap<String, String>,
+    ) -> Commands {
+        Commands { processes, directory, env, number: Arc::default(), cleanups: Arc::default() }
+    }
+
+    /// Returns a launcher whose cleanups do not replace those of this one.
+    pub(crate) fn with_own_cleanups(&self) -> Commands {
+        Commands { cleanups: Arc::default(), ..self.clone() }
+    }
+
+    /// Returns the number of commands that [`Launcher::run`] has started.
+    pub fn started(&self) -> u64 {
+        self.number.load(Ordering::Relaxed)
+    }
+
+    /// Returns the supervisor of the commands.
+    pub fn processes(&self) -> &Processes {
+        &self.processes
+    }
+
+    async fn prepare(
+        &self,
+        argv: &[String],
+        cwd: &Path,
+        [stdout, stderr]: [&Path; 2],
+    ) -> anyhow::Result<PreparedProcess> {
+        let (program, args) = argv.split_first().context("there is no command to run")?;
+        let spec = ProcessSpec {
+            purpose: Purpose::Command,
+            program: program.into(),
+            args: args.to_vec(),
+            env: self.env.clone(),
+            cwd: cwd.into(),
+            stdout: stdout.into(),
+            stderr: stderr.into(),
+        };
+        Ok(self.processes.prepare(spec).await?)
+    }
+
+    /// Implements [`Host::set_cleanup`](crate::host::Host::set_cleanup) on this machine.
+    pub async fn set_cleanup(
+        &self,
+        target: &Target,
+        topology: &Topology,
+        node: NodeId,
+        line: Option<&str>,
+    ) -> anyhow::Result<()> {
+        let log = self.directory.join(format!("cleanup-{node}.log"));
+        let previous = self.cleanups.lock().remove(&node);
+        if let Some(process) = previous {
+            process.kill().await?;
+            std::fs::remove_file(&log).ok();
+        }
+
+        let Some(line) = line else { return Ok(()) };
+        let cwd = std::env::current_dir().context("the working directory is gone")?;
+        let prepared =
+            self.prepare(&target.argv(line, node, topology)?, &cwd, [&log, &log]).await?;
+        let process = prepared.defer().await?;
+        self.cleanups.lock().insert(node, process);
+        Ok(())
+    }
+
+    /// Like [`Launcher::run`], but discards the standard error, where tools print warnings.
+    pub async fn query(&self, argv: &[String], limit: Duration) -> anyhow::Result<(u16, String)> {
+        self.run_in_task(argv, limit, Stderr::Discarded).await
+    }
+
+    /// Runs a command in a task of its own, so that its time limit holds and its files are removed even if
+    /// the caller is cancelled.
+    async fn run_in_task(
+        &self,
+        argv: &[String],
+        limit: Duration,
+        stderr: Stderr,
+    ) -> anyhow::Result<(u16, String)> {
+        let commands = self.clone();
+        let argv = argv.to_vec();
+        tokio::spawn(async move { commands.run_to_end(&argv, limit, stderr).await }).await?
+    }
+
+    /// Runs a command, and returns its exit code and output. After `limit`, kills it and fails with
+    /// [`TimedOut`].
+    async fn run_to_end(
+        &self,
+        argv: &[String],
+        limit: Duration,
+        stderr: Stderr,
+    ) -> anyhow::Result<(u16, String)> {
+        let number = self.number.fetch_add(1, Ordering::Relaxed);
+        let log = self.directory.join(format!("command-{number}.log"));
+        let cwd = std::env::current_dir().context("the working directory is gone")?;
+        let error_log = match stderr {
+            Stderr::InOutput => log.clone(),
+            Stderr::Discarded => log.with_extension("stderr"),
+        };
+
+        let process = self.prepare(argv, &cwd, [&log, &error_log]).await?.run().await?;
+        let exit = process.wait(limit).await;
+        if exit.is_err() {
+            process.kill().await.ok();
+        }
+
+        let printed = tail(&log, OUTPUT_MAX).unwrap_or_default();
+        std::fs::remove_file(&log).ok();
+        std::fs::remove_file(&error_log).ok();
+        let output = printed.trim().to_string();
+
+        match exit {
+            Ok(status) => Ok((shell_exit_code(status), output)),
+            // The wait saw no exit within the limit.
+            Err(ProcessError::Unconfirmed { .. }) => {
+                let command = secret::masked(&argv.join(" "));
+                Err(TimedOut { command, limit, output: secret::masked(&output) }.into())
+            }
+            Err(error) => Err(error.into()),
+        }
+    }
+}
+
+/// Returns the exit code that a shell would report: 128 + N after a death by signal N.
+pub(crate) fn shell_exit_code(status: ExitStatus) -> u16 {
+    match status {
+        ExitStatus::Code(code) => u16::try_from(code).unwrap_or(u16::MAX),
+        ExitStatus::Signal(signal) => 128 + u16::try_from(signal).unwrap_or(0),
+    }
+}
+
+#[async_trait]
+impl Launcher for Commands {
+    async fn run(&self, argv: &[String], limit: Duration) -> anyhow::Result<(u16, String)> {
+        self.run_in_task(argv, limit, Stderr::InOutput).await
+    }
+
+    async fn spawn(
+        &self,
+        argv: &[String],
+        directory: &Path,
+        log: &Path,
+    ) -> anyhow::Result<Box<dyn Child>> {
+        Ok(Box::new(self.prepare(argv, directory, [log, log]).await?.run().await?))
+    }
+}
+
+#[async_trait]
+impl Child for Process {
+    fn pid(&self) -> u32 {
+        Process::pid(self)
+    }
+
+    fn exit_status(&self) -> Option<String> {
+        Process::exit_status(self).map(|status| status.to_string())
+    }
+
+    async fn kill(&self) {
+        // Ignore a failure: the reaper reports surviving processes when it shuts down.
+        Process::kill(self).await.ok();
+    }
+}

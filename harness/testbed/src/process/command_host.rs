@@ -1,0 +1,201 @@
+//! The process named `commands`, which is the parent of the user's commands.
+//!
+//! It is to them what init is to a container. The cluster starts it like any node, so the commands inherit its
+//! network, its file layer and its clocks, a fault on it hits all of them, and its log holds their output.
+//!
+//! The harness opens one connection to its Unix socket for each execution, and they exchange JSON lines:
+//!
+//! ```text
+//! -> {"name": "buy.py", "argv": [...], ...}    start this command
+//! -> 15                                        send it this signal
+//! <- 143                                       it has exited, with this code as in a shell
+//! ```
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::ffi::OsString;
+use std::fs::{self, DirBuilder, File};
+use std::io::{self, BufRead as _, BufReader, Write};
+use std::net::TcpListener;
+use std::os::unix::fs::DirBuilderExt as _;
+use std::os::unix::net::{UnixListener, UnixStream};
+use std::os::unix::process::{CommandExt as _, ExitStatusExt as _};
+use std::path::{Path, PathBuf};
+use std::process::{Child, Command, ExitCode, Stdio};
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::thread;
+use std::time::Duration;
+
+use anyhow::{Context as _, bail};
+use nix::sys::signal::{Signal, killpg};
+use nix::unistd::Pid;
+use parking_lot::Mutex;
+use serde::{Deserialize, Serialize};
+use tokio::signal::unix::{SignalKind, signal};
+
+use super::lifeline::Lifeline;
+use super::output::OutputPipe;
+
+/// The private directory with the socket, inside the directory of the process.
+pub(crate) const CONTROL: &str = "control";
+pub(crate) const SOCKET: &str = "socket";
+
+/// A longer line of output is split.
+const LINE_MAX: usize = 64 << 10;
+
+/// The process groups of the commands that have not exited.
+static RUNNING: Mutex<BTreeSet<Pid>> = Mutex::new(BTreeSet::new());
+
+/// Ties each process group to our life, including the background processes that a command leaves.
+static LIFELINES: Mutex<Vec<(Pid, Lifeline)>> = Mutex::new(Vec::new());
+
+/// The request to start a command.
+#[derive(Debug, Serialize, Deserialize)]
+pub struct Invocation {
+    /// The prefix of its lines in the log.
+    pub name: String,
+    /// The program and its arguments.
+    pub argv: Vec<String>,
+    /// The variables that it gets in addition to ours.
+    pub env: BTreeMap<String, String>,
+    /// Its working directory.
+    pub directory: PathBuf,
+    /// The file that gets a copy of its output.
+    pub output: PathBuf,
+}
+
+pub(crate) fn main(args: Vec<OsString>) -> ExitCode {
+    let Err(error) = serve(&args) else { return ExitCode::SUCCESS };
+    writeln!(io::stderr(), "splitbrain: {error:#}").ok();
+    ExitCode::FAILURE
+}
+
+/// Starts commands until SIGTERM arrives. Then passes that signal on, and waits for them.
+fn serve(args: &[OsString]) -> anyhow::Result<()> {
+    let [address, data] = args else { bail!("expected an address and a directory") };
+    fs::create_dir_all(data).context("cannot create the data directory")?;
+
+    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
+    let mut terminated = runtime.block_on(async { signal(SignalKind::terminate()) })?;
+
+    let control = listen().context("cannot open the control socket")?;
+    thread::spawn(move || {
+        for connection in control.incoming().flatten() {
+            // An error means that the harness no longer waits for this command.
+            thread::spawn(move || execute(&connection).ok());
+        }
+    });
+
+    let health = TcpListener::bind(&*address.to_string_lossy())?;
+    thread::spawn(move || health.incoming().flatten().for_each(|mut peer| _ = peer.write(b"up")));
+
+    runtime.block_on(terminated.recv());
+    for group in RUNNING.lock().iter() {
+        killpg(*group, Signal::SIGTERM).ok();
+    }
+    while !RUNNING.lock().is_empty() {
+        thread::sleep(Duration::from_millis(5));
+    }
+    Ok(())
+}
+
+fn listen() -> io::Result<UnixListener> {
+    fs::remove_dir_all(CONTROL).ok();
+    DirBuilder::new().mode(0o700).create(CONTROL)?;
+    UnixListener::bind(Path::new(CONTROL).join(SOCKET))
+}
+
+/// Runs the command that a connection asks for, and reports its exit code.
+fn execute(mut connection: &UnixStream) -> anyhow::Result<()> {
+    let mut requests = BufReader::new(connection.try_clone()?).lines();
+    let invocation: Invocation = serde_json::from_str(&requests.next().context("no request")??)?;
+
+    let file = File::options().create(true).append(true).open(&invocation.output)?;
+    let copies = Copies { file, prefix: format!("{}: ", invocation.name), line: Vec::new() };
+    let (output, mut writer) = OutputPipe::open(copies)?;
+
+    let code = match spawn(&invocation, &writer) {
+        Ok(child) => {
+            drop(writer);
+            supervise(child, requests.map_while(Result::ok))?
+        }
+        Err(error) => {
+            writeln!(writer, "cannot run {}: {error}", invocation.argv[0])?;
+            if error.kind() == io::ErrorKind::NotFound { 127 } else { 126 }
+        }
+    };
+
+    output.drain();
+    Ok(writeln!(connection, "{code}")?)
+}
+
+/// Starts a command in a process group of its own, because scripts often end with `kill 0`.
+fn spawn(invocation: &Invocation, output: &io::PipeWriter) -> io::Result<Child> {
+    let mut command = Command::new(&invocation.argv[0]);
+    command.args(&invocation.argv[1..]).envs(&invocation.env).current_dir(&invocation.directory);
+    command.stdin(Stdio::null()).stdout(output.try_clone()?).stderr(output.try_clone()?);
+    command.process_group(0).spawn()
+}
+
+/// Passes `signals` to a command until it exits, and returns its exit code.
+fn supervise(
+    mut child: Child,
+    signals: impl Iterator<Item = String> + Send + 'static,
+) -> io::Result<i32> {
+    let group = Pid::from_raw(child.id() as i32);
+    RUNNING.lock().insert(group);
+    {
+        let mut lifelines = LIFELINES.lock();
+        lifelines.retain(|(group, _)| killpg(*group, None).is_ok());
+        lifelines.extend(Lifeline::attach(child.id()).ok().map(|lifeline| (group, lifeline)));
+    }
+
+    // If the harness closes the connection, it has abandoned the command.
+    let was_signaled = Arc::new(AtomicBool::new(false));
+    let signaled = was_signaled.clone();
+    thread::spawn(move || {
+        let signals = signals.filter_map(|line| Signal::try_from(line.parse::<i32>().ok()?).ok());
+        for signal in signals.chain([Signal::SIGKILL]) {
+            if RUNNING.lock().contains(&group) {
+                signaled.store(true, Ordering::SeqCst);
+                killpg(group, signal).ok();
+            }
+        }
+    });
+
+    let status = child.wait();
+    RUNNING.lock().remove(&group);
+    // The children of a command that was told to stop must not go on working during the final checks.
+    if was_signaled.load(Ordering::SeqCst) {
+        killpg(group, Signal::SIGKILL).ok();
+    }
+    status.map(|status| status.code().unwrap_or_else(|| 128 + status.signal().unwrap_or(0)))
+}
+
+/// Writes a command's output to its own file, and line by line to the log that all commands share.
+struct Copies {
+    file: File,
+    prefix: String,
+    line: Vec<u8>,
+}
+
+impl Write for Copies {
+    fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
+        let mut lines = Vec::new();
+        for piece in bytes.split_inclusive(|byte| *byte == b'\n') {
+            self.line.extend(piece.strip_suffix(b"\n").unwrap_or(piece));
+            if piece.ends_with(b"\n") || self.line.len() >= LINE_MAX {
+                lines.extend(self.prefix.as_bytes());
+                lines.append(&mut self.line);
+                lines.push(b'\n');
+            }
+        }
+
+        io::stdout().lock().write_all(&lines)?;
+        self.file.write_all(bytes).map(|()| bytes.len())
+    }
+
+    fn flush(&mut self) -> io::Result<()> {
+        Ok(())
+    }
+}

@@ -1,0 +1,530 @@
+//! The reaper: a small process that supervises every process of a run.
+//!
+//! It is the parent of all nodes and, as a subreaper, inherits their orphans. When its socket to
+//! the harness closes, for whatever reason, it runs the deferred commands, kills and reaps all
+//! children, and exits. As the parent, it is also the only process to which the kernel reports stops
+//! and exits. It has no policy: it never restarts or retries.
+//!
+//! Only its main thread may fork, because a child's parent-death signal is tied to the thread that
+//! forked it (prctl(2), PR_SET_PDEATHSIG). The other threads copy the children's output.
+
+use std::collections::BTreeMap;
+use std::io::{self, PipeWriter, Read, Write};
+use std::os::fd::AsFd;
+use std::os::unix::net::UnixStream;
+use std::os::unix::process::CommandExt;
+use std::path::Path;
+use std::process::{Command, ExitCode, Stdio};
+use std::time::{Duration, Instant, SystemTime};
+
+use nix::errno::Errno;
+use nix::poll::{PollFd, PollFlags, PollTimeout, poll};
+use nix::sys::prctl;
+use nix::sys::signal::{SigSet, Signal, kill, killpg};
+use nix::sys::signalfd::{SfdFlags, SignalFd};
+use nix::sys::wait::{Id, WaitPidFlag, WaitStatus, waitid};
+use nix::unistd::{Pid, setsid};
+use splitbrain_tracer as tracer;
+use splitbrain_tracer::channel::{Message, NumberedCall, frame};
+
+use super::lifeline::Lifeline;
+use super::message::{ProcessSpec, ReaperCall, Report};
+use super::output::OutputPipe;
+use super::stopping::StopRequest;
+use super::{command_host, launch};
+use crate::host::ExitStatus;
+use crate::host::exit_kind::ExitKind;
+use crate::host::local::intercept;
+use crate::linux::process_table::{DIRECTORY_VARIABLE, ProcessStat, ProcessTable, Root};
+use crate::linux::{ipc_cleanup, namespace};
+use splitbrain_results::nofollow::{self, Access};
+
+/// The hidden subcommand.
+pub(crate) const COMMAND: &str = "__reaper";
+
+/// How long a wrapper may take to die from a signal that it does not handle.
+const WRAPPER_DIES: Duration = Duration::from_secs(1);
+
+/// How long the deferred commands may delay the end of the nodes.
+const DEFERRED_TIMEOUT: Duration = Duration::from_secs(3);
+
+/// Runs a hidden subcommand (the reaper or one of its helpers), or returns `None` if this
+/// process is none of them. `main` must call it first, before any thread, runtime or open file
+/// exists.
+pub fn main() -> Option<ExitCode> {
+    let mut args = std::env::args_os().skip(1);
+    let command = args.next()?;
+
+    if command == launch::COMMAND {
+        return Some(launch::main(args.collect()));
+    }
+    if command == splitbrain_targets::COMMAND_HOST {
+        return Some(command_host::main(args.collect()));
+    }
+    if command == intercept::COMMAND {
+        return Some(intercept::main(args.collect()));
+    }
+    if command == namespace::COMMAND {
+        return Some(namespace::main());
+    }
+    if command == namespace::ENTER {
+        return Some(namespace::enter(args.collect()));
+    }
+    if command == COMMAND {
+        return Some(if reap().is_ok() { ExitCode::SUCCESS } else { ExitCode::FAILURE });
+    }
+    tracer::main(command.to_str()?, &Vec::from_iter(args))
+}
+
+/// Runs the reaper. Its standard input is the socket to the harness.
+fn reap() -> io::Result<()> {
+    let socket = UnixStream::from(io::stdin().as_fd().try_clone_to_owned()?);
+
+    // A new session keeps terminal signals away from the reaper. The call fails only for a process
+    // group leader, which is already outside the harness's group.
+    let _ = setsid();
+    prctl::set_child_subreaper(true)?;
+    let signals = block_signals()?;
+
+    let reports = socket.try_clone()?;
+    let mut supervisor =
+        Supervisor { reports, children: BTreeMap::new(), since: SystemTime::now() };
+    supervisor.serve(&socket, &signals).ok();
+
+    supervisor.run_deferred();
+    supervisor.kill_all();
+    supervisor.children.values().for_each(Child::drain_output);
+    // The harness may already be gone.
+    let _ = supervisor.report(&Report::Empty);
+    Ok(())
+}
+
+/// Blocks SIGCHLD and the signals that would end the reaper, and returns a descriptor that gets them.
+fn block_signals() -> io::Result<SignalFd> {
+    // Block the signals instead of ignoring them: the launcher unblocks them for the node, whereas
+    // an ignored signal would stay ignored there.
+    let signals = SigSet::from_iter([
+        Signal::SIGCHLD,
+        Signal::SIGINT,
+        Signal::SIGTERM,
+        Signal::SIGHUP,
+        Signal::SIGQUIT,
+    ]);
+    signals.thread_block()?;
+    Ok(SignalFd::with_flags(&signals, SfdFlags::SFD_CLOEXEC | SfdFlags::SFD_NONBLOCK)?)
+}
+
+/// The state of the reaper.
+struct Supervisor {
+    reports: UnixStream,
+    children: BTreeMap<u32, Child>,
+    /// When the reaper started. None of its processes is older.
+    since: SystemTime,
+}
+
+/// A process that the harness requested. Processes forked by nodes are not tracked.
+struct Child {
+    root: Root,
+    output: Vec<OutputPipe>,
+    /// Kills the process group if the reaper is killed; `None` if the kernel does not support that.
+    _lifeline: Option<Lifeline>,
+    /// The socket that releases the prepared process; `None` once it runs.
+    release: Option<UnixStream>,
+    /// Whether the prepared process runs when the reaper ends.
+    is_deferred: bool,
+    /// When the process was forked.
+    since: SystemTime,
+    /// Whether the process was sent SIGKILL.
+    killed: bool,
+    /// The latest stop request, and when it was sent.
+    stop: Option<(StopRequest, Instant)>,
+    /// The exit status, once the process has been reaped. Its process group may live on.
+    exit: Option<ExitStatus>,
+}
+
+impl Child {
+    /// Completes its log. The harness reads that as soon as it learns of an exit.
+    fn drain_output(&self) {
+        self.output.iter().for_each(|pipe| _ = pipe.drain());
+    }
+
+    /// Returns whether this is a target's command or a driver, and not a node.
+    fn is_command(&self) -> bool {
+        self.root.reaper.is_none()
+    }
+
+    /// Returns whether a signal from the reaper explains this exit.
+    fn was_asked(&self, exit: ExitStatus) -> bool {
+        self.killed && exit.kind() == ExitKind::KILLED
+            || self.stop.as_ref().is_some_and(|(stop, sent)| stop.explains(exit, sent.elapsed()))
+    }
+
+    /// Returns whether the exit of an orphan in this process group is a crash. A wrapper such as
+    /// `sh start.sh` that exits first leaves the server itself as an orphan.
+    fn is_crash_of_member(&self, exit: ExitStatus) -> bool {
+        match (&self.stop, exit) {
+            // Helpers may abort when their server is killed.
+            _ if self.killed => false,
+            (Some((stop, sent)), _) if self.exit == Some(ExitStatus::Signal(stop.signal)) => {
+                stop.is_crash_behind_wrapper(exit, sent.elapsed())
+            }
+            _ => exit.kind() == ExitKind::Crash,
+        }
+    }
+}
+
+impl Supervisor {
+    /// Serves calls, and returns the error that ends the connection.
+    fn serve(&mut self, socket: &UnixStream, signals: &SignalFd) -> io::Result<()> {
+        loop {
+            let mut ready = [socket.as_fd(), signals.as_fd()]
+                .map(|source| PollFd::new(source, PollFlags::POLLIN));
+            match poll(&mut ready, PollTimeout::NONE) {
+                Err(Errno::EINTR) => continue,
+                result => result?,
+            };
+
+            while let Ok(Some(_)) = signals.read_signal() {}
+            self.collect()?;
+            self.forget_gone()?;
+
+            // Without a buffer, whose contents would not wake poll(2).
+            if ready[0].any() != Some(false) {
+                let (request, _) = frame::receive(&mut &*socket)?;
+                self.answer(request)?;
+            }
+        }
+    }
+
+    fn answer(
+        &mut self,
+        NumberedCall { number, call }: NumberedCall<ReaperCall>,
+    ) -> io::Result<()> {
+        let result = match call {
+            ReaperCall::Prepare(spec) => self.prepare(&spec),
+            ReaperCall::Run { pid } => self.run(pid),
+            ReaperCall::Defer { pid } => self.defer(pid),
+            ReaperCall::Signal { pid, signal } => self.signal(pid, signal),
+            ReaperCall::Stop { pid, stop } => self.stop(pid, stop),
+        };
+        self.send(Message::Answer(number, Ok(serde_json::to_value(result)?)))
+    }
+
+    /// Forks a launcher for the process, and begins to track it.
+    fn prepare(&mut self, spec: &ProcessSpec) -> Result<u32, String> {
+        let (release, theirs) =
+            UnixStream::pair().map_err(|error| format!("make a socket: {error}"))?;
+        let since = SystemTime::now();
+        let (pid, output) = spawn_launcher(spec, theirs)?;
+
+        let child = Child {
+            root: spec.root(pid, std::process::id()),
+            output,
+            _lifeline: Lifeline::attach(pid).ok(),
+            release: Some(release),
+            is_deferred: false,
+            since,
+            killed: false,
+            stop: None,
+            exit: None,
+        };
+        self.children.insert(pid, child);
+
+        self.report(&Report::Forked { pid, purpose: spec.purpose })
+            .map_err(|error| error.to_string())?;
+        Ok(pid)
+    }
+
+    /// Lets a launcher exec its program. It writes an error to its socket, or just closes that.
+    fn run(&mut self, pid: u32) -> Result<u32, String> {
+        let release = self.children.get_mut(&pid).and_then(|child| child.release.take());
+        let mut release =
+            release.ok_or_else(|| format!("process {pid} is not waiting to be run"))?;
+
+        let mut error = String::new();
+        // Exec takes about a millisecond. The timeout keeps a stuck launcher from blocking the
+        // reaper.
+        release
+            .set_read_timeout(Some(Duration::from_secs(10)))
+            .and_then(|()| release.write_all(b"!"))
+            .and_then(|()| release.read_to_string(&mut error))
+            .map_err(|error| format!("start process {pid}: {error}"))?;
+        if error.is_empty() { Ok(pid) } else { Err(error) }
+    }
+
+    fn defer(&mut self, pid: u32) -> Result<u32, String> {
+        let child = self.children.get_mut(&pid).ok_or_else(|| format!("process {pid} is gone"))?;
+        child.is_deferred = true;
+        Ok(pid)
+    }
+
+    /// Runs the commands that were deferred to the end, such as the `heal` of a fault, in parallel. Their
+    /// processes already exist, and wait for the permission to exec. This comes before the nodes are
+    /// killed, so that a `{pid}` in a command is still valid.
+    fn run_deferred(&mut self) {
+        let mut deferred = Vec::new();
+        let mut others = Vec::new();
+        for (&pid, child) in self.children.iter().filter(|(_, child)| child.is_command()) {
+            if child.is_deferred && !child.killed {
+                deferred.push(pid);
+            } else {
+                others.push(pid);
+            }
+        }
+        if deferred.is_empty() {
+            return;
+        }
+
+        // A command that is still running could undo the work of a deferred one.
+        for pid in others {
+            self.signal(pid, Signal::SIGKILL as i32).ok();
+        }
+        for &pid in &deferred {
+            self.run(pid).ok();
+        }
+
+        let deadline = Instant::now() + DEFERRED_TIMEOUT;
+        while deferred.iter().any(|pid| is_alive(*pid)) && Instant::now() < deadline {
+            std::thread::sleep(Duration::from_millis(5));
+        }
+    }
+
+    /// Returns the process groups of all requested processes.
+    fn started(&self) -> Vec<u32> {
+        self.children.keys().copied().collect()
+    }
+
+    /// Signals a child and its family. The child must still be tracked, because only then is its ID
+    /// certain to name its process group.
+    fn signal(&mut self, pid: u32, signal: i32) -> Result<u32, String> {
+        let signal = Signal::try_from(signal).map_err(|_| format!("no signal {signal}"))?;
+        let started = self.started();
+        let child = self.children.get_mut(&pid).ok_or_else(|| format!("process {pid} is gone"))?;
+        child.killed |= signal == Signal::SIGKILL;
+        signal_all(&child.root, &started, signal);
+        signal_group(pid, signal)
+    }
+
+    /// Asks a process group to shut down. The node itself must stop any daemons that have left the
+    /// group.
+    fn stop(&mut self, pid: u32, stop: StopRequest) -> Result<u32, String> {
+        let signal =
+            Signal::try_from(stop.signal).map_err(|_| format!("no signal {}", stop.signal))?;
+        let child = self.children.get_mut(&pid).ok_or_else(|| format!("process {pid} is gone"))?;
+        end_wrappers(&ProcessTable::read(), pid, signal);
+        child.stop = Some((stop, Instant::now()));
+        signal_group(pid, signal)
+    }
+
+    /// Collects all pending state changes from the kernel, and reports those of tracked children.
+    fn collect(&mut self) -> io::Result<()> {
+        let all = WaitPidFlag::WEXITED
+            | WaitPidFlag::WSTOPPED
+            | WaitPidFlag::WCONTINUED
+            | WaitPidFlag::WNOHANG;
+        loop {
+            // Peek first: the group of a process can only be read until it is reaped.
+            let pid = match waitid(Id::All, all | WaitPidFlag::WNOWAIT).map(|status| status.pid()) {
+                Ok(None) | Err(Errno::ECHILD) => return Ok(()),
+                Err(Errno::EINTR) => continue,
+                Err(error) => return Err(error.into()),
+                Ok(Some(pid)) => pid,
+            };
+            let group = ProcessStat::read(pid.as_raw() as u32).map(|process| process.group);
+            self.report_change(waitid(Id::Pid(pid), all)?, group)?;
+        }
+    }
+
+    /// Stops tracking the children of which no process is left, and reports them as gone.
+    fn forget_gone(&mut self) -> io::Result<()> {
+        let started = self.started();
+        let mut gone = Vec::new();
+        for (&pid, child) in &self.children {
+            if child.exit.is_none() || !group_is_empty(pid) {
+                continue;
+            }
+            // A process forked during the kill has been reparented to the reaper. Kill it now.
+            let has_survivors =
+                child.killed && signal_all(&child.root, &started, Signal::SIGKILL) > 0;
+            if !has_survivors {
+                gone.push(pid);
+            }
+        }
+
+        for pid in gone {
+            ipc_cleanup::remove_segments(&[(pid, self.since(pid))]);
+            self.children.remove(&pid).iter().for_each(Child::drain_output);
+            self.report(&Report::Gone { pid })?;
+        }
+        Ok(())
+    }
+
+    /// Returns a lower bound for the start time of the process with this ID.
+    fn since(&self, pid: u32) -> SystemTime {
+        self.children.get(&pid).map_or(self.since, |child| child.since)
+    }
+
+    /// Reports the state change of a tracked child, or the crash of an orphan in the process group of one.
+    /// `group` is the process group of the process that has changed.
+    fn report_change(&mut self, status: WaitStatus, group: Option<u32>) -> io::Result<()> {
+        let Some(pid) = status.pid().map(|pid| pid.as_raw() as u32) else { return Ok(()) };
+        let is_child = self.children.contains_key(&pid);
+        let exit = match status {
+            WaitStatus::Exited(_, code) => ExitStatus::Code(code),
+            WaitStatus::Signaled(_, signal, _) => ExitStatus::Signal(signal as i32),
+            WaitStatus::Stopped(..) if is_child => return self.report(&Report::Stopped { pid }),
+            WaitStatus::Continued(_) if is_child => return self.report(&Report::Continued { pid }),
+            _ => return Ok(()),
+        };
+
+        if let Some(child) = self.children.get_mut(&pid) {
+            child.exit = Some(exit);
+            child.drain_output();
+            let asked = child.was_asked(exit);
+            return self.report(&Report::Exited { pid, status: exit, asked });
+        }
+
+        if let Some(group) = group
+            && let Some(leader) = self.children.get(&group)
+            && leader.is_crash_of_member(exit)
+        {
+            return self.report(&Report::Crashed { pid: group, member: pid, status: exit });
+        }
+        Ok(())
+    }
+
+    fn report(&mut self, report: &Report) -> io::Result<()> {
+        self.send(Message::Report(report))
+    }
+
+    fn send(&mut self, message: Message<&Report>) -> io::Result<()> {
+        self.reports.write_all(&frame::encode(&message, &[])?)
+    }
+
+    /// Kills and reaps until no child is left. It kills only direct children, whose IDs cannot be
+    /// reused before they are reaped. Their children are then reparented to the reaper in turn.
+    fn kill_all(&self) {
+        let reaper = std::process::id();
+        let mut reaped = Vec::new();
+        loop {
+            for child in ProcessTable::read().children(reaper) {
+                let _ = kill(Pid::from_raw(child.pid as i32), Signal::SIGKILL);
+            }
+            let has_children = self.reap_exited(&mut reaped);
+            if !has_children {
+                break;
+            }
+            // Spinning would take the CPU away from the exiting processes.
+            std::thread::sleep(Duration::from_millis(1));
+        }
+
+        ipc_cleanup::remove_segments(&reaped);
+    }
+
+    /// Reaps the children that have exited, and adds each to `reaped` with a time before its start.
+    /// Returns whether any child is left.
+    fn reap_exited(&self, reaped: &mut Vec<(u32, SystemTime)>) -> bool {
+        loop {
+            match waitid(Id::All, WaitPidFlag::WEXITED | WaitPidFlag::WNOHANG) {
+                Ok(WaitStatus::StillAlive) => return true,
+                Err(Errno::ECHILD) => return false,
+                Ok(status) => {
+                    if let Some(pid) = status.pid() {
+                        let pid = pid.as_raw() as u32;
+                        reaped.push((pid, self.since(pid)));
+                    }
+                }
+                Err(_) => {}
+            }
+        }
+    }
+}
+
+/// Starts a launcher in a process group of its own, and returns its ID and the pipes for its output. It waits
+/// for a byte on `release`.
+fn spawn_launcher(
+    spec: &ProcessSpec,
+    release: UnixStream,
+) -> Result<(u32, Vec<OutputPipe>), String> {
+    // With one log, both streams share a pipe, which keeps their lines in order.
+    let mut pipes = Vec::new();
+    let stdout = open_log(&spec.stdout, &mut pipes)?;
+    let stderr = if spec.stderr == spec.stdout {
+        stdout.try_clone().map_err(|error| format!("share a pipe: {error}"))?
+    } else {
+        open_log(&spec.stderr, &mut pipes)?
+    };
+
+    // This is the running executable, even if its file has been replaced.
+    let child = Command::new("/proc/self/exe")
+        .arg0("splitbrain")
+        .arg(launch::COMMAND)
+        .arg(std::process::id().to_string())
+        .arg(&spec.program)
+        .args(&spec.args)
+        .envs(&spec.env)
+        .env(DIRECTORY_VARIABLE, spec.directory().unwrap_or(Path::new("")))
+        .current_dir(&spec.cwd)
+        .stdin(Stdio::from(std::os::fd::OwnedFd::from(release)))
+        .stdout(stdout)
+        .stderr(stderr)
+        .process_group(0)
+        .spawn()
+        .map_err(|error| format!("fork in {}: {error}", spec.cwd.display()))?;
+
+    // Dropping the standard library's handle neither kills nor waits.
+    Ok((child.id(), pipes))
+}
+
+fn is_alive(pid: u32) -> bool {
+    ProcessStat::read(pid).is_some_and(|process| !process.is_dead())
+}
+
+fn signal_group(group: u32, signal: Signal) -> Result<u32, String> {
+    match killpg(Pid::from_raw(group as i32), signal) {
+        // ESRCH: the process is dead but not yet reaped, and its exit will be reported shortly.
+        Ok(()) | Err(Errno::ESRCH) => Ok(group),
+        Err(error) => Err(format!("send {signal} to process group {group}: {error}")),
+    }
+}
+
+/// Signals, from the top down, the parents in a group that will die from the signal, and waits for
+/// each. Otherwise such a wrapper could reap its child just before dying, and the exit status of
+/// the real server would be lost.
+fn end_wrappers(table: &ProcessTable, pid: u32, signal: Signal) {
+    let Some(wrapper) = ProcessStat::read(pid) else { return };
+    let children = || table.children(pid).filter(|child| child.group == wrapper.group);
+    if children().next().is_none() || wrapper.is_stopped() || wrapper.handles(signal) {
+        return;
+    }
+
+    wrapper.signal(signal);
+    let deadline = Instant::now() + WRAPPER_DIES;
+    while is_alive(pid) && Instant::now() < deadline {
+        std::thread::sleep(Duration::from_millis(1));
+    }
+
+    children().for_each(|child| end_wrappers(table, child.pid, signal));
+}
+
+/// Signals every live process of a node, and returns their number.
+fn signal_all(root: &Root, started: &[u32], signal: Signal) -> usize {
+    let mut living = ProcessTable::read().node(root, started);
+    living.retain(|process| !process.is_dead());
+    living.iter().for_each(|process| process.signal(signal));
+    living.len()
+}
+
+/// Returns whether the process group has no child of the reaper, alive or zombie.
+fn group_is_empty(group: u32) -> bool {
+    let peek = WaitPidFlag::WEXITED | WaitPidFlag::WNOHANG | WaitPidFlag::WNOWAIT;
+    waitid(Id::PGid(Pid::from_raw(group as i32)), peek) == Err(Errno::ECHILD)
+}
+
+/// Adds a pipe that leads to a log, and returns its end for the process.
+fn open_log(path: &Path, pipes: &mut Vec<OutputPipe>) -> Result<PipeWriter, String> {
+    let opened = nofollow::open(path, Access::Append).and_then(OutputPipe::open);
+    let (pipe, writer) = opened.map_err(|error| format!("open {}: {error}", path.display()))?;
+    pipes.push(pipe);
+    Ok(writer)
+}

@@ -1,0 +1,88 @@
+//! Decides whether an exit is the orderly response to a stop request, or a crash.
+
+use std::time::Duration;
+
+use serde::{Deserialize, Serialize};
+
+use crate::host::ExitStatus;
+use crate::host::exit_kind::ExitKind;
+
+/// A request to stop.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct StopRequest {
+    /// The number of the signal that is sent to the process group.
+    pub(crate) signal: i32,
+    /// The exit codes of an orderly shutdown; empty if the description lists none.
+    pub(crate) exits: Vec<i32>,
+    /// How long the process may take to exit.
+    pub(crate) within: Duration,
+}
+
+impl StopRequest {
+    /// Returns whether this request explains the exit of a node's main process, `after` it was
+    /// sent.
+    pub(crate) fn explains(&self, status: ExitStatus, after: Duration) -> bool {
+        match status {
+            ExitStatus::Signal(signal) => signal == self.signal,
+            ExitStatus::Code(code) if !self.exits.is_empty() => self.exits.contains(&code),
+            // The process ignored the request or is very slow. Only a clean exit still counts.
+            ExitStatus::Code(_) if after > self.within => self.is_obeyed_by(status),
+            ExitStatus::Code(_) => status.kind() != ExitKind::Crash,
+        }
+    }
+
+    /// Returns whether `status` shows a crash of a process whose wrapper was stopped by this
+    /// request. The process may be the server or any helper, so the exit code of a shell that got
+    /// the same signal does not count as a crash.
+    pub(crate) fn is_crash_behind_wrapper(&self, status: ExitStatus, after: Duration) -> bool {
+        match status {
+            ExitStatus::Signal(_) => status.kind() == ExitKind::Crash,
+            ExitStatus::Code(_) => !self.is_obeyed_by(status) && !self.explains(status, after),
+        }
+    }
+
+    fn is_obeyed_by(&self, status: ExitStatus) -> bool {
+        status.kind() == ExitKind::Clean || status.behind_shell() == ExitStatus::Signal(self.signal)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use ExitStatus::{Code, Signal};
+
+    use super::*;
+
+    const SOON: Duration = Duration::from_secs(1);
+    const LATE: Duration = Duration::from_secs(11);
+
+    fn sigterm(exits: &[i32]) -> StopRequest {
+        StopRequest { signal: 15, exits: exits.to_vec(), within: Duration::from_secs(10) }
+    }
+
+    #[test]
+    fn only_the_signal_that_was_sent_and_an_orderly_exit_code_are_explained() {
+        for (exits, status, after, explained) in [
+            (&[][..], Signal(15), SOON, true),
+            (&[], Signal(11), SOON, false),
+            (&[], Signal(13), SOON, false),
+            (&[], Code(1), SOON, true),
+            (&[], Code(143), SOON, true),
+            (&[], Code(139), SOON, false),
+            (&[], Code(101), SOON, false),
+            (&[], Code(1), LATE, false),
+            (&[], Code(0), LATE, true),
+            (&[0], Code(1), SOON, false),
+            (&[0], Signal(6), LATE, false),
+            (&[134], Code(134), SOON, true),
+        ] {
+            assert_eq!(sigterm(exits).explains(status, after), explained, "{exits:?} {status}");
+        }
+    }
+
+    #[test]
+    fn helpers_that_exit_with_their_wrapper_have_not_crashed() {
+        let is_crash = |status| sigterm(&[2]).is_crash_behind_wrapper(status, SOON);
+        assert!([Code(0), Code(2), Code(143), Signal(15), Signal(13)].map(is_crash) == [false; 5]);
+        assert!([Code(3), Code(139), Signal(11)].map(is_crash) == [true; 3]);
+    }
+}

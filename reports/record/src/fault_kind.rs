@@ -1,0 +1,169 @@
+//! The kinds of fault, and what the judge and the reports need to know about each.
+//!
+//! To add a fault, start with a variant here. The compiler then leads you to every place that must handle it.
+
+use std::fmt;
+use std::str::FromStr;
+
+use serde::de::IntoDeserializer as _;
+use serde::{Deserialize, Serialize};
+
+/// A kind of fault. Suites and reports call it by its [name](FaultKind::name).
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum FaultKind {
+    /// Kill nodes with SIGKILL; restart them on the same data.
+    Kill,
+    /// Stop nodes with SIGTERM; restart them on the same data.
+    Stop,
+    /// Restart every node with SIGTERM, one after the other.
+    RollingRestart,
+    /// Restart nodes with another program on the same data, then downgrade.
+    Upgrade,
+    /// Kill a node and delete its data; restart it with an empty disk.
+    Wipe,
+    /// Freeze nodes with SIGSTOP; resume them with SIGCONT.
+    Pause,
+    /// Slow nodes down: stop and resume them many times a second.
+    Slow,
+    /// Stop a thread at a function and freeze its process; that thread returns late.
+    Stall,
+    /// Tell a node to become the leader, as an operator would.
+    Promote,
+    /// Add, remove or replace a cluster member while clients use it.
+    Membership,
+    /// Cut links between nodes: isolate, halves, majorities-ring, bridge and others.
+    Partition,
+    /// Delay the traffic on nodes' links.
+    Delay,
+    /// Limit the bandwidth of nodes' links.
+    Bandwidth,
+    /// Reset nodes' open connections, once or repeatedly.
+    Reset,
+    /// Make nodes forget their connections; the other ends do not notice.
+    HalfOpen,
+    /// Drop, duplicate or reorder TCP and UDP packets between nodes.
+    Packet,
+    /// Simulate a power failure: unsynced data is lost.
+    PowerFailure,
+    /// Simulate a power failure that leaves writes partly on disk.
+    DiskTorn,
+    /// Leave no free space on nodes' disks.
+    DiskFull,
+    /// Make nodes' writes or syncs fail with an I/O error.
+    DiskError,
+    /// Delay every sync on nodes' disks.
+    DiskSlow,
+    /// Kill a node, flip one bit of its data, and restart it.
+    DiskFlip,
+    /// Kill a node, truncate one of its files, and restart it.
+    DiskTruncate,
+    /// Kill a node, restore an old copy of its data, and restart it.
+    DiskRollback,
+    /// Delay one system call on a file, or make it fail.
+    Syscall,
+    /// Make nodes' clocks run too slow or too fast.
+    ClockDrift,
+    /// Set nodes' clocks forward or back.
+    ClockJump,
+    /// Set nodes' wall clocks forward and back many times.
+    ClockStrobe,
+    /// Run one of the target's operator tasks, such as resharding.
+    Task,
+    /// Run a command that breaks something, and one that heals it.
+    Command,
+}
+
+/// How a fault ends.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum FaultEnding {
+    /// We undo it, as when we reconnect a link.
+    Heal,
+    /// Its victims are down, and we restart them.
+    Restart,
+    /// We undo it, and restart the victims that have exited because of it.
+    RestartIfExited,
+    /// It is a single action, so there is nothing to undo.
+    ByItself,
+}
+
+/// What a fault does to its victims' ability to work.
+enum Impact {
+    Blocks,
+    Degrades,
+}
+
+impl FaultKind {
+    /// Returns the fault's name in suites, its noun in reports, how it ends, and its impact.
+    const fn about(self) -> (&'static str, &'static str, FaultEnding, Impact) {
+        use FaultEnding::{ByItself, Heal, Restart, RestartIfExited};
+        use Impact::{Blocks, Degrades};
+
+        match self {
+            Self::Kill => ("kill", "kill", Restart, Blocks),
+            Self::Stop => ("stop", "stop", Restart, Blocks),
+            Self::RollingRestart => ("rolling-restart", "rolling restart", Heal, Blocks),
+            Self::Upgrade => ("upgrade", "upgrade", Heal, Blocks),
+            Self::Wipe => ("wipe", "wipe", Restart, Blocks),
+            Self::Pause => ("pause", "pause", Heal, Blocks),
+            Self::Slow => ("slow", "slow CPU", Heal, Degrades),
+            Self::Stall => ("stall", "stall", Heal, Blocks),
+            Self::Promote => ("promote", "promotion", ByItself, Blocks),
+            Self::Membership => ("membership", "membership", ByItself, Blocks),
+            Self::Partition => ("partition", "partition", Heal, Blocks),
+            Self::Delay => ("delay", "network delay", Heal, Degrades),
+            Self::Bandwidth => ("bandwidth", "bandwidth", Heal, Degrades),
+            Self::Reset => ("reset", "connection reset", Heal, Blocks),
+            Self::HalfOpen => ("half-open", "half open", Heal, Blocks),
+            Self::Packet => ("packet", "unreliable network", Heal, Degrades),
+            Self::PowerFailure => ("power-failure", "power failure", Restart, Blocks),
+            Self::DiskTorn => ("disk-torn", "power failure with torn writes", Restart, Blocks),
+            Self::DiskFull => ("disk-full", "disk full", RestartIfExited, Blocks),
+            Self::DiskError => ("disk-error", "disk error", RestartIfExited, Blocks),
+            Self::DiskSlow => ("disk-slow", "slow disk", Heal, Degrades),
+            Self::DiskFlip => ("disk-flip", "disk flip", Restart, Blocks),
+            Self::DiskTruncate => ("disk-truncate", "disk truncate", Restart, Blocks),
+            Self::DiskRollback => ("disk-rollback", "disk rollback", Restart, Blocks),
+            Self::Syscall => ("syscall", "syscall", ByItself, Blocks),
+            Self::ClockDrift => ("clock-drift", "clock drift", Heal, Degrades),
+            Self::ClockJump => ("clock-jump", "clock jump", Heal, Degrades),
+            Self::ClockStrobe => ("clock-strobe", "clock strobe", Heal, Degrades),
+            Self::Task => ("task", "task", ByItself, Blocks),
+            Self::Command => ("command", "command", Heal, Blocks),
+        }
+    }
+
+    /// Returns the name in suites, such as `disk-slow`.
+    pub const fn name(self) -> &'static str {
+        self.about().0
+    }
+
+    /// Returns what an operator would call it, such as "slow disk".
+    pub fn noun(self) -> &'static str {
+        self.about().1
+    }
+
+    /// Returns how it ends.
+    pub fn ending(self) -> FaultEnding {
+        self.about().2
+    }
+
+    /// Returns whether it takes something away, as a kill does. A wrong clock or a slow disk may be harmless.
+    pub fn blocks(self) -> bool {
+        matches!(self.about().3, Impact::Blocks)
+    }
+}
+
+impl fmt::Display for FaultKind {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.pad(self.name())
+    }
+}
+
+impl FromStr for FaultKind {
+    type Err = serde::de::value::Error;
+
+    fn from_str(name: &str) -> Result<Self, Self::Err> {
+        Self::deserialize(name.into_deserializer())
+    }
+}
