@@ -14,8 +14,7 @@ use nix::time::ClockId;
 use socket2::Socket;
 use splitbrain_history::operation::NodeId;
 use splitbrain_testbed::linux::Namespace;
-use splitbrain_testbed::network::Links as _;
-use splitbrain_testbed::network::NamespaceSwitch;
+use splitbrain_testbed::network::{Links as _, NamespaceSwitch};
 use splitbrain_testbed::process::reaper;
 
 const ROUNDS: usize = 7;

@@ -137,7 +137,7 @@ fn an_upward_import_is_found_in_every_crate() {
     for (member, layers) in LAYERS {
         let (top, low) = (
             layers[0].split(' ').next().unwrap(),
-            layers[layers.len() - 2].split(' ').next().unwrap(),
+            layers[(layers.len() - 2).max(1)].split(' ').next().unwrap(),
         );
         for root in ["crate", "super"] {
             let mut modules = modules(member);

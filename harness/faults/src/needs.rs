@@ -2,8 +2,7 @@
 
 use splitbrain_config::units::Time;
 use splitbrain_record::{FaultClass, OnData, OnLinks};
-use splitbrain_targets::description::Description;
-use splitbrain_targets::description::FileRole;
+use splitbrain_targets::description::{Description, FileRole};
 use splitbrain_targets::disk;
 use splitbrain_testbed::{Instrument, Placement, Replacement};
 use splitbrain_tracer::{self as tracer, Skew};

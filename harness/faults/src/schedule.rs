@@ -10,12 +10,10 @@ use splitbrain_config::units::Time;
 use splitbrain_history::operation::NodeId;
 use splitbrain_history::seed::{Seed, Stream};
 use splitbrain_record::FaultId;
-use splitbrain_testbed::FileCall;
-use splitbrain_testbed::Instrument;
+use splitbrain_testbed::{FileCall, Instrument};
 
-use super::AnyFault;
-use super::Selector;
 use super::trigger::{During, Trigger};
+use super::{AnyFault, Selector};
 
 /// The keys that say when a fault starts and ends. They share one map with the fault's own keys.
 #[skip_serializing_none]

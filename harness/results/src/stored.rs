@@ -5,13 +5,13 @@ use std::path::Path;
 
 use anyhow::Context as _;
 use chrono::{Local, NaiveDateTime, TimeDelta};
+use splitbrain_config::usage::usage;
 use splitbrain_record::{Diagnostic, RunResult, SuiteRecord};
 
 use super::abandoned;
 use super::directory::{SuiteDirectory, created_at};
 use super::nofollow::Dir;
 use super::sparse::on_disk;
-use splitbrain_config::usage::usage;
 
 /// The results of one earlier command.
 #[derive(Clone, Debug)]

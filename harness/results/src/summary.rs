@@ -5,10 +5,10 @@ use std::io::BufReader;
 use std::path::Path;
 
 use anyhow::Context as _;
+use splitbrain_config::usage::usage;
 use splitbrain_record::{Diagnostic, SuiteRecord, json};
 
 use super::directory::{self, RunDirectory, SuiteDirectory};
-use splitbrain_config::usage::usage;
 
 impl SuiteDirectory {
     /// Reads the summary. A file that does not parse is a usage error.

@@ -9,8 +9,7 @@ use splitbrain_record::Diagnostic;
 use splitbrain_runner::run::batch::Targets;
 use splitbrain_runner::suite::{conformance, plan};
 use splitbrain_targets::KnownTargets;
-use splitbrain_targets::loading::TargetSpec;
-use splitbrain_targets::loading::standalone;
+use splitbrain_targets::loading::{TargetSpec, standalone};
 
 use super::output::Output;
 use super::{CommandResult, Failure, sources, with_pool};

@@ -225,7 +225,7 @@ fn compose_target(file: &str, args: &Args) -> Result<Json, Failure> {
     // A target with several kinds of nodes, such as Kafka's brokers and controller, needs more than a name.
     let inheritable = kinds
         .iter()
-        .filter(|kind| splitbrain_targets::description::to_json(*kind)["kinds"].is_null());
+        .filter(|kind| splitbrain_targets::description::to_json(kind)["kinds"].is_null());
     let mut names = Vec::from_iter(inheritable.map(|kind| kind.name()));
     names.retain(|name| name != splitbrain_targets::loading::BUILTIN);
     let known = args.like.as_ref().or(guess::target_for_image(project.image(&nodes[0]), &names));

@@ -111,9 +111,9 @@ mod tests {
     fn two_faults_of_single_nodes_count_as_a_majority() {
         let exception = "disk-* of majority";
 
-        assert!(allows(exception, &[("power-failure", "leader"), ("kill", "all")]));
-        assert!(!allows(exception, &[("power-failure", "all")]));
-        assert!(!allows(exception, &[("power-failure", "leader"), ("disk-torn", "follower")]));
+        assert!(allows(exception, &[("disk-full", "leader"), ("kill", "all")]));
+        assert!(!allows(exception, &[("disk-full", "all")]));
+        assert!(!allows(exception, &[("disk-full", "leader"), ("disk-torn", "follower")]));
     }
 
     #[test]

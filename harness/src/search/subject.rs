@@ -13,8 +13,7 @@ use splitbrain_runner::suite::limits::NODES_MAX;
 use splitbrain_runner::suite::plan::PlannedRun;
 use splitbrain_runner::suite::stop::Stop;
 use splitbrain_targets::KnownTargets;
-use splitbrain_targets::description::Description;
-use splitbrain_targets::description::{Exploration, Promise};
+use splitbrain_targets::description::{Description, Exploration, Promise};
 use splitbrain_targets::loading::{DEFAULT_NODES, TargetSpec};
 use splitbrain_workloads::WorkloadSpec;
 

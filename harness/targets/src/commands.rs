@@ -6,11 +6,11 @@
 use std::sync::Arc;
 
 use serde_json::json;
+use splitbrain_config::from_json;
 
 use super::description::Description;
 use super::description::exploration::Promise;
 use super::loading::spec::TargetSpec;
-use splitbrain_config::from_json;
 
 /// The name by which faults, triggers and logs refer to the user's commands.
 pub const COMMANDS: &str = "commands";

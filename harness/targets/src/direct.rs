@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use serde_json::{Value as Json, json};
 use splitbrain_history::operation::{Key, NodeId, Outcome};
+use splitbrain_results::secret;
 use tokio::net::TcpStream;
 use tokio::time::timeout;
 
@@ -14,7 +15,6 @@ use super::client::exchange;
 use super::description::request::{Request, Response};
 use super::names::Names;
 use super::{Question, Target, Topology, template};
-use splitbrain_results::secret;
 
 /// How long a proxy may take to close a connection when nothing listens behind it.
 const PROXY_CLOSE_DELAY: Duration = Duration::from_millis(50);

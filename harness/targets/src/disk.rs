@@ -4,11 +4,10 @@
 //! The built-in store has its own layer. Any other store is started on splitbrain's FUSE file
 //! system, which uses the same protocol.
 
-use std::fs;
-use std::io;
 use std::path::Path;
 use std::process::Command;
 use std::sync::OnceLock;
+use std::{fs, io};
 
 use nix::fcntl::{Flock, FlockArg};
 use nix::unistd::geteuid;
@@ -101,7 +100,7 @@ pub struct DiskControl {
     /// The format version, 1.
     pub version: u32,
     /// A power cut: unsynced changes are undone at the next start.
-    pub power_cut: Option<PowerCut>,
+    pub power_failure: Option<PowerCut>,
     /// The writes that fail with `ENOSPC`.
     pub full: Option<FullDiskMode>,
     /// The calls that fail with `EIO`.
@@ -154,7 +153,7 @@ impl Default for DiskControl {
     fn default() -> DiskControl {
         DiskControl {
             version: 1,
-            power_cut: None,
+            power_failure: None,
             full: None,
             fail: None,
             sync_delay_ms: 0,

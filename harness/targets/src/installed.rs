@@ -16,9 +16,9 @@ use std::{env, fmt, fs, io};
 use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
 use splitbrain_record::Diagnostic;
+use splitbrain_results::hash::{hexadecimal, sha256};
 
 use crate::embedded;
-use splitbrain_results::hash::{hexadecimal, sha256};
 
 /// The setting that selects a version of a description's `package`.
 pub const VERSION: &str = "version";

@@ -18,11 +18,11 @@ use std::net::{IpAddr, SocketAddr};
 use nix::unistd::{User, geteuid};
 use serde_json::Value as Json;
 use splitbrain_history::operation::NodeId;
+use splitbrain_results::secret;
 
 use super::loading::spec::TargetSpec;
 use super::template::{self, Placeholder, shell};
 use super::{PASSWORD_VARIABLE, Port, Routes, Topology, ipv6_of};
-use splitbrain_results::secret;
 
 /// The values of placeholders, from the point of view of one node.
 pub(super) struct Names<'a> {

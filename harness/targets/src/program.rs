@@ -9,9 +9,9 @@ use std::process::{Child, Command, ExitStatus, Stdio};
 use std::time::{Duration, Instant};
 
 use splitbrain_record::Diagnostic;
+use splitbrain_results::secret;
 
 use super::installed;
-use splitbrain_results::secret;
 
 /// The time limit for `version` and `check`. A Java program on a busy machine takes several
 /// seconds.

@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::path::PathBuf;
 
+use splitbrain_config::from_json;
 use splitbrain_record::Diagnostic;
 
 use super::description::{Description, keys, to_json};
@@ -11,7 +12,6 @@ use super::loading::spec::TargetSpec;
 use super::program::{find_program_in, output};
 use super::template;
 use crate::embedded;
-use splitbrain_config::from_json;
 
 /// The placeholder for the directory of a target's installation.
 const INSTALLED: &str = "installed";

@@ -18,6 +18,8 @@ use anyhow::Context as _;
 use serde_json::Value as Json;
 use splitbrain_history::operation::{Capability, NodeId};
 use splitbrain_record::{Diagnostic, Invariant, Leaders};
+use splitbrain_results::nofollow::Dir;
+use splitbrain_results::secret;
 use tempfile::TempDir;
 
 use super::client::driver::{DriverClient, DriverNode};
@@ -32,8 +34,6 @@ use super::names::Names;
 use super::programs::Programs;
 use super::template::{self, shell};
 use super::{Client, MemberChange, Members, RequestError, Routes, Sidecar, Topology};
-use splitbrain_results::nofollow::Dir;
-use splitbrain_results::secret;
 
 /// A description with its settings applied and its programs found.
 pub struct Target {

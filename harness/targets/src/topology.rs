@@ -9,10 +9,10 @@ use std::sync::Arc;
 use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
 use splitbrain_history::operation::NodeId;
+use splitbrain_results::logs;
 
 use super::client::driver::Driver;
 use super::{ExitWatch, Launcher, RemoteNodes};
-use splitbrain_results::logs;
 pub use splitbrain_results::logs::LOGS;
 
 /// The addresses of proxies, by the real addresses behind them.

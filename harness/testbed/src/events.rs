@@ -14,10 +14,10 @@ use splitbrain_history::Micros;
 use splitbrain_judge::measure::Window;
 use splitbrain_judge::measure::starvation::Starvation;
 use splitbrain_record::{Event, EventRecord, json};
+use splitbrain_results::write_behind::WriteBehind;
 use tokio::sync::mpsc;
 
 use super::clock::Clock;
-use splitbrain_results::write_behind::WriteBehind;
 
 /// All events of a run, in the order of the file. It is unbounded, so a slow subscriber delays nothing.
 pub type Subscription = mpsc::UnboundedReceiver<EventRecord>;

@@ -10,6 +10,9 @@ use std::time::{Duration, Instant};
 use async_trait::async_trait;
 use splitbrain_history::operation::NodeId;
 use splitbrain_record::Leaders;
+use splitbrain_targets::description::{FilePattern, FileRole, Request, Task};
+use splitbrain_targets::disk::{DiskControl, DiskReport};
+use splitbrain_targets::{MemberChange, Members, RequestError, Timeouts};
 use splitbrain_tracer::{ClocksRead, FunctionPattern, Skew, Stall};
 use tokio::sync::watch;
 
@@ -18,11 +21,6 @@ use super::host::files::{DataChange, DataDir, FileName, Listing, LogPosition};
 use super::host::{ExitStatus, ProcessInfo, ProcessSample, Program, Replacement};
 use super::network::Links;
 use super::status::ClusterStatus;
-use splitbrain_targets::description::Request;
-use splitbrain_targets::description::Task;
-use splitbrain_targets::description::{FilePattern, FileRole};
-use splitbrain_targets::disk::{DiskControl, DiskReport};
-use splitbrain_targets::{MemberChange, Members, RequestError, Timeouts};
 
 /// A change to one node. Signals and starts include the node's sidecars.
 #[derive(Clone, Debug)]

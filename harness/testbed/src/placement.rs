@@ -2,10 +2,10 @@
 //! and the kernel, and never on the faults, so all runs of a suite test the same network.
 
 use splitbrain_record::{Diagnostic, NetworkPath};
+use splitbrain_targets::description::Description;
 
 use super::host::ssh::HostName;
 use super::linux::namespace;
-use splitbrain_targets::description::Description;
 
 /// Where the nodes of a run are.
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -6,10 +6,10 @@ use std::time::{Duration, Instant};
 
 use parking_lot::Mutex;
 use splitbrain_record::Event;
+use splitbrain_results::secret;
 
 use super::clock::micros;
 use super::events::EventLog;
-use splitbrain_results::secret;
 
 /// The time between two checks.
 const INTERVAL: Duration = Duration::from_millis(200);

@@ -6,8 +6,7 @@ use std::time::Duration;
 
 use splitbrain_history::operation::NodeId;
 use splitbrain_record::Link;
-use splitbrain_testbed::linux::Root;
-use splitbrain_testbed::linux::RunAddress;
+use splitbrain_testbed::linux::{Root, RunAddress};
 use splitbrain_testbed::network::{LinkEvidence, Links as _, Proxies, UnknownPeer};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::{TcpListener, TcpStream};

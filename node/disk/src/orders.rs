@@ -28,7 +28,7 @@ pub(super) struct DiskControl {
     version: u32,
     /// The next start loses the unsynced data.
     #[serde(default)]
-    pub(super) power_cut: Option<PowerCut>,
+    pub(super) power_failure: Option<PowerCut>,
     #[serde(default)]
     pub(super) full: Option<NoSpaceMode>,
     #[serde(default)]
@@ -78,7 +78,7 @@ impl Default for DiskControl {
     fn default() -> Self {
         DiskControl {
             version: VERSION,
-            power_cut: None,
+            power_failure: None,
             full: None,
             fail: None,
             sync_delay_ms: 0,
@@ -131,7 +131,7 @@ mod tests {
             "fail":"syncs","sync-delay-ms":20,"stall-syncs":true,"sync-all":true}"#;
         let expected = DiskControl {
             version: VERSION,
-            power_cut: Some(PowerCut { number: 1, torn: Some(77), only_contents: false }),
+            power_failure: Some(PowerCut { number: 1, torn: Some(77), only_contents: false }),
             full: Some(NoSpaceMode::Growth),
             fail: Some(Fail::Syncs),
             sync_delay_ms: 20,

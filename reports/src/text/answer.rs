@@ -107,7 +107,7 @@ fn untested(kind: FaultKind, runs: &[&RunRecord]) -> Option<String> {
 
     let has_leader = runs.iter().any(|run| run.leaders.is_one() && run.target.nodes > 1);
     let spared_leader = of_kind.iter().all(|fault| fault.leaders.is_empty());
-    (has_leader && spared_leader).then(|| format!("{} of leader", kind.noun().to_string()))
+    (has_leader && spared_leader).then(|| format!("{} of leader", kind.noun()))
 }
 
 /// Names the store with the settings that differ from its defaults. Those that the user has `given` with

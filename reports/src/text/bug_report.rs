@@ -288,7 +288,7 @@ fn instruction(fault: &FaultRecord, setup: &StoreSetup) -> String {
                 .map(|steps| format!(" (`{}`)", steps.join("`, `").replace("{folder}/", "")));
             format!("run {name} on {victims}{}", requests.unwrap_or_default())
         }
-        kind => format!("simulate {} on {victims}{parameters}", kind.noun().to_string()),
+        kind => format!("simulate {} on {victims}{parameters}", kind.noun()),
     }
 }
 

@@ -99,7 +99,7 @@ pub(crate) fn action(fault: &FaultRecord) -> String {
         FaultKind::Partition if fault.form == "isolate" => format!("partition cut off {victims}"),
         FaultKind::Partition => "network partition".to_string(),
         kind if victims.is_empty() => kind.noun().to_string(),
-        kind => format!("{} on {victims}", kind.noun().to_string()),
+        kind => format!("{} on {victims}", kind.noun()),
     }
 }
 
@@ -155,7 +155,7 @@ fn of_fault(fault: &FaultRecord) -> Vec<Milestone> {
         | FaultKind::Command => None,
         FaultKind::Pause => Some(format!("resumed {}", words::nodes(&fault.victims))),
         FaultKind::Partition => Some("partition healed".to_string()),
-        kind => Some(format!("{} ended", kind.noun().to_string())),
+        kind => Some(format!("{} ended", kind.noun())),
     };
     let end = fault.heal_requested.zip(end).map(|(at, text)| subject.at(at, text));
     [subject.at(began, text)].into_iter().chain(end).collect()

@@ -375,11 +375,11 @@ pub(super) fn nodes(nodes: &[NodeId]) -> String {
 /// A fault where there is little room: `kill of leader`, `partition of n2 and n3`.
 pub(super) fn fault_in_short(fault: &FaultRecord) -> String {
     if fault.victims.len() == 1 && fault.victims == fault.leaders {
-        return format!("{} of leader", fault.kind.noun().to_string());
+        return format!("{} of leader", fault.kind.noun());
     }
     let victims = fault.victims.iter().map(|node| process_name(&fault.sidecars, *node));
     match &victims.collect::<Vec<_>>()[..] {
         [] => fault.kind.to_string(),
-        victims => format!("{} of {}", fault.kind.noun().to_string(), row(victims)),
+        victims => format!("{} of {}", fault.kind.noun(), row(victims)),
     }
 }

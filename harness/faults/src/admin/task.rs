@@ -13,8 +13,7 @@ use splitbrain_config::Problem;
 use splitbrain_history::operation::NodeId;
 use splitbrain_history::seed::Stream;
 use splitbrain_targets::RequestError;
-use splitbrain_targets::description::Request;
-use splitbrain_targets::description::Task;
+use splitbrain_targets::description::{Request, Task};
 use tokio::time::Instant;
 
 use crate::{

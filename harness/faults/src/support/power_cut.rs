@@ -89,7 +89,7 @@ impl PowerCutAction {
                 torn: self.torn.map(|seed| seed.wrapping_add(u64::from(node.0))),
                 only_contents: self.only_contents,
             };
-            let orders = DiskControl { power_cut: Some(cut), ..DiskControl::default() };
+            let orders = DiskControl { power_failure: Some(cut), ..DiskControl::default() };
             ctx.change(*node, NodeChange::Disk(orders)).await?;
         }
         Ok(())

@@ -4,10 +4,6 @@
 //! verify that the copy has every write that was acknowledged before, and that the store was once
 //! in that state.
 
-use crate::run::Workload;
-use crate::run::load::drive::await_writes;
-use splitbrain_targets::Target;
-use splitbrain_testbed::cluster::Cluster;
 use std::collections::BTreeMap;
 use std::time::Duration;
 
@@ -16,9 +12,13 @@ use splitbrain_history::operation::{ClientId, Key, NodeId, Op, Outcome, Value};
 use splitbrain_history::{Micros, Origin};
 use splitbrain_record::{Backup, Event};
 use splitbrain_results::secret;
+use splitbrain_targets::Target;
 use splitbrain_targets::client::backup;
+use splitbrain_testbed::cluster::Cluster;
 
 use super::load::recorder::Route;
+use crate::run::Workload;
+use crate::run::load::drive::await_writes;
 
 /// The time limit for a backup and its restore, which take seconds even for an empty store.
 const BOUND: Duration = Duration::from_secs(60);

@@ -1,6 +1,5 @@
 //! Runs the user's checks on the healed cluster, and records how they ended.
 
-use crate::run::Workload;
 use anyhow::Context as _;
 use splitbrain_history::operation::NodeId;
 use splitbrain_record::{CheckEnd, Event, UserCheckRecord};
@@ -9,6 +8,7 @@ use splitbrain_targets::Target;
 use splitbrain_testbed::cluster::Cluster;
 use splitbrain_testbed::process::TimedOut;
 
+use crate::run::Workload;
 use crate::suite::checks::{Check, CheckSpec};
 
 /// The number of lines of output that an event keeps, and of characters in each.

@@ -3,17 +3,11 @@
 //! These faults have their own injector, which ends before the load. A cluster that does not become ready
 //! after one of them counts against the store, not against the environment.
 
-use crate::run::Run;
-use crate::run::injection::inject_plan;
-use crate::run::injection::pending_faults;
-use crate::run::injection::record_ended_faults;
-use crate::run::interrupt::interrupted;
-use crate::run::interrupt::unless_interrupted;
-use crate::run::preflight::preflight;
-use crate::run::ready::await_ready;
 use std::time::Duration;
 
 use splitbrain_config::units::Time;
+use splitbrain_faults::Injection;
+use splitbrain_faults::schedule::{FaultPlan, Start};
 use splitbrain_record::{FaultRecord, TargetFailure};
 use splitbrain_results::secret;
 use splitbrain_testbed::Testbed as _;
@@ -21,9 +15,12 @@ use splitbrain_testbed::cluster::BeforeFailed;
 use tokio::sync::{oneshot, watch};
 
 use super::CleanupState;
+use crate::run::Run;
+use crate::run::injection::{inject_plan, pending_faults, record_ended_faults};
+use crate::run::interrupt::{interrupted, unless_interrupted};
+use crate::run::preflight::preflight;
+use crate::run::ready::await_ready;
 use crate::suite::plan::PlannedRun;
-use splitbrain_faults::Injection;
-use splitbrain_faults::schedule::{FaultPlan, Start};
 
 /// How long a ready cluster may take to reach the call that a trigger still waits for.
 const GRACE: Duration = Duration::from_secs(2);
@@ -71,11 +68,8 @@ pub(super) async fn start_observed(
         }
         preflight(run).await
     };
-    let mut is_serving = if has_failure(faults) {
-        Ok(false)
-    } else {
-        unless_interrupted(&run.events, &run.interrupt, serve).await
-    };
+    let mut is_serving =
+        if has_failure(faults) { Ok(false) } else { unless_interrupted(run, serve).await };
 
     // A cluster that does not serve is normally an error of the environment. If a fault has hit it, the
     // store has failed to recover, which is recorded with the last such fault. But a `before` command gets

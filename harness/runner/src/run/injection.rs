@@ -1,14 +1,15 @@
 //! Starts and heals a run's faults, and records how they ended.
 
-use crate::run::CleanupState;
-use crate::run::Run;
-use crate::run::by_hand::ByHand;
-use crate::suite::plan::PlannedRun;
+use std::sync::Arc;
+
 use splitbrain_faults::schedule::FaultPlan;
 use splitbrain_faults::{Injection, Injector};
 use splitbrain_record::{Event, FaultRecord, Phase};
 use splitbrain_testbed::events::EventLog;
-use std::sync::Arc;
+
+use crate::run::by_hand::ByHand;
+use crate::run::{CleanupState, Run};
+use crate::suite::plan::PlannedRun;
 
 /// Starts to inject the faults of the load.
 pub(super) fn inject(run: &Run<'_>) -> Injection {

@@ -1,19 +1,19 @@
 //! Lets Ctrl-C end a phase early.
 
 use splitbrain_record::Event;
-use splitbrain_testbed::events::EventLog;
 use tokio::sync::watch;
+
+use super::Run;
 
 /// Awaits `work` and returns `true`, or records an interrupt and returns `false`.
 pub(super) async fn unless_interrupted(
-    events: &EventLog,
-    interrupt: &watch::Receiver<bool>,
+    run: &Run<'_>,
     work: impl Future<Output = anyhow::Result<()>>,
 ) -> anyhow::Result<bool> {
     tokio::select! {
         biased;
-        () = interrupted(interrupt) => {
-            events.emit(Event::Interrupted);
+        () = interrupted(&run.interrupt) => {
+            run.events.emit(Event::Interrupted);
             Ok(false)
         }
         result = work => result.map(|()| true),

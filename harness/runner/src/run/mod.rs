@@ -33,7 +33,6 @@ pub mod recording;
 mod setup;
 mod tolerated;
 
-use crate::run::phases::run_and_stop;
 use std::sync::Arc;
 
 use anyhow::Context as _;
@@ -49,6 +48,7 @@ use self::fixed_ports::PortLock;
 use self::pool::panics;
 use self::recording::{Listener, Recording};
 pub use self::setup::{not_applicable, setup};
+use crate::run::phases::run_and_stop;
 use splitbrain_results::directory::RunDirectory;
 use splitbrain_results::{secret, space};
 use splitbrain_targets::Target;

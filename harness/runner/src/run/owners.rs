@@ -1,15 +1,15 @@
 //! The moments at which a run waits for the owners of keys in a sharded store.
 
-use crate::suite::plan::PlannedRun;
-use splitbrain_targets::Target;
-use splitbrain_testbed::cluster::Cluster;
 use std::collections::BTreeSet;
 
 use anyhow::bail;
 use splitbrain_history::operation::{Key, Op};
 use splitbrain_record::Diagnostic;
-use splitbrain_targets::GroupId;
+use splitbrain_targets::{GroupId, Target};
+use splitbrain_testbed::cluster::Cluster;
 use splitbrain_testbed::status::ClusterStatus;
+
+use crate::suite::plan::PlannedRun;
 
 /// The number of the workload's keys whose owners must be known before the load.
 const FIRST_KEYS: usize = 64;

@@ -1,35 +1,11 @@
 //! The sequence of phases of a run, from a started cluster to a stopped one.
 
-use crate::run::Run;
-use crate::run::audit::audit;
-use crate::run::by_hand::execute_commands;
-use crate::run::checks::run_checks;
-use crate::run::commands::phases::run_first_command;
-use crate::run::commands::phases::start_drivers;
-use crate::run::commands::phases::supervise_commands;
-use crate::run::first_start::start_observed;
-use crate::run::images::recovery::recover_from;
-use crate::run::injection::begin_heal;
-use crate::run::injection::heal;
-use crate::run::injection::uses_links;
-use crate::run::injection::wind_up;
-use crate::run::interrupt::unless_interrupted;
-use crate::run::load::drive::run_load;
-use crate::run::observers::at_end::record_logged_crashes;
-use crate::run::observers::at_end::record_network;
-use crate::run::observers::at_end::record_regions;
-use crate::run::observers::data_location::watch_data;
-use crate::run::observers::outside_files::locate_writes;
-use crate::run::observers::outside_files::watch_places;
-use crate::run::preflight::preflight;
-use crate::run::ready::await_ready;
-use crate::run::tolerated::record_known_bugs;
-use crate::run::tolerated::restart_tolerated_nodes;
-use splitbrain_testbed::cluster::Cluster;
 use std::time::{Duration, Instant};
 
+use splitbrain_faults::Feature;
 use splitbrain_record::{Event, Phase};
 use splitbrain_targets::disk::DiskControl;
+use splitbrain_testbed::cluster::Cluster;
 use splitbrain_testbed::status::ClusterStatus;
 use splitbrain_testbed::{NodeChange, Testbed as _};
 
@@ -38,7 +14,23 @@ use super::load::live_check::LiveCheck;
 use super::observers::outside_files::Places;
 use super::observers::starvation;
 use super::{CleanupState, first_start};
-use splitbrain_faults::Feature;
+use crate::run::Run;
+use crate::run::audit::audit;
+use crate::run::by_hand::execute_commands;
+use crate::run::checks::run_checks;
+use crate::run::commands::phases::{run_first_command, start_drivers, supervise_commands};
+use crate::run::first_start::start_observed;
+use crate::run::images::recovery::recover_from;
+use crate::run::injection::{begin_heal, heal, uses_links, wind_up};
+use crate::run::interrupt::unless_interrupted;
+use crate::run::load::drive::run_load;
+use crate::run::observers::at_end::{record_logged_crashes, record_network, record_regions};
+use crate::run::observers::data_location::watch_data;
+use crate::run::observers::outside_files::{locate_writes, watch_places};
+use crate::run::preflight::preflight;
+use crate::run::ready::await_ready;
+use crate::run::tolerated::{record_known_bugs, restart_tolerated_nodes};
+use crate::suite::plan::PlannedRun;
 
 /// Runs the phases, records the facts that are known only at the end, and stops the cluster.
 pub(super) async fn run_and_stop(run: &Run<'_>) -> anyhow::Result<()> {
@@ -77,72 +69,67 @@ pub(super) async fn run_and_stop(run: &Run<'_>) -> anyhow::Result<()> {
     stopped.and(fetched).and(result).and(finished).and(monitored)
 }
 
-/// Goes from the started cluster to the end of the user's checks. `unfinished` always says what is
-/// left to wind up, because this future may be dropped at any `await`.
+/// Takes a run from its started cluster to the user's checks. This future may be dropped at any `await`, so
+/// `unfinished` always says what is left to clean up.
 async fn run_phases(run: &Run<'_>, unfinished: &mut CleanupState) -> anyhow::Result<()> {
     if let Some(image) = run.plan.image() {
-        return unless_interrupted(
-            &run.events,
-            &run.interrupt,
-            recover_from(run, image, unfinished),
-        )
-        .await
-        .map(drop);
+        return unless_interrupted(run, recover_from(run, image, unfinished)).await.map(drop);
     }
 
-    let is_serving = await_serving(run, unfinished).await?;
-    if !is_serving || !run_first_command(run).await? {
+    // Get ready. Each step that returns `false` has recorded why there can be no load.
+    if !await_serving(run, unfinished).await? || !run_first_command(run).await? {
+        return Ok(());
+    }
+    prepare_faults(run.plan, &run.cluster).await?;
+    if !start_drivers(run).await? {
         return Ok(());
     }
 
-    if run.plan.sync_before_load {
-        sync_disks(&run.cluster).await?;
-    }
-    // Stalls need the names of the nodes' functions. Read them now, so that no stall has to wait for
-    // that.
-    if run.plan.faults.iter().any(|planned| planned.fault.needs().has(Feature::Stalls)) {
-        run.cluster.read_functions().await?;
-    }
-
-    if !start_drivers(run.first()).await? {
-        return Ok(());
-    }
-
-    // If the run is to stop at an anomaly, the live check looks for it in the growing history.
-    // It reports only the first one, which may be a known bug that must not end the run.
-    let wanted = run.plan.stop.trigger(&run.plan.expect).filter(|trigger| {
-        trigger.kind.is_some() || run.plan.known.iter().all(|bug| bug.anomalies().count() == 0)
-    });
-    let observed = run.observed();
-    let live_check =
-        LiveCheck::start(observed.directory.history(), wanted, observed.events.clone());
+    // Apply the load and the faults.
+    let live_check = start_live_check(run);
     let before_load = run.cluster.status().borrow().clone();
     let load_began = Instant::now();
-    match &run.by_hand {
-        None => run_load(run, &live_check, unfinished).await?,
-        Some(by_hand) => {
-            if execute_commands(run, by_hand, unfinished).await? == End::Quit {
-                return Ok(());
-            }
+    if let Some(by_hand) = &run.by_hand {
+        if execute_commands(run, by_hand, unfinished).await? == End::Quit {
+            return Ok(());
         }
+    } else {
+        run_load(run, &live_check, unfinished).await?;
     }
 
-    // No request that a fault has held back may arrive during the audit.
+    // Close the clients, so that no request that a fault has held back can arrive during the audit.
     run.events.emit(Event::Phase(Phase::CloseClients));
     close_connections(run).await?;
 
-    // A load that ran to its end has already healed the faults.
+    // Heal the faults, unless the load ran to its end and has done that already.
     begin_heal(&run.events);
     heal(&run.events, unfinished.injection.as_mut().expect("the load started it")).await?;
     unfinished.injection = None;
 
-    unless_interrupted(
-        &run.events,
-        &run.interrupt,
-        examine_healed_cluster(run, &before_load, load_began.elapsed()),
-    )
-    .await?;
+    // Audit the healed cluster.
+    let examination = examine_healed_cluster(run, &before_load, load_began.elapsed());
+    unless_interrupted(run, examination).await.map(drop)
+}
+
+/// Does the slow work that faults depend on, so that none of them has to wait for it.
+async fn prepare_faults(plan: &PlannedRun, cluster: &Cluster) -> anyhow::Result<()> {
+    if plan.sync_before_load {
+        sync_disks(cluster).await?;
+    }
+    if plan.faults.iter().any(|planned| planned.fault.needs().has(Feature::Stalls)) {
+        cluster.read_functions().await?;
+    }
     Ok(())
+}
+
+/// Starts to check the growing history, so that a run can stop at its first anomaly.
+fn start_live_check(run: &Run<'_>) -> LiveCheck {
+    // The check reports only the first anomaly, which may be a known bug that must not end the run.
+    let wanted = run.plan.stop.trigger(&run.plan.expect).filter(|trigger| {
+        trigger.kind.is_some() || run.plan.known.iter().all(|bug| bug.anomalies().count() == 0)
+    });
+    let observed = run.observed();
+    LiveCheck::start(observed.directory.history(), wanted, observed.events.clone())
 }
 
 /// Resets the connections of all clients.
@@ -164,7 +151,7 @@ async fn await_serving(run: &Run<'_>, unfinished: &mut CleanupState) -> anyhow::
         await_ready(run.first()).await?;
         preflight(run).await
     };
-    unless_interrupted(&run.events, &run.interrupt, prepare).await
+    unless_interrupted(run, prepare).await
 }
 
 /// Runs the final audit of every workload, and then the user's checks.

@@ -1,16 +1,17 @@
 //! Waits until the cluster is ready, and explains why if it never is.
 
-use crate::run::Workload;
+use std::time::Duration;
+
 use splitbrain_history::Micros;
 use splitbrain_history::operation::NodeId;
 use splitbrain_record::{Diagnostic, Event, Phase};
-use splitbrain_targets::GroupId;
-use splitbrain_targets::Target;
+use splitbrain_targets::{GroupId, Target};
 use splitbrain_testbed::Testbed as _;
 use splitbrain_testbed::clock::Clock;
 use splitbrain_testbed::cluster::Cluster;
 use splitbrain_testbed::status::ClusterStatus;
-use std::time::Duration;
+
+use crate::run::Workload;
 
 /// The time for which a status must persist to count as stable: several polls of every node.
 const STABLE_FOR: Duration = Duration::from_millis(300);

@@ -3,15 +3,16 @@
 //! The judge says which crashes those are. We restart such a node once, as a service manager would. If it
 //! crashes again, the rest of the cluster must carry on without it.
 
-use crate::suite::plan::PlannedRun;
-use splitbrain_testbed::cluster::Cluster;
-use splitbrain_testbed::events::EventLog;
 use std::collections::BTreeSet;
 
 use splitbrain_history::operation::NodeId;
 use splitbrain_judge::ongoing;
 use splitbrain_record::{Event, TargetFailure};
+use splitbrain_testbed::cluster::Cluster;
+use splitbrain_testbed::events::EventLog;
 use splitbrain_testbed::{NodeChange, Testbed as _};
+
+use crate::suite::plan::PlannedRun;
 
 /// Records which nodes have logged the `log` of a known bug.
 pub(super) async fn record_known_bugs(

@@ -1,10 +1,9 @@
 //! Advice on the errors that are typical of suites. It refines the general advice of `config`.
 
 use splitbrain_config::{Advice, ErrorKind, Expected, Failure, Path, Repair, Step};
+use splitbrain_faults::KINDS;
 use splitbrain_history::verdict::AnomalyKind;
 use splitbrain_record::Metric;
-
-use splitbrain_faults::KINDS;
 
 /// Help for a missing key, by that key.
 #[rustfmt::skip]

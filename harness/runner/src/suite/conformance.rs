@@ -4,8 +4,7 @@
 //! One healthy node is rarely wrong, so an anomaly in this suite points to the driver.
 
 use splitbrain_targets::KnownTargets;
-use splitbrain_targets::description::Configuration;
-use splitbrain_targets::description::Description;
+use splitbrain_targets::description::{Configuration, Description};
 use splitbrain_targets::loading::TargetSpec;
 
 use super::validate::validate;

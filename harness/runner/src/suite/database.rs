@@ -2,10 +2,9 @@
 
 use serde_json::{Value as Json, json};
 use splitbrain_config::units::Time;
-use splitbrain_targets::KnownTargets;
 use splitbrain_targets::description::to_json;
-use splitbrain_targets::embedded;
 pub use splitbrain_targets::loading::by_url::description;
+use splitbrain_targets::{KnownTargets, embedded};
 
 use super::Suite;
 

@@ -10,7 +10,6 @@ use serde::de::{DeserializeSeed, Error, MapAccess, SeqAccess, Visitor};
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use serde_json::{Map, Value as Json, json};
 use splitbrain_config::from_json;
-
 use splitbrain_faults::schedule::Schedule;
 use splitbrain_faults::{AnyFault, KINDS};
 

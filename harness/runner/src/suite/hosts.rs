@@ -2,11 +2,11 @@
 
 use std::collections::BTreeSet;
 
+use splitbrain_faults::Feature;
 use splitbrain_targets::description::Description;
 use splitbrain_targets::template;
 
 use super::plan::PlannedRun;
-use splitbrain_faults::Feature;
 
 /// The placeholders for the paths of a node.
 const PATHS: [&str; 3] = ["folder", "data", "log"];

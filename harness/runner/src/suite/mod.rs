@@ -46,11 +46,9 @@ use splitbrain_history::level::{Conflicts, Level};
 use splitbrain_history::operation::Capability;
 use splitbrain_history::seed::Seed;
 use splitbrain_record::{Expect, KnownBug, Requirement, Symptom};
-use splitbrain_targets::KnownTargets;
 use splitbrain_targets::description::Description;
-use splitbrain_targets::embedded;
-use splitbrain_targets::loading::like;
-use splitbrain_targets::loading::{DEFAULT_NODES, TargetSpec};
+use splitbrain_targets::loading::{DEFAULT_NODES, TargetSpec, like};
+use splitbrain_targets::{KnownTargets, embedded};
 use splitbrain_testbed::host::ssh::HostName;
 use splitbrain_workloads::WorkloadSpec;
 

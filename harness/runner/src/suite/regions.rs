@@ -16,13 +16,12 @@ use serde::{Deserialize, Serialize};
 use serde_with::skip_serializing_none;
 use splitbrain_config::units::Time;
 use splitbrain_config::{Path, Problem, Problems};
+use splitbrain_faults::BytesPerSecond;
 use splitbrain_history::Micros;
 use splitbrain_history::operation::NodeId;
 use splitbrain_record::{DistanceRecord, Link, Party, RegionsRecord};
 use splitbrain_testbed::clock::micros;
 use splitbrain_testbed::network::LinkProfile;
-
-use splitbrain_faults::BytesPerSecond;
 
 /// The longest round trip, more than twice that between any two places on Earth.
 const ROUND_TRIP_MAX: Time = Time::from_secs(2);

@@ -2,8 +2,7 @@
 //! it left out, and which of them break a setting.
 
 use splitbrain_record::{Scenario, Weakness};
-use splitbrain_targets::KnownTargets;
-use splitbrain_targets::embedded;
+use splitbrain_targets::{KnownTargets, embedded};
 
 use super::{Run, Suite, complete_targets};
 

@@ -16,16 +16,15 @@ use splitbrain_history::operation::NodeId;
 use splitbrain_record::{
     Cause, Event, EventRecord, FaultRecord, Phase, RunRecord, RunResult, SuitePlan, SuiteRecord,
 };
-use splitbrain_testbed::host::log_tail;
-
-use self::log::Log;
 use splitbrain_results::directory::{RunDirectory, SuiteDirectory};
 use splitbrain_runner::run::batch::Batch;
 use splitbrain_runner::run::evaluate::read_events;
 use splitbrain_runner::run::pool::parallelism::Parallelism;
 use splitbrain_runner::run::pool::{FinishedJob, Queue, TICK};
 use splitbrain_runner::suite::plan::PlannedRun;
+use splitbrain_testbed::host::log_tail;
 
+use self::log::Log;
 use self::trial::Trial;
 
 /// Runs are cut short when the budget is exceeded by this part of it. Stopping them takes some more time.

@@ -2,8 +2,7 @@
 
 use splitbrain_faults::schedule::End;
 use splitbrain_history::{History, Operation};
-use splitbrain_record::FaultKind;
-use splitbrain_record::{Effect, FaultRecord};
+use splitbrain_record::{Effect, FaultKind, FaultRecord};
 use splitbrain_runner::run::evaluate::read_history;
 
 use super::calibration::Cause;

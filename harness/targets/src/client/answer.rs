@@ -8,9 +8,9 @@ use splitbrain_history::operation::{
     ClientId, InvalidAnswer, Key, Op, Outcome, Reason, Reply, Siblings, Step, StepReply, Token,
     Transaction, Value, lock, queue,
 };
+use splitbrain_results::secret;
 
 use crate::template::plain;
-use splitbrain_results::secret;
 
 /// The fields of a successful answer. Numbers may be given as strings.
 #[derive(Clone, Debug, Default, PartialEq, Deserialize)]

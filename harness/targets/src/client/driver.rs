@@ -25,6 +25,7 @@ use parking_lot::Mutex;
 use serde::Serialize;
 use serde_json::{Value as Json, json};
 use splitbrain_history::operation::{Consistency, NodeId, Op, Outcome, Reason, queue};
+use splitbrain_results::secret;
 use tokio::io::{AsyncBufReadExt, AsyncReadExt, AsyncWriteExt, BufReader};
 use tokio::net::unix::pipe;
 use tokio::sync::oneshot;
@@ -34,7 +35,6 @@ use super::answer::{Answer, malformed};
 use crate::description::request::Response;
 use crate::program::find_program;
 use crate::{Child, Client, Launcher, RequestError, Topology};
-use splitbrain_results::secret;
 
 /// Extra time after a request's timeout, in which the driver can still report `unknown`.
 const GRACE: Duration = Duration::from_millis(250);

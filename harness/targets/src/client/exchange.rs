@@ -5,10 +5,10 @@ use std::io;
 
 use reqwest::RequestBuilder;
 use splitbrain_history::operation::{Outcome, Reason};
+use splitbrain_results::secret;
 
 use super::answer::malformed;
 use crate::description::request::Response;
-use splitbrain_results::secret;
 
 /// The most bytes of a response body that are read. An endless one would exhaust our memory.
 const BODY_MAX: usize = 64 << 20;

@@ -17,13 +17,13 @@ use serde_json::{Value as Json, json};
 use splitbrain_history::operation::{
     Consistency, Key, NodeId, Op, OpKind, Outcome, Reason, Reply, Value, queue,
 };
+use splitbrain_results::secret;
 
 use super::answer::Answer;
 use super::{exchange, stream};
 use crate::description::request::{Request, Response};
 use crate::description::{ClientSpec, Description, REDIRECT_BY_LOCATION};
 use crate::{Client, Topology, template};
-use splitbrain_results::secret;
 
 /// The deadline in a request that is printed as a `curl` command.
 const MANUAL_TIMEOUT: Duration = Duration::from_secs(3600);

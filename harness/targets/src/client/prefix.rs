@@ -7,9 +7,9 @@ use async_trait::async_trait;
 use splitbrain_history::operation::{
     Condition, Key, NodeId, Op, Outcome, Reply, Step, Transaction,
 };
+use splitbrain_results::hash::sha256;
 
 use crate::Client;
-use splitbrain_results::hash::sha256;
 
 /// The prefix of one run, such as `sb0123abcd-`. It is short, because stores limit the length of keys.
 #[derive(Clone, Copy, Debug)]

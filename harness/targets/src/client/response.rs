@@ -5,13 +5,13 @@ use std::time::Instant;
 
 use serde_json::{Value as Json, json};
 use splitbrain_history::operation::{Op, OpKind, Outcome, Reason};
+use splitbrain_results::secret;
 
 use super::answer::{Answer, malformed};
 use super::http::HttpClient;
 use crate::description::REDIRECT_BY_LOCATION;
 use crate::description::request::{NO_CONTENT, Request, Response, ResponseCheck, find, pointer};
 use crate::template;
-use splitbrain_results::secret;
 
 impl HttpClient {
     /// Extracts the fields of a response. The error is the outcome of an unsuccessful or malformed

@@ -4,11 +4,11 @@ use std::collections::BTreeMap;
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
+use splitbrain_config::units::Time;
 use splitbrain_history::level::Level;
 
 use super::Description;
 use crate::template;
-use splitbrain_config::units::Time;
 
 /// A configuration in which a healthy store shows no anomaly, unless its driver is wrong.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]

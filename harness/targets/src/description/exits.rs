@@ -6,7 +6,6 @@ use std::str::FromStr;
 use nix::sys::signal::Signal;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
-
 use splitbrain_config::as_text;
 
 /// The exits that are a store's intended reaction to a fault, and therefore not crashes.

@@ -4,10 +4,9 @@ use std::collections::BTreeMap;
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
+use splitbrain_config::units::Percent;
 use splitbrain_history::level::Level;
 use splitbrain_record::KnownBug;
-
-use splitbrain_config::units::Percent;
 
 /// What `splitbrain explore` must know to report only real and new bugs.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]

@@ -7,12 +7,12 @@ use serde::de::Error as _;
 use serde::{Deserialize, Deserializer, Serialize};
 use serde_json::Value as Json;
 use serde_with::skip_serializing_none;
+use splitbrain_config::{Either, from_json};
 use splitbrain_record::Leaders;
 
 use super::exploration::Exploration;
 use super::timeouts::TimeoutsSpec;
 use crate::template;
-use splitbrain_config::{Either, from_json};
 
 /// The name, size and settings of the store, and the limits of waits on it.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]

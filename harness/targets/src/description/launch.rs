@@ -5,13 +5,13 @@ use std::net::Ipv4Addr;
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
+use splitbrain_config::Either;
 
 use super::exits::ExitsByDesign;
 use super::files::{FilePattern, FileRole, Snapshots};
 use super::node_kinds::NodeKind;
 use super::request::{self, Request};
 use super::services::Services;
-use splitbrain_config::Either;
 
 /// How the processes of the nodes are started and stopped, and where they keep their data.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]

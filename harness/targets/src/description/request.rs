@@ -17,11 +17,11 @@ use serde::de::value::MapAccessDeserializer;
 use serde::de::{MapAccess, Visitor};
 use serde::{Deserialize, Deserializer, Serialize};
 use serde_json::{Map, Value as Json};
+use splitbrain_config::from_json;
+use splitbrain_results::secret;
 
 use super::unset::strip;
 use crate::template::{self, Values};
-use splitbrain_config::from_json;
-use splitbrain_results::secret;
 
 /// The keys that select the kind of a request. At most one can be given.
 pub(super) const KINDS: [&str; 8] =

@@ -8,12 +8,12 @@ use serde::de::value::SeqAccessDeserializer;
 use serde::de::{Error as _, MapAccess, SeqAccess, Visitor};
 use serde::{Deserialize, Deserializer, Serialize};
 use serde_json::Value as Json;
+use splitbrain_config::{from_json, similar};
 use splitbrain_history::operation::NodeId;
 
 use super::{Description, Service, node_kinds};
 use crate::loading::spec::TargetSpec;
 use crate::{KnownTargets, template};
-use splitbrain_config::{from_json, similar};
 
 /// The value of `services`. It dereferences to the services that are single processes.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]

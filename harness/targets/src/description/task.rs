@@ -2,9 +2,9 @@
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
+use splitbrain_config::Either;
 
 use super::request::{self, Request};
-use splitbrain_config::Either;
 
 /// An operator task, which the fault `task` runs.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]

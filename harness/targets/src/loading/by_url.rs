@@ -2,10 +2,10 @@
 //! `url.yaml` has the keys that differ between them.
 
 use serde_json::json;
+use splitbrain_config::from_json;
 
 use crate::description::{Description, to_json};
 use crate::embedded;
-use splitbrain_config::from_json;
 
 const FILE: &str = "url.yaml";
 

@@ -7,15 +7,14 @@ use std::process::Command;
 use std::sync::{Arc, LazyLock};
 
 use serde::Deserialize;
+use splitbrain_config::from_json;
 use splitbrain_record::Diagnostic;
 
 use super::like::inline_files;
 use super::spec::TargetSpec;
 use crate::description::merge::merge;
 use crate::description::{Description, to_json};
-use crate::embedded;
-use crate::{KnownTargets, Target};
-use splitbrain_config::from_json;
+use crate::{KnownTargets, Target, embedded};
 
 /// The name of the built-in store.
 pub const BUILTIN: &str = "store";

@@ -3,6 +3,8 @@
 use std::path::{Path, PathBuf};
 
 use serde_json::Value as Json;
+use splitbrain_config::{Document, DocumentError, Problem, from_json, similar};
+use splitbrain_results::nofollow::{Access, Dir};
 
 use super::anchor::anchor_files;
 use super::by_url;
@@ -10,8 +12,6 @@ use super::spec::TargetSpec;
 use crate::description::merge::merge;
 use crate::description::{Description, LOCAL_KEYS, to_json};
 use crate::{KnownTargets, template};
-use splitbrain_config::{Document, DocumentError, Problem, from_json, similar};
-use splitbrain_results::nofollow::{Access, Dir};
 
 /// The keys that need local processes in addition to [`LOCAL_KEYS`], separated by spaces. Scripts, and
 /// requests that run them, expect the programs and the data on this machine.

@@ -2,13 +2,13 @@
 
 use std::collections::BTreeSet;
 
+use splitbrain_config::nearest;
 use splitbrain_history::operation::{NodeId, OpKind};
 
 use super::spec::TargetSpec;
 use crate::description::keys::Scope;
 use crate::description::{ClientSpec, Description, Launch};
 use crate::template::{self, shell};
-use splitbrain_config::nearest;
 
 /// The words that select several nodes.
 const LISTS: [&str; 3] = ["all", "others", "spares"];

@@ -16,11 +16,11 @@ use std::sync::Arc;
 use schemars::{JsonSchema, Schema, SchemaGenerator};
 use serde::de::{Error, IgnoredAny, MapAccess, SeqAccess, Visitor};
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
+use splitbrain_config::Either;
 
 use crate::KnownTargets;
 use crate::description::{Description, to_json};
 use crate::installed::{Package, VERSION};
-use splitbrain_config::Either;
 
 /// A target as a suite specifies it: a description, a cluster size and settings.
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -2,12 +2,13 @@
 
 use std::path::Path;
 
+use splitbrain_config::{Document, DocumentError};
+
 use super::like::Source;
 use super::problems::problems;
 use super::spec::{DEFAULT_NODES, TargetSpec};
 use crate::KnownTargets;
 use crate::description::Description;
-use splitbrain_config::{Document, DocumentError};
 
 /// Returns the text of `file` if it holds a description: it has a key that starts or reaches nodes,
 /// and none of a suite.

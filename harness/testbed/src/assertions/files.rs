@@ -10,7 +10,6 @@ use std::os::unix::fs::{FileExt as _, PermissionsExt as _};
 use std::path::{Path, PathBuf};
 
 use serde::{Deserialize, Serialize};
-
 use splitbrain_results::directory::ASSERTIONS;
 use splitbrain_results::logs;
 use splitbrain_results::nofollow::{self, Access, Dir};

@@ -6,7 +6,6 @@ use serde::{Deserialize, Deserializer};
 use serde_json::Value as Json;
 use serde_json::value::RawValue;
 use splitbrain_record::{Assertion, AssertionState, Reporter};
-
 use splitbrain_results::logs::printable;
 
 /// The characters that are kept of a message, a location or the details.

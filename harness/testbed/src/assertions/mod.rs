@@ -15,11 +15,11 @@ use std::time::Instant;
 
 use parking_lot::Mutex;
 use splitbrain_record::{Assertion, AssertionState, Event, Reporter};
+use splitbrain_results::logs::printable;
 use tokio::sync::watch;
 
 use self::line::Message;
 use crate::events::EventLog;
-use splitbrain_results::logs::printable;
 
 /// The number of distinct messages after which only new failures are recorded.
 const MESSAGES_MAX: usize = 2_000;

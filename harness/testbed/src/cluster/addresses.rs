@@ -13,6 +13,8 @@ use rand::TryRng as _;
 use rand::rngs::SysRng;
 use splitbrain_history::operation::NodeId;
 use splitbrain_record::Diagnostic;
+use splitbrain_results::directory::RunDirectory;
+use splitbrain_targets::{Endpoints, Port, Target, Topology, template};
 use tempfile::TempDir;
 use tokio::task::spawn_blocking;
 
@@ -21,8 +23,6 @@ use crate::linux::namespace::Namespace;
 use crate::linux::sandbox;
 use crate::network::Proxies;
 use crate::placement::{Kind, Placement};
-use splitbrain_results::directory::RunDirectory;
-use splitbrain_targets::{Endpoints, Port, Target, Topology, template};
 
 /// What the clusters of one run share: the target's, and those of its services.
 pub(super) struct Site<'a> {

@@ -9,6 +9,10 @@ use async_trait::async_trait;
 use futures_util::future::join_all;
 use splitbrain_history::operation::NodeId;
 use splitbrain_record::{Diagnostic, Event, Leaders, TargetFailure};
+use splitbrain_results::secret;
+use splitbrain_targets::description::{FilePattern, FileRole, Request, ResponseCheck, Task};
+use splitbrain_targets::disk::{DiskControl, DiskReport};
+use splitbrain_targets::{MemberChange, Members, RequestError, Timeouts};
 use splitbrain_tracer::{ClocksRead, Stall, TraceCall};
 use tokio::sync::watch;
 
@@ -21,12 +25,6 @@ use crate::host::{ExitStatus, ProcessInfo, Program, Replacement, Signal, run_lin
 use crate::interface::{NodeChange, Testbed};
 use crate::network::Links;
 use crate::status::ClusterStatus;
-use splitbrain_results::secret;
-use splitbrain_targets::description::Task;
-use splitbrain_targets::description::{FilePattern, FileRole};
-use splitbrain_targets::description::{Request, ResponseCheck};
-use splitbrain_targets::disk::{DiskControl, DiskReport};
-use splitbrain_targets::{MemberChange, Members, RequestError, Timeouts};
 
 /// How long to wait for an exit that a fault has already set in motion.
 pub(super) const EXIT_GRACE: Duration = Duration::from_millis(200);
@@ -337,7 +335,7 @@ impl Cluster {
     async fn send_disk_orders(&self, node: NodeId, mut orders: DiskControl) -> anyhow::Result<()> {
         // The layer carries out these two orders only once, and may not have seen them yet.
         let previous = self.disk_orders.lock().get(&node).cloned().unwrap_or_default();
-        orders.power_cut = orders.power_cut.or(previous.power_cut);
+        orders.power_failure = orders.power_failure.or(previous.power_failure);
         orders.sync_all |= previous.sync_all;
         self.disk_orders.lock().insert(node, orders.clone());
 

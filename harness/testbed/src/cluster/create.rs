@@ -7,6 +7,11 @@ use anyhow::Context as _;
 use parking_lot::Mutex;
 use splitbrain_history::operation::NodeId;
 use splitbrain_record::Event;
+use splitbrain_results::directory::RunDirectory;
+use splitbrain_results::log_index::Indexer;
+use splitbrain_targets::client::Driver;
+use splitbrain_targets::loading::{TargetSpec, catalog};
+use splitbrain_targets::{COMMANDS, Target, Topology};
 use tokio::sync::RwLock;
 
 use super::addresses::{self, Site};
@@ -32,12 +37,6 @@ use crate::placement::{Kind, Placement};
 use crate::process::command::Commands;
 use crate::process::handle::{Processes, Purpose};
 use crate::status::{Polling, StatusPoller};
-use splitbrain_results::directory::RunDirectory;
-use splitbrain_results::log_index::Indexer;
-use splitbrain_targets::client::Driver;
-use splitbrain_targets::loading::TargetSpec;
-use splitbrain_targets::loading::catalog;
-use splitbrain_targets::{COMMANDS, Target, Topology};
 
 /// What the clusters of one run share.
 #[derive(Clone)]

@@ -8,11 +8,11 @@ use anyhow::bail;
 use serde_json::json;
 use splitbrain_history::operation::NodeId;
 use splitbrain_record::{Diagnostic, Event, Identity};
+use splitbrain_targets::client::Driver;
 use tokio::time::{Instant, sleep};
 
 use super::Cluster;
 use crate::interface::Testbed as _;
-use splitbrain_targets::client::Driver;
 
 const RETRY_PAUSE: Duration = Duration::from_millis(250);
 

@@ -10,6 +10,7 @@ use anyhow::Context as _;
 use nix::sys::signal::Signal as UnixSignal;
 use splitbrain_history::operation::NodeId;
 use splitbrain_record::Link;
+use splitbrain_targets::{COMMANDS, Routes};
 use tokio::io::{AsyncBufReadExt as _, AsyncWriteExt as _, BufReader, Lines};
 use tokio::net::UnixStream;
 use tokio::net::unix::{OwnedReadHalf, OwnedWriteHalf};
@@ -20,7 +21,6 @@ use crate::host::{Containers, POLL_INTERVAL, Signal};
 use crate::network::Links as _;
 use crate::process::command::shell_exit_code;
 use crate::process::command_host::{CONTROL, Invocation, SOCKET};
-use splitbrain_targets::{COMMANDS, Routes};
 
 /// Where a command runs.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -9,6 +9,7 @@ use async_trait::async_trait;
 use parking_lot::{Mutex, MutexGuard};
 use splitbrain_history::operation::NodeId;
 use splitbrain_record::{Event, ExitCause, ProcessChange, TargetFailure, WorkerExit};
+use splitbrain_targets::{ExitWatch, ExitsByDesign};
 use tokio::sync::watch;
 
 use super::Cluster;
@@ -19,7 +20,6 @@ use crate::host::exit_kind::ExitKind;
 use crate::host::log_tail::LogTail;
 use crate::host::{ExitStatus, Replacement};
 use crate::process::handle::{Exit, Purpose};
-use splitbrain_targets::{ExitWatch, ExitsByDesign};
 
 /// A note for the exit of a node whose start the tracer has changed.
 const TRACER_NOTE: &str = "\n  = note: the nodes are traced for clock faults or stalls; if they start without \

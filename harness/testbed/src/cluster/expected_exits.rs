@@ -9,11 +9,11 @@ use std::time::{Duration, Instant};
 
 use splitbrain_history::operation::NodeId;
 use splitbrain_record::ExitCause;
+use splitbrain_targets::ExitsByDesign;
 
 use crate::host::ExitStatus;
 use crate::host::exit_kind::ExitKind;
 use crate::process::handle::{Exit, Purpose};
-use splitbrain_targets::ExitsByDesign;
 
 /// The C library's messages for the errors of a failing disk (strerror(3)).
 const DISK_ERRORS: [&str; 3] = ["No space left on device", "Input/output error", "File too large"];

@@ -8,11 +8,11 @@ use std::path::Path;
 
 use anyhow::Context as _;
 use splitbrain_history::operation::NodeId;
+use splitbrain_targets::{Target, Topology};
 
 use super::Cluster;
 use super::services::Service;
 use crate::network::relays;
-use splitbrain_targets::{Target, Topology};
 
 /// Writes a hosts file with the names of all processes, followed by this machine's own entries. A name that
 /// stands for several nodes leads to the first.

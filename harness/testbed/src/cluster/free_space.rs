@@ -5,10 +5,10 @@ use std::sync::{Arc, OnceLock};
 
 use anyhow::anyhow;
 use splitbrain_record::Event;
+use splitbrain_results::{secret, space};
 
 use super::Cluster;
 use crate::events::EventLog;
-use splitbrain_results::{secret, space};
 
 /// Remembers whether the disk has been full. A node may exit from that after the space is free again.
 pub(super) struct FreeSpace {

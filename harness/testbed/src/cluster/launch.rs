@@ -8,6 +8,10 @@ use std::time::Duration;
 use anyhow::{Context as _, bail};
 use splitbrain_history::operation::NodeId;
 use splitbrain_record::Diagnostic;
+use splitbrain_results::nofollow::{self, Access};
+use splitbrain_results::secret;
+use splitbrain_targets::RequestError;
+use splitbrain_targets::description::{Launch, Request};
 use tokio::time::Instant;
 
 use super::Cluster;
@@ -16,11 +20,6 @@ use crate::host::POLL_INTERVAL;
 use crate::host::files::NodeFile;
 use crate::host::log_tail::log_tail;
 use crate::interface::Testbed as _;
-use splitbrain_results::nofollow::{self, Access};
-use splitbrain_results::secret;
-use splitbrain_targets::RequestError;
-use splitbrain_targets::description::Launch;
-use splitbrain_targets::description::Request;
 
 /// The time after which an unanswered request of `after` is first sent again. A cluster may hold a
 /// request for ever if it arrives during an election.

@@ -3,11 +3,11 @@
 use std::collections::BTreeSet;
 
 use splitbrain_history::operation::NodeId;
+use splitbrain_results::{logs, secret};
 use tokio::task::spawn_blocking;
 
 use super::Cluster;
 use crate::interface::Testbed as _;
-use splitbrain_results::{logs, secret};
 
 impl Cluster {
     /// Returns each node's first log line that contains one of the description's `crash` strings. Errors

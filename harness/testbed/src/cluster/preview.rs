@@ -3,16 +3,16 @@
 use std::sync::Arc;
 
 use splitbrain_history::operation::NodeId;
+use splitbrain_results::directory::RunDirectory;
+use splitbrain_results::secret;
+use splitbrain_targets::description::Request;
+use splitbrain_targets::{Target, Topology};
 
 use super::addresses::{self, Site};
 use super::services;
 use crate::Placement;
 use crate::linux::address::RunAddress;
 use crate::network::Proxies;
-use splitbrain_results::directory::RunDirectory;
-use splitbrain_results::secret;
-use splitbrain_targets::description::Request;
-use splitbrain_targets::{Target, Topology};
 
 /// Returns the commands, variables and files of each process, then the steps and the driver. The
 /// addresses are assigned as in a run, whose own will differ. Nothing is written to `directory`.

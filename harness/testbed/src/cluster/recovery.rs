@@ -5,13 +5,13 @@ use std::time::Duration;
 
 use futures_util::future::try_join_all;
 use splitbrain_history::operation::NodeId;
+use splitbrain_targets::GroupId;
 use tokio::time::timeout;
 
 use super::Cluster;
 use super::preview::shell_line;
 use crate::interface::{NodeChange, Testbed as _};
 use crate::linux::sandbox;
-use splitbrain_targets::GroupId;
 
 impl Cluster {
     /// Starts all nodes of a cluster that was only created, and waits until each is ready. Those that are not

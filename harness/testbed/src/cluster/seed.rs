@@ -1,12 +1,12 @@
 //! Lets the first node become the leader before the others start and join it.
 
 use splitbrain_record::Role;
+use splitbrain_targets::description::Description;
+use splitbrain_targets::template;
 use tokio::time::{sleep, timeout};
 
 use super::Cluster;
 use crate::host::POLL_INTERVAL;
-use splitbrain_targets::description::Description;
-use splitbrain_targets::template;
 
 impl Cluster {
     /// Waits until the seed leads, if the other nodes join it. Many stores try to join only once.

@@ -15,11 +15,11 @@ use std::sync::Arc;
 use anyhow::{Context as _, bail};
 use splitbrain_history::operation::NodeId;
 use splitbrain_record::Diagnostic;
+use splitbrain_targets::{COMMANDS, Routes, Target, Topology};
 
 use super::Cluster;
 use super::addresses::{self, Site};
 use crate::placement::Kind;
-use splitbrain_targets::{COMMANDS, Routes, Target, Topology};
 
 /// A service whose processes have their addresses.
 pub(super) struct Service {

@@ -11,9 +11,8 @@ use nix::errno::Errno;
 use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
 use splitbrain_history::operation::NodeId;
-use tokio::sync::mpsc;
-
 use splitbrain_targets::description::FilePattern;
+use tokio::sync::mpsc;
 
 /// A family of system calls.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]

@@ -12,10 +12,10 @@ use std::time::Duration;
 use anyhow::{Context as _, bail};
 use nix::sys::signal::{Signal, killpg};
 use nix::unistd::Pid;
+use splitbrain_results::{logs, secret};
 use tokio::time::{Instant, sleep};
 
 use super::POLL_INTERVAL;
-use splitbrain_results::{logs, secret};
 
 /// The characters at the end of the output that a message quotes.
 const QUOTED_MAX: usize = 2_000;

@@ -2,9 +2,9 @@
 //! passes its status on.
 
 use nix::sys::signal::Signal;
+use splitbrain_targets::AllowedExit;
 
 use super::ExitStatus;
-use splitbrain_targets::AllowedExit;
 
 /// A shell reports a child that died of signal N as exit code 128 + N (POSIX, "Exit Status for
 /// Commands").

@@ -10,6 +10,7 @@ use std::time::Duration;
 use anyhow::{Context as _, bail, ensure};
 use async_trait::async_trait;
 use splitbrain_history::operation::NodeId;
+use splitbrain_targets::{Launcher as _, Target, Topology};
 use tokio::time::Instant;
 
 use super::files::NodeFiles;
@@ -20,7 +21,6 @@ use super::{
 };
 use crate::linux::process_table::{ProcessStat, ProcessTable, listening_at};
 use crate::process::command::Commands;
-use splitbrain_targets::{Launcher as _, Target, Topology};
 
 /// The error for operations that validation refuses for such a cluster.
 const UNSUPPORTED: &str =

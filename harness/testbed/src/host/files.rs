@@ -8,9 +8,9 @@ use std::time::SystemTime;
 use async_trait::async_trait;
 use serde::{Deserialize, Serialize};
 use splitbrain_history::operation::NodeId;
+use splitbrain_targets::description::FilePattern;
 
 use super::log_tail::LogTail;
-use splitbrain_targets::description::FilePattern;
 
 /// The logs, configuration and data of the nodes on a host.
 #[async_trait]

@@ -4,7 +4,6 @@ use std::io::{Read, Seek, SeekFrom};
 use std::path::Path;
 
 use splitbrain_record::{Diagnostic, TargetFailure};
-
 use splitbrain_results::nofollow::{self, Access};
 use splitbrain_targets::LOGS;
 

@@ -2,9 +2,8 @@
 
 use rand::RngExt as _;
 use serde::{Deserialize, Serialize};
-use splitbrain_history::seed::Seed;
-
 use splitbrain_config::units::Percent;
+use splitbrain_history::seed::Seed;
 
 /// A set that has each process with the same probability, independently of the others.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]

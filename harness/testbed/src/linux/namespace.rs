@@ -26,11 +26,11 @@ use nix::sched::{CloneFlags, setns, unshare};
 use nix::sys::socket::{AddressFamily, SockFlag, SockProtocol, SockType, socket};
 use nix::unistd::{getegid, geteuid};
 use parking_lot::Mutex;
+use splitbrain_targets::ipv6_of;
 
 use super::address::RunAddress;
 use super::interfaces::{Interface, Mac};
 use super::{descriptor, packet_socket, sandbox};
-use splitbrain_targets::ipv6_of;
 
 /// The hidden subcommand of the helper.
 pub(crate) const COMMAND: &str = "__namespace";

@@ -10,12 +10,12 @@ use anyhow::Context as _;
 use async_trait::async_trait;
 use parking_lot::Mutex;
 use splitbrain_history::operation::NodeId;
+use splitbrain_results::secret;
+use splitbrain_targets::{Child, Launcher, Target, Topology};
 
 use super::handle::{PreparedProcess, Process, ProcessError, ProcessSpec, Processes, Purpose};
 use crate::host::ExitStatus;
 use crate::host::log_tail::tail;
-use splitbrain_results::secret;
-use splitbrain_targets::{Child, Launcher, Target, Topology};
 
 /// The bytes at the end of a command's output that are read.
 const OUTPUT_MAX: u64 = 64 << 20;

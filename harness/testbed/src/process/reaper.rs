@@ -24,6 +24,7 @@ use nix::sys::signal::{SigSet, Signal, kill, killpg};
 use nix::sys::signalfd::{SfdFlags, SignalFd};
 use nix::sys::wait::{Id, WaitPidFlag, WaitStatus, waitid};
 use nix::unistd::{Pid, setsid};
+use splitbrain_results::nofollow::{self, Access};
 use splitbrain_tracer as tracer;
 use splitbrain_tracer::channel::{Message, NumberedCall, frame};
 
@@ -37,7 +38,6 @@ use crate::host::exit_kind::ExitKind;
 use crate::host::local::intercept;
 use crate::linux::process_table::{DIRECTORY_VARIABLE, ProcessStat, ProcessTable, Root};
 use crate::linux::{ipc_cleanup, namespace};
-use splitbrain_results::nofollow::{self, Access};
 
 /// The hidden subcommand.
 pub(crate) const COMMAND: &str = "__reaper";

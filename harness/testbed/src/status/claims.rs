@@ -5,7 +5,6 @@ use std::collections::BTreeMap;
 
 use splitbrain_history::operation::NodeId;
 use splitbrain_record::Role;
-
 use splitbrain_targets::{GroupId, NodeStatus};
 
 /// The claims to lead a group. A claim lasts while its node is silent.

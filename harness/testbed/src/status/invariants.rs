@@ -8,7 +8,6 @@ use std::collections::BTreeMap;
 use splitbrain_history::Micros;
 use splitbrain_history::operation::NodeId;
 use splitbrain_record::{Decrease, Event, Leadership, Role};
-
 use splitbrain_targets::{GroupId, NodeStatus, Replica};
 
 /// Compares each answer of one node with the previous one.

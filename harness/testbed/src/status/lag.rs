@@ -9,9 +9,9 @@ use std::collections::BTreeMap;
 use splitbrain_history::Micros;
 use splitbrain_history::operation::NodeId;
 use splitbrain_record::Event;
+use splitbrain_targets::{GroupId, Replica};
 
 use super::ClusterStatus;
-use splitbrain_targets::{GroupId, Replica};
 
 /// The resolution of lag events in microseconds: two polling intervals.
 const RESOLUTION: u64 = 100_000;

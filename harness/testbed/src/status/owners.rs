@@ -11,13 +11,13 @@ use parking_lot::Mutex;
 use splitbrain_history::Micros;
 use splitbrain_history::operation::{Key, NodeId};
 use splitbrain_record::Event;
+use splitbrain_targets::{GroupId, Target, Topology};
 use tokio::sync::watch;
 
 use super::ClusterStatus;
 use super::poller::INTERVAL;
 use crate::clock::micros;
 use crate::events::EventLog;
-use splitbrain_targets::{GroupId, Target, Topology};
 
 /// The time for which an answer counts as recent.
 const RECENT: Duration = Duration::from_millis(200);

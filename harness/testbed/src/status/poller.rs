@@ -9,6 +9,7 @@ use parking_lot::Mutex;
 use splitbrain_history::Micros;
 use splitbrain_history::operation::NodeId;
 use splitbrain_record::{Event, ReplicaRecord, Role};
+use splitbrain_targets::{GroupId, NodeStatus, Replica, Target, Topology};
 use tokio::sync::watch;
 use tokio::task::JoinSet;
 
@@ -17,7 +18,6 @@ use super::lag::LagTracker;
 use super::response_times::ResponseTimes;
 use super::{ClusterStatus, Owners, StatusSample};
 use crate::events::EventLog;
-use splitbrain_targets::{GroupId, NodeStatus, Replica, Target, Topology};
 
 /// The time between two samples of a node. Ten samples fit into the shortest election timeout that
 /// works on a busy machine.

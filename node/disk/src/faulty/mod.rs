@@ -55,7 +55,7 @@ impl FaultyDisk {
         let state = DiskState { journal, report, report_directory, preallocated: BTreeMap::new() };
         let mut disk = FaultyDisk { orders: orders.to_owned(), state: Mutex::new(state) };
 
-        let cut = disk.read_orders().context("cannot read the orders")?.power_cut;
+        let cut = disk.read_orders().context("cannot read the orders")?.power_failure;
         let state = disk.state.get_mut();
         if let Some(cut) = cut
             && cut.number > state.report.power_cuts

@@ -152,7 +152,7 @@ fn a_problem_of_the_environment_prevents_a_pass_but_hides_no_violation_or_crash(
 
 #[test]
 fn a_fault_on_data_counts_only_if_it_met_the_data_of_the_load() {
-    let power_cut = (r#""kind":"kill""#, r#""kind":"cut","on_data":"unsynced-lost""#);
+    let power_cut = (r#""kind":"kill""#, r#""kind":"power-failure","on_data":"unsynced-lost""#);
     let changed = r#"{"data-changed":{"node":"n1"}}"#;
     let outside = r#"{"keys-outside-data":{"file":"nodes/n1/wal"}}"#;
     assert_eq!(judge_case("pass", &[power_cut], &[changed]).result, RunResult::Pass);
@@ -189,7 +189,7 @@ fn a_crash_before_the_load_is_a_problem_of_the_environment() {
 fn a_canary_must_show_its_anomaly_after_a_fault_took_effect() {
     let late_fault = (r#""requested":3000000"#, r#""requested":6000000"#);
     let no_known =
-        (r##","known":[{"anomaly":"stale-read","issue":"#7","until":"2026-11-21"}]"##, "");
+        (r##","known":[{"symptoms":"stale-read","issue":"#7","until":"2026-11-21"}]"##, "");
     let decisions = [
         decision("known-bug", &[no_known, CANARY_OF_STALE], &[]),
         decision("known-bug", &[no_known, CANARY_OF_STALE, late_fault], &[]),

@@ -3,14 +3,6 @@
 //! All rounds are final reads in the history, and the checkers take the last answer of each node. Under
 //! eventual consistency each round is also an event, from which the judge measures convergence.
 
-use crate::run::Workload;
-use crate::run::audit::extended;
-use crate::run::audit::running_nodes;
-use crate::run::audit::settle::catch_up_timeout;
-use crate::run::audit::settle_timeout;
-use splitbrain_targets::Target;
-use splitbrain_testbed::cluster::Cluster;
-use splitbrain_testbed::events::EventLog;
 use std::collections::BTreeSet;
 use std::time::Duration;
 
@@ -19,12 +11,18 @@ use splitbrain_history::Micros;
 use splitbrain_history::operation::{Consistency, Key, Op, Outcome};
 use splitbrain_judge::measure::{Window, convergence};
 use splitbrain_record::{Bound, Event, Metric, ReplicaComparison, Settling};
+use splitbrain_targets::Target;
 use splitbrain_targets::description::Description;
 use splitbrain_testbed::clock::{Clock, micros};
+use splitbrain_testbed::cluster::Cluster;
+use splitbrain_testbed::events::EventLog;
 
 use super::Stage;
 use super::connections::{clients_for, shares};
 use super::replicas::{Answers, Replicas};
+use crate::run::Workload;
+use crate::run::audit::settle::catch_up_timeout;
+use crate::run::audit::{extended, running_nodes, settle_timeout};
 use crate::run::load::clients::Worker;
 use crate::suite::plan::PlannedRun;
 

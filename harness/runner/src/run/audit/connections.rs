@@ -1,15 +1,14 @@
 //! One client of the audit, with its connections to the nodes.
 
-use crate::run::load::clients::ClientPool;
-use splitbrain_testbed::cluster::Cluster;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use splitbrain_history::operation::{NodeId, Op};
+use splitbrain_testbed::cluster::Cluster;
 use splitbrain_testbed::status::ClusterStatus;
 use tokio::sync::watch;
 
-use crate::run::load::clients::Worker;
+use crate::run::load::clients::{ClientPool, Worker};
 
 /// A connection to each of some nodes.
 pub(super) struct Connections {

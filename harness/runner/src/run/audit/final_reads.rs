@@ -3,12 +3,6 @@
 //! With one leader, each read is sent until some node has responded; [`super::followers`] asks the
 //! others. Otherwise each node responds in its own way, so every node gets every read.
 
-use crate::run::Workload;
-use crate::run::audit::connections::connect;
-use crate::run::audit::extended;
-use crate::run::audit::has_one_leader;
-use crate::run::audit::running_nodes;
-use crate::run::audit::settle_timeout;
 use std::collections::VecDeque;
 
 use futures_util::future::try_join_all;
@@ -18,6 +12,9 @@ use tokio::time::{Instant, sleep};
 use super::RETRY_PAUSE;
 use super::compare::is_answer;
 use super::connections::{Connections, shares};
+use crate::run::Workload;
+use crate::run::audit::connections::connect;
+use crate::run::audit::{extended, has_one_leader, running_nodes, settle_timeout};
 
 /// Sends these reads, each until it succeeds or time is up.
 pub(super) async fn send_final_reads(workload: &Workload<'_>, reads: &[Op]) -> anyhow::Result<()> {

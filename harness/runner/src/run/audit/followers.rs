@@ -1,24 +1,21 @@
 //! Sends a sample of the final reads to every node of a store with one leader. A follower can hold the right
 //! data and still respond wrongly, and the load no longer reads the keys that it has retired.
 
-use crate::run::Workload;
-use crate::run::audit::has_one_leader;
-use crate::run::audit::rewrite::attempts_at;
-use crate::run::audit::rewrite::sample_size;
-use crate::run::audit::running_nodes;
-use crate::run::load::clients::ClientPool;
-use splitbrain_testbed::clock::Clock;
-use splitbrain_testbed::events::EventLog;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use futures_util::future::try_join_all;
 use splitbrain_history::operation::{NodeId, Op, OpKind};
+use splitbrain_testbed::clock::Clock;
+use splitbrain_testbed::events::EventLog;
 use tokio::time::sleep;
 
 use super::RETRY_PAUSE;
 use super::compare::is_answer;
-use crate::run::load::clients::Worker;
+use crate::run::Workload;
+use crate::run::audit::rewrite::{attempts_at, sample_size};
+use crate::run::audit::{has_one_leader, running_nodes};
+use crate::run::load::clients::{ClientPool, Worker};
 
 /// A node that fails this many reads in a row serves none. Many followers do that by design.
 const FAILURES_MAX: usize = 8;

@@ -3,23 +3,23 @@
 //! The nodes start as they do after any `kill`, and the cluster then has `timeouts.start` to become ready, as at
 //! its first start.
 
-use crate::run::Run;
-use crate::run::phases::close_connections;
-use crate::run::tolerated::retired_nodes;
-use splitbrain_testbed::cluster::Cluster;
 use std::time::Instant;
 
 use futures_util::future::try_join_all;
+use splitbrain_faults::Feature;
 use splitbrain_history::operation::NodeId;
 use splitbrain_record::{Event, Phase, Purpose, Restart, TargetFailure};
 use splitbrain_results::secret;
 use splitbrain_targets::description::Description;
 use splitbrain_targets::disk::{DiskControl, PowerCut, cannot_mount};
+use splitbrain_testbed::cluster::Cluster;
 use splitbrain_testbed::{NodeChange, Testbed as _};
 use tokio::time::timeout;
 
+use crate::run::Run;
+use crate::run::phases::close_connections;
+use crate::run::tolerated::retired_nodes;
 use crate::suite::plan::PlannedRun;
-use splitbrain_faults::Feature;
 
 /// Returns the hardest restart that the store claims to survive and that the run can cause.
 pub(in crate::run) fn planned_restart(plan: &PlannedRun, description: &Description) -> Restart {
@@ -87,6 +87,6 @@ async fn change_all(cluster: &Cluster, nodes: &[NodeId], change: NodeChange) -> 
 async fn cut_power(cluster: &Cluster, node: NodeId) -> anyhow::Result<()> {
     let done = cluster.disk_report(node).await.unwrap_or_default().power_cuts;
     let cut = PowerCut { number: done + 1, torn: None, only_contents: false };
-    let orders = DiskControl { power_cut: Some(cut), ..DiskControl::default() };
+    let orders = DiskControl { power_failure: Some(cut), ..DiskControl::default() };
     cluster.change(node, NodeChange::Disk(orders)).await
 }

@@ -1,15 +1,5 @@
 //! Writes once more to the keys that a fault is most likely to have left locked. The load has retired them.
 
-use crate::run::Workload;
-use crate::run::audit::connections::connect;
-use crate::run::audit::has_one_leader;
-use crate::run::audit::running_nodes;
-use crate::run::audit::with_history;
-use crate::run::load::clients::ClientPool;
-use crate::suite::plan::PlannedRun;
-use splitbrain_targets::Target;
-use splitbrain_testbed::clock::Clock;
-use splitbrain_testbed::events::EventLog;
 use std::collections::BTreeSet;
 use std::ops::Range;
 use std::sync::Arc;
@@ -23,12 +13,20 @@ use splitbrain_history::{History, Micros, Origin};
 use splitbrain_judge::measure::Window;
 use splitbrain_judge::measure::serving::Deadline;
 use splitbrain_record::{Event, KnownBug};
+use splitbrain_targets::Target;
+use splitbrain_testbed::clock::Clock;
+use splitbrain_testbed::events::EventLog;
 use splitbrain_workloads::rewrite::{self, LastWrite};
 use splitbrain_workloads::written_keys;
 use tokio::time::sleep;
 
 use super::connections::{Connections, shares};
 use super::{RETRY_PAUSE, Stage};
+use crate::run::Workload;
+use crate::run::audit::connections::connect;
+use crate::run::audit::{has_one_leader, running_nodes, with_history};
+use crate::run::load::clients::ClientPool;
+use crate::suite::plan::PlannedRun;
 use crate::suite::stop::is_provable_early;
 
 /// Each fault adds this many keys to the sample, for the writes that it has interrupted.
@@ -70,7 +68,7 @@ impl Attempts<'_> {
 }
 
 pub(super) fn attempts_at<'a>(events: &'a EventLog, clock: Clock, op: &'a Op) -> Attempts<'a> {
-    Attempts { clock: clock, events: events, op, failing: None }
+    Attempts { clock, events, op, failing: None }
 }
 
 /// Returns the number of keys in a sample, which keeps its cost in proportion to the load.

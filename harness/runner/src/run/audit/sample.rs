@@ -1,8 +1,5 @@
 //! Samples the replicas of an eventually consistent store during the load, for the timeline.
 
-use crate::run::Workload;
-use crate::run::load::clients::ClientPool;
-use splitbrain_testbed::cluster::Cluster;
 use std::convert::Infallible;
 use std::sync::Arc;
 use std::time::Duration;
@@ -11,9 +8,12 @@ use futures_util::future::join_all;
 use splitbrain_history::operation::{Consistency, NodeId, Op};
 use splitbrain_judge::measure::Window;
 use splitbrain_record::Event;
+use splitbrain_testbed::cluster::Cluster;
 
 use super::compare::{convergence_timeout, is_answer};
 use super::replicas::{Answers, Replicas};
+use crate::run::Workload;
+use crate::run::load::clients::ClientPool;
 
 /// The shortest pause between two samples.
 const PAUSE_MIN: Duration = Duration::from_millis(400);

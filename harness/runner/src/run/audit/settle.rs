@@ -1,16 +1,6 @@
 //! Waits until the healed cluster has settled: all nodes are ready, have opened their replicas, and have
 //! applied all committed entries.
 
-use crate::run::Workload;
-use crate::run::audit::settle_timeout;
-use crate::run::audit::sleep_unstarved;
-use crate::run::ready::await_stable;
-use crate::run::tolerated::missing_nodes;
-use crate::run::tolerated::retired_nodes;
-use crate::suite::plan::PlannedRun;
-use splitbrain_targets::Target;
-use splitbrain_testbed::cluster::Cluster;
-use splitbrain_testbed::events::EventLog;
 use std::collections::BTreeSet;
 use std::time::{Duration, Instant};
 
@@ -18,11 +8,18 @@ use splitbrain_history::Micros;
 use splitbrain_history::operation::NodeId;
 use splitbrain_record::{Event, Settling};
 use splitbrain_results::secret;
-use splitbrain_targets::{GroupId, Position};
+use splitbrain_targets::{GroupId, Position, Target};
+use splitbrain_testbed::cluster::Cluster;
+use splitbrain_testbed::events::EventLog;
 use splitbrain_testbed::status::ClusterStatus;
 use tokio::time::timeout;
 
 use super::{Stage, convergence_timeout};
+use crate::run::Workload;
+use crate::run::audit::{settle_timeout, sleep_unstarved};
+use crate::run::ready::await_stable;
+use crate::run::tolerated::{missing_nodes, retired_nodes};
+use crate::suite::plan::PlannedRun;
 
 /// Waits for the cluster, and records the result. `before` is its status before the load.
 pub(super) async fn settle(

@@ -4,6 +4,8 @@ use std::collections::btree_map::{BTreeMap, Entry};
 use std::path::PathBuf;
 
 use anyhow::bail;
+use splitbrain_faults::Feature;
+use splitbrain_faults::schedule::PlannedFault;
 use splitbrain_record::{Diagnostic, TargetRecord};
 use splitbrain_targets::Target;
 use splitbrain_targets::loading::TargetSpec;
@@ -13,8 +15,6 @@ use splitbrain_tracer::channel::errors::find_diagnostic;
 
 use super::{OpenTarget, Targets};
 use crate::suite::plan::PlannedRun;
-use splitbrain_faults::Feature;
-use splitbrain_faults::schedule::PlannedFault;
 
 /// Logs in to all hosts, copies this program to them, and inspects them once for each target.
 pub(crate) fn check(runs: &[PlannedRun], targets: &Targets) -> Result<(), Diagnostic> {

@@ -1,12 +1,12 @@
 //! Checks the kernel features that a run needs: FUSE, seccomp, ptrace and network namespaces.
 
+use splitbrain_faults::AnyFault;
 use splitbrain_record::Diagnostic;
 use splitbrain_targets::description::Description;
 use splitbrain_testbed::Placement;
 use splitbrain_testbed::host::local::intercept;
 
 use crate::suite::plan::PlannedRun;
-use splitbrain_faults::AnyFault;
 
 /// Returns the reason why this machine cannot execute `run`, if there is one.
 pub fn obstacle(run: &PlannedRun, description: &Description) -> Option<Diagnostic> {

@@ -4,6 +4,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
+use splitbrain_faults::schedule::Schedule;
+use splitbrain_faults::{AnyFault, Refusal};
 use splitbrain_record::{Diagnostic, TargetRecord};
 use splitbrain_results::hash::hash;
 use splitbrain_targets::installed::Package;
@@ -15,8 +17,6 @@ use splitbrain_testbed::linux::limits;
 
 use super::{hosts, inputs, machine};
 use crate::suite::plan::PlannedRun;
-use splitbrain_faults::schedule::Schedule;
-use splitbrain_faults::{AnyFault, Refusal};
 
 /// An opened target with its record.
 #[derive(Clone)]

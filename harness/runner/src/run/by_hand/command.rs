@@ -4,10 +4,10 @@ use std::str::FromStr;
 
 use serde_json::{Value as Json, json};
 use splitbrain_config::units::Time;
+use splitbrain_faults::AnyFault;
 use splitbrain_history::operation::{Consistency, Key, NodeId};
 
 use crate::suite::fault::FaultSpec;
-use splitbrain_faults::AnyFault;
 
 /// The form and the meaning of each command.
 pub const COMMANDS: [(&str, &str); 15] = [

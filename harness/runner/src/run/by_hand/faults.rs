@@ -1,10 +1,10 @@
 //! The commands that inject faults, and `heal`.
 
-use crate::run::Run;
-use crate::run::injection::record_ended_faults;
 use std::sync::atomic::Ordering;
 
 use splitbrain_config::units::Time;
+use splitbrain_faults::schedule::{End, PlannedFault, Schedule, Start};
+use splitbrain_faults::{AnyFault, Injection};
 use splitbrain_history::operation::NodeId;
 use splitbrain_record::{Effect, Event, FaultId, FaultRecord, FaultStep};
 use splitbrain_results::directory::write;
@@ -13,10 +13,10 @@ use splitbrain_testbed::events::Subscription;
 use tokio::time::Instant;
 
 use super::{ByHand, Reply};
+use crate::run::Run;
+use crate::run::injection::record_ended_faults;
 use crate::suite;
 use crate::suite::plan::PlannedRun;
-use splitbrain_faults::schedule::{End, PlannedFault, Schedule, Start};
-use splitbrain_faults::{AnyFault, Injection};
 
 /// A fault lasts until `heal`, or for this long.
 const LONGEST: Time = Time::from_secs(24 * 3600);

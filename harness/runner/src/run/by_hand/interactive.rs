@@ -1,11 +1,6 @@
 //! The endpoints at which other programs, such as curl or a benchmark, use a cluster through the proxies.
 //! `cluster up` prints them, and `init` inspects the store through them.
 
-use crate::run::Workload;
-use crate::run::load::clients::ClientPool;
-use crate::run::ready::await_ready;
-use splitbrain_targets::Target;
-use splitbrain_testbed::cluster::Cluster;
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -13,9 +8,12 @@ use std::time::Duration;
 
 use splitbrain_history::operation::{Consistency, Key, NodeId, Op, Value};
 use splitbrain_results::secret;
-use splitbrain_targets::{Endpoints, GroupId, Topology};
+use splitbrain_targets::{Endpoints, GroupId, Target, Topology};
+use splitbrain_testbed::cluster::Cluster;
 
-use crate::run::{RunContext, begin};
+use crate::run::load::clients::ClientPool;
+use crate::run::ready::await_ready;
+use crate::run::{RunContext, Workload, begin};
 use crate::suite::plan::PlannedRun;
 
 /// The client address of a node, which is that of its proxy, or the address of a sidecar.

@@ -9,10 +9,6 @@ pub mod interactive;
 mod operations;
 mod status;
 
-use crate::run::Run;
-use crate::run::by_hand::interactive::open_endpoints;
-use crate::run::injection::inject;
-use crate::run::interrupt::interrupted;
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use splitbrain_record::{Event, Phase};
@@ -23,6 +19,10 @@ use self::faults::Faults;
 use self::interactive::Endpoint;
 use self::operations::Operations;
 use super::CleanupState;
+use crate::run::Run;
+use crate::run::by_hand::interactive::open_endpoints;
+use crate::run::injection::inject;
+use crate::run::interrupt::interrupted;
 
 /// The text that answers a command, or why the command has changed nothing.
 pub type Reply = Result<String, String>;

@@ -1,6 +1,5 @@
 //! The commands `put` and `get`. Each node has one client, whose operations are recorded.
 
-use crate::run::Run;
 use std::collections::BTreeMap;
 use std::collections::btree_map::Entry;
 
@@ -9,6 +8,7 @@ use splitbrain_history::{Micros, Origin};
 use splitbrain_workloads::WorkloadSpec;
 
 use super::Reply;
+use crate::run::Run;
 use crate::run::load::clients::Worker;
 
 /// Histories hold numbers, so the words that the user writes are stored as numbers from here on.

@@ -1,9 +1,10 @@
 //! The command `status`.
 
-use crate::run::Run;
 use splitbrain_history::operation::NodeId;
 use splitbrain_targets::Replica;
 use splitbrain_testbed::Testbed as _;
+
+use crate::run::Run;
 
 /// Returns a line for each replica, from a status that is newer than the command.
 pub(super) async fn describe(run: &Run<'_>) -> String {

@@ -3,7 +3,6 @@
 //! For a server that is their requests, which pass our network. For an embedded database it is their changes to
 //! files.
 
-use crate::run::Workload;
 use std::collections::{BTreeMap, HashMap};
 use std::convert::Infallible;
 use std::path::{Path, PathBuf};
@@ -22,6 +21,7 @@ use splitbrain_testbed::cluster::{Cluster, Place};
 use splitbrain_testbed::events::EventLog;
 
 use super::environment::SCRATCH;
+use crate::run::Workload;
 use crate::suite::template::Command;
 
 /// The time between two samples, and so the error in the time of a request.

@@ -1,6 +1,5 @@
 //! The command line, the variables and the working directory of each of the user's commands.
 
-use crate::run::Workload;
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
@@ -15,6 +14,7 @@ use splitbrain_workloads::CommandsSpec;
 
 use super::files::OUTPUT;
 use super::junit;
+use crate::run::Workload;
 use crate::suite::template::Command;
 
 /// The directory that all commands of a run share, in the run directory. No fault touches it.

@@ -1,6 +1,5 @@
 //! Starts one of the user's commands, and records how it ended.
 
-use crate::run::Workload;
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -25,6 +24,7 @@ use super::activity::Meter;
 use super::environment::{Environment, SCRATCH};
 use super::files::CommandFiles;
 use super::junit;
+use crate::run::Workload;
 use crate::run::load::clients::ClientPool;
 use crate::suite::template::Command;
 

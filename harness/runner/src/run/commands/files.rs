@@ -11,8 +11,7 @@ use anyhow::Context as _;
 use parking_lot::Mutex;
 use splitbrain_record::{Execution, ExecutionEnd, Reporter};
 use splitbrain_results::logs;
-use splitbrain_testbed::assertions::{Assertions, Writer};
-use splitbrain_testbed::assertions::{FILE, Tails};
+use splitbrain_testbed::assertions::{Assertions, FILE, Tails, Writer};
 use splitbrain_testbed::host::log_tail::tail;
 use tokio::task::spawn_blocking;
 

@@ -15,7 +15,6 @@ mod junit;
 pub(super) mod phases;
 mod schedule;
 
-use crate::run::Workload;
 use std::sync::OnceLock;
 use std::time::Duration;
 
@@ -30,6 +29,7 @@ use tokio::time::{Instant, sleep, timeout};
 
 use self::executor::Executor;
 use self::schedule::{Drivers, Rotation, Schedule};
+use crate::run::Workload;
 use crate::suite::limits;
 use crate::suite::template::Command;
 

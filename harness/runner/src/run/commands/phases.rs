@@ -1,13 +1,8 @@
 //! The steps that only a run with the user's own commands has.
 
-use crate::run::Run;
-use crate::run::Workload;
-use crate::run::injection::pending_faults;
-use crate::run::injection::record_ended_faults;
+use crate::run::injection::{pending_faults, record_ended_faults};
 use crate::run::interrupt::unless_interrupted;
-use crate::suite::plan::PlannedRun;
-use splitbrain_testbed::events::EventLog;
-use tokio::sync::watch;
+use crate::run::{Run, Workload};
 
 pub(in crate::run) async fn supervise_commands(workload: &Workload<'_>) -> anyhow::Error {
     match &workload.commands {
@@ -19,9 +14,7 @@ pub(in crate::run) async fn supervise_commands(workload: &Workload<'_>) -> anyho
 /// Runs the `first_` command of the user's workload. Returns `false` if there can be no load.
 pub(in crate::run) async fn run_first_command(run: &Run<'_>) -> anyhow::Result<bool> {
     let Some(commands) = &run.first().commands else { return Ok(true) };
-    let succeeded =
-        step_before_load(run.plan, &run.events, &run.interrupt, commands.prepare(run.first()))
-            .await?;
+    let succeeded = step_before_load(run, commands.prepare(run.first())).await?;
 
     run.cluster.read_assertions(false).await;
     run.cluster.assertions().begin_load();
@@ -30,23 +23,20 @@ pub(in crate::run) async fn run_first_command(run: &Run<'_>) -> anyhow::Result<b
 
 /// Starts the user's drivers, and waits for their first request, from which the faults count their time.
 /// Returns `false` if there can be no load.
-pub(in crate::run) async fn start_drivers(workload: &Workload<'_>) -> anyhow::Result<bool> {
-    let Some(commands) = &workload.commands else { return Ok(true) };
-    step_before_load(workload.plan, &workload.events, &workload.interrupt, commands.begin()).await
+pub(in crate::run) async fn start_drivers(run: &Run<'_>) -> anyhow::Result<bool> {
+    let Some(commands) = &run.first().commands else { return Ok(true) };
+    step_before_load(run, commands.begin()).await
 }
 
 /// Awaits a step that returns whether the load can begin. If it cannot, the faults are recorded as skipped.
 async fn step_before_load(
-    plan: &PlannedRun,
-    events: &EventLog,
-    interrupt: &watch::Receiver<bool>,
+    run: &Run<'_>,
     step: impl Future<Output = anyhow::Result<bool>>,
 ) -> anyhow::Result<bool> {
     let mut succeeded = false;
-    unless_interrupted(events, interrupt, async { step.await.map(|is_ok| succeeded = is_ok) })
-        .await?;
+    unless_interrupted(run, async { step.await.map(|is_ok| succeeded = is_ok) }).await?;
     if !succeeded {
-        record_ended_faults(events, pending_faults(plan));
+        record_ended_faults(&run.events, pending_faults(run.plan));
     }
     Ok(succeeded)
 }

@@ -1,6 +1,5 @@
 //! Finds the user's commands, and lets the seed choose among them.
 
-use crate::run::Workload;
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 
@@ -12,6 +11,7 @@ use splitbrain_record::{CommandKind, Diagnostic, Event};
 use splitbrain_testbed::cluster::Place;
 use splitbrain_workloads::CommandsSpec;
 
+use crate::run::Workload;
 use crate::suite::template::{self, Command};
 
 /// The commands that the seed has chosen for a run.

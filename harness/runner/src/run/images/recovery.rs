@@ -3,18 +3,6 @@
 //! To the judge it is a run whose load ends with a crash of all nodes. So the ordinary checks decide whether the
 //! nodes come back, and whether they have every write that was acknowledged.
 
-use crate::run::Run;
-use crate::run::Workload;
-use crate::run::audit::audit;
-use crate::run::checks::run_checks;
-use crate::run::injection::heal;
-use crate::run::injection::inject;
-use crate::run::injection::pending_faults;
-use crate::run::injection::record_ended_faults;
-use crate::run::tolerated::restart_tolerated_nodes;
-use splitbrain_results::directory::RunDirectory;
-use splitbrain_targets::Target;
-use splitbrain_testbed::cluster::Cluster;
 use std::os::unix::fs::PermissionsExt as _;
 use std::time::Duration;
 
@@ -24,11 +12,17 @@ use splitbrain_judge::ongoing;
 use splitbrain_record::{
     Crash, CrashImage, Effect, Event, FaultClass, FaultId, FaultRecord, Phase, TargetFailure,
 };
-use splitbrain_results::directory::write;
+use splitbrain_results::directory::{RunDirectory, write};
+use splitbrain_targets::Target;
+use splitbrain_testbed::cluster::Cluster;
 use splitbrain_testbed::status::ClusterStatus;
 use tokio::time::timeout;
 
-use crate::run::CleanupState;
+use crate::run::audit::audit;
+use crate::run::checks::run_checks;
+use crate::run::injection::{heal, inject, pending_faults, record_ended_faults};
+use crate::run::tolerated::restart_tolerated_nodes;
+use crate::run::{CleanupState, Run, Workload};
 
 /// One of this many keys is deleted before the tasks run again.
 const DELETED_ONE_IN: usize = 4;
@@ -135,10 +129,10 @@ async fn delete_some_keys(workload: &Workload<'_>) -> anyhow::Result<()> {
 }
 
 fn crash_as_fault(image: &CrashImage, id: FaultId) -> FaultRecord {
-    let power_cut = (image.crash != Crash::Kill).then_some(FaultClass::PowerFailure);
+    let power_failure = (image.crash != Crash::Kill).then_some(FaultClass::PowerFailure);
     FaultRecord {
         description: format!("all, just before {}'s {}", image.node, image.operation),
-        classes: [FaultClass::Restart].into_iter().chain(power_cut).collect(),
+        classes: [FaultClass::Restart].into_iter().chain(power_failure).collect(),
         victims: image.started.clone(),
         may_restart: true,
         requested: Some(image.at),

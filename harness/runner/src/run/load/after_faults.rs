@@ -1,10 +1,5 @@
 //! `stop: after-faults` and `after-failover`: end the load as soon as more of it would not change the result.
 
-use crate::run::Run;
-use crate::run::Workload;
-use crate::run::audit::settle_timeout;
-use crate::run::audit::with_history;
-use crate::run::load::drive::await_writes;
 use std::time::Duration;
 
 use futures_util::future::join_all;
@@ -12,6 +7,9 @@ use splitbrain_judge::measure::failover;
 use splitbrain_record::{Event, ExitCause, ProcessChange};
 
 use super::extension::ended_now;
+use crate::run::audit::{settle_timeout, with_history};
+use crate::run::load::drive::await_writes;
+use crate::run::{Run, Workload};
 
 /// The acknowledged writes after the last heal: more than the evidence of a run requires.
 const WRITES: u64 = 40;

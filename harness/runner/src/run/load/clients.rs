@@ -11,6 +11,7 @@ use std::sync::atomic::{AtomicU32, Ordering};
 use std::time::Duration;
 
 use parking_lot::Mutex;
+use splitbrain_faults::Acknowledgements;
 use splitbrain_history::Origin;
 use splitbrain_history::operation::{ClientId, NodeId, Op, Outcome, Reason};
 use splitbrain_record::Bypass;
@@ -23,7 +24,6 @@ use tokio::time::Instant;
 
 use super::direct_client::DirectClient;
 use super::recorder::{Recorder, Route};
-use splitbrain_faults::Acknowledgements;
 
 /// The shortest timeout of the harness's own operations. A suite may test a shorter one with the load.
 const OWN_TIMEOUT_MIN: Duration = Duration::from_secs(1);

@@ -1,26 +1,9 @@
 //! The load phase: clients, faults and the backup run side by side until there is enough evidence.
 
-use crate::run::CleanupState;
-use crate::run::Run;
-use crate::run::Workload;
-use crate::run::audit::sample::sample_replicas;
-use crate::run::backup::back_up_under_load;
-use crate::run::injection::begin_heal;
-use crate::run::injection::heal;
-use crate::run::injection::inject;
-use crate::run::injection::uses_links;
-use crate::run::interrupt::interrupted;
-use crate::run::load::Load;
-use crate::run::load::after_faults::await_failover;
-use crate::run::load::after_faults::outcome_is_certain;
-use crate::run::load::clients::ClientPool;
-use crate::run::load::extension::await_evidence;
-use crate::run::load::live_check::LiveCheck;
-use crate::run::load::retirement::adjust_load_to_faults;
-use crate::run::load::routing::Router;
-use crate::run::observers::functions::record_functions;
-use crate::run::tolerated::restart_tolerated_nodes;
-use crate::suite::stop::Stop;
+use std::pin::pin;
+use std::sync::Arc;
+use std::time::Duration;
+
 use futures_util::future::try_join_all;
 use splitbrain_faults::Injection;
 use splitbrain_history::verdict::AnomalyKind;
@@ -29,10 +12,23 @@ use splitbrain_record::{Event, Phase, StopRecord};
 use splitbrain_testbed::Testbed as _;
 use splitbrain_testbed::cluster::Frozen;
 use splitbrain_testbed::linux::CpuTime;
-use std::pin::pin;
-use std::sync::Arc;
-use std::time::Duration;
 use tokio::sync::watch;
+
+use crate::run::audit::sample::sample_replicas;
+use crate::run::backup::back_up_under_load;
+use crate::run::injection::{begin_heal, heal, inject, uses_links};
+use crate::run::interrupt::interrupted;
+use crate::run::load::Load;
+use crate::run::load::after_faults::{await_failover, outcome_is_certain};
+use crate::run::load::clients::ClientPool;
+use crate::run::load::extension::await_evidence;
+use crate::run::load::live_check::LiveCheck;
+use crate::run::load::retirement::adjust_load_to_faults;
+use crate::run::load::routing::Router;
+use crate::run::observers::functions::record_functions;
+use crate::run::tolerated::restart_tolerated_nodes;
+use crate::run::{CleanupState, Run, Workload};
+use crate::suite::stop::Stop;
 
 /// Runs the clients, the faults and the backup until there is enough evidence or the run must stop.
 pub(in crate::run) async fn run_load(

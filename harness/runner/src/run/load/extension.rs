@@ -1,20 +1,18 @@
 //! Keeps the load running after the heal until the run has enough evidence. `duration` is only a minimum.
 
-use crate::run::Workload;
-use crate::run::audit::extended;
-use crate::run::audit::may_write;
-use crate::run::audit::settle_timeout;
-use crate::run::audit::with_history;
-use crate::run::tolerated::missing_nodes;
-use crate::suite::plan::PlannedRun;
-use splitbrain_testbed::events::EventLog;
 use std::time::Duration;
 
 use splitbrain_history::{History, Operations, Timestamp};
 use splitbrain_judge::measure::serving::{self, Service};
 use splitbrain_judge::ongoing::lacks_load;
 use splitbrain_record::{Event, EventRecord, Phase, Symptom};
+use splitbrain_testbed::events::EventLog;
 use tokio::time::{Instant, sleep};
+
+use crate::run::Workload;
+use crate::run::audit::{extended, may_write, settle_timeout, with_history};
+use crate::run::tolerated::missing_nodes;
+use crate::suite::plan::PlannedRun;
 
 /// The shortest pause between two looks at the history.
 const PAUSE: Duration = Duration::from_millis(250);

@@ -1,6 +1,5 @@
 //! Tells the workloads when data is most likely to be damaged, so that the load does not repair it.
 
-use crate::run::Run;
 use std::convert::Infallible;
 use std::sync::Arc;
 
@@ -8,6 +7,7 @@ use splitbrain_record::{Event, FaultStep, Phase, ProcessChange, Role};
 use splitbrain_workloads::{Generator, Preserve};
 
 use super::routing::Router;
+use crate::run::Run;
 
 /// A moment around which writes are at risk.
 #[derive(Clone, Copy)]

@@ -1,9 +1,7 @@
 //! Records the facts that we know only at the end of a run, such as crashes that show only in a log.
 
-use crate::run::Run;
-use crate::run::injection::uses_links;
-use crate::run::preflight::replication::nodes_talk;
-use crate::suite::plan::PlannedRun;
+use std::collections::BTreeSet;
+
 use splitbrain_record::{Event, ExitCause, ProcessChange};
 use splitbrain_results::directory::RunDirectory;
 use splitbrain_results::{logs, secret};
@@ -11,7 +9,11 @@ use splitbrain_testbed::Testbed as _;
 use splitbrain_testbed::cluster::Cluster;
 use splitbrain_testbed::events::EventLog;
 use splitbrain_testbed::host::log_tail;
-use std::collections::BTreeSet;
+
+use crate::run::Run;
+use crate::run::injection::uses_links;
+use crate::run::preflight::replication::nodes_talk;
+use crate::suite::plan::PlannedRun;
 
 /// The characters of a log line that an event keeps. The reader of events rejects very long lines.
 const LOG_LINE_MAX: usize = 2_000;

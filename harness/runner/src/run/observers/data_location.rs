@@ -1,15 +1,16 @@
 //! Observes whether the load's writes go to the data directories, which are all that disk faults reach.
 
-use crate::suite::plan::PlannedRun;
-use splitbrain_testbed::cluster::Cluster;
-use splitbrain_testbed::events::EventLog;
 use std::collections::BTreeMap;
 use std::convert::Infallible;
 use std::time::{Duration, SystemTime};
 
 use splitbrain_history::operation::NodeId;
 use splitbrain_record::{Event, OnData, Phase};
+use splitbrain_testbed::cluster::Cluster;
+use splitbrain_testbed::events::EventLog;
 use splitbrain_testbed::{DataDir, Testbed as _};
+
+use crate::suite::plan::PlannedRun;
 
 /// The time between two listings of a data directory.
 const INTERVAL: Duration = Duration::from_millis(40);

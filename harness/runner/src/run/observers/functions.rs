@@ -1,14 +1,15 @@
 //! Records which functions the nodes enter under load, for a sweep over stall points.
 
-use crate::run::Workload;
-use crate::run::load::drive::await_writes;
-use splitbrain_testbed::cluster::Cluster;
-use splitbrain_testbed::events::EventLog;
 use std::time::Duration;
 
 use futures_util::future::try_join_all;
 use splitbrain_history::operation::NodeId;
 use splitbrain_record::Event;
+use splitbrain_testbed::cluster::Cluster;
+use splitbrain_testbed::events::EventLog;
+
+use crate::run::Workload;
+use crate::run::load::drive::await_writes;
 
 /// The acknowledged writes after which the clients have connected, and the load is steady.
 const WRITES_BEFORE: u64 = 40;

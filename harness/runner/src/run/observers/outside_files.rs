@@ -6,8 +6,6 @@
 //! - has the load's keys. If the data directories have them too, it must also have been read again, which an
 //!   access log is not.
 
-use crate::run::Run;
-use crate::run::observers::data_location::planned_effects_on_data;
 use std::collections::BTreeSet;
 use std::convert::Infallible;
 use std::fs::{self, File};
@@ -25,7 +23,9 @@ use splitbrain_testbed::{Placement, Testbed as _};
 use tokio::task::spawn_blocking;
 use tokio::time::sleep;
 
+use crate::run::Run;
 use crate::run::evaluate::read_history;
+use crate::run::observers::data_location::planned_effects_on_data;
 
 /// The time between two looks at the nodes' processes.
 const INTERVAL: Duration = Duration::from_secs(1);

@@ -8,8 +8,7 @@ use std::time::{Duration, Instant};
 
 use procfs::{Current as _, Meminfo};
 use splitbrain_record::RunRecord;
-use splitbrain_testbed::linux::CpuTime;
-use splitbrain_testbed::linux::limits;
+use splitbrain_testbed::linux::{CpuTime, limits};
 
 /// The most clusters for each processor, and in all.
 const PER_PROCESSOR: u32 = 8;

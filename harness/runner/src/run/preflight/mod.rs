@@ -8,23 +8,22 @@
 pub(crate) mod replication;
 pub(crate) mod trials;
 
-use crate::run::Run;
-use crate::run::Workload;
-use crate::run::owners::await_owners;
-use crate::run::preflight::replication::await_replication;
-use crate::suite::plan::PlannedRun;
-use splitbrain_targets::Target;
-use splitbrain_testbed::cluster::Cluster;
 use std::time::Duration;
 
 use anyhow::bail;
 use splitbrain_history::operation::{NodeId, Op};
 use splitbrain_record::Diagnostic;
 use splitbrain_results::secret;
+use splitbrain_targets::Target;
 use splitbrain_targets::client::omissions;
 use splitbrain_testbed::Testbed as _;
+use splitbrain_testbed::cluster::Cluster;
 
 use self::trials::{Expect, Probe, Rejection, Runner, Scratch, TRIALS, Trial, Usage};
+use crate::run::owners::await_owners;
+use crate::run::preflight::replication::await_replication;
+use crate::run::{Run, Workload};
+use crate::suite::plan::PlannedRun;
 
 /// The time between two looks at the health of the driver.
 const DRIVER_POLL: Duration = Duration::from_millis(100);

@@ -3,19 +3,19 @@
 //! Nodes can connect and still refuse each other, for example if they admit only peers at 127.0.0.1. The
 //! replicas then diverge, which says nothing about how the store handles faults.
 
-use crate::run::Workload;
-use crate::run::audit::has_one_leader;
-use crate::run::audit::may_write;
-use crate::run::load::clients::ClientPool;
-use crate::run::preflight::data_nodes;
-use splitbrain_targets::Target;
-use splitbrain_testbed::cluster::Cluster;
 use std::time::Duration;
 
 use splitbrain_history::operation::{NodeId, Op, Outcome};
 use splitbrain_record::{Event, Link, NetworkFinding};
+use splitbrain_targets::Target;
 use splitbrain_testbed::Testbed as _;
+use splitbrain_testbed::cluster::Cluster;
 use tokio::time::{sleep, timeout};
+
+use crate::run::Workload;
+use crate::run::audit::{has_one_leader, may_write};
+use crate::run::load::clients::ClientPool;
+use crate::run::preflight::data_nodes;
 
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
 

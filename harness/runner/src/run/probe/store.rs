@@ -10,8 +10,7 @@ use splitbrain_history::seed::Seed;
 use splitbrain_record::Role;
 use splitbrain_targets::client::exchange::send;
 use splitbrain_targets::client::http;
-use splitbrain_targets::description::Description;
-use splitbrain_targets::description::{Request, Response};
+use splitbrain_targets::description::{Description, Request, Response};
 use splitbrain_targets::{role, template};
 
 use super::{cluster, driver};

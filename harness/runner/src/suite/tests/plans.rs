@@ -1,6 +1,7 @@
 //! Tests of planning, and of writing a plan as a suite.
 
 use splitbrain_config::units::Time;
+use splitbrain_faults::AnyFault;
 use splitbrain_history::seed::Seed;
 use splitbrain_history::testing::long_tests;
 use splitbrain_record::Purpose;
@@ -8,7 +9,6 @@ use splitbrain_record::Purpose;
 use super::{kinds, parsed};
 use crate::suite::plan::{End, PlannedRun, Start, expand, render};
 use crate::suite::{Run, Suite, builtin, limits, parse, write};
-use splitbrain_faults::AnyFault;
 
 const SEEDS: u64 = 200;
 

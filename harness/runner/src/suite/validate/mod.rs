@@ -24,8 +24,7 @@ use splitbrain_record::{Bound, Expect, Gate, Metric, Symptom};
 use splitbrain_targets::KnownTargets;
 use splitbrain_targets::client::backup;
 use splitbrain_targets::description::Description;
-use splitbrain_targets::loading::NameChecker;
-use splitbrain_targets::loading::TargetSpec;
+use splitbrain_targets::loading::{NameChecker, TargetSpec};
 use splitbrain_workloads::WorkloadSpec;
 
 use super::stop::{Stop, is_provable_early};

@@ -3,6 +3,8 @@
 use std::collections::BTreeMap;
 
 use splitbrain_config::{Path, Problems, similar};
+use splitbrain_faults::{KEYWORDS, Selector};
+use splitbrain_record::FaultKind;
 use splitbrain_targets::description::Description;
 use splitbrain_targets::loading::TargetSpec;
 use splitbrain_targets::{COMMANDS, KnownTargets};
@@ -10,8 +12,6 @@ use splitbrain_targets::{COMMANDS, KnownTargets};
 use super::target;
 use crate::suite::Run;
 use crate::suite::fault::FaultSpec;
-use splitbrain_faults::{KEYWORDS, Selector};
-use splitbrain_record::FaultKind;
 
 /// A target with its settings applied.
 pub(super) struct Configured {

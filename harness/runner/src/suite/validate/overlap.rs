@@ -4,12 +4,12 @@ use std::collections::BTreeMap;
 
 use splitbrain_config::units::Time;
 use splitbrain_config::{Path, Problems};
+use splitbrain_faults::{MAX_WAIT, Resource, Selector};
 use splitbrain_history::operation::NodeId;
 use splitbrain_targets::Sidecar;
 
 use crate::suite::Run;
 use crate::suite::fault::FaultSpec;
-use splitbrain_faults::{MAX_WAIT, Resource, Selector};
 
 /// The services and sidecars of a target, by their numbers.
 type Sidecars = BTreeMap<NodeId, Sidecar>;

@@ -1,13 +1,13 @@
 //! Validates the regions of a run, and the faults that select a region.
 
 use splitbrain_config::{Path, Problems};
+use splitbrain_faults::Selector;
 use splitbrain_targets::description::Description;
 use splitbrain_targets::loading::TargetSpec;
 
 use super::target::all_faults;
 use crate::suite::regions::Regions;
 use crate::suite::{Run, Suite};
-use splitbrain_faults::Selector;
 
 /// Checks the `regions` of a run, or else those of the suite, and the faults that select a region.
 pub(super) fn check(

@@ -5,11 +5,11 @@ use std::collections::BTreeSet;
 
 use splitbrain_config::units::Time;
 use splitbrain_config::{Path, Problems, one_of, similar};
+use splitbrain_faults::{AnyFault, Selector};
 use splitbrain_record::{ClusterState, Expect, Leaders, Requirement, VictimRole, units};
 
 use super::schedule;
 use crate::suite::{Run, limits, plan};
-use splitbrain_faults::{AnyFault, Selector};
 
 /// Checks that the faults of a run can meet each entry of its `require`.
 pub(super) fn check(

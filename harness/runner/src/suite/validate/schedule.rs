@@ -2,6 +2,9 @@
 
 use splitbrain_config::units::Time;
 use splitbrain_config::{Path, Problems};
+use splitbrain_faults::schedule::{Condition, KeepRule, Schedule};
+use splitbrain_faults::trigger::During;
+use splitbrain_faults::{ClusterView, Selector, VictimKinds};
 use splitbrain_history::operation::NodeId;
 use splitbrain_history::seed::Seed;
 use splitbrain_targets::description::Description;
@@ -10,9 +13,6 @@ use splitbrain_targets::loading::TargetSpec;
 use super::names::{Clusters, Configured};
 use crate::suite::fault::FaultSpec;
 use crate::suite::{Run, limits, plan};
-use splitbrain_faults::schedule::{Condition, KeepRule, Schedule};
-use splitbrain_faults::trigger::During;
-use splitbrain_faults::{ClusterView, Selector, VictimKinds};
 
 /// Checks the scheduled faults of the run at `run_path`.
 pub(super) fn check(

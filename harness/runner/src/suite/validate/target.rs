@@ -4,18 +4,15 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use splitbrain_config::{Path, Problems, one_of, similar};
-use splitbrain_targets::description::{Description, Quantity, Setting};
-use splitbrain_targets::description::{Scope, keys};
-use splitbrain_targets::loading::like;
-use splitbrain_targets::loading::{NameChecker, problems};
-use splitbrain_targets::loading::{SPARES, TargetSpec};
+use splitbrain_faults::Feature;
+use splitbrain_targets::description::{Description, Quantity, Scope, Setting, keys};
+use splitbrain_targets::loading::{NameChecker, SPARES, TargetSpec, like, problems};
 use splitbrain_targets::template::operators;
 use splitbrain_targets::{KnownTargets, resolved};
 
 use super::names::{self, Clusters};
 use crate::suite::fault::FaultSpec;
 use crate::suite::{Run, limits};
-use splitbrain_faults::Feature;
 
 /// Checks the target at `path`: its name, its size and its settings.
 pub(super) fn check(problems: &mut Problems, path: &Path, spec: &TargetSpec, kinds: &KnownTargets) {

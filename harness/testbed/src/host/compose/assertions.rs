@@ -8,6 +8,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use serde_json::{Value as Json, json};
+use splitbrain_results::directory::RunDirectory;
+use splitbrain_results::nofollow::Dir;
 use tokio::sync::oneshot;
 use tokio::task::JoinHandle;
 
@@ -15,8 +17,6 @@ use super::engine;
 use super::links::Agents;
 use super::message::ComposeCall;
 use crate::assertions::files::{self, Chunk, NodeTails};
-use splitbrain_results::directory::RunDirectory;
-use splitbrain_results::nofollow::Dir;
 
 /// Where both containers mount the volume.
 const MOUNT: &str = "/.splitbrain";

@@ -9,9 +9,9 @@ use std::path::Path;
 use std::process::{Child, Command, Stdio};
 
 use anyhow::{Context as _, ensure};
+use splitbrain_results::secret;
 
 use crate::linux::process_table::ProcessStat;
-use splitbrain_results::secret;
 
 /// The label on everything that a run creates. Its value is a [`creator`].
 pub(super) const LABEL: &str = "splitbrain.owner";

@@ -14,6 +14,8 @@ use nix::sys::signal::Signal as UnixSignal;
 use parking_lot::Mutex;
 use splitbrain_history::operation::NodeId;
 use splitbrain_record::{Event, ProcessChange, TargetFailure};
+use splitbrain_results::{directory, secret};
+use splitbrain_targets::{Launcher as _, Target, Topology};
 use tempfile::TempDir;
 use tokio::sync::{OnceCell, watch};
 use tokio::task::spawn_blocking;
@@ -33,8 +35,6 @@ use crate::process::command::Commands;
 use crate::process::command_host::Invocation;
 use crate::process::handle::{Exit, Purpose, exit_cause};
 use crate::process::stopping::StopRequest;
-use splitbrain_results::{directory, secret};
-use splitbrain_targets::{Launcher as _, Target, Topology};
 
 /// How long `docker compose up` may take. It may pull or build images.
 const UP_TIMEOUT: Duration = Duration::from_secs(1800);

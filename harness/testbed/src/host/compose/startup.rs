@@ -7,15 +7,14 @@ use std::process::Command;
 use anyhow::Context as _;
 use futures_util::future::try_join_all;
 use splitbrain_history::operation::NodeId;
+use splitbrain_targets::{Target, Topology};
 use tokio::task::spawn_blocking;
 
-use super::Connection;
-use super::engine;
 use super::links::Agents;
 use super::message::ComposeCall;
 use super::project::{AgentService, Derived, Member, Project, RunProject};
+use super::{Connection, engine};
 use crate::host::container;
-use splitbrain_targets::{Target, Topology};
 
 /// The name of the derived Compose file.
 const DERIVED_FILE: &str = "compose.json";

@@ -20,8 +20,7 @@ use splitbrain_tracer::channel::frame::Timed;
 use splitbrain_tracer::hold::Hold;
 
 use super::nftables::{Rule, Table};
-use crate::host::container;
-use crate::host::{ProcessInfo, ProcessSample};
+use crate::host::{ProcessInfo, ProcessSample, container};
 use crate::linux::process_table::ProcessStat;
 use crate::network::own_backoff;
 

@@ -8,6 +8,7 @@ use async_trait::async_trait;
 use futures_util::future::join_all;
 use splitbrain_history::operation::NodeId;
 use splitbrain_record::{Event, ProcessChange};
+use splitbrain_targets::{Launcher as _, Target, Topology};
 use tokio::sync::watch;
 use tokio::task::spawn_blocking;
 use tokio::time::timeout;
@@ -24,7 +25,6 @@ use crate::host::{Balancer, ExitStatus, Host, ProcessInfo, Program, Replacement,
 use crate::network::Links;
 use crate::process::command::Commands;
 use crate::process::handle::Exit;
-use splitbrain_targets::{Launcher as _, Target, Topology};
 
 /// How long a pod may take to return. The kubelet's delay doubles with each restart, up to five minutes.
 const RETURN_TIMEOUT: Duration = Duration::from_secs(360);

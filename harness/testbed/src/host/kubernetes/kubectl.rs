@@ -10,10 +10,10 @@ use std::time::Duration;
 
 use anyhow::{Context as _, bail, ensure};
 use serde::de::DeserializeOwned;
+use splitbrain_targets::description::Kubernetes;
 
 use super::pod::{List, Pod};
 use crate::host::container::text_of;
-use splitbrain_targets::description::Kubernetes;
 
 /// The context that stands for the service account of the pod in which Splitbrain runs.
 const IN_CLUSTER: &str = "in-cluster";

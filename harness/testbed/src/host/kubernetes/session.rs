@@ -8,6 +8,9 @@ use std::time::Duration;
 use anyhow::{Context as _, anyhow, ensure};
 use splitbrain_history::operation::NodeId;
 use splitbrain_record::{Event, ProcessChange};
+use splitbrain_results::nofollow::{self, Access};
+use splitbrain_targets::description::Kubernetes;
+use splitbrain_targets::{LOGS, Topology};
 use tokio::sync::{Notify, watch};
 use tokio::task::spawn_blocking;
 use tokio::time::{Instant, sleep, timeout};
@@ -23,9 +26,6 @@ use crate::clock::micros;
 use crate::events::EventLog;
 use crate::host::container::{Connection, text_of};
 use crate::process::handle::{Exit, Purpose};
-use splitbrain_results::nofollow::{self, Access};
-use splitbrain_targets::description::Kubernetes;
-use splitbrain_targets::{LOGS, Topology};
 
 /// The store's process ID in its container.
 pub(super) const PID: u32 = 1;

@@ -6,12 +6,12 @@ use std::thread;
 use anyhow::{Context as _, bail, ensure};
 use procfs::process::Process;
 use splitbrain_record::{Diagnostic, units};
+use splitbrain_targets::Target;
+use splitbrain_targets::description::Kubernetes;
 
 use super::kubectl::Kubectl;
 use super::pod::{Pod, PodSpec, Service};
 use crate::linux::process_table::listening_at;
-use splitbrain_targets::Target;
-use splitbrain_targets::description::Kubernetes;
 
 /// Each resource, with the verbs that a test needs on it.
 const PERMISSIONS: [(&str, &[&str]); 6] = [

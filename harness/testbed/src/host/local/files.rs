@@ -9,18 +9,18 @@ use anyhow::{Context as _, bail};
 use async_trait::async_trait;
 use splitbrain_history::operation::NodeId;
 use splitbrain_record::Diagnostic;
-use tokio::task::spawn_blocking;
-
-use crate::host::files::{
-    DataChange, DataDir, FileName, Listing, LogPosition, NodeFile, NodeFiles,
-};
-use crate::host::log_tail::LogTail;
 use splitbrain_results::directory::RunDirectory;
 use splitbrain_results::nofollow::{self, Dir};
 use splitbrain_results::sparse::{self, Links};
 use splitbrain_results::{logs, secret};
 use splitbrain_targets::description::FilePattern;
 use splitbrain_targets::disk;
+use tokio::task::spawn_blocking;
+
+use crate::host::files::{
+    DataChange, DataDir, FileName, Listing, LogPosition, NodeFile, NodeFiles,
+};
+use crate::host::log_tail::LogTail;
 
 /// The directories of the nodes in a run directory. Slow work runs on blocking threads, so that the proxies
 /// keep running.

@@ -6,9 +6,9 @@ use std::path::PathBuf;
 use std::sync::Arc;
 
 use parking_lot::Mutex;
+use splitbrain_results::hash::hash;
 
 use crate::host::Program;
-use splitbrain_results::hash::hash;
 
 /// A cache of the hashes of executables.
 #[derive(Clone, Debug, Default)]

@@ -22,11 +22,11 @@ use nix::errno::Errno;
 use nix::libc::{self, c_long, seccomp_notif};
 use splitbrain_file_layer::{LayerCall, health};
 use splitbrain_history::operation::NodeId;
+use splitbrain_targets::disk;
 
 use crate::host::breakpoints::{Breakpoints, FileCall, HeldCall, Waiting};
 use crate::linux::descriptor;
 use crate::linux::seccomp::{self, Listener, Subcall};
-use splitbrain_targets::disk;
 
 /// The hidden subcommand.
 pub(crate) const COMMAND: &str = "__intercept";

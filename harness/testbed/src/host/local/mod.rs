@@ -19,6 +19,7 @@ use parking_lot::Mutex;
 use splitbrain_file_layer::health;
 use splitbrain_history::operation::NodeId;
 use splitbrain_record::{Diagnostic, Event, ProcessChange, TargetFailure};
+use splitbrain_targets::{Launcher as _, Target, Topology, disk};
 use splitbrain_tracer::{TraceCall, Tracer};
 
 use self::files::LocalFiles;
@@ -36,7 +37,6 @@ use crate::linux::process_table::{ProcessStat, Root};
 use crate::process::command::Commands;
 use crate::process::handle::{Process, ProcessError, ProcessSpec, Processes, Purpose};
 use crate::watchdog::{self, Watchdog};
-use splitbrain_targets::{Launcher as _, Target, Topology, disk};
 
 /// A callback that runs before a node executes its program. It gets the node, its process ID, and the roots
 /// of all processes that share its links.

@@ -22,6 +22,10 @@ use serde::Serialize;
 use serde_json::Value as Json;
 use splitbrain_history::operation::NodeId;
 use splitbrain_record::{Diagnostic, Event};
+use splitbrain_results::directory::{RunDirectory, SuiteDirectory};
+use splitbrain_results::hash::hash;
+use splitbrain_results::space;
+use splitbrain_targets::{Target, Topology, disk, template};
 use splitbrain_tracer as tracer;
 use splitbrain_tracer::channel::frame::{self, Heartbeat, MARKER, Sender, Timed};
 use splitbrain_tracer::channel::{Message, NumberedCall};
@@ -46,10 +50,6 @@ use crate::network::proxies::{
 };
 use crate::process::command::Commands;
 use crate::process::handle::{Processes, Reaper};
-use splitbrain_results::directory::{RunDirectory, SuiteDirectory};
-use splitbrain_results::hash::hash;
-use splitbrain_results::space;
-use splitbrain_targets::{Target, Topology, disk, template};
 
 /// The hidden subcommand.
 pub const COMMAND: &str = "__agent";

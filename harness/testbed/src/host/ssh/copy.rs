@@ -9,15 +9,15 @@ use std::path::Path;
 
 use parking_lot::Mutex;
 use splitbrain_history::operation::NodeId;
+use splitbrain_results::directory::RunDirectory;
+use splitbrain_results::nofollow::{Access, Dir};
+use splitbrain_results::{logs, sparse};
+use splitbrain_targets::LOGS;
 use splitbrain_tracer::channel::Message;
 use splitbrain_tracer::channel::frame::Sender;
 
 use super::message::Report;
 use crate::assertions::files::NodeTails;
-use splitbrain_results::directory::RunDirectory;
-use splitbrain_results::nofollow::{Access, Dir};
-use splitbrain_results::{logs, sparse};
-use splitbrain_targets::LOGS;
 
 /// The most bytes that are copied for a node, besides its logs and blocks of zeros.
 const BYTES_MAX: usize = 256 << 20;

@@ -10,6 +10,7 @@ use anyhow::bail;
 use async_trait::async_trait;
 use serde::de::DeserializeOwned;
 use splitbrain_history::operation::NodeId;
+use splitbrain_targets::Topology;
 use splitbrain_tracer::TraceCall;
 
 use super::Hosts;
@@ -19,7 +20,6 @@ use crate::host::files::{DataChange, DataDir, Listing, LogPosition, NodeFile, No
 use crate::host::local::files::LocalFiles;
 use crate::host::log_tail::LogTail;
 use crate::host::{ExitStatus, Host, ProcessInfo, Program, Replacement, Signal};
-use splitbrain_targets::Topology;
 
 /// The nodes of one run on hosts that `ssh` reaches.
 pub(crate) struct SshHost {

@@ -15,6 +15,8 @@ use nix::errno::Errno;
 use serde::de::DeserializeOwned;
 use splitbrain_history::operation::NodeId;
 use splitbrain_record::{Diagnostic, Event};
+use splitbrain_results::directory::RunDirectory;
+use splitbrain_targets::{Question, RemoteNodes, RequestError, Target, Topology};
 
 use super::connection::{Connection, Connections, Destination, Held, OnReport};
 use super::message::{PortableTarget, Prepared, Report, Setup, SshCall};
@@ -26,8 +28,6 @@ use crate::host::breakpoints::{Breakpoints, HeldCall, Waiting};
 use crate::network::proxies::OtherHost;
 use crate::network::{Links, Proxies};
 use crate::process::handle::Exit;
-use splitbrain_results::directory::RunDirectory;
-use splitbrain_targets::{Question, RemoteNodes, RequestError, Target, Topology};
 
 /// How long an agent may take to kill its processes and to remove its files.
 const END_TIMEOUT: Duration = Duration::from_secs(30);

@@ -2,10 +2,11 @@
 
 use std::path::PathBuf;
 
+use splitbrain_targets::Target;
+
 use super::HostName;
 use super::connection::{Connections, Destination};
 use super::message::{Inspection, PortableTarget, SshCall};
-use splitbrain_targets::Target;
 
 /// Agents that run no node. All methods block.
 pub struct Inspector {

@@ -8,8 +8,12 @@ use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 use serde_json::Value as Json;
+use splitbrain_config::from_json;
 use splitbrain_history::operation::NodeId;
 use splitbrain_record::Event;
+use splitbrain_targets::description::to_json;
+use splitbrain_targets::loading::TargetSpec;
+use splitbrain_targets::{Question, Target};
 use splitbrain_tracer::TraceCall;
 
 use crate::host::breakpoints::FileCall;
@@ -18,10 +22,6 @@ use crate::host::{Instrument, Replacement, Signal};
 use crate::network::proxies::{OtherHost, ProxyRoute};
 use crate::network::remote::LinksCall;
 use crate::process::handle::Exit;
-use splitbrain_config::from_json;
-use splitbrain_targets::description::to_json;
-use splitbrain_targets::loading::TargetSpec;
-use splitbrain_targets::{Question, Target};
 
 /// The silence after which the other side counts as gone. An agent has ended its nodes a moment later,
 /// within five seconds of a cut.

@@ -16,10 +16,10 @@ use std::time::{Duration, Instant};
 use anyhow::{Context as _, anyhow, bail};
 use parking_lot::Mutex;
 use splitbrain_record::Diagnostic;
+use splitbrain_results::hash::hash;
 use splitbrain_tracer::channel::frame::{self, MARKER, Timed};
 
 use super::{HostName, agent};
-use splitbrain_results::hash::hash;
 
 /// The environment variable with a command to use instead of `ssh`, such as `ssh -F FILE`.
 const SSH_VARIABLE: &str = "SPLITBRAIN_SSH";
