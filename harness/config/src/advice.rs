@@ -9,7 +9,7 @@ use super::{Path, Problem, Step, nearest, one_of};
 
 /// Terms of other tools and manuals, and our term for the same thing.
 #[rustfmt::skip]
-const SYNONYMS: [(&[&str], &str); 28] = [
+const SYNONYMS: [(&[&str], &str); 27] = [
     (&["master", "primary"], "leader"),
     (&["slave", "replica", "secondary", "standby"], "follower"),
     (&["any"], "random"),
@@ -35,7 +35,6 @@ const SYNONYMS: [(&[&str], &str); 28] = [
     (&["shared"], "services"),
     (&["runs"], "tests"),
     (&["disk-loss", "power-cut"], "power-failure"),
-    (&["start-timeout", "convergence-timeout"], "timeouts"),
     (&["dials"], "action"),
     (&["anomaly"], "symptoms"),
 ];

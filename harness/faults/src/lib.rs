@@ -11,8 +11,8 @@
 //! Several faults can be active on one node if they hold different [`Resource`]s of it
 //! (`reservations.rs`). A fault that cannot start yet waits up to [`MAX_WAIT`], and is then skipped.
 //!
-//! To add a fault, implement [`Fault`] in a new file of its group, and add an entry to
-//! `registry.rs`, a section to docs/reference/faults.md, and a suite to workloads/suites/faults.
+//! Start with `process/kill.rs`, which is a short, complete fault. To add one, give it a
+//! [`FaultKind`](splitbrain_record::FaultKind) and follow the compiler; docs/internals/extending.md has the steps.
 
 mod acknowledgements;
 mod action;

@@ -1,4 +1,7 @@
-//! The results directory and the files of a run.
+//! The `runs/` directory, in which each run keeps its history, events, logs and data.
+//!
+//! Stores write into these directories too, so we follow no symbolic link in them ([`nofollow`]), and remove
+//! secrets before we keep them ([`secret`]). Start with [`directory`], which has the layout.
 
 pub mod abandoned;
 pub mod compressed;

@@ -1,7 +1,7 @@
 //! Turns a suite into run directories.
 //!
-//! [`suite`] reads, validates and plans a suite. [`run`] takes each planned run through its phases, and [`faults`]
-//! breaks the cluster meanwhile. Start with `run/phases.rs`; `faults/process/kill.rs` is a short, complete fault.
+//! [`suite`] reads, validates and plans a suite, and [`run`] takes each planned run through its phases. Start with
+//! `run/phases.rs`, which has those phases in order.
 
 pub mod run;
 pub mod suite;

@@ -43,7 +43,7 @@ test_etcd() {
 # A benchmark, so it runs only if it is named.
 test_timing() {
   deploy etcd.yaml etcd suite.yaml
-  sed -i '/^runs:/,$d' suite.yaml
+  sed -i '/^tests:/,$d' suite.yaml
   cat >>suite.yaml <<YAML
 tests:
   - name: timing

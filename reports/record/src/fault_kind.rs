@@ -1,6 +1,7 @@
 //! The kinds of fault, and what the judge and the reports need to know about each.
 //!
-//! To add a fault, start with a variant here. The compiler then leads you to every place that must handle it.
+//! To add a fault, start with a variant here. The compiler then asks for its row below, its entry in the
+//! registry and its parameters in the matrix. Reports describe it by its noun, unless you give it a better phrase.
 
 use std::fmt;
 use std::str::FromStr;

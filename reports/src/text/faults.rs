@@ -245,7 +245,7 @@ mod tests {
     #[test]
     fn links_are_labelled_with_their_state() {
         let line = |on_links| {
-            let mut fault = fault(1, "some", &[1], 0, 1);
+            let mut fault = fault(1, "partition", &[1], 0, 1);
             (fault.links, fault.on_links) = (vec!["n1->n2".parse().unwrap()], on_links);
             effect(&fault).pop().unwrap()
         };

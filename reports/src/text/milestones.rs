@@ -8,11 +8,11 @@ use splitbrain_judge::measure::cluster::{ClusterHistory, NodeState};
 use splitbrain_judge::measure::{END, Window};
 use splitbrain_judge::violation::Violation;
 use splitbrain_judge::wording;
-use splitbrain_record::FaultKind;
 use splitbrain_record::{
     Event, ExitCause, FaultId, FaultRecord, GroupId, OnData, Phase, ProcessChange, Restart,
     RunRecord, process_name, units,
 };
+use splitbrain_record::{FaultEnding, FaultKind};
 
 use super::{RunDetail, words};
 
@@ -147,12 +147,8 @@ fn of_fault(fault: &FaultRecord) -> Vec<Milestone> {
 
     let end = match fault.kind {
         // A restart has its own line.
-        FaultKind::Kill
-        | FaultKind::Stop
-        | FaultKind::Wipe
-        | FaultKind::Promote
-        | FaultKind::Reset
-        | FaultKind::Command => None,
+        kind if kind.ending() == FaultEnding::Restart => None,
+        FaultKind::Promote | FaultKind::Reset | FaultKind::Command => None,
         FaultKind::Pause => Some(format!("resumed {}", words::nodes(&fault.victims))),
         FaultKind::Partition => Some("partition healed".to_string()),
         kind => Some(format!("{} ended", kind.noun())),

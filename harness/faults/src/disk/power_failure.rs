@@ -6,7 +6,7 @@ use splitbrain_config::units::Time;
 use splitbrain_history::seed::Stream;
 use splitbrain_record::OnData;
 
-use crate::support::power_cut::{self, PowerCutAction};
+use crate::support::power_failure::{self, PowerCutAction};
 use crate::{ClusterView, Fault, Feature, Needs, Problem, ResolvedFault, Resource, Selector, Skip};
 
 /// Cuts the power of nodes, so that they lose all unsynced data.
@@ -16,13 +16,13 @@ pub struct PowerFailure {
     /// The nodes that lose power.
     pub node: Selector,
     /// How long they stay down, at most 10s.
-    #[serde(default = "power_cut::default_down")]
+    #[serde(default = "power_failure::default_down")]
     pub down: Time,
 }
 
 impl Fault for PowerFailure {
     fn examples() -> Vec<Self> {
-        let down = power_cut::default_down();
+        let down = power_failure::default_down();
         [Selector::Leader, Selector::Follower, Selector::All]
             .map(|node| PowerFailure { node, down })
             .into()
@@ -38,11 +38,11 @@ impl Fault for PowerFailure {
     }
 
     fn describe(&self) -> String {
-        power_cut::describe(&self.node, self.down)
+        power_failure::describe(&self.node, self.down)
     }
 
     fn validate(&self, _nodes: u16) -> Vec<Problem> {
-        power_cut::problems(self.down)
+        power_failure::problems(self.down)
     }
 
     fn resolve(&self, view: &ClusterView, rng: &mut Stream) -> Result<ResolvedFault, Skip> {

@@ -9,7 +9,7 @@ use splitbrain_config::units::Time;
 use splitbrain_history::seed::Stream;
 use splitbrain_record::OnData;
 
-use crate::support::power_cut::{self, PowerCutAction};
+use crate::support::power_failure::{self, PowerCutAction};
 use crate::{ClusterView, Fault, Feature, Needs, Problem, ResolvedFault, Resource, Selector, Skip};
 
 /// Cuts the power of nodes in the middle of writes, so that only some unsynced sectors survive.
@@ -20,7 +20,7 @@ pub struct DiskTorn {
     /// The nodes that lose power.
     pub node: Selector,
     /// How long they stay down, at most 10s.
-    #[serde(default = "power_cut::default_down")]
+    #[serde(default = "power_failure::default_down")]
     pub down: Time,
     /// The seed that chooses the surviving sectors. Random by default.
     pub seed: Option<u32>,
@@ -31,7 +31,7 @@ pub struct DiskTorn {
 
 impl Fault for DiskTorn {
     fn examples() -> Vec<Self> {
-        let down = power_cut::default_down();
+        let down = power_failure::default_down();
         [Selector::Leader, Selector::Follower, Selector::Majority]
             .map(|node| DiskTorn { node, down, seed: None, only_contents: false })
             .into()
@@ -47,11 +47,11 @@ impl Fault for DiskTorn {
     }
 
     fn describe(&self) -> String {
-        power_cut::describe(&self.node, self.down)
+        power_failure::describe(&self.node, self.down)
     }
 
     fn validate(&self, _nodes: u16) -> Vec<Problem> {
-        power_cut::problems(self.down)
+        power_failure::problems(self.down)
     }
 
     fn draw(&mut self, _nodes: u16, rng: &mut Stream) {

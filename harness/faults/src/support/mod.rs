@@ -3,7 +3,7 @@
 pub(crate) mod damage;
 pub(crate) mod disk_counters;
 pub(crate) mod links;
-pub(crate) mod power_cut;
+pub(crate) mod power_failure;
 pub(crate) mod process_snapshot;
 pub(crate) mod restart_order;
 pub(crate) mod slow_links;

@@ -43,7 +43,7 @@ pub(super) struct Run<'a> {
 
 impl<'a> Run<'a> {
     /// Returns the test's main workload.
-    pub(super) fn first(&self) -> &Workload<'a> {
+    pub(super) fn main_workload(&self) -> &Workload<'a> {
         &self.workloads[0]
     }
 
@@ -58,7 +58,7 @@ impl<'a> Run<'a> {
 
     /// Returns the workload that the live check, the backup and the faults' conditions observe.
     pub(super) fn observed(&self) -> &Workload<'a> {
-        self.built_in_workloads().next().unwrap_or(self.first())
+        self.built_in_workloads().next().unwrap_or(self.main_workload())
     }
 }
 

@@ -64,7 +64,7 @@ pub(super) async fn start_observed(
         // False if the launch has not seen the cluster ready since the last fault ended.
         let is_ready = readiness?;
         if !is_ready {
-            await_ready(run.first()).await?;
+            await_ready(run.main_workload()).await?;
         }
         preflight(run).await
     };
@@ -141,7 +141,7 @@ async fn arm_faults<'s>(run: &Run<'_>, slot: &'s mut Option<Injection>) -> &'s m
 async fn launch_until_ready(run: &Run<'_>, progress: &FaultProgress) -> anyhow::Result<bool> {
     run.cluster.launch(given_up(&run.interrupt, progress)).await?;
     tokio::select! {
-        ready = await_ready(run.first()) => ready?,
+        ready = await_ready(run.main_workload()) => ready?,
         () = given_up(&run.interrupt, progress) => return Ok(false),
     }
 

@@ -1,4 +1,4 @@
-//! The sequence of phases of a run, from a started cluster to a stopped one.
+//! A run's phases in order, from the cluster that `begin` in `mod.rs` has started to a stopped one.
 
 use std::time::{Duration, Instant};
 
@@ -18,7 +18,7 @@ use crate::run::Run;
 use crate::run::audit::audit;
 use crate::run::by_hand::execute_commands;
 use crate::run::checks::run_checks;
-use crate::run::commands::phases::{run_first_command, start_drivers, supervise_commands};
+use crate::run::commands::steps::{run_first_command, start_commands, supervise_commands};
 use crate::run::first_start::start_observed;
 use crate::run::images::recovery::recover_from;
 use crate::run::injection::{begin_heal, heal, uses_links, wind_up};
@@ -42,13 +42,13 @@ pub(super) async fn run_and_stop(run: &Run<'_>) -> anyhow::Result<()> {
         never = starvation::watch(&run.events) => match never {},
         never = watch_data(run.plan, &run.cluster, &run.events) => match never {},
         never = run.cluster.watch_assertions() => match never {},
-        error = supervise_commands(run.first()) => Err(error),
+        error = supervise_commands(run.main_workload()) => Err(error),
         full = run.cluster.runs_out_of_space() => Err(full),
         error = run.cluster.supervise() => Err(error),
         error = run.cluster.fails() => Err(error),
     };
     wind_up(&run.events, unfinished).await;
-    let finished = match &run.first().commands {
+    let finished = match &run.main_workload().commands {
         Some(commands) => commands.finish().await,
         None => Ok(()),
     };
@@ -81,7 +81,7 @@ async fn run_phases(run: &Run<'_>, unfinished: &mut CleanupState) -> anyhow::Res
         return Ok(());
     }
     prepare_faults(run.plan, &run.cluster).await?;
-    if !start_drivers(run).await? {
+    if !start_commands(run).await? {
         return Ok(());
     }
 
@@ -148,7 +148,7 @@ async fn await_serving(run: &Run<'_>, unfinished: &mut CleanupState) -> anyhow::
     }
 
     let prepare = async {
-        await_ready(run.first()).await?;
+        await_ready(run.main_workload()).await?;
         preflight(run).await
     };
     unless_interrupted(run, prepare).await
@@ -168,7 +168,7 @@ async fn examine_healed_cluster(
     restart_tolerated_nodes(run.plan, &run.cluster, &run.events).await?;
     run.cluster.settle_services().await;
     audit(run, before_load, load).await?;
-    run_checks(run.first()).await
+    run_checks(run.main_workload()).await
 }
 
 /// Makes the files of all nodes durable. Only a file layer keeps track of unsynced data.

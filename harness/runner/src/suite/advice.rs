@@ -33,6 +33,12 @@ const WRONG_KEY: [(&str, &str, &str); 2] = [
     ("halves", "nodes", "name the nodes on one side: `halves: [n1, n2]` separates them from the others"),
 ];
 
+/// Help for a key that has moved into another.
+const MOVED: [(&str, &str); 2] = [
+    ("start-timeout", "write `timeouts: { start: 30s }`"),
+    ("convergence-timeout", "write `timeouts: { settle: 30s }`"),
+];
+
 /// Replaces the general advice on an error in a suite by more specific advice, if there is any for this kind
 /// of error at this path.
 pub(super) fn refine(failure: &Failure<'_>, advice: &mut Advice) {
@@ -161,6 +167,10 @@ fn unknown(
             return Some(format!("write `expect: {{ fail: {word} }}`"));
         }
         _ => {}
+    }
+
+    if let Some(help) = lookup(&MOVED, word) {
+        return Some(help);
     }
 
     // The general help corrects a likely typo. It stays, except at the top of a suite, where a key that is

@@ -81,7 +81,11 @@ pub(super) async fn audit(
     // A slow store has written less, so the time for reading its data is in proportion to the load.
     let limit = 5 * (load + catch_up_timeout(run.plan, &run.target))
         + 2 * run.target.description().timeouts().start
-        + run.first().commands.as_ref().map_or(Duration::ZERO, CommandLoad::time_for_finals);
+        + run
+            .main_workload()
+            .commands
+            .as_ref()
+            .map_or(Duration::ZERO, CommandLoad::time_for_finals);
     let deadline =
         timeout(2 * limit, sleep_unstarved(&run.events, run.clock, run.clock.now(), limit));
     tokio::select! {

@@ -41,7 +41,7 @@ pub(crate) async fn serve(
     let (recording, started) = begin(std::slice::from_ref(plan), None, context).await?;
     let run = started?;
 
-    let result = until_interrupted(run.first(), on_ready).await;
+    let result = until_interrupted(run.main_workload(), on_ready).await;
 
     let stopped = run.cluster.stop().await;
     recording.finish().await?;

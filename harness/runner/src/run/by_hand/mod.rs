@@ -70,7 +70,7 @@ pub(super) async fn execute_commands(
 ) -> anyhow::Result<End> {
     let prompt = by_hand.prompt.lock().take().expect("a run has one load");
     let Prompt { ready, mut commands } = prompt;
-    let endpoints = open_endpoints(&run.target, &run.cluster, &run.first().clients)?;
+    let endpoints = open_endpoints(&run.target, &run.cluster, &run.main_workload().clients)?;
 
     run.events.emit(Event::Phase(Phase::Load));
     unfinished.is_under_load = true;

@@ -68,7 +68,7 @@ impl<'a> Operations<'a> {
         }
 
         // A local read promises nothing, so it is recorded as a probe, which no checker judges.
-        let outcome = self.run.first().clients.direct(node).call(&read).await;
+        let outcome = self.run.main_workload().clients.direct(node).call(&read).await;
         Ok(Ok(self.describe_read(&outcome)))
     }
 
@@ -99,7 +99,9 @@ impl<'a> Operations<'a> {
     async fn call(&mut self, node: NodeId, op: &Op) -> anyhow::Result<Outcome> {
         let client = match self.clients.entry(node) {
             Entry::Occupied(entry) => entry.into_mut(),
-            Entry::Vacant(entry) => entry.insert(self.run.first().clients.worker(node).await?),
+            Entry::Vacant(entry) => {
+                entry.insert(self.run.main_workload().clients.worker(node).await?)
+            }
         };
         Ok(client.call(op, Origin::Load(Micros(0))).await)
     }

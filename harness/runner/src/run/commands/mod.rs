@@ -12,8 +12,8 @@ mod environment;
 mod executor;
 mod files;
 mod junit;
-pub(super) mod phases;
 mod schedule;
+pub(super) mod steps;
 
 use std::sync::OnceLock;
 use std::time::Duration;

@@ -44,8 +44,8 @@ pub(in crate::run) async fn recover_from(
         return Ok(());
     }
 
-    if let Some(commands) = &run.first().commands {
-        commands.prepare_checks(run.first()).await?;
+    if let Some(commands) = &run.main_workload().commands {
+        commands.prepare_checks(run.main_workload()).await?;
     }
     if !run.plan.faults.is_empty() {
         repeat_tasks(run, unfinished).await?;
@@ -53,7 +53,7 @@ pub(in crate::run) async fn recover_from(
 
     let load = Duration::from_micros((image.at - image.load_began).0);
     audit(run, &ClusterStatus::default(), load).await?;
-    run_checks(run.first()).await
+    run_checks(run.main_workload()).await
 }
 
 fn save_start_script(
@@ -101,7 +101,7 @@ async fn restart_nodes(run: &Run<'_>, image: &CrashImage) -> anyhow::Result<()> 
 /// it runs again, and does harm only if it is outdated by then. So we first delete some keys.
 async fn repeat_tasks(run: &Run<'_>, unfinished: &mut CleanupState) -> anyhow::Result<()> {
     if run.plan.workload.kinds().contains(&OpKind::Delete) {
-        delete_some_keys(run.first()).await?;
+        delete_some_keys(run.main_workload()).await?;
     }
 
     let injection = unfinished.injection.insert(inject(run));

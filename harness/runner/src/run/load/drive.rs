@@ -84,7 +84,7 @@ async fn drive_clients(
         never = adjust_load_to_faults(run, &routers) => match never {},
         ended = schedule => ended?,
         // A run that records the nodes' functions needs its load only for that.
-        recorded = record_functions(run.first()), if plan.records_functions => recorded?,
+        recorded = record_functions(run.main_workload()), if plan.records_functions => recorded?,
         // During the stop, `clients` is not polled and starts no operation.
         kind = live_check.proven() => stop_early(run.observed(), kind).await?,
         () = interrupted(&run.interrupt) => {}

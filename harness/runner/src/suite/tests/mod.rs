@@ -27,24 +27,6 @@ fn a_bare_word_takes_every_default() {
 }
 
 #[test]
-fn underscore_spellings_are_aliases() {
-    let everything = include_str!("everything.yaml");
-    let text = format!("{everything}    in-order: true\n    sync-before-load: false\n");
-    for key in [
-        "acknowledged-by-victim",
-        "at-least",
-        "at-most",
-        "in-order",
-        "leader-is",
-        "other-leader",
-        "sync-before-load",
-    ] {
-        assert!(text.contains(key), "{key}");
-        assert_eq!(parsed(&text.replace(key, &key.replace('-', "_"))), parsed(&text), "{key}");
-    }
-}
-
-#[test]
 fn absent_settings_equal_their_defaults() {
     let mut full = TargetSpec::named("store");
     full.settings = BTreeMap::from([("profile".to_string(), "raft".to_string())]);

@@ -13,8 +13,8 @@ pub(in crate::run) async fn supervise_commands(workload: &Workload<'_>) -> anyho
 
 /// Runs the `first_` command of the user's workload. Returns `false` if there can be no load.
 pub(in crate::run) async fn run_first_command(run: &Run<'_>) -> anyhow::Result<bool> {
-    let Some(commands) = &run.first().commands else { return Ok(true) };
-    let succeeded = step_before_load(run, commands.prepare(run.first())).await?;
+    let Some(commands) = &run.main_workload().commands else { return Ok(true) };
+    let succeeded = step_before_load(run, commands.prepare(run.main_workload())).await?;
 
     run.cluster.read_assertions(false).await;
     run.cluster.assertions().begin_load();
@@ -23,8 +23,8 @@ pub(in crate::run) async fn run_first_command(run: &Run<'_>) -> anyhow::Result<b
 
 /// Starts the user's drivers, and waits for their first request, from which the faults count their time.
 /// Returns `false` if there can be no load.
-pub(in crate::run) async fn start_drivers(run: &Run<'_>) -> anyhow::Result<bool> {
-    let Some(commands) = &run.first().commands else { return Ok(true) };
+pub(in crate::run) async fn start_commands(run: &Run<'_>) -> anyhow::Result<bool> {
+    let Some(commands) = &run.main_workload().commands else { return Ok(true) };
     step_before_load(run, commands.begin()).await
 }
 
