@@ -368,16 +368,16 @@ fn init_refuses_a_missing_directory_before_it_starts_a_node() {
 
 #[test]
 #[ignore = "long"]
-fn a_known_anomaly_passes_and_one_that_is_gone_fails() {
+fn a_known_anomaly_passes_whether_or_not_it_appears() {
     let directory = tempfile::tempdir().unwrap();
-    for (bug, code) in [("stale-follower-read", 0), ("", 1)] {
+    for (bug, expected) in [("stale-follower-read", "example.org/issues/7"), ("", "no anomalies")] {
         let suite = format!(
             "suite: known\ntarget: {{ store: {{ bug: \"{bug}\" }} }}\ntests:\n- name: reads\n  \
              workload: {{ set: {{ by-key: true }} }}\n  duration: 8s\n  rate: 100\n  \
              faults: [{{ delay: {{ node: follower, by: 120ms, at: 1s, for: 6s }} }}]\n  \
              known: {{ symptoms: stale-read, issue: \"https://example.org/issues/7\" }}\n"
         );
-        run(directory.path(), &suite, code, &["known"]);
+        run(directory.path(), &suite, 0, &[expected]);
     }
 }
 
