@@ -151,7 +151,7 @@ impl Target {
         self.numbered(1..=self.nodes() + self.spares() + self.sidecars().len() as u16)
     }
 
-    /// Returns the number of processes that other clusters in the same run have before this one.
+    /// Returns how far our process numbers are shifted, to make room for other clusters in the same run.
     pub fn offset(&self) -> u16 {
         self.offset
     }

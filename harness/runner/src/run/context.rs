@@ -80,7 +80,7 @@ pub(super) struct Workload<'a> {
 }
 
 impl<'a> Workload<'a> {
-    /// Creates the workload in `plan`, which writes to `recording`.
+    /// Sets up the clients and the generator for `plan`. Their operations go to `recording`.
     pub(super) fn new(
         plan: &'a PlannedRun,
         recording: &Recording,

@@ -192,7 +192,7 @@ pub(super) async fn compare(workload: &Workload<'_>, comparison: &mut Comparison
     }
 }
 
-/// Repeats the reads whose responses differ. If none do, it repeats those of the suspects, or else all.
+/// Repeats the reads whose responses differ. If all agree, it rereads the suspect keys, or every key.
 async fn compare_once(workload: &Workload<'_>, comparison: &mut Comparison) {
     let Comparison { clients, replicas, suspects, .. } = comparison;
     let mut asked = replicas.unsettled();

@@ -116,7 +116,7 @@ async fn await_settled(workload: &Workload<'_>, before: &ClusterStatus) -> Settl
     let of_members = |status: &ClusterStatus| status.clone().without_all(retired);
     let settled_at = |at: Micros| Settling::After(Micros(at.0.saturating_sub(healed.0)));
 
-    // A timeout is no error here, because the judge reports replicas that stay away.
+    // Ignore a timeout: the judge reports any replica that stays away.
     let mut status = workload.cluster.status();
     timeout(limit, status.wait_for(|status| has_all_replicas(status, before))).await.ok();
 
