@@ -51,8 +51,7 @@ export -f lint_other_workspaces
 
 try_ticket_shop() {
   local shop=workloads/examples/ticket-shop
-  micromamba create -q -y -p "$out/python" --override-channels -c conda-forge python=3.12 pip &&
-    "$out/python/bin/pip" install -q -r $shop/requirements.txt || return
+  "$out/python/bin/pip" install -q -r $shop/requirements.txt || return
 
   local run=(env "PATH=$out/python/bin:$PATH" "$SPLITBRAIN" run "$shop/suite.yaml" --out "$out/shop" --only)
   "${run[@]}" synchronous || return
@@ -103,7 +102,8 @@ suites_step "conformance of the drivers" 3 "${conformance[@]}"
 suites_step "stores" 3 "${suites[@]}"
 suites_step "stores that run alone" 1 "${alone[@]}"
 step "commands in the README" cargo test --workspace --locked --test harness -- --ignored --test-threads 1 readme::
-step "MySQL's connection strings" scripts/dev/compare-clients.py "$SPLITBRAIN" mysql
+step "Python" micromamba create -q -y -p "$out/python" --override-channels -c conda-forge python=3.12 pip pymongo
+step "more connection strings" "$out/python/bin/python" scripts/dev/compare-clients.py "$SPLITBRAIN" mysql mongodb
 step "ticket shop" try_ticket_shop
 step "job queue" try_job_queue
 step "mutation matrix" scripts/dev/matrix.sh --covering --out "$out/matrix"

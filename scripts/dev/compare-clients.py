@@ -1,13 +1,13 @@
 #!/usr/bin/env python3
 """Checks that a connection string means the same to our driver as to the database's own client.
 
-    scripts/dev/compare-clients.py PROGRAM [postgres|redis|etcd|mysql ...]
+    scripts/dev/compare-clients.py PROGRAM [postgres|redis|etcd|mysql|mongodb ...]
 
 It starts each server on the loopback interface, and gives both clients the same strings and environment. They
 must reach the same database as the same user, both with TLS or both without. Our driver may refuse a string
 only if the case says so, and must refuse every string that the store's client refuses.
 
-It needs openssl and the stores (splitbrain install postgres redis etcd mysql). Exits with 1 on a difference.
+It needs openssl, the stores (`splitbrain install NAME`), and PyMongo for MongoDB. Exits with 1 on a difference.
 """
 
 import contextlib
@@ -307,6 +307,60 @@ class Mysql(Store):
         with self.serving(server, f"{as_root} 'SELECT 1'"):
             setup = f"CREATE DATABASE shop; CREATE USER app IDENTIFIED BY '{PASSWORD}'; GRANT ALL ON shop.* TO app"
             run(f'{as_root} "{setup}"', self.env, check=True)
+            self.compare(self.cases())
+
+
+class Mongodb(Store):
+    URL = "mongodb://app:{password}@localhost:{port}/shop"
+    OPTIONS = """
+        tls=false tls=true ssl=true&tlsCAFile={dir}/ca.crt tls=true&tlsCAFile={dir}/ca.crt
+        tls=true&tlsCAFile={dir}/other.crt tls=true&tlsAllowInvalidCertificates=true tls=true&tlsInsecure=true
+        tls=true&ssl=false authSource=admin authMechanism=SCRAM-SHA-1 authMechanism=SCRAM-SHA-256
+        directConnection=true replicaSet=other appName=x&w=majority&retryWrites=true connectTimeoutMS=5000
+    """
+
+    def ask_client(self, url, *_):
+        """PyMongo is MongoDB's own implementation of the connection string specification."""
+        import pymongo
+
+        try:
+            with pymongo.MongoClient(url, serverSelectionTimeoutMS=1500) as client:
+                [login] = client.admin.command("connectionStatus")["authInfo"]["authenticatedUsers"]
+                is_encrypted = client.options.pool_options._ssl_context is not None
+                return client.get_default_database("test").name, login["user"], is_encrypted
+        except (pymongo.errors.PyMongoError, ValueError):
+            return None
+
+    def cases(self):
+        yield Case(self.URL)
+        yield from (Case(f"{self.URL}?{option}") for option in self.OPTIONS.split())
+        yield Case(f"{self.URL}?tls=maybe", refusal="must be a boolean")
+        yield Case("mongodb://app:{password}@localhost:{port}", refusal="names no database")
+        yield from map(Case, [
+            "mongodb://app:correct%2Dhorse@localhost:{port}/shop",
+            "mongodb://app:wrong@localhost:{port}/shop",
+            "mongodb://app:{password}@localhost:{port}/staging",
+            "mongodb://app:{password}@localhost:{port}/staging?authSource=shop",
+            "mongodb://app:{password}@localhost:1,localhost:{port}/shop",
+            "mongodb://app:{password}@127.0.0.1:{port}/shop?tls=true&tlsCAFile={dir}/ca.crt",
+        ])
+
+    def test(self):
+        (self.dir / "data").mkdir()
+        (self.dir / "server.pem").write_text((self.dir / "v3.crt").read_text() + (self.dir / "v3.key").read_text())
+        server = f"""mongod --dbpath data --bind_ip 127.0.0.1 --port {self.port} --nounixsocket --auth
+            --tlsMode allowTLS --tlsCertificateKeyFile server.pem --tlsCAFile ca.crt
+            --tlsAllowConnectionsWithoutCertificates"""
+        ping = f"{sys.executable} -c 'import socket; socket.create_connection((\"127.0.0.1\", {self.port}))'"
+
+        with self.serving(server, ping):
+            import pymongo
+
+            address = f"127.0.0.1:{self.port}"
+            pymongo.MongoClient(address).admin.command("createUser", "root", pwd="root", roles=["root"])
+            as_root = pymongo.MongoClient(address, username="root", password="root")
+            roles = ["readWrite", {"role": "readWrite", "db": "staging"}]
+            as_root.shop.command("createUser", "app", pwd=PASSWORD, roles=roles)
             self.compare(self.cases())
 
 

@@ -136,7 +136,7 @@ impl Driver {
         address: SocketAddr,
         what: &str,
         limit: Duration,
-    ) -> Result<(), String> {
+    ) -> Result<Json, String> {
         let Some(answer) = self.exchange(address, json!({ what: {} }), limit).await else {
             return Err(match self.fault() {
                 Some(why) => format!("the driver is broken: {why}"),
@@ -144,7 +144,7 @@ impl Driver {
             });
         };
         if answer["ok"] == true {
-            return Ok(());
+            return Ok(answer);
         }
 
         let reason = answer["failed"].as_str().or(answer["unknown"].as_str());

@@ -5,7 +5,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use anyhow::bail;
-use serde_json::json;
+use serde_json::Value as Json;
 use splitbrain_history::operation::NodeId;
 use splitbrain_record::{Diagnostic, Event, Identity};
 use splitbrain_targets::client::Driver;
@@ -32,14 +32,12 @@ impl Cluster {
     /// Connects to every node before anything is written, and then waits until all have the tables.
     pub(super) async fn prepare_database(&self) -> anyhow::Result<()> {
         for node in NodeId::first(self.target.nodes()) {
-            if let Err(why) = self.ask_driver(node, "status").await {
-                bail!(Diagnostic::new(
+            match self.identify(node).await {
+                Ok(identity) => self.events.emit(Event::Connected { node, identity }),
+                Err(why) => bail!(Diagnostic::new(
                     format!("{why}\n  = note: nothing was written"),
                     "check the address, the login and the certificate",
-                ));
-            }
-            if let Some(identity) = self.identify(node).await {
-                self.events.emit(Event::Connected { node, identity });
+                )),
             }
         }
 
@@ -57,12 +55,11 @@ impl Cluster {
         self.await_own_tables().await
     }
 
-    /// Asks the server where a URL has led. A driver of the user's own may not support that.
-    async fn identify(&self, node: NodeId) -> Option<Identity> {
-        let (driver, address) = (self.topology.driver.as_ref()?, self.topology.nodes[&node].client);
-        let response =
-            driver.query(address, "identify", json!({}), self.timeouts().status).await.ok()?;
-        serde_json::from_str(&response.text).ok()
+    /// Connects to a node, and asks the server which host, database and user the URL has led to.
+    async fn identify(&self, node: NodeId) -> Result<Identity, String> {
+        let response = self.ask_driver(node, "identify").await?;
+        serde_json::from_value(response)
+            .map_err(|error| format!("URL {}: invalid response to `identify`: {error}", node.0))
     }
 
     /// Waits until every node has the tables or keys. A standby that is promoted without them could answer
@@ -124,7 +121,7 @@ impl Cluster {
         if all_refuse { Err(refusals.join("; ")) } else { Ok(()) }
     }
 
-    async fn ask_driver(&self, node: NodeId, request: &str) -> Result<(), String> {
+    async fn ask_driver(&self, node: NodeId, request: &str) -> Result<Json, String> {
         let driver: &Driver = self.topology.driver.as_ref().expect("`urls` needs a driver");
         let address = self.topology.nodes[&node].client;
 
