@@ -69,10 +69,18 @@ fn headline(finding: &Finding) -> String {
 
 /// Returns the message of a structured log line, or else the line without its leading timestamp.
 fn fatal_message(line: &str) -> &str {
-    match line.split_once("\"msg\":\"") {
-        Some((_, rest)) => rest.split('"').next().unwrap_or(rest),
-        None => line.trim_start_matches(|c: char| c.is_ascii_digit() || " -/:.,[]|".contains(c)),
+    if let Some((_, rest)) = line.split_once("\"msg\":\"") {
+        return rest.split('"').next().unwrap_or(rest);
     }
+
+    let is_timestamp = |word: &str| word.chars().all(|c| c.is_ascii_digit() || "-/:.,[]|TZ+".contains(c));
+    let mut rest = line;
+    while let Some((word, after)) = rest.split_once(' ')
+        && is_timestamp(word)
+    {
+        rest = after;
+    }
+    rest
 }
 
 /// Returns the sections that describe a crash image, and how to start the store on it.

@@ -420,13 +420,6 @@ impl<'a> FaultContext<'a> {
         {
             return Err("the files of sidecars and services cannot be recorded".to_string().into());
         }
-        if !description.mentions(|name| name == "data") {
-            return Err(
-                "the target does not use `{data}`, the only directory that can be recorded"
-                    .to_string()
-                    .into(),
-            );
-        }
         if self.crashes().is_empty() {
             return Err("the store does not claim to survive a kill of all nodes"
                 .to_string()

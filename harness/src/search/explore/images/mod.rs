@@ -36,6 +36,9 @@ const WAITING_MIN: usize = 100;
 /// The directory of a search that holds its lives while it runs.
 const LIVES: &str = "recordings";
 
+const ONLY_POWER_FAILURES: &str = "the store writes through a shared mapping, so we can test only power \
+                                   failures, which it does not claim to survive";
+
 /// A life whose images we can test.
 struct RecordedLife {
     plan: PlannedRun,
@@ -208,9 +211,15 @@ impl ImageSearch {
             crashes.retain(|crash| *crash != Crash::PosixPowerFailure);
         }
 
+        let (mut cuts, excluded): (Vec<Cut>, Vec<Cut>) =
+            life.cuts.into_iter().partition(|cut| crashes.contains(&cut.image.crash));
+        let why_empty = if cuts.is_empty() && !excluded.is_empty() {
+            Some(ONLY_POWER_FAILURES.to_string())
+        } else {
+            life.why_no_cuts
+        };
+
         // Each promise has its own settings, and so its own classes.
-        let mut cuts =
-            Vec::from_iter(life.cuts.into_iter().filter(|cut| crashes.contains(&cut.image.crash)));
         for cut in &mut cuts {
             cut.traits = cut.traits.map(|value| Seed(value).child(&variants[index].name).0);
         }
@@ -230,7 +239,7 @@ impl ImageSearch {
             self.queue.push(cut, self.lives.len());
         }
         self.lives.push(RecordedLife { plan: run.plan.clone(), variant: index, directory });
-        Ok(Recording { classes, operations: life.operations, why_empty: life.why_no_cuts })
+        Ok(Recording { classes, operations: life.operations, why_empty })
     }
 }
 
