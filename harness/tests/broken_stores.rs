@@ -310,7 +310,7 @@ fn a_backup_waits_until_the_store_acknowledges_writes() {
 
 #[test]
 #[ignore = "long"]
-fn a_store_that_promises_progress_and_becomes_read_only_fails_in_a_short_run() {
+fn a_store_that_guarantees_progress_and_becomes_read_only_fails_in_a_short_run() {
     let toy = Toy::new().workload("{ register: { keys: 2 } }").target("progress: true");
     toy.flaw("read-only-after=30").ends(FAIL, &["progress BROKEN", "serving BROKEN"]);
 }

@@ -45,7 +45,7 @@ fn three_unrelated_bugs_are_three_findings_with_a_page_each() {
 
     let directory = explore(
         toy,
-        "--shape own-* -n 3",
+        "--focus own-* -n 3",
         FAIL,
         &["lost writes under restart faults", "panic: the lease"],
     );
@@ -67,7 +67,7 @@ fn three_unrelated_bugs_are_three_findings_with_a_page_each() {
 fn two_bugs_in_one_run_get_separate_pages() {
     let toy = Toy::new().flaw("drops-after-restart").flaw("on-stop=101");
 
-    let directory = explore(toy, "--shape own-stop --election 200ms -n 1", FAIL, &["finding-2.md"]);
+    let directory = explore(toy, "--focus own-stop --election 200ms -n 1", FAIL, &["finding-2.md"]);
 
     for (name, title) in [("finding.md", "lost writes"), ("finding-2.md", "crash")] {
         let page =
@@ -83,7 +83,7 @@ fn two_bugs_in_one_run_get_separate_pages() {
 fn a_search_sees_wrong_answers_that_come_after_the_timeouts_of_the_store() {
     let toy = Toy::new().nodes(3).with_positions().flaw("late-fallback");
 
-    explore(toy, "--shape long-cut --election 200ms --seed 1 -n 1", FAIL, &["long-cut"]);
+    explore(toy, "--focus long-cut --election 200ms --seed 1 -n 1", FAIL, &["long-cut"]);
 }
 
 #[test]
@@ -92,7 +92,7 @@ fn a_known_bug_does_not_fail_a_search() {
     let known = "explore: { known: [{ symptoms: [no-crash, came-back, settled], log: lease, issue: number-7 }] }";
     let toy = Toy::new().flaw("panic-after-pause").target(known);
 
-    explore(toy, "--shape own-kill --shape own-pause -n 2", PASS, &["KNOWN number-7 in 1 plan"]);
+    explore(toy, "--focus own-kill --focus own-pause -n 2", PASS, &["KNOWN number-7 in 1 plan"]);
 }
 
 #[test]
@@ -100,7 +100,7 @@ fn a_known_bug_does_not_fail_a_search() {
 fn a_plan_that_waits_in_vain_for_another_leader_is_incomplete() {
     explore(
         Toy::new().nodes(3).with_positions(),
-        "--shape no-successor --set nodes=3 --election 500ms -n 1",
+        "--focus no-successor --set nodes=3 --election 500ms -n 1",
         UNDECIDED,
         &["INCOMPLETE", "1 of them did not test enough"],
     );
@@ -111,7 +111,7 @@ fn a_plan_that_waits_in_vain_for_another_leader_is_incomplete() {
 fn a_plan_is_incomplete_if_only_the_fault_beside_its_mix_took_effect() {
     explore(
         Toy::new(),
-        "--shape idle-mix -n 1",
+        "--focus idle-mix -n 1",
         UNDECIDED,
         &["INCOMPLETE", "1 of them did not test enough"],
     );
@@ -125,7 +125,7 @@ fn a_plan_with_a_known_crash_goes_on_to_compare_the_replicas() {
 
     explore(
         toy.flaw("panic-after-pause").target(known),
-        "--shape own-pause --set nodes=3 --election 500ms -n 1",
+        "--focus own-pause --set nodes=3 --election 500ms -n 1",
         PASS,
         &["number-7 in 1 plan"],
     );
@@ -138,7 +138,7 @@ fn a_node_that_does_not_start_without_its_data_is_no_finding() {
 
     explore(
         toy.target("timeouts: { settle: 5s }"),
-        "--shape lost-disk --set nodes=3 --election 500ms -n 1",
+        "--focus lost-disk --set nodes=3 --election 500ms -n 1",
         PASS,
         &["wipe in 1 plan"],
     );
@@ -149,7 +149,7 @@ fn a_node_that_does_not_start_without_its_data_is_no_finding() {
 fn a_run_that_did_not_start_keeps_its_logs() {
     let toy = Toy::new().command("python3 toy_store.py {client}");
 
-    let directory = explore(toy, "--shape own-kill -n 1", ENVIRONMENT, &[]);
+    let directory = explore(toy, "--focus own-kill -n 1", ENVIRONMENT, &[]);
 
     assert!(directory.path().join("runs/latest/explored-0001/nodes/n1/stderr.log").exists());
 }
@@ -158,9 +158,9 @@ fn a_run_that_did_not_start_keeps_its_logs() {
 #[ignore = "long"]
 fn parts_that_had_other_programs_or_known_bugs_are_not_merged() {
     let directory =
-        explore(Toy::new(), "--shape own-pause -n 1 --part 1/2 --seed 1 --out first", PASS, &[]);
+        explore(Toy::new(), "--focus own-pause -n 1 --part 1/2 --seed 1 --out first", PASS, &[]);
     let merge_with_second_part = |expected| {
-        let second = "explore suite.yaml --shapes-from shapes.yaml --no-shrink --shape own-pause -n 1 \
+        let second = "explore suite.yaml --shapes-from shapes.yaml --no-shrink --focus own-pause -n 1 \
                       --part 2/2 --seed 1 --out second";
         ends(directory.path(), second, PASS, &[]);
         ends(directory.path(), "merge first/latest second/latest", USAGE, &[expected]);

@@ -292,7 +292,7 @@ fn explore_confirms_a_finding_and_its_parts_can_be_resumed_and_merged() {
     let explore = |more: &[&str]| {
         // With the delay, the bug shows in every plan that reads.
         let common = "explore store --set bug=stale-follower-read --set apply-delay=100ms --no-shrink \
-                      --shape pause --workload register --election 300ms --runs 1 --set nodes=3";
+                      --focus pause --workload register --election 300ms --runs 1 --set nodes=3";
         let arguments: Vec<&str> = common.split(' ').chain(more.iter().copied()).collect();
         splitbrain(directory(), &arguments)
     };

@@ -155,7 +155,7 @@ FAIL  1 of 1 test failed in ... (seed 0x7)";
 fn a_search_ends_with_its_verdict() {
     let directory = tempfile::tempdir().unwrap();
     let arguments =
-        "explore store --shape no-faults --workload set --election 1s -n 1 -j 1 --seed 7";
+        "explore store --focus no-faults --workload set --election 1s -n 1 -j 1 --seed 7";
     let screen = "...  PASS  no faults (set workload)\nTried 1 plan in ...\nPASS  no plan ...";
     Session::start(directory.path(), arguments).expect(0, GREEN, screen);
 }

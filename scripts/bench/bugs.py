@@ -61,7 +61,7 @@ class Seeded:
     """A bug that the setting `bug` turns on. A plan shows it if it fails with the bug, and not without."""
     target: str
     switch: str
-    # The settings under which the code of the bug runs, and what the store then promises.
+    # The settings under which the code of the bug runs, and what the store then guarantees.
     settings: str = ""
     level: str = ""
     only_crash_points = False
@@ -99,7 +99,7 @@ BUGS = [
     Published("etcd-3.4.3/11613", OLD_ETCD, ("resurrected", "divergence"), plan="name: defragment"),
     Published("etcd-3.4.3/18810", OLD_ETCD, ("no-crash",), why="nil pointer", plan="syscall:|disk-(full|error):"),
     Published("etcd-3.4.3/22340", f"{OLD_ETCD} --posix", ("no-crash",), why="snapshot file|slice bounds out of range", only_crash_points=True),
-    Published("nats/8475", "nats@2.12.1 --shape sync-always", ("lost-write",), plan="value-size", only_crash_points=True),
+    Published("nats/8475", "nats@2.12.1 --focus sync-always", ("lost-write",), plan="value-size", only_crash_points=True),
     Published("zookeeper/2354", "zookeeper@3.9.6", ("no-crash",), why="older than the last zxid", only_crash_points=True),
     Published("nats/7567", "nats@2.12.1", ("lost-write",), plan="(power-failure|disk-torn):"),
     Published("postgres-12.3/write-skew", "postgres@12.3", ("g2",)),

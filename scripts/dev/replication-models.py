@@ -17,7 +17,7 @@ from pathlib import Path
 ROOT = Path(__file__).resolve().parents[2]
 PAGE = ROOT / "docs/reference/replication-models.md"
 
-# The column, the profile, the promise, and the node that the faults hit.
+# The column, the profile, the guarantee, and the node that the faults hit.
 MODELS = [
     ("one leader, quorum", "raft", "linearizable", "leader"),
     ("one leader, asynchronous", "async", "linearizable", "leader"),
@@ -35,7 +35,7 @@ REGISTERS = {"register": {"keys": 30, "reads": 50, "compare-and-sets": 0}}
 def suite():
     """Returns the suite as JSON, which is also YAML."""
     runs = []
-    for _, profile, promise, victim in MODELS:
+    for _, profile, guarantee, victim in MODELS:
         # The partition lasts until the load ends, so that no later write hides what it cost.
         cut = [{"partition": {"isolate": victim, "at": "2s", "for": "6s"}}]
         for name, keys in {
@@ -44,7 +44,7 @@ def suite():
             "set": {"workload": {"set": {"by-key": True}}, "faults": cut},
         }.items():
             target = {"store": {"profile": profile}}
-            runs.append({"name": f"{profile}-{name}", "target": target, "consistency": promise, **keys})
+            runs.append({"name": f"{profile}-{name}", "target": target, "consistency": guarantee, **keys})
     defaults = {"clients": 30, "rate": 60, "duration": "8s", "timeout": "1s"}
     return json.dumps({"suite": "replication-models", "defaults": defaults, "tests": runs})
 

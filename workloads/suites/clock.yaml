@@ -6,7 +6,7 @@ target:
   store: { nodes: 3, profile: raft }
 defaults: { clients: 9, rate: 450, duration: 7s, timeout: 1s }
 tests:
-  # The leader's clock is 10 % too slow, so its lease of 500 ms lasts 556 ms. Its followers have promised
+  # The leader's clock is 10 % too slow, so its lease of 500 ms lasts 556 ms. Its followers have guaranteed
   # not to vote for another node for 600 ms. The margin covers the drift.
   - name: drift-within-the-margin-of-a-lease
     target: { store: { profile: raft, set: { election-timeout: 600ms, reads: lease, lease-margin: 100ms } } }

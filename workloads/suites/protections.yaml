@@ -343,7 +343,7 @@ tests:
     expect: { fail-without-faults: read-your-writes }
     control: { store: { profile: raft } }
 
-  # Session reads keep their promise while nodes are paused, cut off and killed.
+  # Session reads keep their guarantee while nodes are paused, cut off and killed.
   - name: sessions-under-faults
     workload: { sessions: { consistency: session } }
     duration: 8s

@@ -9,7 +9,7 @@ use super::{Path, Problem, Step, nearest, one_of};
 
 /// Terms of other tools and manuals, and our term for the same thing.
 #[rustfmt::skip]
-const SYNONYMS: [(&[&str], &str); 27] = [
+const SYNONYMS: [(&[&str], &str); 30] = [
     (&["master", "primary"], "leader"),
     (&["slave", "replica", "secondary", "standby"], "follower"),
     (&["any"], "random"),
@@ -37,6 +37,9 @@ const SYNONYMS: [(&[&str], &str); 27] = [
     (&["disk-loss", "power-cut"], "power-failure"),
     (&["dials"], "action"),
     (&["anomaly"], "symptoms"),
+    (&["strong"], "linearizable"),
+    (&["promises"], "guarantees"),
+    (&["except-parts"], "skip"),
 ];
 
 /// The knowledge about a kind of file that its error messages need.

@@ -1,14 +1,24 @@
 //! Finds the name that a user probably meant, and lists names in messages.
 
+use std::collections::BTreeSet;
+
 /// The Jaro-Winkler similarity, from 0 to 1, from which a name is suggested: one or two wrong
 /// letters, or a longer form of the same word.
 const SIMILARITY_MIN: f64 = 0.8;
 
-/// Returns the name that is most similar to `got`, if one is similar enough.
+/// Returns the name that is most similar to `got`, if one is similar enough. If `got` is the beginning of several
+/// names, we would only be guessing, so we return none of them.
 pub fn nearest<'a>(got: &str, names: impl IntoIterator<Item = &'a str>) -> Option<&'a str> {
-    names
+    let mut close = BTreeSet::from_iter(names);
+    close.retain(|name| *name != got && !got.is_empty() && is_close(got, name));
+
+    let is_longer_form = |name: &str| name.starts_with(got) && name.len() > got.len() + 2;
+    if close.iter().filter(|name| is_longer_form(name)).count() > 1 {
+        close.retain(|name| !is_longer_form(name));
+    }
+
+    close
         .into_iter()
-        .filter(|name| *name != got && !got.is_empty() && is_close(got, name))
         .map(|name| (strsim::jaro_winkler(got, name), name))
         .filter(|(similarity, _)| *similarity >= SIMILARITY_MIN)
         .max_by(|(a, _), (b, _)| a.total_cmp(b))

@@ -125,7 +125,7 @@ impl Claim {
 
     /// Returns whether this fault has to wait for `holder` before it can hit `node`.
     fn waits_for(&self, holder: &Holder, node: NodeId) -> bool {
-        // A mix promises one fault after the other, even if a heal takes long.
+        // A mix guarantees one fault after the other, even if a heal takes long.
         if self.is_drawn && self.is_planned_after(holder) {
             return true;
         }

@@ -144,7 +144,7 @@ impl Cluster {
     }
 }
 
-/// Returns the promises under which a flaw must show. No level allows losing data.
+/// Returns the guarantees under which a flaw must show. No level allows losing data.
 fn levels(workload: &WorkloadSpec, Settings { model, flaw, .. }: Settings) -> Vec<Option<Level>> {
     let mut levels = vec![flaws::level(model)];
     if model == Model::SingleLeader && matches!(flaw, None | Some(Flaw::ForgetsTail)) {

@@ -32,7 +32,7 @@ const SHRINK_MAX: Time = Time::from_secs(600);
 Examples:
   splitbrain explore my-store.yaml --budget 8h
   splitbrain explore my-store.yaml --crash-points
-  splitbrain explore store --shape power-failure --shape follow-up --workload watch
+  splitbrain explore store --focus power-failure --focus follow-up --workload watch
   splitbrain explore store --set bug=vote-twice --first
   splitbrain explore store --stall-points --functions single_leader")]
 pub(super) struct Args {
@@ -47,17 +47,17 @@ pub(super) struct Args {
     /// Stop at the first finding
     #[arg(long)]
     first: bool,
-    /// Use only plans with a shape or part of this name, such as 'power-failure'; can be repeated
+    /// Use only plans with this fault, workload or other part, such as 'disk-*'; can be repeated
     #[arg(long, value_name = "GLOB")]
-    shape: Vec<String>,
+    focus: Vec<String>,
     /// Use only these workloads
     #[arg(long, value_name = "NAME", value_delimiter = ',')]
     workload: Vec<String>,
-    /// File with your own shapes and parts, in addition to the built-in ones
+    /// File with your own fault schedules to try; see docs/guides/exploring.md
     #[arg(long, value_name = "FILE")]
     shapes_from: Option<PathBuf>,
     /// Use only random faults at random times, as a baseline
-    #[arg(long, conflicts_with = "shape")]
+    #[arg(long, conflicts_with = "focus")]
     random: bool,
     /// Test only the recovery from a crash at each of the store's file operations
     #[arg(long, conflicts_with = "random")]
@@ -140,7 +140,7 @@ impl Search<'_> {
     /// Searches for plans under which the store fails, shrinks the worst finding, and prints the report.
     fn explore(&self, subject: Subject) -> CommandResult {
         let args = self.args;
-        let mut shapes = args.shape.clone();
+        let mut shapes = args.focus.clone();
         if args.random {
             shapes.push(RANDOM.to_string());
         }

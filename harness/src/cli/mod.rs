@@ -59,8 +59,8 @@ use splitbrain_runner::run::pool::{Aborted, Pool, panics};
     arg_required_else_help = true
 )]
 struct Cli {
-    /// Print the full report of `run`, and log process starts and exits on stderr; -vv also logs
-    /// every request and response
+    /// Print the full report, with every check, and log process starts and exits on stderr; -vv also
+    /// logs every request and response
     #[arg(short, long, global = true, action = ArgAction::Count, help_heading = "Output")]
     verbose: u8,
     #[command(subcommand)]
@@ -358,7 +358,7 @@ fn dispatch(Cli { verbose, command }: Cli) -> CommandResult {
         }
         Command::Driver(driver::Command::Test(args)) => driver::main(&args),
         Command::Driver(driver::Command::Conform(args)) => conform::main(&args, verbose > 0),
-        Command::Report(args) => report::main(&args),
+        Command::Report(args) => report::main(&args, verbose > 0),
         Command::Logs(args) => logs::main(&args),
         Command::Replay(args) => replay::main(&args),
         Command::Shrink(args) => shrink::main(&args),

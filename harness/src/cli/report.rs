@@ -50,7 +50,7 @@ enum Format {
     Github,
 }
 
-pub(super) fn main(args: &Args) -> CommandResult {
+pub(super) fn main(args: &Args, verbose: bool) -> CommandResult {
     let is_suite = SuiteDirectory::open(&args.run).is_some();
     let (directory, summary) = open(&args.run)?;
     if let Some(key) = &args.key {
@@ -70,7 +70,7 @@ pub(super) fn main(args: &Args) -> CommandResult {
             return Ok(ExitCode::Pass);
         }
         Format::Text => {
-            print(&text_report(&directory, summary, is_suite, args.style));
+            print(&text_report(&directory, summary, is_suite, verbose, args.style));
             return Ok(ExitCode::Pass);
         }
     };
@@ -85,6 +85,7 @@ fn text_report(
     directory: &SuiteDirectory,
     summary: SuiteRecord,
     is_suite: bool,
+    verbose: bool,
     style_args: StyleArgs,
 ) -> String {
     let read_detail = |run: &_| detail(directory, run);
@@ -97,7 +98,8 @@ fn text_report(
             let unfinished = UnfinishedSuite { process, alive, begun };
             text::unfinished(&summary, &unfinished, &read_detail, &style)
         }
-        _ => text::suite(&summary, &read_detail, &style),
+        _ if verbose => text::suite(&summary, &read_detail, &style),
+        _ => text::digest(&summary, &read_detail, &style),
     }
 }
 
@@ -180,7 +182,14 @@ fn open_run(path: &Path) -> anyhow::Result<(SuiteDirectory, SuiteRecord)> {
     let summary = directory.read_summary()?;
     let run = summary.runs.iter().find(|run| directory.run(&run.directory).path() == canonical);
     let name = run.ok_or_else(|| not_a_suite(path))?.name.clone();
-    Ok((directory, judge::conclude_run(summary, &name)))
+    let mut single = judge::conclude_run(summary, &name);
+
+    // The summary has only the whole suite's duration.
+    let events = read_events(&directory.run(&single.runs[0].directory).events());
+    if let Some(last) = events.unwrap_or_default().last() {
+        single.took = last.us;
+    }
+    Ok((directory, single))
 }
 
 /// Returns the path for the commands that the report suggests: the recorded one if it still leads to

@@ -12,6 +12,7 @@ use splitbrain_runner::suite::plan::{self, PlannedRun};
 use splitbrain_runner::suite::{self, Suite, settings};
 use splitbrain_targets::KnownTargets;
 use splitbrain_targets::installed::Package;
+use splitbrain_targets::loading::standalone;
 
 use super::Failure;
 
@@ -114,6 +115,12 @@ fn read(path: &Path) -> Result<SuiteText, Failure> {
         Ok(SuiteText { name: file.to_string(), text: text.to_string(), version })
     } else if path == Path::new("-") {
         Ok(SuiteText { name: "stdin".to_string(), text: read_stdin()?, version: None })
+    } else if standalone::text_of(path).is_some() {
+        let file = path.display();
+        Err(Failure::usage(Diagnostic::new(
+            format!("{file} is a target, not a suite"),
+            format!("search it with `splitbrain explore {file}`, or name it in a suite's `target`"),
+        )))
     } else {
         Ok(SuiteText { name: path.display().to_string(), text: read_file(path)?, version: None })
     }

@@ -39,7 +39,7 @@ pub(super) const SPELLINGS: [(&str, &str); 15] = [
     ("level-of-consistency", "consistency-level"),
     ("nemesis", "fault"),
     ("power-failure", "power-failure"),
-    ("promise", "guarantee"),
+    ("guarantee", "guarantee"),
     ("protection", "safeguard"),
 ];
 

@@ -1,6 +1,6 @@
 //! `splitbrain validate`: prints all errors of suites and descriptions without running them.
 
-use std::collections::BTreeSet;
+use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
 use splitbrain_history::seed::Seed;
@@ -72,7 +72,7 @@ pub(super) fn main(args: &Args) -> CommandResult {
 impl ValidationReport {
     fn add_description(&mut self, path: &Path, text: &str, kinds: &KnownTargets) {
         match standalone::parse(path, text, kinds) {
-            Ok(_) => self.lines.push_str(&format!("ok: {}, a description\n", path.display())),
+            Ok(_) => self.lines.push_str(&format!("ok: {}, a target\n", path.display())),
             Err(error) => self.errors.push(error.render(style::stderr_color())),
         }
     }
@@ -93,9 +93,18 @@ impl ValidationReport {
         let runs = units::counted(planned.len() as u64, "run");
         self.lines.push_str(&format!("ok: {}, {runs}{controls}\n", suite.suite));
 
-        let ruled_out: BTreeSet<String> =
-            planned.iter().flat_map(|run| not_checked(run, kinds)).collect();
-        self.lines.extend(ruled_out);
+        let mut ruled_out: BTreeMap<String, Vec<&str>> = BTreeMap::new();
+        for run in &planned {
+            for check in not_checked(run, kinds) {
+                ruled_out.entry(check).or_default().push(&run.name);
+            }
+        }
+        for (check, tests) in ruled_out {
+            let is_everywhere = tests.len() == suite.tests.len();
+            let place =
+                if is_everywhere { String::new() } else { format!(" in {}", tests.join(", ")) };
+            self.lines.push_str(&format!("  not checked{place}: {check}\n"));
+        }
 
         let mut targets = planned.iter().filter_map(|run| run.target.kind_in(kinds));
         if let Some(target) = targets.find(|target| target.has_pods()) {
@@ -120,7 +129,7 @@ fn refusal_of_hosts(run: &PlannedRun, kinds: &KnownTargets) -> Option<String> {
     run.refusal_of_hosts(&description)
 }
 
-/// Returns a line for each check that does not apply to one of the suite's own runs.
+/// Names the checks that do not apply to a test, each with the reason.
 fn not_checked(run: &PlannedRun, kinds: &KnownTargets) -> Vec<String> {
     let description =
         run.target.kind_in(kinds).and_then(|kind| kind.with(&run.target.all_settings()).ok());
@@ -129,7 +138,5 @@ fn not_checked(run: &PlannedRun, kinds: &KnownTargets) -> Vec<String> {
     };
 
     let checks = not_applicable(run, &description).into_iter();
-    checks
-        .map(|check| format!("  not checked: {} ({})\n", check.name, check.outcome.text()))
-        .collect()
+    checks.map(|check| format!("{} ({})", check.name, check.outcome.text())).collect()
 }

@@ -1,4 +1,4 @@
-//! The faults under which a promise does not hold, and which a search therefore leaves out.
+//! The faults under which a guarantee does not hold, and which a search therefore leaves out.
 
 use glob::Pattern;
 use splitbrain_faults::{AnyFault, KINDS, Selector};

@@ -1,4 +1,4 @@
-//! The store that a search tests: each of its promises, with the settings that the promise needs.
+//! The store that a search tests: each of its guarantees, with the settings that the guarantee needs.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -13,7 +13,7 @@ use splitbrain_runner::suite::limits::NODES_MAX;
 use splitbrain_runner::suite::plan::PlannedRun;
 use splitbrain_runner::suite::stop::Stop;
 use splitbrain_targets::KnownTargets;
-use splitbrain_targets::description::{Description, Exploration, Promise};
+use splitbrain_targets::description::{Description, Exploration, Guarantee};
 use splitbrain_targets::loading::{DEFAULT_NODES, TargetSpec};
 use splitbrain_workloads::WorkloadSpec;
 
@@ -22,7 +22,7 @@ use super::exception::Exception;
 /// What the user has decided, and a search must not vary.
 #[derive(Clone, Debug, Default)]
 pub struct Given {
-    /// Whether the plan is from a suite, which fixes the settings, the promise, the size and the workload.
+    /// Whether the plan is from a suite, which fixes the settings, the guarantee, the size and the workload.
     pub is_suite: bool,
     /// The names that `--set` gave.
     pub settings: BTreeSet<String>,
@@ -30,13 +30,13 @@ pub struct Given {
 
 /// A store under test.
 pub struct Subject {
-    /// One for each promise; at least one.
+    /// One for each guarantee; at least one.
     pub(super) variants: Vec<Variant>,
     pub(super) given: Given,
     pub(super) kinds: KnownTargets,
 }
 
-/// The store with the settings of one promise.
+/// The store with the settings of one guarantee.
 pub(super) struct Variant {
     pub name: String,
     /// The plan without faults from which all plans derive.
@@ -46,13 +46,13 @@ pub(super) struct Variant {
     /// The sizes of the cluster, first that of `base`.
     pub sizes: Vec<u16>,
     pub exceptions: Vec<Exception>,
-    /// The promise, as the description states it.
-    pub promise: Promise,
+    /// The guarantee, as the description states it.
+    pub guarantee: Guarantee,
 }
 
 impl Subject {
-    /// Prepares the target of `plan` for a search. Under `explore`, its description lists promises:
-    /// settings, and the level of consistency that the store keeps with them. Each promise becomes a
+    /// Prepares the target of `plan` for a search. Under `explore`, its description lists guarantees:
+    /// settings, and the level of consistency that the store keeps with them. Each guarantee becomes a
     /// variant, a copy of `plan` with these settings and without faults. A plan from a suite keeps its own
     /// settings, and is the only variant.
     ///
@@ -73,23 +73,23 @@ impl Subject {
         let mut base = without_schedule(plan);
         base.known.extend(exploration.known);
 
-        let mut promises = Vec::new();
+        let mut guarantees = Vec::new();
         if !subject.given.is_suite || has_no_target {
             base.target = subject.with_settings(&base.target, &exploration.set);
-            promises = exploration.promises;
+            guarantees = exploration.guarantees;
         }
 
-        // If the user chose a level of consistency, it replaces the level of every promise. Only the first
-        // promise is then tested, because the later ones would test the same level with weaker settings.
+        // If the user chose a level of consistency, it replaces the level of every guarantee. Only the first
+        // guarantee is then tested, because the later ones would test the same level with weaker settings.
         if base.consistency.is_some() {
-            promises.truncate(1);
+            guarantees.truncate(1);
         }
-        if promises.is_empty() {
-            promises.push(Promise::default());
+        if guarantees.is_empty() {
+            guarantees.push(Guarantee::default());
         }
 
-        for (number, promise) in (1..).zip(promises) {
-            subject.variants.push(subject.variant(base.clone(), promise, number)?);
+        for (number, guarantee) in (1..).zip(guarantees) {
+            subject.variants.push(subject.variant(base.clone(), guarantee, number)?);
         }
         Ok(subject)
     }
@@ -117,8 +117,8 @@ impl Subject {
     /// Returns the target of a variant with the settings that make snapshots frequent.
     pub(super) fn with_snapshots(&self, variant: &Variant) -> TargetSpec {
         let mut snapshots = variant.description.launch.snapshots.clone().unwrap_or_default();
-        let promised = [&variant.promise.set, &variant.description.general.explore.set];
-        snapshots.set.retain(|name, _| promised.iter().all(|set| !set.contains_key(name)));
+        let guaranteed = [&variant.guarantee.set, &variant.description.general.explore.set];
+        snapshots.set.retain(|name, _| guaranteed.iter().all(|set| !set.contains_key(name)));
         self.with_settings(&variant.base.target, &snapshots.set)
     }
 
@@ -142,41 +142,41 @@ impl Subject {
         self.given.settings.contains(name) || (self.given.is_suite && is_changed)
     }
 
-    /// Returns the variant that tests one `promise` of the description: `base` with the promise's settings,
+    /// Returns the variant that tests one `guarantee` of the description: `base` with the guarantee's settings,
     /// the first of its cluster sizes, and its level of consistency unless the user chose one. `number`
-    /// names a promise that has no name.
+    /// names a guarantee that has no name.
     fn variant(
         &self,
         mut base: PlannedRun,
-        promise: Promise,
+        guarantee: Guarantee,
         number: u32,
     ) -> anyhow::Result<Variant> {
-        let name = promise.name.clone().unwrap_or(format!("promise-{number}"));
-        base.target = self.with_settings(&base.target, &promise.set);
+        let name = guarantee.name.clone().unwrap_or(format!("guarantee-{number}"));
+        base.target = self.with_settings(&base.target, &guarantee.set);
         let description = describe(&base.target, &self.kinds)?;
 
-        let sizes = self.sizes(base.target.nodes, &promise, &description);
+        let sizes = self.sizes(base.target.nodes, &guarantee, &description);
         base.target.nodes = sizes[0];
 
-        base.consistency = base.consistency.or(promise.consistency);
-        // A store without a single leader is assumed to promise only eventual consistency.
+        base.consistency = base.consistency.or(guarantee.consistency);
+        // A store without a single leader is assumed to guarantee only eventual consistency.
         let defaults_to_eventual = !self.given.is_suite && !description.general.leaders.is_one();
         if defaults_to_eventual && base.consistency.is_none() {
             base.consistency = Some("eventual".parse().expect("this is a level"));
         }
 
-        // `except` names the faults under which the store does not make this promise.
+        // `except` names the faults under which the store does not make this guarantee.
         let mut exceptions = Vec::new();
-        for (faults, why) in &promise.except {
+        for (faults, why) in &guarantee.except {
             let exception = Exception::new(faults, why)
                 .map_err(|error| usage(format!("`except` of {name}: {error}")))?;
             exceptions.push(exception);
         }
-        Ok(Variant { name, base, description, sizes, exceptions, promise })
+        Ok(Variant { name, base, description, sizes, exceptions, guarantee })
     }
 
     /// Returns the sizes of the cluster to try, first the usual one. `own` is the size that the target has.
-    fn sizes(&self, own: u16, promise: &Promise, description: &Description) -> Vec<u16> {
+    fn sizes(&self, own: u16, guarantee: &Guarantee, description: &Description) -> Vec<u16> {
         let is_fixed = self.given.is_suite
             || self.given.settings.contains("nodes")
             || !description.has_own_processes()
@@ -185,8 +185,8 @@ impl Subject {
         if is_fixed {
             return vec![own];
         }
-        if !promise.nodes.is_empty() {
-            return promise.nodes.clone();
+        if !guarantee.nodes.is_empty() {
+            return guarantee.nodes.clone();
         }
 
         // A description that names its size may assume a quorum that is too small for more nodes.
@@ -198,7 +198,7 @@ impl Subject {
 }
 
 impl Variant {
-    /// Checks that the target can run a workload, and that its promise can be judged with it.
+    /// Checks that the target can run a workload, and that its guarantee can be judged with it.
     pub(super) fn check_workload(&self, workload: &WorkloadSpec) -> Result<(), String> {
         let capabilities = self.description.capabilities();
         let adapted = workload.adapted(&capabilities);
@@ -210,8 +210,8 @@ impl Variant {
 
         let level = self.base.consistency;
         let keeps_siblings = level.and_then(|level| level.conflicts()) == Some(Conflicts::Siblings);
-        let is_listed = self.promise.workloads.is_empty()
-            || self.promise.workloads.iter().any(|name| name == workload.name());
+        let is_listed = self.guarantee.workloads.is_empty()
+            || self.guarantee.workloads.iter().any(|name| name == workload.name());
         let is_covered = is_listed
             && level.is_none_or(|level| adapted.supports(level))
             && (keeps_siblings || !matches!(workload, WorkloadSpec::Siblings(_)));
@@ -245,12 +245,12 @@ impl Variant {
 
 /// Checks the names and numbers whose mistakes would silently change what is tested.
 fn check(exploration: &Exploration) -> Result<(), String> {
-    for promise in &exploration.promises {
-        for name in &promise.workloads {
+    for guarantee in &exploration.guarantees {
+        for name in &guarantee.workloads {
             from_json::<WorkloadSpec>(&name.as_str().into())
                 .map_err(|error| format!("`workloads`: {error}"))?;
         }
-        if let Some(nodes) = promise.nodes.iter().find(|nodes| !(1..=NODES_MAX).contains(nodes)) {
+        if let Some(nodes) = guarantee.nodes.iter().find(|nodes| !(1..=NODES_MAX).contains(nodes)) {
             return Err(format!("`nodes`: expected 1 to {NODES_MAX}, got {nodes}"));
         }
     }

@@ -9,7 +9,7 @@ use serde_json::json;
 use splitbrain_config::from_json;
 
 use super::description::Description;
-use super::description::exploration::Promise;
+use super::description::exploration::Guarantee;
 use super::loading::spec::TargetSpec;
 
 /// The name by which faults, triggers and logs refer to the user's commands.
@@ -50,8 +50,8 @@ impl TargetSpec {
         let mut spec = TargetSpec::commands_refusing(&ON_LINKS);
         let description = Arc::make_mut(spec.own.as_mut().expect("it is described here"));
         let except = NOT_EXPLORED.map(|(fault, reason)| (fault.to_string(), reason.to_string()));
-        description.general.explore.promises =
-            vec![Promise { nodes: vec![1], except: except.into(), ..Promise::default() }];
+        description.general.explore.guarantees =
+            vec![Guarantee { nodes: vec![1], except: except.into(), ..Guarantee::default() }];
         spec
     }
 

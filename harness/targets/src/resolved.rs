@@ -78,14 +78,14 @@ impl Target {
             find_first_word(line, spec, &programs)?;
         }
 
-        // `check` may print what the store promises with these settings. `{"progress": true}` adds the
-        // promise to keep serving without an operator, and `{"invariants": false}` withdraws those about
+        // `check` may print what the store guarantees with these settings. `{"progress": true}` adds the
+        // guarantee to keep serving without an operator, and `{"invariants": false}` withdraws those about
         // its status, such as one leader per epoch.
-        let promises = run_check(spec, &description, &programs)?;
+        let guarantees = run_check(spec, &description, &programs)?;
         let has_many_leaders = description.general.leaders == Leaders::Many;
         let declares_progress = description.admin.progress.unwrap_or(has_many_leaders);
-        let progress = declares_progress || promises.find("/progress") == Json::Bool(true);
-        let invariants = match promises.find("/invariants") {
+        let progress = declares_progress || guarantees.find("/progress") == Json::Bool(true);
+        let invariants = match guarantees.find("/invariants") {
             Json::Bool(false) => Vec::new(),
             _ => description.checked_invariants(),
         };
@@ -283,9 +283,9 @@ impl Target {
         self.description.capabilities().contains(&Capability::LocalRead)
     }
 
-    /// Returns whether the store promises to serve, without an operator, while a majority is up and
+    /// Returns whether the store guarantees to serve, without an operator, while a majority is up and
     /// connected, or with many leaders at every running node.
-    pub fn promises_progress(&self) -> bool {
+    pub fn guarantees_progress(&self) -> bool {
         self.progress
     }
 

@@ -143,7 +143,7 @@ test_probes() {
 
 apply_job() { # file
   sed 's|registry.example.org/.*|lab/splitbrain:1|; s/ReadWriteMany/ReadWriteOnce/; /cpu: /d
-    s/--budget 1h/--runs 4 --jobs 1 --election 1s --shape pause --workload set/' "$examples/jobs/$1" | kubectl apply -f -
+    s/--budget 1h/--runs 4 --jobs 1 --election 1s --focus pause --workload set/' "$examples/jobs/$1" | kubectl apply -f -
 }
 first_part=batch.kubernetes.io/job-completion-index=0
 has_run_a_plan() { kubectl logs --selector $first_part | grep explored-; }

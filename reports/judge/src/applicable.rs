@@ -13,11 +13,11 @@ pub fn not_applicable(setup: &RunSetup) -> Vec<Check> {
     if setup.is_external {
         rule_out(CheckName::NoCrash, "Splitbrain did not start the nodes");
     }
-    if setup.is_external && setup.promises_progress && setup.liveness.is_none() {
+    if setup.is_external && setup.guarantees_progress && setup.liveness.is_none() {
         rule_out(CheckName::Progress, "Splitbrain did not start the nodes");
     }
 
-    if setup.image.is_some() && setup.promises_progress {
+    if setup.image.is_some() && setup.guarantees_progress {
         rule_out(CheckName::Progress, "no load follows the recovery from a crash image");
     }
 

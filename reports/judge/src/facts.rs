@@ -328,10 +328,10 @@ impl<'a> Facts<'a> {
         }
 
         let down = self.tolerably_down();
-        let must_work = self.setup.promises_progress && down == self.retired();
+        let must_work = self.setup.guarantees_progress && down == self.retired();
         if !down.is_empty() && !must_work {
             let nodes = Vec::from_iter(down.iter().map(NodeId::to_string)).join(", ");
-            let why = format!("{what}, but the store does not promise to work without {nodes}");
+            let why = format!("{what}, but the store does not guarantee to work without {nodes}");
             return Outcome::Unknown(Cause::NoResponse, why);
         }
         Outcome::broken(what)

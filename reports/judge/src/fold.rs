@@ -51,7 +51,7 @@ fn why_broken(check: &Check, expectation: &Expectation) -> String {
         CheckName::Command(_) => return outcome.text().to_string(),
         CheckName::User(name) => return format!("your check script {name} failed"),
         _ if name.is_gate() => {
-            return format!("gate {name}: required {rule}, measured {}", outcome.text());
+            return format!("gate {name}: {} (required: {rule})", outcome.text());
         }
         _ => {}
     }

@@ -61,6 +61,8 @@ pub fn conclude_run(whole: SuiteRecord, name: &str) -> SuiteRecord {
             is_part: whole.plan.is_part || !is_fully_evaluated,
         },
         discarded: Vec::new(),
+        // The runs that tried other settings are left out, so there is nothing to compare.
+        has_answer: false,
         ..whole
     };
     single.runs.retain(|run| run.name == name);

@@ -102,6 +102,9 @@ impl<'h> Violation<'h> {
             summary: counts,
             label: if times.are_unreplicated {
                 "write that a replica missed".into()
+            } else if times.are_lost {
+                // The write may have been sent long before the fault that lost it.
+                "write that was later lost".into()
             } else {
                 label
             },

@@ -41,8 +41,8 @@ pub struct RunSetup {
     pub leaders: Leaders,
     /// Whether each node can be asked for its own copy of the data.
     pub reads_locally: bool,
-    /// Whether the target promises to serve while a majority is up and connected.
-    pub promises_progress: bool,
+    /// Whether the target guarantees to serve while a majority is up and connected.
+    pub guarantees_progress: bool,
     /// The invariants that the status of the target must satisfy.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub invariants: Vec<Invariant>,

@@ -101,7 +101,7 @@ fn cells(
         code(key.run),
         real.settings.clone(),
         faults(real.runs[0]),
-        promised(real.runs[0]),
+        guaranteed(real.runs[0]),
         found(&real.runs),
         how_often(&real.runs),
     ];
@@ -148,7 +148,7 @@ fn settings(suite: &SuiteRecord, run: &RunRecord) -> String {
     shown.join(" ")
 }
 
-fn promised(run: &RunRecord) -> String {
+fn guaranteed(run: &RunRecord) -> String {
     match run.expect {
         Expect::Pass => "no anomaly".to_string(),
         Expect::FailCheck(ref name) => format!("the check `{name}` may fail"),

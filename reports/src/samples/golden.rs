@@ -139,7 +139,7 @@ fn a_loss_with_default_settings_is_shown_beside_the_tests_that_passed() {
 }
 
 #[test]
-fn a_pass_with_a_known_bug_does_not_claim_that_every_promise_was_kept() {
+fn a_pass_with_a_known_bug_does_not_claim_that_every_guarantee_was_kept() {
     let (mut suite, details) = suites::release_gate();
     let canary = suite.runs.iter().find(|run| run.purpose == Purpose::Canary).unwrap();
     suite.runs[0].judgements = canary.judgements.clone();

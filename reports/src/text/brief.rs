@@ -8,27 +8,26 @@ use super::{
     words,
 };
 
-/// The number of stories that are told. Further runs usually fail for the same reason.
-const SHOWN_MAX: usize = 3;
-
 /// Renders the line of a finished run: `PASS  leader-killed  1,345 operations, 2 faults`. It is empty for a
 /// canary's control or fault-free run that passed.
 pub fn test_line(run: &RunRecord, name_width: usize, style: &Style) -> String {
+    outcome_line(run, name_width).map(|line| theme::finish(&[line], style)).unwrap_or_default()
+}
+
+/// Like [`test_line`], but without the style.
+pub(super) fn outcome_line(run: &RunRecord, name_width: usize) -> Option<String> {
     let outcome = match (run.result, &run.purpose) {
         (RunResult::Pass, Purpose::Test) => effort(run),
         (RunResult::Pass, Purpose::Canary) => {
             format!("failed as expected: {}", words::finding(run))
         }
-        (RunResult::Pass, _) => return String::new(),
+        (RunResult::Pass, _) => return None,
         (RunResult::Fail, Purpose::Canary) => "did not fail in the expected way".to_string(),
         (RunResult::Fail, _) => words::finding(run),
         // The reason is too long for this line, and follows below.
         _ => String::new(),
     };
-    theme::finish(
-        &[format!("{}  {:name_width$}  {outcome}", words::result(run.result), run.name)],
-        style,
-    )
+    Some(format!("{}  {:name_width$}  {outcome}", words::result(run.result), run.name))
 }
 
 /// Renders the line of a run that will be repeated, because the machine was overloaded.
@@ -86,7 +85,11 @@ pub(super) fn lines(
     [body, repetitions(suite), verdict::of_suite(own)].concat()
 }
 
-fn passed(suite: &SuiteRecord, detail: &dyn Fn(&RunRecord) -> Option<RunDetail>) -> Vec<String> {
+/// Lists what held in a suite that passed, with its warnings.
+pub(super) fn passed(
+    suite: &SuiteRecord,
+    detail: &dyn Fn(&RunRecord) -> Option<RunDetail>,
+) -> Vec<String> {
     let with_purpose =
         |purpose| Vec::from_iter(suite.runs.iter().filter(|run| run.purpose == purpose));
     let tests = with_purpose(Purpose::Test);
@@ -121,27 +124,15 @@ fn passed(suite: &SuiteRecord, detail: &dyn Fn(&RunRecord) -> Option<RunDetail>)
     lines
 }
 
-/// Tells the stories of the worst runs. The worst one comes last, where it stays on the screen.
+/// Explains every run that did not pass. The worst one comes last, where it stays on the screen.
 fn stories(
     suite: &SuiteRecord,
     own: &SuiteRecord,
     detail: &dyn Fn(&RunRecord) -> Option<RunDetail>,
 ) -> Vec<String> {
     let mut runs = Vec::from_iter(own.runs.iter().filter(|run| run.result != RunResult::Pass));
-    runs.sort_by_key(|run| std::cmp::Reverse(run.result));
-    let others = runs.split_off(runs.len().min(SHOWN_MAX));
     runs.sort_by_key(|run| run.result);
-
-    let mut lines = Vec::new();
-    if !others.is_empty() {
-        let names = Vec::from_iter(others.iter().map(|run| run.name.clone()));
-        lines.extend(table::paragraph(
-            "",
-            &format!("See `splitbrain report` for {}.", words::row(&names)),
-        ));
-    }
-    lines.extend(runs.iter().flat_map(|run| story::lines(suite, run, detail(run).as_ref())));
-    lines
+    runs.iter().flat_map(|run| story::lines(suite, run, detail(run).as_ref())).collect()
 }
 
 fn repetitions(suite: &SuiteRecord) -> Vec<String> {

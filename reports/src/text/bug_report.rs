@@ -73,7 +73,8 @@ fn fatal_message(line: &str) -> &str {
         return rest.split('"').next().unwrap_or(rest);
     }
 
-    let is_timestamp = |word: &str| word.chars().all(|c| c.is_ascii_digit() || "-/:.,[]|TZ+".contains(c));
+    let is_timestamp =
+        |word: &str| word.chars().all(|c| c.is_ascii_digit() || "-/:.,[]|TZ+".contains(c));
     let mut rest = line;
     while let Some((word, after)) = rest.split_once(' ')
         && is_timestamp(word)

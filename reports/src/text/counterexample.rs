@@ -23,7 +23,9 @@ const CALLER_MIN: usize = 6;
 /// Maximum columns for the client and node.
 const CALLER_MAX: usize = 12;
 /// Maximum columns for the request.
-const REQUEST_MAX: usize = 22;
+const REQUEST_MAX: usize = 26;
+/// The number of elements shown from a list that a transaction read.
+const ELEMENTS_MAX: usize = 4;
 /// How many further anomalies are named by one line each.
 const OTHERS_MAX: usize = 3;
 
@@ -106,7 +108,7 @@ fn in_all(history: &History, needed: usize) -> String {
 }
 
 /// Returns the operations of an anomaly in order of invocation.
-fn proof<'a>(anomaly: &Anomaly, history: &'a History) -> Vec<&'a Operation> {
+pub(super) fn proof<'a>(anomaly: &Anomaly, history: &'a History) -> Vec<&'a Operation> {
     let mut ids: Vec<OperationId> = anomaly.operations.clone();
     ids.push(anomaly.culprit);
     ids.sort_unstable();
@@ -115,7 +117,10 @@ fn proof<'a>(anomaly: &Anomaly, history: &'a History) -> Vec<&'a Operation> {
 }
 
 /// Returns at most [`ROWS_MAX`] of the operations, always including the culprit.
-fn select_rows<'a>(anomaly: &Anomaly, operations: &[&'a Operation]) -> Vec<&'a Operation> {
+pub(super) fn select_rows<'a>(
+    anomaly: &Anomaly,
+    operations: &[&'a Operation],
+) -> Vec<&'a Operation> {
     let mut drawn: Vec<&Operation> = operations.iter().take(ROWS_MAX).copied().collect();
     let has_culprit = drawn.iter().any(|operation| operation.id == anomaly.culprit);
     if !has_culprit
@@ -145,7 +150,7 @@ fn draw(anomaly: &Anomaly, operations: &[&Operation], run: RunData<'_>) -> Vec<S
 
     let mut lines =
         vec![labels.row("", "seconds", &axis.times()), labels.row("", "", &axis.scale())];
-    for (name, segments) in [("fault", &faults), ("leads", &leaders)] {
+    for (name, segments) in [("fault", &faults), ("leader", &leaders)] {
         // Omit a row whose labels do not fit. The sentences below the diagram have the same facts.
         if let Some(drawn) = axis.draw_segments(segments) {
             lines.push(labels.row("", name, &drawn));
@@ -255,7 +260,7 @@ pub(super) fn asked(operation: &Operation) -> String {
 }
 
 /// Returns the value that the culprit wrote, so that a list can be shown as with or without it.
-fn culprit_value(anomaly: &Anomaly, history: &History) -> Option<Value> {
+pub(super) fn culprit_value(anomaly: &Anomaly, history: &History) -> Option<Value> {
     let mut op = &history.operations.get(anomaly.culprit.0 as usize)?.op;
     while let Op::Once { op: inner, .. } = op {
         op = inner;
@@ -365,8 +370,10 @@ fn step_result(result: &StepReply) -> Option<String> {
         StepReply::Read(held) => Some(value_or_absent(*held)),
         StepReply::Incremented(sum) => Some(sum.to_string()),
         StepReply::Listed(values) => {
-            let values = values.iter().map(Value::to_string).collect::<Vec<_>>();
-            Some(format!("[{}]", values.join(" ")))
+            // Appends go to the end of a list, so that is where two lists differ.
+            let (earlier, last) = values.split_at(values.len().saturating_sub(ELEMENTS_MAX));
+            let last = Vec::from_iter(last.iter().map(Value::to_string)).join(" ");
+            Some(if earlier.is_empty() { format!("[{last}]") } else { format!("[.. {last}]") })
         }
     }
 }

@@ -11,7 +11,7 @@ use super::{table, words};
 pub(super) fn section(suite: &SuiteRecord, record: &DatabaseRecord) -> Vec<String> {
     let rows = rows(suite, record);
     let lines =
-        rows.iter().flat_map(|(label, text)| table::wrapped(&format!("  {label:18}"), text));
+        rows.iter().flat_map(|(label, text)| table::wrapped(&format!("  {label:19}"), text));
     table::titled(&title(suite, record), lines.collect())
 }
 
@@ -37,7 +37,7 @@ pub(crate) fn rows(suite: &SuiteRecord, record: &DatabaseRecord) -> Vec<(&'stati
         if failover.split_brain {
             rows.push((
                 "Split brain",
-                "several hosts still acted as the primary at the end".to_string(),
+                "several hosts acted as the primary at the same time".to_string(),
             ));
         }
         rows.extend([

@@ -5,7 +5,7 @@ use std::str::FromStr;
 
 use serde::{Deserialize, Serialize};
 use splitbrain_history::Micros;
-use splitbrain_record::{Crash, RunResult, page, units};
+use splitbrain_record::{Crash, Dimension, RunResult, page, units};
 
 use super::finding::{self, Finding};
 use super::{Style, table, theme, verdict, warnings, words};
@@ -93,8 +93,8 @@ pub struct ExploreReport {
 /// What a search can and cannot try on its target.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Offer {
-    /// The name of each promise, and the target with its settings.
-    pub promises: Vec<(String, String)>,
+    /// The name of each guarantee, and the target with its settings.
+    pub guarantees: Vec<(String, String)>,
     /// A sentence on the failover, once that is known.
     pub failover: Option<String>,
     /// The parts of plans, ordered by their dimensions.
@@ -106,12 +106,12 @@ pub struct Offer {
 /// One option of a choice that plans make.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct OfferedPart {
-    /// The choice, such as `harm`.
-    pub dimension: String,
+    /// The choice that it is an option for.
+    pub dimension: Dimension,
     /// The option, such as `power-failure`.
     pub name: String,
-    /// Whether it is a promise, or a size that a promise names.
-    pub is_promised: bool,
+    /// Whether it is a guarantee, or a size that a guarantee names.
+    pub is_guaranteed: bool,
     /// The reason why no plan can have it.
     pub obstacle: Option<Obstacle>,
 }
@@ -124,7 +124,7 @@ pub enum Obstacle {
     Machine(String),
     /// The failover is too slow, or none was seen.
     Failover(String),
-    /// The target lacks something, or does not promise it.
+    /// The target lacks something, or does not guarantee it.
     Target(String),
 }
 
@@ -154,7 +154,7 @@ impl Waiver {
     pub fn request(self) -> &'static str {
         match self {
             Waiver::Machine => {
-                "this machine could not run some kinds of plan; `--waive machine` accepts that"
+                "this machine cannot test some faults; `--waive machine` accepts that"
             }
             Waiver::Failover => {
                 "the failover was missing or too slow, so plans that need one were not tried"
@@ -262,30 +262,27 @@ fn effort(report: &ExploreReport) -> Vec<String> {
     }
 
     let mut lines = table::paragraph("", &text);
-    let faults = Vec::from_iter(report.faults.iter().map(|(kind, plans)| {
-        format!("{} in {}", kind.noun(), units::counted(*plans as u64, "plan"))
-    }));
-    if !faults.is_empty() {
-        lines.extend(table::wrapped("Faults: ", &faults.join(", ")));
-    }
-
-    lines.extend(covered(report));
+    lines.extend(progress_in(report, Dimension::Fault, "Faults:    "));
+    lines.extend(progress_in(report, Dimension::Workload, "Workloads: "));
     lines.extend(images);
     lines
 }
 
-/// Compares the kinds of fault that the search has covered with those that it could.
-fn covered(report: &ExploreReport) -> Option<String> {
-    let harms = report
-        .offer
-        .parts
-        .iter()
-        .filter(|part| part.dimension == "harm" && part.obstacle.is_none());
-    let harms = Vec::from_iter(harms.map(|harm| report.coverage[&harm.name]));
+/// Lists the faults or workloads that have been tested: `3 of 16 tested: kill, pause, partition`.
+fn progress_in(report: &ExploreReport, dimension: Dimension, label: &str) -> Vec<String> {
+    let mut possible = Vec::from_iter(&report.offer.parts);
+    possible.retain(|part| part.dimension == dimension && part.obstacle.is_none());
+    if possible.is_empty() {
+        return Vec::new();
+    }
 
-    let tested = harms.iter().filter(|harm| harm.is_covered()).count();
-    let all = units::counted(harms.len() as u64, "fault kind");
-    (!harms.is_empty()).then(|| format!("Covered: {tested} of {all}"))
+    let names = possible.iter().map(|part| part.name.as_str());
+    let tested = Vec::from_iter(names.filter(|name| report.coverage[*name].is_covered()));
+    let mut text = format!("{} of {} tested", tested.len(), possible.len());
+    if !tested.is_empty() {
+        text += &format!(" ({})", tested.join(", "));
+    }
+    table::wrapped(label, &text)
 }
 
 fn crash_images(images: &ImageCoverage) -> Vec<String> {
@@ -303,12 +300,15 @@ fn crash_images(images: &ImageCoverage) -> Vec<String> {
         text += &format!("; {failed} failed");
     }
 
-    let mut lines = table::wrapped("Crash images: ", &text);
-    let crashes = Vec::from_iter(images.crashes.iter().map(Crash::to_string));
-    if !crashes.is_empty() {
-        lines.extend(table::wrapped("Crashes: ", &crashes.join(", ")));
+    if !images.crashes.is_empty() {
+        let crashes = Vec::from_iter(images.crashes.iter().map(|crash| format!("a {crash}")));
+        text += &format!(
+            ". An image is the data that a crash would leave on disk, and a class is a group of similar \
+             images. We restarted the store after {}.",
+            words::row(&crashes)
+        );
     }
-    lines
+    table::wrapped("Crash images: ", &text)
 }
 
 fn warnings(report: &ExploreReport) -> Vec<String> {
@@ -332,13 +332,13 @@ fn warnings(report: &ExploreReport) -> Vec<String> {
     }
     let is_open = |part: &&OfferedPart| {
         let coverage = report.coverage[&part.name];
-        part.dimension == "harm" && coverage.plans > 0 && !coverage.is_covered()
+        part.dimension == Dimension::Fault && coverage.plans > 0 && !coverage.is_covered()
     };
     let open = Vec::from_iter(parts().filter(is_open).map(|part| format!("`{}`", part.name)));
     if !open.is_empty() && report.findings.is_empty() {
         all.push(format!(
             "no plan with {} was conclusive. If a fault cannot affect this store, list it under \
-             `except-parts` in the target's `explore.promises`.",
+             `skip` in the target's `explore.guarantees`.",
             words::row(&open)
         ));
     }
@@ -348,7 +348,7 @@ fn warnings(report: &ExploreReport) -> Vec<String> {
     });
     match unwaived {
         Some(Obstacle::Machine(why)) => all.push(format!(
-            "some plans were not possible: {why}. Fix that, or accept it with `--waive machine`."
+            "this machine cannot test some faults: {why}. Fix that, or accept it with `--waive machine`."
         )),
         Some(Obstacle::Failover(_)) => {
             all.extend(report.offer.failover.clone());
@@ -379,23 +379,37 @@ fn head(report: &ExploreReport) -> Vec<String> {
     }
 
     let mut lines = table::wrapped("EXPLORE  ", &effort);
-    for (name, target) in &report.offer.promises {
-        lines.extend(table::wrapped(&format!("  {name}: "), target));
+    for (name, target) in &report.offer.guarantees {
+        let has_several = report.offer.guarantees.len() > 1;
+        let label = if has_several { format!("  {name}: ") } else { "  ".to_string() };
+        lines.extend(table::wrapped(&label, target));
     }
     lines.extend(report.offer.failover.iter().flat_map(|sentence| table::wrapped("  ", sentence)));
     lines
 }
 
+/// The choices that the report lists, with their labels. The others, such as the cluster's state before the
+/// fault, have no names that a user would know. They are in `findings.json`.
+const LISTED: [(Dimension, &str); 5] = [
+    (Dimension::Fault, "faults"),
+    (Dimension::Victim, "nodes hit"),
+    (Dimension::Workload, "workloads"),
+    (Dimension::Size, "clusters"),
+    (Dimension::Guarantee, "guarantees"),
+];
+
 fn coverage(report: &ExploreReport) -> Vec<String> {
     let mut lines = Vec::new();
-    for parts in report.offer.parts.chunk_by(|part, next| part.dimension == next.dimension) {
-        let tried: Vec<String> = parts.iter().filter_map(|part| plans_with(report, part)).collect();
-        if !tried.is_empty() {
-            let label = format!("  {:11}", parts[0].dimension);
-            lines.extend(table::wrapped(&label, &tried.join(", ")));
+    for (dimension, label) in LISTED {
+        let parts = report.offer.parts.iter().filter(|part| part.dimension == dimension);
+        let tried: Vec<String> = parts.filter_map(|part| plans_with(report, part)).collect();
+        let is_only_guarantee =
+            dimension == Dimension::Guarantee && report.offer.guarantees.len() == 1;
+        if !tried.is_empty() && !is_only_guarantee {
+            lines.extend(table::wrapped(&format!("  {label:12}"), &tried.join(", ")));
         }
     }
-    table::titled("COVERAGE  the plans with each part that were complete or failed", lines)
+    table::titled("COVERAGE  the number of plans that passed or failed", lines)
 }
 
 /// Counts the plans with a part that passed or failed: `kill 12 (1 failed)`. `None` if none did.
@@ -412,11 +426,19 @@ fn plans_with(report: &ExploreReport, part: &OfferedPart) -> Option<String> {
 fn not_tried(report: &ExploreReport) -> Vec<String> {
     let mut by_reason: BTreeMap<String, Vec<&str>> = BTreeMap::new();
     for part in &report.offer.parts {
+        // An obstacle that prevents a pass is always worth showing.
+        let prevents_pass = part.obstacle.as_ref().and_then(Obstacle::waiver).is_some();
+        if !prevents_pass && LISTED.iter().all(|(dimension, _)| *dimension != part.dimension) {
+            continue;
+        }
+
         let reason = match (&part.obstacle, report.coverage[&part.name]) {
             (Some(Obstacle::Machine(why)), _) => format!("not possible on this machine: {why}"),
             (Some(Obstacle::Failover(why) | Obstacle::Target(why)), _) => why.clone(),
             (None, PartCoverage { plans: 0, .. }) => "the search ended first".to_string(),
-            (None, PartCoverage { passed: 0, failed: 0, .. }) => "no plan was complete".to_string(),
+            (None, PartCoverage { passed: 0, failed: 0, .. }) => {
+                "no plan was conclusive".to_string()
+            }
             (None, _) => continue,
         };
         by_reason.entry(reason).or_default().push(&part.name);

@@ -20,7 +20,7 @@ pub struct Finding {
     /// All anomalies and broken gates of the run.
     pub symptoms: Vec<String>,
     /// The classes of its faults, such as `power-failure`.
-    pub harms: Vec<String>,
+    pub fault_classes: Vec<String>,
     /// The time from the start of the search until the first of these runs had ended.
     pub seconds: f64,
     /// The number of their plans.
@@ -45,7 +45,7 @@ pub struct Finding {
     pub tried: usize,
     /// The number of those that failed for this cause.
     pub failed: usize,
-    /// The kept runs with other symptoms, and then those with more harms.
+    /// The kept runs with other symptoms, and then those with more fault_classes.
     pub other_runs: Vec<KeptRun>,
     /// Its directory.
     pub directory: String,
@@ -99,6 +99,8 @@ impl Finding {
                 "came-back" => "a node that does not recover",
                 "divergence" => "replicas that differ",
                 "settled" => "a node that does not catch up",
+                "stale-read" => "stale reads",
+                "aborted-read" => "a read of a write that had failed",
                 kind => kind,
             },
         };
@@ -110,7 +112,7 @@ impl Finding {
                 format!("a crash on recovery from a {}", found.image.crash)
             }
             Some(found) => format!("{symptom} after a {}", found.image.crash),
-            None => finding_title(symptom, &self.harms),
+            None => finding_title(symptom, &self.fault_classes),
         }
     }
 
@@ -129,11 +131,11 @@ impl Finding {
     }
 }
 
-/// Formats a symptom with the harms under which it showed.
-pub fn finding_title(symptom: &str, harms: &[String]) -> String {
-    match harms {
+/// Formats a symptom with the fault_classes under which it showed.
+pub fn finding_title(symptom: &str, fault_classes: &[String]) -> String {
+    match fault_classes {
         [] => format!("{symptom} without faults"),
-        _ => format!("{symptom} under {} faults", words::row(harms)),
+        _ => format!("{symptom} under {} faults", words::row(fault_classes)),
     }
 }
 
@@ -149,9 +151,9 @@ pub(super) fn lines(finding: &Finding) -> Vec<String> {
 
     let path = words::quoted(&finding.directory);
     let bug_report = format!("{}/{}", finding.directory, finding.bug_report);
-    lines.extend(page::command("  see it        ", &format!("splitbrain report {path}")));
+    lines.extend(page::command("  details       ", &format!("splitbrain report {path}")));
     let times = if finding.image.is_some() { "" } else { " -n 20" };
-    lines.extend(page::command("  run again     ", &format!("splitbrain replay {path}{times}")));
+    lines.extend(page::command("  repeat        ", &format!("splitbrain replay {path}{times}")));
     lines.extend(page::command("  bug report    ", &bug_report));
     lines
 }
@@ -182,12 +184,12 @@ fn details(finding: &Finding) -> Vec<String> {
     }
     let other_runs = finding.other_runs.iter().take(OTHER_RUNS_SHOWN);
     for (index, KeptRun { name, why }) in other_runs.enumerate() {
-        add(if index == 0 { "also as" } else { "" }, &format!("{why} in {name}"));
+        add(if index == 0 { "also seen" } else { "" }, &format!("{why} in {name}"));
     }
 
-    // A store that fails without a harmful fault and without a crash may never have promised this
+    // A store that fails without a harmful fault and without a crash may never have guaranteed this
     // level.
-    if finding.harms.is_empty() && finding.fatal_line.is_none() {
+    if finding.fault_classes.is_empty() && finding.fatal_line.is_none() {
         let note =
             "if the store guarantees less than was checked, name its level with --consistency";
         add("note", note);

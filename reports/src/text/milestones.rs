@@ -33,8 +33,10 @@ pub struct Milestone {
 /// What a [`Milestone`] is about.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Subject {
-    /// The start or the end of this fault.
+    /// The start of this fault.
     Fault(FaultId),
+    /// The end of this fault.
+    Heal(FaultId),
     /// A restart or a leader change.
     Cluster,
     /// An anomaly, a crash or a failed assertion.
@@ -153,7 +155,7 @@ fn of_fault(fault: &FaultRecord) -> Vec<Milestone> {
         FaultKind::Partition => Some("partition healed".to_string()),
         kind => Some(format!("{} ended", kind.noun())),
     };
-    let end = fault.heal_requested.zip(end).map(|(at, text)| subject.at(at, text));
+    let end = fault.heal_requested.zip(end).map(|(at, text)| Subject::Heal(fault.id).at(at, text));
     [subject.at(began, text)].into_iter().chain(end).collect()
 }
 
@@ -264,7 +266,7 @@ fn leader_changes(cluster: &ClusterHistory, group: GroupId, since: Micros) -> Ve
 fn of_violation(violation: &Violation<'_>) -> Vec<Milestone> {
     let line = |which: &str, operation: &Operation| {
         let node = operation.node.map(|node| format!(" on {node}")).unwrap_or_default();
-        let request = super::table::shortened(&operation.op.to_string(), 32);
+        let request = &operation.op;
         Subject::Symptom
             .at(operation.invoked.at, format!("{which}{}: {request}{node}", violation.label))
     };

@@ -1,7 +1,9 @@
 //! Text reports: pure functions of the records and the width of the screen.
 //!
-//! [`suite`] renders the full report, [`brief`] the one screen that `run` prints, and [`progress`]
-//! the lines on stderr during a run. Each section of a report has its own file. Sections produce
+//! A suite's result comes in three sizes: [`brief`] is the screen that `run` prints, [`digest`] is the output
+//! of `report`, and [`suite`] is the full report, for `-v`. [`progress`] has the lines on stderr during a run.
+//!
+//! Each section of a report has its own file. Sections produce
 //! plain Unicode; `theme` then applies the character set and colors without moving a column.
 //!
 //! The text is for people and may change. Programs should read `summary.json`.
@@ -16,6 +18,8 @@ pub(crate) mod commands;
 mod counterexample;
 mod coverage;
 pub(crate) mod database;
+mod digest;
+mod example;
 mod explore;
 mod failure_rate;
 mod faults;
@@ -83,7 +87,7 @@ pub struct RunDetail {
     pub events: Vec<EventRecord>,
 }
 
-/// Renders the full report of a suite. `run` saves it, and `report` prints the same bytes.
+/// Renders the full report of a suite. `run` saves it, and `report -v` prints the same bytes.
 ///
 /// `detail` loads the files of a run. If it returns `None`, the report says that the timeline is
 /// missing.
@@ -93,6 +97,15 @@ pub fn suite(
     style: &Style,
 ) -> String {
     full_report(suite, None, detail, style)
+}
+
+/// Renders each failure with its story, proof and timeline, and then the verdict.
+pub fn digest(
+    suite: &SuiteRecord,
+    detail: &dyn Fn(&RunRecord) -> Option<RunDetail>,
+    style: &Style,
+) -> String {
+    theme::finish(&digest::lines(suite, detail), style)
 }
 
 /// Renders the verdict for an exit code, as the last line of a screen.

@@ -15,34 +15,31 @@ pub(super) fn run(suite: &SuiteRecord, run: &RunRecord) -> Vec<String> {
     let mut lines = vec![String::new(), "NEXT".to_string()];
     let mut add = |label: &str, command: String| lines.extend(page::command(label, &command));
 
-    add("  check again   ", format!("splitbrain check {folder}"));
-    add("  run again     ", format!("splitbrain replay {folder}"));
+    let anomaly = main_anomaly(&run.judgements, run.main_kind()).map(|main| main.anomaly);
+    if let Some(anomaly) = anomaly {
+        let key = words::quoted(anomaly.key.as_str());
+        add("  explain      ", format!("splitbrain explain {}", anomaly.kind));
+        add("  list the key ", format!("splitbrain report {folder} --key {key}"));
+    }
     // Not every anomaly has a minimal history.
     if let Some(file) = run.recheck.as_ref().and_then(|recheck| recheck.file.as_ref()) {
-        add("  check proof   ", format!("splitbrain check {folder}/{file}"));
-    }
-    if let Some(shown) = main_anomaly(&run.judgements, run.main_kind()) {
-        add("  what it is    ", format!("splitbrain explain {}", shown.anomaly.kind));
-        add(
-            "  list the key  ",
-            format!(
-                "splitbrain report {folder} --key {}",
-                words::quoted(shown.anomaly.key.as_str())
-            ),
-        );
-        add("  logs          ", format!("splitbrain logs {folder} --anomaly"));
+        add("  check proof  ", format!("splitbrain check {folder}/{file}"));
     }
 
-    if run.result == RunResult::Fail {
-        add("  plots         ", format!("{folder}/timeline.svg"));
+    // Only nodes that we started have logs.
+    if run.target.network.is_some() {
+        let around = if anomaly.is_some() { " --anomaly" } else { "" };
+        add("  logs         ", format!("splitbrain logs {folder}{around}"));
     }
-    if run.result != RunResult::Pass {
-        if run.result != RunResult::Environment {
-            add("  how often     ", format!("splitbrain replay {folder} -n 20"));
-        }
-        if run.verdict == Verdict::Fail || run.main_incident().is_some() {
-            add("  shrink plan   ", format!("splitbrain shrink {folder}"));
-        }
+    if run.result == RunResult::Fail {
+        add("  plot         ", format!("{folder}/timeline.svg"));
+    }
+
+    add("  repeat       ", format!("splitbrain replay {folder}"));
+    if run.result == RunResult::Fail
+        && (run.verdict == Verdict::Fail || run.main_incident().is_some())
+    {
+        add("  shrink       ", format!("splitbrain shrink {folder}"));
     }
     lines
 }

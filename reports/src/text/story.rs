@@ -6,19 +6,30 @@ use splitbrain_judge::violation;
 use splitbrain_record::{CheckName, RunRecord, RunResult, SuiteRecord, page, units};
 
 use super::milestones::{Milestone, Subject, milestones};
+use super::symptoms::Example;
 use super::{RunDetail, answer, assertions, gates, operations, symptoms, table, words};
 
-/// The lines of a 24-line terminal that the verdict and the shell's prompt leave.
-const HEIGHT: usize = 21;
+/// The number of events in a story. With these, a typical failure still fits a 24-line terminal.
+const EVENTS_MAX: usize = 9;
 
-/// The lines of events that are shown even if the story then exceeds [`HEIGHT`].
-const EVENTS_MIN: usize = 7;
+/// The number of faults that take priority over leader changes and restarts.
+const FAULTS_KEPT: usize = 5;
 
-/// Renders the story, starting with an empty line.
+/// Renders the story for the screen of `run`, starting with an empty line.
 pub(super) fn lines(
     suite: &SuiteRecord,
     run: &RunRecord,
     detail: Option<&RunDetail>,
+) -> Vec<String> {
+    [told(suite, run, detail, Example::Shown), next_steps(suite, run)].concat()
+}
+
+/// Renders the title, the events and the symptoms, starting with an empty line.
+pub(super) fn told(
+    suite: &SuiteRecord,
+    run: &RunRecord,
+    detail: Option<&RunDetail>,
+    example: Example,
 ) -> Vec<String> {
     // A setting that the user gave is named even if it is the default.
     let mut target = run.target.clone();
@@ -26,18 +37,15 @@ pub(super) fn lines(
     let title = format!("{}: {}", run.name, words::target_in_full(&target));
     let title = table::paragraph(&format!("{}  ", words::result(run.result)), &title);
     if run.result != RunResult::Fail {
-        return [title, obstacle(run), next_steps(suite, run)].concat();
+        return [title, obstacle(run)].concat();
     }
 
-    let rest = [symptoms::lines(run, detail), answer::remedies(suite, run), next_steps(suite, run)]
-        .concat();
-    let room = HEIGHT.saturating_sub(title.len() + rest.len()).max(EVENTS_MIN);
-    let events = detail.map(|detail| events(run, detail, room)).unwrap_or_default();
-    [title, events, rest].concat()
+    let events = detail.map(|detail| events(run, detail)).unwrap_or_default();
+    [title, events, symptoms::lines(run, detail, example), answer::remedies(suite, run)].concat()
 }
 
-/// Renders the events that led to the failure in about `room` lines, followed by an empty one.
-fn events(run: &RunRecord, detail: &RunDetail, room: usize) -> Vec<String> {
+/// Renders the events that led to the failure, followed by an empty line.
+fn events(run: &RunRecord, detail: &RunDetail) -> Vec<String> {
     let mut events = milestones(run, detail);
     let end = end_of_story(run, detail, &events);
     events.retain(|event| event.at <= end);
@@ -45,30 +53,14 @@ fn events(run: &RunRecord, detail: &RunDetail, room: usize) -> Vec<String> {
         return Vec::new();
     }
 
-    // Keep the first symptoms and their fault, then whatever is closest. Causes come before effects, so
-    // later events count as further away.
-    let symptoms = events.iter().filter(|event| event.subject == Subject::Symptom);
-    let symptoms = Vec::from_iter(symptoms.take(2).map(|event| event.at));
-    let focus = symptoms.first().copied().unwrap_or(end);
-    let blamed = violation::fault(run, &detail.history, &detail.events)
-        .map(|fault| Subject::Fault(fault.id));
-    events.sort_by_key(|event| {
-        let is_essential = symptoms.contains(&event.at) || Some(event.subject) == blamed;
-        let weight = if event.at > focus { 3 } else { 1 };
-        (!is_essential, weight * event.at.0.abs_diff(focus.0))
-    });
-
-    let render = |event: &Milestone| {
-        table::wrapped(&format!("  {:>7}  ", words::seconds(event.at)), &event.text)
-    };
-    let mut omitted = events.split_off(events.len().min(room)).len();
-    while events.iter().flat_map(render).count() + omitted.min(1) > room {
-        events.pop();
-        omitted += 1;
-    }
+    sort_by_importance(&mut events, run, detail, end);
+    let omitted = events.split_off(events.len().min(EVENTS_MAX)).len();
     events.sort_by_key(|event| event.at);
 
-    let mut lines = Vec::from_iter(events.iter().flat_map(render));
+    let mut lines = Vec::new();
+    for event in &events {
+        lines.extend(table::wrapped(&format!("  {:>7}  ", words::seconds(event.at)), &event.text));
+    }
     if omitted > 0 {
         lines.push(format!(
             "{:11}({} in the logs)",
@@ -78,6 +70,32 @@ fn events(run: &RunRecord, detail: &RunDetail, room: usize) -> Vec<String> {
     }
     lines.push(String::new());
     lines
+}
+
+/// Sorts the events so that a long story can be cut short. The first symptoms and their fault come first, and
+/// then the faults that led up to them. Heals come last, so we never show one without its fault.
+fn sort_by_importance(events: &mut [Milestone], run: &RunRecord, detail: &RunDetail, end: Micros) {
+    let symptoms = events.iter().filter(|event| event.subject == Subject::Symptom);
+    let symptoms = Vec::from_iter(symptoms.take(2).map(|event| event.at));
+    let focus = symptoms.first().copied().unwrap_or(end);
+
+    let blamed = violation::fault(run, &detail.history, &detail.events).map(|fault| fault.id);
+    let earlier = events.iter().rev().filter(|event| event.at <= focus).map(|event| event.subject);
+    let faults = earlier.filter(|subject| matches!(subject, Subject::Fault(_)));
+    let recent_faults = Vec::from_iter(faults.take(FAULTS_KEPT));
+
+    events.sort_by_key(|event| {
+        let rank = match event.subject {
+            Subject::Symptom if symptoms.contains(&event.at) => 0,
+            Subject::Fault(id) if Some(id) == blamed => 0,
+            subject if recent_faults.contains(&subject) => 1,
+            Subject::Heal(id) if Some(id) != blamed => 3,
+            _ => 2,
+        };
+        // Causes come before effects, so later events count as further away.
+        let weight = if event.at > focus { 3 } else { 1 };
+        (rank, weight * event.at.0.abs_diff(focus.0))
+    });
 }
 
 /// Returns the end of the load or, if the failure showed only in the audit, the time at which it did.

@@ -1,16 +1,12 @@
 //! What went wrong in a failed run, the most telling symptom first: the user's own check, a crash, an anomaly,
 //! a gate.
 
-use splitbrain_history::History;
-use splitbrain_history::verdict::Anomaly;
 use splitbrain_judge::measure::main_anomaly::main_anomaly;
-use splitbrain_judge::violation::{Resurrection, Violation};
+use splitbrain_judge::violation::Violation;
 use splitbrain_judge::wording;
-use splitbrain_record::{
-    Check, CheckName, Event, Incident, Metric, RunRecord, process_name, units,
-};
+use splitbrain_record::{Check, CheckName, Event, Incident, Metric, RunRecord, process_name};
 
-use super::{RunDetail, table, words};
+use super::{RunDetail, example, table, words};
 
 /// The number of symptoms shown. Further ones are usually consequences, and the report lists them.
 const SHOWN_MAX: usize = 3;
@@ -21,16 +17,23 @@ const OUTPUT_LINES: usize = 4;
 /// The characters of a sentence that may hold text from the store or the user.
 const SENTENCE_MAX: usize = 300;
 
-/// A headline, followed by supporting sentences.
+/// Whether a story includes a counterexample. A report leaves it out, because the whole proof follows.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Example {
+    Shown,
+    Omitted,
+}
+
+/// The lines of one symptom, beginning with its headline.
 type Symptom = Vec<String>;
 
 /// Renders each symptom after a cross.
-pub(super) fn lines(run: &RunRecord, detail: Option<&RunDetail>) -> Vec<String> {
+pub(super) fn lines(run: &RunRecord, detail: Option<&RunDetail>, example: Example) -> Vec<String> {
     let mut symptoms = Vec::from_iter(run.workloads().flat_map(of_user));
     let crash = detail.and_then(|detail| of_crash(run, detail));
     let has_crashed = crash.is_some();
     symptoms.extend(crash);
-    symptoms.extend(detail.and_then(|detail| of_anomalies(run, detail)));
+    symptoms.extend(detail.and_then(|detail| of_anomalies(run, detail, example)));
 
     // A node that is down breaks most gates.
     if !has_crashed {
@@ -38,19 +41,24 @@ pub(super) fn lines(run: &RunRecord, detail: Option<&RunDetail>) -> Vec<String> 
     }
     // A canary fails by showing something other than its prediction, which only the reason tells.
     if symptoms.is_empty() || !run.expectation.must_break.is_empty() {
-        symptoms = vec![vec![run.why.clone()]];
+        symptoms = vec![symptom(std::slice::from_ref(&run.why))];
     }
 
-    let mut lines = Vec::new();
-    for symptom in symptoms.iter().take(SHOWN_MAX) {
-        for (index, sentence) in symptom.iter().enumerate() {
-            let margin = if index == 0 { "  ✗ " } else { "    " };
-            lines.extend(table::wrapped(margin, &table::shortened(sentence, SENTENCE_MAX)));
-        }
+    symptoms.truncate(SHOWN_MAX);
+    let mut lines = symptoms.concat();
+    for remark in &run.remarks {
+        lines.extend(table::wrapped("  Note: ", &format!("{remark}.")));
     }
-    lines.extend(
-        run.remarks.iter().flat_map(|remark| table::wrapped("  Note: ", &format!("{remark}."))),
-    );
+    lines
+}
+
+/// Lays out a headline and the sentences that support it.
+fn symptom(sentences: &[String]) -> Symptom {
+    let mut lines = Vec::new();
+    for (index, sentence) in sentences.iter().enumerate() {
+        let margin = if index == 0 { "  ✗ " } else { "    " };
+        lines.extend(table::wrapped(margin, &table::shortened(sentence, SENTENCE_MAX)));
+    }
     lines
 }
 
@@ -66,10 +74,8 @@ fn of_user(run: &RunRecord) -> Vec<Symptom> {
     for script in
         run.user_checks.iter().filter(|script| is_unexpected(&CheckName::User(script.name.clone())))
     {
-        symptoms.push(
-            [vec![format!("your check script {} failed", script.name)], quote(&script.output)]
-                .concat(),
-        );
+        let headline = format!("your check script {} failed", script.name);
+        symptoms.push(symptom(&[vec![headline], quote(&script.output)].concat()));
     }
     symptoms
 }
@@ -78,7 +84,7 @@ fn of_incident(run: &RunRecord, incident: &Incident) -> Symptom {
     let Incident { check, at, process, location, details, exit_code, output, .. } = incident;
     let when = wording::faults_at(*at, &run.faults);
 
-    let mut symptom = match check {
+    let mut sentences = match check {
         CheckName::Assertion(message) => {
             let source =
                 location.as_ref().map(|location| format!(" at {location}")).unwrap_or_default();
@@ -89,9 +95,9 @@ fn of_incident(run: &RunRecord, incident: &Incident) -> Symptom {
             None => vec![format!("{process} failed {when}")],
         },
     };
-    symptom.extend(details.clone());
-    symptom.extend(quote(output));
-    symptom
+    sentences.extend(details.clone());
+    sentences.extend(quote(output));
+    symptom(&sentences)
 }
 
 fn quote(output: &[String]) -> Vec<String> {
@@ -112,16 +118,16 @@ fn of_crash(run: &RunRecord, detail: &RunDetail) -> Option<Symptom> {
     });
 
     let (nodes, lines): (Vec<String>, Vec<&String>) = causes.unzip();
-    Some(match lines.first() {
+    Some(symptom(&match lines.first() {
         Some(line) => vec![
             format!("{} crashed; {} logged:", words::row(&nodes), nodes[0]),
             format!("| {line}"),
         ],
         None => vec![format!("a node crashed: {}", check.outcome.text())],
-    })
+    }))
 }
 
-fn of_anomalies(run: &RunRecord, detail: &RunDetail) -> Option<Symptom> {
+fn of_anomalies(run: &RunRecord, detail: &RunDetail, example: Example) -> Option<Symptom> {
     let main = main_anomaly(&run.judgements, run.main_kind())?;
     let is_known = run.expectation.allows(&splitbrain_record::Symptom::Anomaly(main.anomaly.kind));
     if is_known {
@@ -129,24 +135,11 @@ fn of_anomalies(run: &RunRecord, detail: &RunDetail) -> Option<Symptom> {
     }
 
     let Violation { summary, notes, .. } = Violation::of(run, &detail.history, &detail.events)?;
-    Some(
-        [vec![summary, format!("Example: {}", example(main.anomaly, &detail.history))], notes]
-            .concat(),
-    )
-}
-
-fn example(anomaly: &Anomaly, history: &History) -> String {
-    let Some(Resurrection { value, delete, read }) = Resurrection::behind(anomaly, history) else {
-        return anomaly.explanation.join(" ");
-    };
-
-    format!(
-        "{} was deleted at {}, but its old value came back: {} returned {value} at {}.",
-        delete.op.key(),
-        units::moment(delete.invoked.at),
-        words::nodes(read.node.as_slice()),
-        units::moment(read.invoked.at),
-    )
+    let mut lines = symptom(&[vec![summary], notes].concat());
+    if example == Example::Shown {
+        lines.extend(example::lines(main.anomaly, &detail.history));
+    }
+    Some(lines)
 }
 
 fn of_gates(run: &RunRecord) -> Vec<Symptom> {
@@ -157,10 +150,8 @@ fn of_gates(run: &RunRecord) -> Vec<Symptom> {
         let is_told = name.is_user_defined()
             || (has_anomaly && *name == CheckName::Gate(Metric::Convergence));
         if name.is_gate() && !is_told {
-            symptoms.push(vec![
-                format!("gate {name}: {}", outcome.text()),
-                format!("Required: {rule}."),
-            ]);
+            let headline = format!("gate {name}: {}", outcome.text());
+            symptoms.push(symptom(&[headline, format!("Required: {rule}.")]));
         }
     }
     symptoms

@@ -19,17 +19,19 @@ pub(super) fn blank(
 ) -> Vec<String> {
     let mut cells = with_header(header, rows);
     let lines = layout(&cells, right);
-    let width = width(&lines);
-    if width <= page::width() {
+    let full_width = width(&lines);
+    if full_width <= page::width() {
         return lines;
     }
 
     let widest = cells.iter().map(|row| row[shrink].chars().count()).max().unwrap_or(0);
-    let room = widest.saturating_sub(width - page::width()).max(8);
+    let room = widest.saturating_sub(full_width - page::width()).max(8);
     for row in &mut cells {
         row[shrink] = shortened(&row[shrink], room);
     }
-    layout(&cells, right)
+
+    let lines = layout(&cells, right);
+    if width(&lines) > page::width() { stacked("", header, rows) } else { lines }
 }
 
 /// Like [`blank`], but never truncates a cell.
@@ -66,14 +68,36 @@ fn longest<'a>(texts: impl Iterator<Item = &'a str>) -> usize {
 
 /// Lays out a table whose long cells are wrapped within their columns.
 pub(super) fn folded(header: &[&str], rows: &[Vec<String>]) -> Vec<String> {
+    folded_within("", header, rows)
+}
+
+/// Like [`folded`], with `indent` before each line.
+pub(super) fn folded_within(indent: &str, header: &[&str], rows: &[Vec<String>]) -> Vec<String> {
+    let room = page::width().saturating_sub(indent.len());
     let cells = with_header(header, rows);
-    let widths = column_widths(header, &cells);
-    let lines: Vec<Vec<String>> = cells.iter().flat_map(|row| fold_row(row, &widths)).collect();
-    layout(&lines, &[])
+    let widths = column_widths(header, &cells, room);
+    let folded_rows = Vec::from_iter(cells.iter().flat_map(|row| fold_row(row, &widths)));
+
+    let lines = layout(&folded_rows, &[]);
+    if width(&lines) > room {
+        return stacked(indent, header, rows);
+    }
+    lines.iter().map(|line| format!("{indent}{line}")).collect()
+}
+
+/// Writes each row as a paragraph of labeled values. We use this if even the narrowest table is wider than the
+/// terminal, which would wrap the rows into each other.
+fn stacked(indent: &str, header: &[&str], rows: &[Vec<String>]) -> Vec<String> {
+    let paragraph = |row: &Vec<String>| {
+        let cells = header.iter().zip(row).filter(|(_, cell)| !cell.is_empty());
+        let values = Vec::from_iter(cells.map(|(label, cell)| format!("{label}: {cell}")));
+        wrapped(&format!("{indent}  - "), &values.join("; "))
+    };
+    rows.iter().flat_map(paragraph).collect()
 }
 
 /// Chooses the widths of the columns, by narrowing the widest one until the table fits the page.
-fn column_widths(header: &[&str], cells: &[Vec<String>]) -> Vec<usize> {
+fn column_widths(header: &[&str], cells: &[Vec<String>], room: usize) -> Vec<usize> {
     let mut widths = Vec::new();
     let mut min_widths = Vec::new();
     for (index, name) in header.iter().enumerate() {
@@ -83,7 +107,7 @@ fn column_widths(header: &[&str], cells: &[Vec<String>]) -> Vec<usize> {
         min_widths.push(longest(column().flat_map(str::split_whitespace).chain([*name])));
     }
 
-    while widths.iter().map(|width| width + GAP).sum::<usize>() > page::width() {
+    while widths.iter().map(|width| width + GAP).sum::<usize>() > room {
         let can_shrink = (0..header.len()).filter(|index| widths[*index] > min_widths[*index]);
         let Some(widest) = can_shrink.max_by_key(|index| widths[*index]) else { break };
         widths[widest] -= 1;

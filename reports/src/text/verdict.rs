@@ -5,8 +5,8 @@ use splitbrain_record::{Purpose, RunResult, SuiteRecord, page, units};
 
 use super::{table, words};
 
-/// Renders an empty line and the verdict for an exit code. A `reason` that does not fit goes above the verdict,
-/// so that the last line always starts with its word.
+/// Renders an empty line and the verdict for an exit code. The last line always has the verdict and the start of
+/// the `reason`. If the reason does not fit there, we print all of it above.
 pub(super) fn lines(code: u8, reason: &str) -> Vec<String> {
     const RESULTS: [RunResult; 5] = [
         RunResult::Pass,
@@ -22,7 +22,11 @@ pub(super) fn lines(code: u8, reason: &str) -> Vec<String> {
     if line.chars().count() <= page::width() && !line.contains('\n') {
         return vec![String::new(), line];
     }
-    [table::paragraph("", reason), vec![format!("{word}  exit code {code}")]].concat()
+
+    let mut lines = vec![String::new()];
+    lines.extend(reason.lines().flat_map(|line| table::wrapped("", line)));
+    lines.push(table::shortened(line.lines().next().unwrap_or(word), page::width()));
+    lines
 }
 
 /// Renders a suite's verdict: `FAIL  1 of 6 tests failed in 41.2 s (seed 0x43d0c3ac)`.

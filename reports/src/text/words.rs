@@ -279,7 +279,7 @@ pub(super) fn operations(run: &RunRecord) -> u64 {
     operations.chain(run.commands.iter().map(|command| command.executions)).sum()
 }
 
-/// The operations of a run that succeeded, without the final reads. Only these test a promise.
+/// The operations of a run that succeeded, without the final reads. Only these test a guarantee.
 pub(super) fn successes(run: &RunRecord) -> u64 {
     let operations = run.operations.iter().map(|kind| kind.ok);
     operations.chain(run.commands.iter().map(|command| command.ok)).sum()

@@ -37,7 +37,7 @@ can: [delete]
 refuses:
   wipe: a node that has lost its data has a new ID, and must be added to the layout
 explore:
-  promises:
+  guarantees:
     - nodes: [3, 5]
       consistency: regular
       except: { disk-flip: the metadata has no checksums }

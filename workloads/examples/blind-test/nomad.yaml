@@ -50,7 +50,7 @@ http:
 refuses:
   wipe: a server that has lost its data must first be removed from the cluster
 explore:
-  promises:
+  guarantees:
     # A deposed leader may answer reads for a short time.
     - consistency: serializable
       except: { disk-flip: the log has no checksums }

@@ -37,5 +37,5 @@ tasks:
 refuses:
   wipe: a server that has lost its data must first be removed from the cluster
 explore:
-  promises:
+  guarantees:
     - except: { disk-flip: an operator has to replace a server with a damaged file }

@@ -49,4 +49,4 @@ fails:
 
 explore:
   # A single node never elects itself.
-  promises: [{ nodes: [3, 5] }]
+  guarantees: [{ nodes: [3, 5] }]

@@ -301,6 +301,6 @@ when:
 explore:
   # The default margin of a lease covers one clock that is one and a half times as fast as another.
   max-drift: 30%
-  promises:
+  guarantees:
     # All workloads but `log`, whose messages expire with each snapshot.
     - workloads: [register, set, append, counter, bank, queue, lock, sessions, deletes, idempotent-retry, siblings, watch, jobs, unique-ids]

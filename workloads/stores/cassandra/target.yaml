@@ -71,4 +71,4 @@ when:
 
 explore:
   set: { reads: quorum, writes: quorum, timestamps: client, sync: batch, converges: "false" }
-  promises: [{ nodes: [3], consistency: regular }]
+  guarantees: [{ nodes: [3], consistency: regular }]

@@ -52,7 +52,7 @@ tasks:
     observe: { GET: /v1/agent/self, value: /Stats/raft/last_snapshot_index }
 explore:
   set: { reads: consistent }
-  promises:
+  guarantees:
     # A session lasts at least 10 s, which is longer than most plans.
     - workloads: [register, set, deletes]
       except:

@@ -32,4 +32,4 @@ vars: { DIR: "{folder}", NODE: "{node}" }
 
 explore:
   set: { accepted: unknown }
-  promises: [{ nodes: [3], consistency: eventual=siblings, workloads: [siblings, set] }]
+  guarantees: [{ nodes: [3], consistency: eventual=siblings, workloads: [siblings, set] }]

@@ -51,7 +51,7 @@ vars:
 
 explore:
   set: { conflicts: resolve }
-  promises:
+  guarantees:
     - nodes: [3]
       consistency: eventual=siblings
       workloads: [siblings, set]

@@ -134,5 +134,5 @@ tasks:
     observe: stat -c "%i %w" {data}/member/snap/db
 explore:
   set: { election-timeout: 300 }
-  promises:
+  guarantees:
     - except: { disk-flip: the database file has no checksums }

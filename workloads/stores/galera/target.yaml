@@ -47,7 +47,7 @@ vars: { DIR: "{folder}", NODE: "{node}", MEMBERS: "{all.peer}" }
 
 explore:
   set: { sync-wait: 1, transaction-reads: for-update }
-  promises:
+  guarantees:
     # Locks are local to a node, so transactions at different nodes are not serializable.
     - nodes: [3]
       workloads: [register, set, deletes, counter, unique-ids]

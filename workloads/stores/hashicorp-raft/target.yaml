@@ -45,5 +45,5 @@ fails:
 redirect: /leader
 
 explore:
-  promises:
+  guarantees:
     - except: { disk-flip: the log has no checksums }

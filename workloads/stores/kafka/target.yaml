@@ -62,9 +62,9 @@ conformance:
 
 explore:
   set: { min-in-sync: 2, flush-messages: 1 }
-  promises:
+  guarantees:
     - nodes: [4]
       workloads: [log]
-      except-parts:
+      skip:
         all-restart-one-late: no broker is only a follower
         victim-leads: a broker that has restarted is not in sync, and cannot lead (see the suite kafka-in-sync)

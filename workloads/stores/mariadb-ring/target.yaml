@@ -60,4 +60,4 @@ explore:
     # With several writers, the servers diverge by design.
     writers: n1
     options: --sync-binlog=1 --sync-master-info=1 --sync-relay-log=1 --sync-relay-log-info=1
-  promises: [{ nodes: [3] }]
+  guarantees: [{ nodes: [3] }]

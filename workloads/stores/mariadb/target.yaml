@@ -69,7 +69,7 @@ explore:
     transaction-reads: for-update
     # Otherwise a power cut makes a replica forget its primary. MySQL ignores those that it does not know.
     options: --loose-sync-master-info=1 --loose-sync-relay-log=1 --loose-sync-relay-log-info=1
-  promises:
+  guarantees:
     - name: semi-synchronous
       nodes: [3]
       set: { semi-sync: 1, semi-sync-timeout: 3600000 }

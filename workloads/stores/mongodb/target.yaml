@@ -81,6 +81,6 @@ when:
 
 explore:
   set: { write-concern: majority, journal: true, read-concern: linearizable, election-timeout: 2000 }
-  promises:
+  guarantees:
     - { name: documents, nodes: [3, 1], workloads: [register, deletes, counter, unique-ids] }
     - { name: snapshot-isolation, nodes: [3, 1], consistency: snapshot-isolation, workloads: [append] }

@@ -48,7 +48,7 @@ timeouts: { settle: 60s, stop: 60s }
 
 explore:
   set: { consistency-level: BEFORE }
-  promises:
+  guarantees:
     - nodes: [3]
       except:
         "* of majority": an operator has to restart a group that has lost its majority

@@ -37,7 +37,7 @@ conformance:
 explore:
   set: { reads: leader }
   # A deposed leader still answers reads, so they can be stale.
-  promises:
+  guarantees:
     - name: periodic-sync
       nodes: [3]
       consistency: serializable

@@ -24,10 +24,10 @@ package: object-store
 include: [node.py]
 
 explore:
-  promises:
+  guarantees:
     - except: { "disk-*": &stateless the nodes have no files, power-failure: *stateless, wipe: *stateless }
-      except-parts:
+      skip:
         crash-point: *stateless
         io-error: *stateless
-        partial-cut: &alone the nodes do not talk to each other
-        one-way-cut: *alone
+        partial-partition: &alone the nodes do not talk to each other
+        one-way-partition: *alone

@@ -39,7 +39,7 @@ conformance:
 
 explore:
   set: { syncdata: accesslog, sessionlog: 10000, checkpoint: 1 }
-  promises:
+  guarantees:
     # Concurrent changes of one entry can diverge even without a fault (README.md).
     - consistency: eventual=last-writer-wins
       workloads: [set]

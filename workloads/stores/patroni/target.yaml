@@ -79,7 +79,7 @@ vars:
 
 explore:
   set: { synchronous-mode: true, synchronous-mode-strict: true }
-  promises:
+  guarantees:
     # A deposed primary still answers reads, and transactions run at read committed.
     - nodes: [3]
       consistency: read-committed
@@ -87,5 +87,5 @@ explore:
       except:
         disk-flip: an operator has to copy a damaged standby again
         promote: only the synchronous standby can take over in a switchover
-      except-parts:
+      skip:
         io-error: the agent starts PostgreSQL, and the calls of sidecars are not intercepted

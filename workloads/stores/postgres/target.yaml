@@ -94,7 +94,7 @@ tasks:
   vacuum-full: { steps: ["sh {folder}/operator.sh vacuum"], observe: "sh {folder}/operator.sh files" }
 explore:
   set: { synchronous: "ANY 1 (n1, n2, n3)", isolation: serializable, options: -c deadlock_timeout=20ms }
-  promises:
+  guarantees:
     - name: serializable
       nodes: [3]
       except: &repair

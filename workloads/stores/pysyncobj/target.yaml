@@ -35,7 +35,7 @@ http:
 consistency: { linearizable: false, local: true }
 
 explore:
-  promises:
+  guarantees:
     # Our server needs at least one peer.
     - nodes: [3, 5]
       except: { "disk-*": &storage the journal is a mapped file without syncs or checksums, power-failure: *storage }

@@ -46,4 +46,4 @@ files: { plugins: "[]." }
 vars: { DIR: "{folder}", COOKIE: "{cluster.password}" }
 
 explore:
-  promises: [{ nodes: [3], workloads: [set] }]
+  guarantees: [{ nodes: [3], workloads: [set] }]

@@ -66,7 +66,7 @@ conformance:
 
 explore:
   set: { appendonly: "yes", sync: always }
-  promises:
+  guarantees:
     - except:
         "[!t]* of leader": any failover can lose writes, also with WAIT
         disk-torn: &torn a damaged log needs redis-check-aof

@@ -70,7 +70,7 @@ tasks:
     observe: sh -c "stat -c %y {data}/dump.rdb || echo none"
 explore:
   set: { appendonly: "yes", sync: always }
-  promises:
+  guarantees:
     - name: alone
       nodes: [1]
       except:

@@ -39,5 +39,5 @@ fails: [{ /error: not the leader }]
 redirect: /leader
 
 explore:
-  promises:
+  guarantees:
     - except: { "disk-*": &storage it is an example of the protocol and has no careful storage, power-failure: *storage }

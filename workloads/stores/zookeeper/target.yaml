@@ -42,6 +42,6 @@ conformance:
 
 explore:
   set: { reads: sync }
-  promises:
+  guarantees:
     # `sync` is no quorum operation, so a deposed leader can still answer with old data ("ZooKeeper Internals").
     - consistency: serializable

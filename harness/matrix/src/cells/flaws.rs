@@ -47,7 +47,7 @@ pub fn workloads() -> Vec<(&'static str, WorkloadSpec)> {
     defaults.into_iter().filter(|(name, _)| *name != "commands").chain(forms).map(parse).collect()
 }
 
-/// Returns the promise of a model; `None` for the strongest level.
+/// Returns the guarantee of a model; `None` for the strongest level.
 pub fn level(model: Model) -> Option<Level> {
     let name = match model {
         Model::SingleLeader | Model::Sharded => return None,
@@ -59,7 +59,7 @@ pub fn level(model: Model) -> Option<Level> {
 
 /// Returns the workload, adapted to a replication model of the test store and to a flaw, a bug planted in
 /// that store. The error says why this cell of the matrix is excluded: the model cannot run the workload,
-/// or the flaw breaks no promise that is tested.
+/// or the flaw breaks no guarantee that is tested.
 pub fn applicable(
     workload: &WorkloadSpec,
     model: Model,
@@ -88,7 +88,7 @@ pub fn applicable(
     if !workload.needs().iter().all(|need| capabilities.contains(need)) {
         return Err("the test store lacks an operation of the workload in this model");
     }
-    // A model without a `level` promises the strongest one.
+    // A model without a `level` guarantees the strongest one.
     if level(model).is_some_and(|level| !workload.supports(level)) {
         return Err("the workload is not defined for the model's level of consistency");
     }
@@ -101,7 +101,7 @@ pub fn applicable(
     }
 }
 
-/// Returns why a flaw breaks no promise of a model, if that is so.
+/// Returns why a flaw breaks no guarantee of a model, if that is so.
 fn harmless_in(model: Model, flaw: Flaw) -> Option<Exclusion> {
     match (model, flaw) {
         (Model::MultiLeader | Model::Leaderless, Flaw::SplitBrain) => {
@@ -112,9 +112,9 @@ fn harmless_in(model: Model, flaw: Flaw) -> Option<Exclusion> {
     }
 }
 
-const STALE_IS_ALLOWED: Exclusion = "the promise allows stale reads";
+const STALE_IS_ALLOWED: Exclusion = "the guarantee allows stale reads";
 
-/// Returns why a flaw, a bug planted in the test store, breaks no promise that a workload tests; `None` if
+/// Returns why a flaw, a bug planted in the test store, breaks no guarantee that a workload tests; `None` if
 /// the workload must find it.
 ///
 /// Four flaws can be harmless. After a restart, a node executes each write again (`AppliesTwice`), refuses

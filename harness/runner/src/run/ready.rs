@@ -35,7 +35,16 @@ pub(super) async fn await_ready(workload: &Workload<'_>) -> anyhow::Result<()> {
 
 /// Returns the error for a cluster that did not become ready within `bound`.
 async fn explain_not_ready(target: &Target, cluster: &Cluster, bound: Duration) -> anyhow::Error {
+    let topology = cluster.topology();
     let silent = cluster.status().borrow().silent_nodes();
+
+    // If we misread the status, anything that we could say about leaders would be wrong.
+    if silent.is_empty()
+        && let Some(mistake) = target.diagnose_status(&topology, false, bound).await
+    {
+        return Diagnostic::new(mistake, "correct this key in the target").into();
+    }
+
     let (what, cause) = match silent.first() {
         Some(node) => {
             let names: Vec<String> = silent.iter().map(NodeId::to_string).collect();
@@ -49,7 +58,6 @@ async fn explain_not_ready(target: &Target, cluster: &Cluster, bound: Duration) 
         }
     };
 
-    let topology = cluster.topology();
     let diagnosis = match target.diagnose_status(&topology, true, bound).await {
         Some(diagnosis) => format!("; {diagnosis}"),
         None => String::new(),

@@ -27,7 +27,7 @@ pub fn setup(plan: &PlannedRun, target: &Target, record: TargetRecord) -> RunSet
     record.sidecars.extend(process_names(plan, target));
     RunSetup {
         spares: target.spares(),
-        promises_progress: target.promises_progress(),
+        guarantees_progress: target.guarantees_progress(),
         invariants: target.invariants(),
         ..described_setup(plan, target.description(), record)
     }
@@ -75,7 +75,7 @@ fn described_setup(plan: &PlannedRun, description: &Description, record: TargetR
             .is_some_and(|pods| pods.service.is_some()),
         leaders: description.general.leaders,
         reads_locally: description.capabilities().contains(&Capability::LocalRead),
-        promises_progress: description.admin.progress == Some(true),
+        guarantees_progress: description.admin.progress == Some(true),
         invariants: Vec::new(),
         workload: plan.workload.clone(),
         alongside: plan.alongside.iter().map(subdirectory).collect(),

@@ -242,7 +242,7 @@ pub struct Run {
 }
 
 impl Run {
-    /// Returns the level that the target promises in this run, with its conflict rule.
+    /// Returns the level that the target guarantees in this run, with its conflict rule.
     pub fn level(&self, suite: &Suite) -> Option<Level> {
         let level = self.consistency.or(suite.consistency)?;
 

@@ -99,7 +99,7 @@ pub struct Failure {
     /// The anomalies and broken gates, the most severe first. There is at least one.
     pub symptoms: Vec<Observation>,
     /// The classes of the run's faults.
-    pub harms: BTreeSet<FaultClass>,
+    pub fault_classes: BTreeSet<FaultClass>,
     /// Whether no node answered the final read of some acknowledged write.
     pub is_unreadable: bool,
     /// The log lines that no passing run had until then.

@@ -84,7 +84,7 @@ pub(super) enum Failover {
     Given(Time),
     /// The store has a leader, but no other node took over.
     Missing,
-    /// The store names no leader, has one node, or does not promise to survive a failover.
+    /// The store names no leader, has one node, or does not guarantee to survive a failover.
     NotMeasurable,
 }
 

@@ -1,14 +1,14 @@
 //! The parts from which plans are composed, as `parts.yaml` and `shapes.yaml` define them.
 
 use std::collections::BTreeMap;
-use std::fmt;
 use std::path::Path;
 
 use schemars::JsonSchema;
-use serde::{Deserialize, Serialize};
+use serde::Deserialize;
 use serde_json::Value as Json;
 use splitbrain_config::usage::usage;
 use splitbrain_record::Diagnostic;
+pub(super) use splitbrain_record::Dimension;
 
 use super::template::{Choices, literal};
 use crate::search::subject::Subject;
@@ -22,36 +22,7 @@ pub const CRASH_POINT: &str = "crash-point";
 
 /// The labels of the fault that brings a plan's state about, and of its harm.
 pub(super) const CAUSE: &str = "cause";
-pub(super) const HARM: &str = "harm";
-
-/// An independent choice of a plan. Choices are made in this order.
-#[derive(
-    Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, JsonSchema,
-)]
-#[serde(rename_all = "kebab-case")]
-pub(super) enum Dimension {
-    #[default]
-    Shape,
-    State,
-    Harm,
-    Victim,
-    Aftermath,
-    Promise,
-    Load,
-    Size,
-}
-
-impl Dimension {
-    /// The dimensions that every shape draws. They come last.
-    pub(super) const OF_EVERY_PLAN: [Dimension; 3] =
-        [Dimension::Promise, Dimension::Load, Dimension::Size];
-}
-
-impl fmt::Display for Dimension {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        self.serialize(f)
-    }
-}
+pub(super) const MAIN_FAULT: &str = "fault";
 
 /// A property of the store without which a part makes no sense.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize, JsonSchema)]
@@ -98,7 +69,7 @@ pub(super) struct Part {
     only: BTreeMap<Dimension, Vec<String>>,
     /// Whether it is a guarantee, or a size that a guarantee names.
     #[serde(skip)]
-    pub is_promised: bool,
+    pub is_guaranteed: bool,
     pub needs: Vec<Need>,
     pub reaches: Option<Goal>,
     /// For a shape: the dimensions that it draws, besides the guarantee, the load and the size.
@@ -123,7 +94,7 @@ impl Part {
 
     /// Returns the other dimensions of a plan with this shape.
     pub(super) fn dimensions(&self) -> impl Iterator<Item = Dimension> {
-        self.parts.iter().copied().chain(Dimension::OF_EVERY_PLAN)
+        self.parts.iter().copied().chain(Dimension::IN_EVERY_PLAN)
     }
 
     pub(super) fn combines_with(&self, other: &Part) -> bool {
@@ -164,7 +135,7 @@ pub(super) struct Catalog {
 impl Catalog {
     /// Returns the parts from which `explore` composes plans, such as a kind of harm or a workload. Reads
     /// the built-in ones, and those of the user's `file`, which replace any of the same name. Then adapts
-    /// them to the store, and adds a part for each of its promises and cluster sizes.
+    /// them to the store, and adds a part for each of its guarantees and cluster sizes.
     pub(super) fn load(subject: &Subject, file: Option<&Path>) -> anyhow::Result<Catalog> {
         let mut catalog = Catalog::default();
         catalog.read("parts.yaml", include_str!("parts.yaml"))?;
@@ -182,7 +153,7 @@ impl Catalog {
 
         catalog.check_excepted_parts(subject)?;
 
-        catalog.add_promises(subject)?;
+        catalog.add_guarantees(subject)?;
         catalog.add_sizes(subject);
         catalog.parts.sort_by_key(|part| part.dimension);
         Ok(catalog)
@@ -212,12 +183,11 @@ impl Catalog {
     }
 
     fn check_excepted_parts(&self, subject: &Subject) -> anyhow::Result<()> {
-        let mut names =
-            subject.variants.iter().flat_map(|variant| variant.promise.except_parts.keys());
+        let mut names = subject.variants.iter().flat_map(|variant| variant.guarantee.skip.keys());
         let Some(unknown) = names.find(|name| self.find(name).is_none()) else { return Ok(()) };
 
         Err(usage(Diagnostic::new(
-            format!("`except-parts` in the target: expected a shape or a part, got `{unknown}`"),
+            format!("`skip` in the target: expected a shape or a part, got `{unknown}`"),
             "docs/reference/search.md lists them",
         )))
     }
@@ -226,7 +196,7 @@ impl Catalog {
     fn use_own_load(&mut self, subject: &Subject) -> anyhow::Result<()> {
         let base = &subject.variants[0].base;
         let mut own = Part::with_value(
-            Dimension::Load,
+            Dimension::Workload,
             base.workload.name().into(),
             "workload",
             literal(serde_json::to_value(&base.workload)?),
@@ -234,16 +204,16 @@ impl Catalog {
         own.choose
             .insert("alongside".to_string(), vec![literal(serde_json::to_value(&base.alongside)?)]);
 
-        self.parts.retain(|part| part.dimension != Dimension::Load);
+        self.parts.retain(|part| part.dimension != Dimension::Workload);
         for part in &mut self.parts {
-            part.only.remove(&Dimension::Load);
+            part.only.remove(&Dimension::Workload);
         }
         self.parts.push(own);
         Ok(())
     }
 
-    /// Adds a part for each promise, which combines only with the sizes of that promise.
-    fn add_promises(&mut self, subject: &Subject) -> anyhow::Result<()> {
+    /// Adds a part for each guarantee, which combines only with the sizes of that guarantee.
+    fn add_guarantees(&mut self, subject: &Subject) -> anyhow::Result<()> {
         for (index, variant) in subject.variants.iter().enumerate() {
             let name = &variant.name;
             if self.find(name).is_some() {
@@ -254,14 +224,14 @@ impl Catalog {
             let sizes: Vec<String> = variant.sizes.iter().copied().map(size_name).collect();
             self.parts.push(Part {
                 only: [(Dimension::Size, sizes)].into(),
-                is_promised: true,
-                ..Part::with_value(Dimension::Promise, name.clone(), "promise", index.into())
+                is_guaranteed: true,
+                ..Part::with_value(Dimension::Guarantee, name.clone(), "guarantee", index.into())
             });
         }
         Ok(())
     }
 
-    /// Adds a part for each size of the cluster that some promise has.
+    /// Adds a part for each size of the cluster that some guarantee has.
     fn add_sizes(&mut self, subject: &Subject) {
         let variants = &subject.variants;
         let mut sizes: Vec<u16> =
@@ -271,8 +241,9 @@ impl Catalog {
 
         for &nodes in &sizes {
             let is_usual = variants.iter().any(|variant| variant.sizes[0] == nodes);
-            let is_promised = variants.iter().any(|variant| variant.promise.nodes.contains(&nodes));
-            self.parts.push(Part { is_promised, ..size(nodes, is_usual, &sizes) });
+            let is_guaranteed =
+                variants.iter().any(|variant| variant.guarantee.nodes.contains(&nodes));
+            self.parts.push(Part { is_guaranteed, ..size(nodes, is_usual, &sizes) });
         }
     }
 }

@@ -6,7 +6,7 @@ use splitbrain_record::{Effect, FaultKind, FaultRecord};
 use splitbrain_runner::run::evaluate::read_history;
 
 use super::calibration::Cause;
-use super::catalog::{CAUSE, Goal, HARM, Part};
+use super::catalog::{CAUSE, Goal, MAIN_FAULT, Part};
 use super::space::Space;
 use crate::search::campaign::FinishedRun;
 
@@ -28,7 +28,7 @@ pub(super) fn assess(run: &mut FinishedRun, space: &Space) {
 
     // A bug can end a run before its state is visible, so then it is enough that its harm began.
     let missed = if run.trial.shows_bug() {
-        run.fault(HARM).and_then(skip_reason)
+        run.fault(MAIN_FAULT).and_then(skip_reason)
     } else {
         missed_goal(run, &parts, space).or_else(|| missed_failover(run))
     };
@@ -100,7 +100,7 @@ fn missed_failover(run: &FinishedRun) -> Option<String> {
 
 /// Describes the first fault that did not begin, or a harm that had no effect.
 fn missed_fault(run: &FinishedRun) -> Option<String> {
-    if let Some(FaultRecord { id, kind, effect: Effect::None(why), .. }) = run.fault(HARM) {
+    if let Some(FaultRecord { id, kind, effect: Effect::None(why), .. }) = run.fault(MAIN_FAULT) {
         return Some(format!("fault {} ({kind}) had no effect: {why}", id.0));
     }
     run.record.faults.iter().find_map(skip_reason)

@@ -119,7 +119,7 @@ impl Coverage {
         let usage = self.usage(&part.name);
         let novelty = 1.0 - f64::from(usage.familiar) / f64::from(usage.finished + 1);
         let speed = match (part.dimension, usage.mean_audit(), self.all.mean_audit()) {
-            (Dimension::Load, Some(own), Some(usual)) => {
+            (Dimension::Workload, Some(own), Some(usual)) => {
                 let plan = self.all.mean_seconds().max(usual);
                 plan / (plan - usual + own)
             }
@@ -200,7 +200,7 @@ fn most_futile(all: impl Iterator<Item = Tries>) -> u32 {
 
 /// Returns the shape of a plan, and its state if it has one.
 fn schedule(parts: &[String]) -> &[String] {
-    let own = parts.len().saturating_sub(Dimension::OF_EVERY_PLAN.len());
+    let own = parts.len().saturating_sub(Dimension::IN_EVERY_PLAN.len());
     &parts[..own.min(2)]
 }
 

@@ -39,10 +39,10 @@ pub(super) fn plan(log: &Log) -> SuitePlan {
     any_test.why_untested.get_or_insert_with(|| why_nothing_was_tested(log));
     plan.add_goal(any_test);
 
-    for promise in offer.parts.iter().filter(|part| is_in(part, Dimension::Promise)) {
-        if !matches!(promise.obstacle, Some(Obstacle::Machine(_))) {
-            let name = describe(promise);
-            let why = format!("{name} was not tested; `--shape NAME` selects guarantees");
+    for guarantee in offer.parts.iter().filter(|part| part.dimension == Dimension::Guarantee) {
+        if !matches!(guarantee.obstacle, Some(Obstacle::Machine(_))) {
+            let name = describe(guarantee);
+            let why = format!("{name} was not tested; `--focus NAME` selects guarantees");
             if plan.goals.iter().all(|goal| goal.name != name) {
                 plan.add_goal(Goal { name, runs: Vec::new(), why_untested: Some(why) });
             }
@@ -102,7 +102,10 @@ fn begun_by(trial: &Trial, offer: &Offer) -> Vec<String> {
     for part in
         offer.parts.iter().filter(|part| trial.has_part(&part.name) && part.obstacle.is_none())
     {
-        if part.is_promised || is_in(part, Dimension::Harm) || is_in(part, Dimension::Load) {
+        if part.is_guaranteed
+            || part.dimension == Dimension::Fault
+            || part.dimension == Dimension::Workload
+        {
             goals.push(describe(part));
         }
     }
@@ -110,21 +113,17 @@ fn begun_by(trial: &Trial, offer: &Offer) -> Vec<String> {
 }
 
 fn describe(part: &OfferedPart) -> String {
-    let noun = match part {
-        _ if is_in(part, Dimension::Harm) => "fault",
-        _ if is_in(part, Dimension::Load) => "workload",
-        _ if is_in(part, Dimension::Size) => "cluster size",
+    let noun = match part.dimension {
+        Dimension::Fault => "fault",
+        Dimension::Workload => "workload",
+        Dimension::Size => "cluster size",
         _ => "guarantee",
     };
     format!("the {noun} `{}`", part.name)
 }
 
-fn is_in(part: &OfferedPart, dimension: Dimension) -> bool {
-    part.dimension == dimension.to_string()
-}
-
 fn has_only_shape(offer: &Offer, name: &str) -> bool {
-    offer.parts.iter().all(|part| !is_in(part, Dimension::Shape) || part.name == name)
+    offer.parts.iter().all(|part| part.dimension != Dimension::Shape || part.name == name)
 }
 
 /// A plan that prepares others is not a test. One without faults is a test only if no other shape is selected.
@@ -152,7 +151,7 @@ pub(super) fn offer_with_observed_obstacles(log: &Log) -> Offer {
     let mut offer = log.header.offer.clone();
     let mut plans: Vec<&Trial> = log.plans().collect();
 
-    // Sizes and promises come last, and explain the errors of the parts that were combined with them.
+    // Sizes and guarantees come last, and explain the errors of the parts that were combined with them.
     for part in offer.parts.iter_mut().rev() {
         let own: Vec<&Trial> =
             plans.iter().copied().filter(|trial| trial.has_part(&part.name)).collect();
@@ -161,7 +160,7 @@ pub(super) fn offer_with_observed_obstacles(log: &Log) -> Offer {
         }
 
         let why = format!("no such run started: {}", own[0].why.lines().next().unwrap_or_default());
-        let is_optional = part.dimension == Dimension::Size.to_string() && !part.is_promised;
+        let is_optional = part.dimension == Dimension::Size && !part.is_guaranteed;
         part.obstacle =
             Some(if is_optional { Obstacle::Target(why) } else { Obstacle::Machine(why) });
         plans.retain(|trial| !trial.has_part(&part.name));

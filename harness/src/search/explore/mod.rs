@@ -1,4 +1,4 @@
-//! Searches for plans under which a store breaks a promise. Nothing here knows a particular store.
+//! Searches for plans under which a store breaks a guarantee. Nothing here knows a particular store.
 //!
 //! ```text
 //! parts.yaml  -> catalog -> composer -> space -> campaign -> log -> findings, coverage
@@ -399,7 +399,7 @@ fn is_life(trial: &Trial) -> bool {
     trial.has_part(CRASH_POINT)
 }
 
-/// Checks that the settings of each promise give a valid plan.
+/// Checks that the settings of each guarantee give a valid plan.
 fn check_variants(space: &Space) -> anyhow::Result<()> {
     for variant in &space.subject.variants {
         let plan = PlannedRun { consistency: None, ..variant.base.clone() };

@@ -36,7 +36,7 @@ choose:
   mix: [null]
   alongside: [[]]
   alongside-if-possible: [null]
-  # Whether the victim is put to work after the harm; see steps.rs.
+  # Whether the victim is put to work after the fault; see steps.rs.
   follow-up: [false]
   # Whether the settings of `snapshots` in the description apply.
   snapshots: [true, true, true, false]
@@ -48,14 +48,14 @@ choose:
   at: [200ms]
   ready: [null]
   wait: [3s]
-  start: [{ label: harm, at: $at, trigger: $ready }]
+  start: [{ label: fault, at: $at, trigger: $ready }]
   caused: [{ event: fault-active, label: cause }]
   # Too short for a failover, about as long, and longer.
   length: [100ms..0.6E, 0.8E..1.5E, 2.5E..3.5E]
   # The time before a power cut in which syncs do not return.
   unsynced: [150ms]
-  harmed: [{ event: fault-active, label: harm }]
-  healed: [{ event: fault-healed, label: harm }]
+  injected: [{ event: fault-active, label: fault }]
+  healed: [{ event: fault-healed, label: fault }]
   restart-others: [{ kill: { node: majority, at: $lag + 400ms, for: 50ms } }]
   # A delay of all links that keeps the first messages of a new leader in flight until a fault that is
   # triggered by its election is active.
@@ -74,19 +74,19 @@ parts:
       is: [healthy]
       choose: { at: [$lag + 0s..2s], rate: [2R], snapshots: [true] }
 
-    # The client of a write waits until the harm is active.
+    # The client of a write waits until the fault is active.
     - name: just-acknowledged
-      only: { harm: [crash, cut, pause], victim: [source, leader, all-nodes] }
+      only: { fault: [crash, partition, pause], victim: [source, leader, all-nodes] }
       choose: { at: [500ms..2s], ready: [{ event: acknowledged-write }] }
 
-    # A follower is down, and returns when another node has been harmed.
+    # A follower is down, and returns when another node has been injected.
     - name: lagging-follower
       weight: 2
       needs: [known-leader]
       only: { size: [cluster], victim: [leader, follower, source] }
       choose: { at: [1500ms..2s], ready: [null, null, { event: acknowledged-write }] }
       faults:
-        - kill: { node: follower, at: 400ms, until: { trigger: { ...: $harmed, delay: 150ms } } }
+        - kill: { node: follower, at: 400ms, until: { trigger: { ...: $injected, delay: 150ms } } }
 
     # A node has missed so much that it may need a snapshot. Its clients have stayed with it.
     - name: catching-up-after-cut
@@ -121,23 +121,23 @@ parts:
         - partition: { isolate: all, scope: clients, action: reject, until: { trigger: $healed } }
         - kill: { node: leader, label: term, at: 800ms, until: { other-leader: true }, at-most: 6E + 2s }
 
-    # The old leader is cut off with entries of its own, and returns when its successor has been harmed.
+    # The old leader is cut off with entries of its own, and returns when its successor has been injected.
     - name: new-leader
       weight: 2
       needs: [failover-by-cut]
       only: { size: [cluster] }
       choose: { ready: [{ event: became-leader, delay: 0s..0.5E }], wait: [6E + 4s], clients: [30] }
       faults:
-        - partition: { isolate: leader, action: stall, until: { trigger: $harmed }, at-most: $wait }
+        - partition: { isolate: leader, action: stall, until: { trigger: $injected }, at-most: $wait }
 
-    # Each node has taken writes alone. They exchange them just after the harm has begun.
+    # Each node has taken writes alone. They exchange them just after the fault has begun.
     - name: merging
       weight: 5
       needs: [no-single-leader]
       only: { size: [cluster] }
       choose: { at: [2500ms], unsynced: [1s] }
       faults:
-        - partition: { isolate: all, action: stall, until: { trigger: { ...: $harmed, delay: 100ms } } }
+        - partition: { isolate: all, action: stall, until: { trigger: { ...: $injected, delay: 100ms } } }
 
     - name: maintenance
       weight: 4
@@ -150,32 +150,32 @@ parts:
       faults:
         - task: { name: $task, node: random, label: cause, at: 1500ms..2s, for: 6E + 8s }
 
-    # In the next three, the harm comes first, and the state arises while it is active.
+    # In the next three, the fault comes first, and the state arises while it is active.
     - name: task-under-fault
       weight: 4
-      only: { harm: [degrading], victim: [one-node] }
+      only: { fault: [degrading], victim: [one-node] }
       choose: { at: [1s], refuses: [growth] }
-      faults: [{ task: { name: $task, node: source, trigger: $harmed, for: 6E + 8s } }]
+      faults: [{ task: { name: $task, node: source, trigger: $injected, for: 6E + 8s } }]
 
     - name: catch-up-under-fault
       weight: 3
-      only: { harm: [degrading], victim: [leader, source], size: [cluster] }
+      only: { fault: [degrading], victim: [leader, source], size: [cluster] }
       reaches: snapshot-installation
       choose: *catching-up
       faults:
-        - partition: { isolate: $replica, action: reject, label: cause, until: { trigger: $harmed } }
+        - partition: { isolate: $replica, action: reject, label: cause, until: { trigger: $injected } }
         - $drop-old-entries
 
     - name: election-under-fault
       weight: 3
       needs: [failover]
-      only: { harm: [degrading], victim: [follower], size: [cluster] }
+      only: { fault: [degrading], victim: [follower], size: [cluster] }
       choose: { at: [1s] }
-      faults: [{ kill: { node: leader, trigger: $harmed, for: 2E } }]
+      faults: [{ kill: { node: leader, trigger: $injected, for: 2E } }]
 
-  # A `degrading` harm leaves its victim running.
-  harm:
-    - name: restart
+  # A `degrading` fault leaves its victim running.
+  fault:
+    - name: kill
       weight: 4
       is: [crash]
       faults: [{ kill: { node: $victim, ...: $start, for: $length } }]
@@ -185,16 +185,16 @@ parts:
       is: [crash]
       faults: [{ power-failure: { node: $victim, ...: $start, for: $unsynced, down: 50ms } }]
 
-    - name: torn-write
+    - name: disk-torn
       is: [crash]
       faults: [{ disk-torn: { node: $victim, ...: $start, for: $unsynced, down: 50ms } }]
 
     - name: io-error
       weight: 3
       only: { state: [healthy], victim: [source] }
-      faults: [{ syscall: { error: EIO, label: harm, at: $at, trigger: $file-operation, for: 1s } }]
+      faults: [{ syscall: { error: EIO, label: fault, at: $at, trigger: $file-operation, for: 1s } }]
 
-    - name: shutdown
+    - name: stop
       faults: [{ stop: { node: $victim, ...: $start, for: $length } }]
 
     - name: pause
@@ -202,12 +202,12 @@ parts:
       only: { victim: [one-node] }
       faults: [{ pause: { node: $victim, ...: $start, for: $length } }]
 
-    - name: cut
+    - name: partition
       weight: 3
       choose: { action: [drop, reject, stall] }
       faults: [{ partition: { isolate: $victim, scope: $scope, action: $action, ...: $start, for: $length + 0.5E } }]
 
-    - name: one-way-cut
+    - name: one-way-partition
       is: [degrading]
       weight: 2
       only: { victim: [one-node] }
@@ -215,15 +215,15 @@ parts:
       faults: [{ partition: { isolate: $victim, direction: $direction, action: stall, ...: $start, for: 3E } }]
 
     # One end of each connection is closed at once. The other has to wait for its timeouts.
-    - name: cut-noticed-by-one-side
+    - name: half-open
       weight: 2
       only: { victim: [one-node] }
       choose: { side: [source, majority] }
       faults:
         - partition: { isolate: $victim, scope: $scope, ...: $start, for: 3E }
-        - half-open: { node: $side, trigger: $harmed, for: 3E }
+        - half-open: { node: $side, trigger: $injected, for: 3E }
 
-    - name: partial-cut
+    - name: partial-partition
       weight: 2
       only: { victim: [all-nodes] }
       choose:
@@ -233,34 +233,34 @@ parts:
           - { majorities-ring: random, action: stall }
           - { halves: redrawn, action: reject, flap: { cut: 0.5E..1.2E, healed: 0.3E..1E } }
           - { majorities-ring: random, action: reject, flap: { cut: 100ms, healed: 150ms } }
-      faults: [{ partition: { ...: $form, label: harm, at: $at, trigger: $ready, for: 4E } }]
+      faults: [{ partition: { ...: $form, label: fault, at: $at, trigger: $ready, for: 4E } }]
 
     # Bytes are in flight on slow links when their connections break, again and again.
-    - name: broken-connections
+    - name: reset
       is: [degrading]
       weight: 2
       faults:
         - reset: { node: $victim, scope: $widest-scope, again: 0.3E..1E, ...: $start, for: 4E }
-        - delay: { node: all, by: $latency, spread: 20ms, trigger: $harmed, for: 4E }
+        - delay: { node: all, by: $latency, spread: 20ms, trigger: $injected, for: 4E }
 
-    - name: slow-links
+    - name: delay
       is: [degrading]
       faults: [{ delay: { node: $victim, by: 0.15E..1E, ...: $start, for: 4E } }]
 
-    - name: packet-loss
+    - name: packet
       is: [degrading]
       faults: [{ packet: { node: $victim, loss: 20%, duplicate: 20%, ...: $start, for: 3E } }]
 
-    - name: slow-disk
+    - name: disk-slow
       is: [degrading]
       faults: [{ disk-slow: { node: $victim, by: 100ms..500ms, ...: $start, for: 3E } }]
 
-    - name: failed-sync
+    - name: disk-error
       is: [degrading]
       weight: 2
       faults: [{ disk-error: { node: $victim, on: syncs, ...: $start, for: 1E + 500ms } }]
 
-    - name: full-disk
+    - name: disk-full
       is: [degrading]
       weight: 2
       # Many stores preallocate their log, so only a task needs new space in so short a time.
@@ -268,7 +268,7 @@ parts:
       faults: [{ disk-full: { node: $victim, refuses: $refuses, ...: $start, for: 1E + 500ms } }]
 
     # The other nodes must have all that the victim loses, so these two need a healthy cluster.
-    - name: damaged-file
+    - name: disk-flip
       weight: 2
       needs: [known-leader]
       only: &destructive
@@ -278,9 +278,9 @@ parts:
         size: [3-nodes, 5-nodes]
       choose: { of: [digits, digits, any] }
       # A file needs some data before a bit in it can be flipped.
-      faults: [{ disk-flip: { node: $victim, of: $of, label: harm, at: $at, when: { acknowledged: 100 }, for: 500ms } }]
+      faults: [{ disk-flip: { node: $victim, of: $of, label: fault, at: $at, when: { acknowledged: 100 }, for: 500ms } }]
 
-    - name: replaced-disk
+    - name: wipe
       needs: [known-leader]
       only: *destructive
       faults: [{ wipe: { node: $victim, ...: $start, for: 50ms } }]
@@ -297,13 +297,13 @@ parts:
       choose: { by: [0.5E, 3E], period: [1ms, 50ms] }
       faults: [{ clock-strobe: { node: $victim, by: $by, period: $period, ...: $start, for: 3E } }]
 
-    - name: change-of-members
+    - name: membership
       weight: 2
       only: { state: [healthy, new-leader], victim: [one-node], size: [cluster] }
       choose: { spare: [true], change: [replace, remove, abandon] }
       faults: [{ membership: { change: $change, node: $victim, ...: $start, for: 4E + 7s } }]
 
-    - name: promotion
+    - name: promote
       needs: [failover]
       only: { victim: [follower] }
       faults: [{ promote: { node: $victim, ...: $start, for: 2E } }]
@@ -315,7 +315,7 @@ parts:
       only: { state: [healthy], victim: [leader], aftermath: [heal] }
       faults:
         - kill: { node: leader, ...: $start, until: { trigger: { event: fault-healed, label: promotion } } }
-        - promote: { node: follower, label: promotion, trigger: $harmed, for: 2E }
+        - promote: { node: follower, label: promotion, trigger: $injected, for: 2E }
 
     - name: service-outage
       weight: 6
@@ -347,12 +347,12 @@ parts:
     - name: victim-leads
       weight: 16
       needs: [failover]
-      only: { state: [lagging-follower], harm: [crash], size: [3-nodes] }
+      only: { state: [lagging-follower], fault: [crash], size: [3-nodes] }
       choose: { hold: [pause, pause, kill] }
       faults:
         - $hold:
             node: minority
-            trigger: $harmed
+            trigger: $injected
             until: { other-leader: true, acknowledged: 10, trigger: $healed }
             at-most: 6E + 8s
 
@@ -362,11 +362,11 @@ parts:
       only: { victim: [one-node, majority] }
       choose: { follow-up: [true] }
 
-    # Another node crashes during the harm, or while the first victim recovers.
+    # Another node crashes during the fault, or while the first victim recovers.
     - name: second-victim
       weight: 4
       only: { victim: [one-node], size: [cluster] }
-      choose: { crash: [kill, kill, power-failure], second: [leader, other-follower, minority], since: [$harmed, $healed] }
+      choose: { crash: [kill, kill, power-failure], second: [leader, other-follower, minority], since: [$injected, $healed] }
       faults: [{ $crash: { node: $second, trigger: { ...: $since, delay: 0s..1E }, for: 50ms..2E } }]
 
     - name: all-restart
@@ -385,7 +385,7 @@ parts:
 
   # A load is `lasting` if it keeps every write, and `contended` if clients often read what others have just
   # written. Those in which a repeated write shows have the highest weights.
-  load:
+  workload:
     - name: short-transactions
       weight: 4
       is: [lasting, contended, transactions]

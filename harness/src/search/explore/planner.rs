@@ -28,7 +28,7 @@ use crate::search::campaign::log::Log;
 /// The most plans that a kind of fault gets in the opening, if it has no effect.
 const OPENING_TRIES: u32 = 2;
 
-/// The loads that we prefer for a promise's first two lives. Few keys are quick to read after each recovery, and old
+/// The loads that we prefer for a guarantee's first two lives. Few keys are quick to read after each recovery, and old
 /// values and deleted keys make a store compact its files.
 const FIRST_LOADS: [&str; 3] = ["deletes", "registers", "set"];
 
@@ -38,7 +38,7 @@ const THIRD_LOADS: [&str; 3] = ["append", "log", "queue"];
 /// The combinations that are drawn before a shape counts as having no plan.
 const ATTEMPTS: usize = 60;
 
-/// The combinations that are drawn before the search ends for lack of plans. With `--shape`, few may be valid.
+/// The combinations that are drawn before the search ends for lack of plans. With `--focus`, few may be valid.
 const LAST_ATTEMPTS: usize = 2_000;
 
 /// The state of the campaign on which the next plan depends.
@@ -113,8 +113,8 @@ impl Planner {
             never_usable,
         };
 
-        if !planner.usable().any(|part| part.dimension == Dimension::Load) {
-            let help = "check --workload, --consistency and the target's `promises`";
+        if !planner.usable().any(|part| part.dimension == Dimension::Workload) {
+            let help = "check --workload, --consistency and the target's `guarantees`";
             return Err(usage(Diagnostic::new("no workload fits this target", help)));
         }
 
@@ -144,7 +144,7 @@ impl Planner {
         for (dimension, names) in &self.selected {
             wanted.push(format!("the {dimension} {}", Vec::from_iter(names.clone()).join(" or ")));
         }
-        let message = format!("--shape: no plan has {}", wanted.join(" and "));
+        let message = format!("--focus: no plan has {}", wanted.join(" and "));
         let help = "parts of different dimensions must fit into one plan; search them separately";
         Err(usage(Diagnostic::new(message, help)))
     }
@@ -179,13 +179,18 @@ impl Planner {
         Some(self.start(proposal?))
     }
 
-    /// Returns a plan to record for crash images, with the settings of a promise that has had `index` lives. The
+    /// Returns a plan to record for crash images, with the settings of a guarantee that has had `index` lives. The
     /// second has large values. Returns `None` if that is
     /// impossible or not selected.
-    pub(super) fn next_life(&mut self, promise: &str, index: usize, log: &Log) -> Option<Proposal> {
+    pub(super) fn next_life(
+        &mut self,
+        guarantee: &str,
+        index: usize,
+        log: &Log,
+    ) -> Option<Proposal> {
         let mut shape = self.selected_part(CRASH_POINT)?.clone();
         shape.choose.insert("large-values".to_string(), vec![(index == 1).into()]);
-        let promise = self.selected_part(promise)?;
+        let guarantee = self.selected_part(guarantee)?;
 
         let (parts, calibration) = (self.selectable(), Calibration::new(self.failover, log));
         let preferred: &[&str] = match index {
@@ -195,8 +200,8 @@ impl Planner {
         };
         let mut loads = preferred.iter().filter_map(|name| self.selected_part(name));
         let life = loads
-            .find_map(|load| self.compose(&[&shape, promise, load], &parts, calibration))
-            .or_else(|| self.compose(&[&shape, promise], &parts, calibration))?;
+            .find_map(|load| self.compose(&[&shape, guarantee, load], &parts, calibration))
+            .or_else(|| self.compose(&[&shape, guarantee], &parts, calibration))?;
         Some(self.start(life))
     }
 
@@ -242,10 +247,10 @@ impl Planner {
         };
         let shape = self.space.catalog.find(open.iter().find(is_due)?.shape())?;
 
-        // Other promises may need a later version of the store.
-        let mut promises = self.usable().filter(|part| part.dimension == Dimension::Promise);
+        // Other guarantees may need a later version of the store.
+        let mut guarantees = self.usable().filter(|part| part.dimension == Dimension::Guarantee);
         let others: Vec<&Part> = self.usable().collect();
-        promises.find_map(|promise| self.compose(&[shape, promise], &others, calibration))
+        guarantees.find_map(|guarantee| self.compose(&[shape, guarantee], &others, calibration))
     }
 
     /// Returns a plan that tries a new kind of fault on a healthy cluster, if possible at the leader.
@@ -253,7 +258,7 @@ impl Planner {
         let parts = self.selectable();
         let shape = self.selected_part(SINGLE_FAULT)?;
 
-        let mut harms = self.selected_in(Dimension::Harm);
+        let mut harms = self.selected_in(Dimension::Fault);
         harms.retain(|harm| {
             shape.combines_with(harm)
                 && self.coverage.count(&harm.name, &harm.name) == 0
@@ -402,7 +407,9 @@ impl Planner {
     pub(super) fn offer(&self) -> Offer {
         let variants = self.space.subject.variants.iter();
         Offer {
-            promises: variants.map(|variant| (variant.name.clone(), variant.describe())).collect(),
+            guarantees: variants
+                .map(|variant| (variant.name.clone(), variant.describe()))
+                .collect(),
             failover: self.failover.map(Failover::describe),
             parts: self.offered_parts(),
             waived: Vec::new(),
@@ -419,16 +426,16 @@ impl Planner {
             let is_measurement = Cause::ALL.iter().any(|cause| cause.shape() == part.name);
             let fits = |shape: &Part| {
                 // One load is enough for crash images.
-                (shape.name != CRASH_POINT || part.dimension != Dimension::Load)
+                (shape.name != CRASH_POINT || part.dimension != Dimension::Workload)
                     && shape.combines_with(part)
                     && shape.dimensions().any(|dimension| dimension == part.dimension)
             };
             let is_used = part.dimension == Dimension::Shape || shapes().any(fits);
             if is_used && !is_measurement {
                 offered.push(OfferedPart {
-                    dimension: part.dimension.to_string(),
+                    dimension: part.dimension,
                     name: part.name.clone(),
-                    is_promised: part.is_promised,
+                    is_guaranteed: part.is_guaranteed,
                     obstacle: self.obstacle(part),
                 });
             }
@@ -497,7 +504,7 @@ fn matching_parts<'a>(
 
     let Some(first) = matches.first() else {
         let names: Vec<&str> = parts.iter().map(|part| part.name.as_str()).collect();
-        return Err(usage(format!("--shape: expected one of {}, got `{text}`", names.join(", "))));
+        return Err(usage(format!("--focus: expected one of {}, got `{text}`", names.join(", "))));
     };
     Err(match &never_usable[&first.name] {
         Refusal::Machine(why) => anyhow::anyhow!("this machine cannot run {}: {why}", first.name),

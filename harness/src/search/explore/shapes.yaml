@@ -1,4 +1,4 @@
-# The shapes of plans. parts.yaml explains the notation. A shape draws a promise, a load, a size and its `parts`.
+# The shapes of plans. parts.yaml explains the notation. A shape draws a guarantee, a load, a size and its `parts`.
 #
 # A whole schedule is written out only where the exact order of its faults matters.
 # Those cut links with `stall`, because after other cuts TCP would still be silent when the next step begins.
@@ -11,33 +11,33 @@ parts:
 
     - name: composed
       weight: 45
-      parts: &all [state, harm, victim, aftermath]
+      parts: &all [state, fault, victim, aftermath]
 
-    # A search opens with one of these for each harm. Simple plans find most bugs, so it returns to them.
+    # A search opens with one of these for each fault. Simple plans find most bugs, so it returns to them.
     - name: single-fault
       weight: 50
-      parts: [state, harm, victim]
+      parts: [state, fault, victim]
       only: { state: [fresh], size: [usual-size, 1-node] }
       choose: { clients: [12], rate: [0.6R] }
 
     # The other nodes hide what one node loses, unless that node becomes the leader. This needs a certain state,
-    # harm and aftermath together, which independent choices give too seldom.
+    # fault and aftermath together, which independent choices give too seldom.
     - name: succession
       weight: 14
       parts: *all
-      only: { state: [lagging-follower], harm: [crash], aftermath: [victim-leads] }
+      only: { state: [lagging-follower], fault: [crash], aftermath: [victim-leads] }
 
     # A life that is recorded for crash images. Its faults are a random walk; see steps.rs.
     - name: crash-point
       weight: 0
-      only: { load: [deletes, registers, set, append, log, siblings, queue], size: [usual-size] }
+      only: { workload: [deletes, registers, set, append, log, siblings, queue], size: [usual-size] }
       choose: { clients: [6], rate: [2R], keys: [4], snapshots: [true], timeout: [1s], duration: [4m] }
 
     # Many transactions wait for each other and for the replicas, while the leader's processes overtake each
     # other. That changes the order of steps which usually follow each other within microseconds.
     - name: contention
       weight: 35
-      only: { load: [transactions] }
+      only: { workload: [transactions] }
       choose:
         clients: [32, 60]
         rate: [7R]
@@ -78,7 +78,7 @@ parts:
     # other at once, and hit nodes that are still starting.
     - name: repeated-torn-writes
       weight: 5
-      only: { load: [lasting], size: [usual-size] }
+      only: { workload: [lasting], size: [usual-size] }
       choose:
         clients: [60]
         rate: [2R]
@@ -94,7 +94,7 @@ parts:
     - name: long-cut
       weight: 5
       reaches: stale-window
-      only: { load: [contended], size: [3-nodes] }
+      only: { workload: [contended], size: [3-nodes] }
       choose: { victim: [leader, $replica], clients: [60], rate: [20/E], timeout: [2E + 8s] }
       faults: [{ partition: { isolate: $victim, action: stall, for: 2E + 12s } }]
 
@@ -150,7 +150,7 @@ parts:
     - name: successor-knows-less
       weight: 2
       needs: [failover-by-cut]
-      only: { load: [lasting], size: [3-nodes] }
+      only: { workload: [lasting], size: [3-nodes] }
       choose: { clients: [60], rate: [0.8R], timeout: [2E], duration: [10E + 6s] }
       faults:
         - delay: { node: all, by: 50ms + 0.05E, at: 300ms, until: { trigger: { event: became-leader, delay: 1E } } }
@@ -161,7 +161,7 @@ parts:
     - name: diverged-log
       weight: 3
       needs: [failover-by-cut]
-      only: { load: [long-watch, append, set], size: [3-nodes] }
+      only: { workload: [long-watch, append, set], size: [3-nodes] }
       choose: { clients: [48], timeout: [1E], snapshots: [false], duration: [10E + 8s] }
       faults:
         - delay: { node: source, by: $latency, trigger: { event: fault-active, match: partition }, for: 4E }
@@ -176,7 +176,7 @@ parts:
     - name: forgotten-vote
       weight: 4
       needs: [failover-by-cut]
-      only: { load: [lasting], size: [3-nodes] }
+      only: { workload: [lasting], size: [3-nodes] }
       choose:
         latency: [40ms + 0.05E]
         later: [0.1E..0.3E, 0.3E..0.5E]
@@ -202,7 +202,7 @@ parts:
     - name: forgotten-vote-promoted
       weight: 2
       needs: [failover-by-cut]
-      only: { load: [lasting], size: [3-nodes] }
+      only: { workload: [lasting], size: [3-nodes] }
       choose: { duration: [12E + 10s] }
       faults:
         - &slow-election
@@ -221,7 +221,7 @@ parts:
     - name: figure-8
       weight: 4
       needs: [failover-by-cut]
-      only: { load: [lasting], size: [3-nodes] }
+      only: { workload: [lasting], size: [3-nodes] }
       choose: { clients: [60], rate: [25/E], timeout: [0.7E, 8E], snapshots: [false], second: [0.6E], third: [0.5E + 100ms], duration: [24E + 7s] }
       faults:
         - *slow-election
@@ -243,7 +243,7 @@ parts:
     - name: interrupted-transfer
       weight: 2
       needs: [failover-by-cut]
-      only: { load: [lasting], size: [3-nodes] }
+      only: { workload: [lasting], size: [3-nodes] }
       choose: { timeout: [1E], duration: [6E + 7s] }
       faults:
         - partition: { isolate: follower, action: stall, until: { trigger: { event: fault-active, match: partition, node: leader } } }
@@ -258,7 +258,7 @@ parts:
     - name: slow-first-commit
       weight: 3
       needs: [failover-by-cut]
-      only: { load: [one-register], size: [3-nodes] }
+      only: { workload: [one-register], size: [3-nodes] }
       choose: { clients: [60], timeout: [2.5E], disks: [{ disk-slow: { node: all, by: 0.1E..0.2E, for: 4E } }, null], duration: [14E + 10s] }
       faults:
         - delay: { node: all, by: $latency, at: 300ms, until: { trigger: { event: became-leader, delay: 1E } } }
@@ -273,7 +273,7 @@ parts:
       weight: 3
       reaches: stale-window
       needs: [failover-by-cut]
-      only: { load: [append, compare-and-set], size: [3-nodes] }
+      only: { workload: [append, compare-and-set], size: [3-nodes] }
       choose: { clients: [60], rate: [20/E], timeout: [2.5E], duration: [12E + 14s] }
       faults:
         - delay: { node: leader, direction: inbound, by: 2E + 3s, ramp: 2E + 2s, for: 6E + 7s }
@@ -284,7 +284,7 @@ parts:
     - name: competing-changes
       weight: 3
       needs: [failover-by-cut]
-      only: { load: [lasting], size: [4-nodes] }
+      only: { workload: [lasting], size: [4-nodes] }
       choose: { timeout: [1E], duration: [16E + 12s] }
       faults:
         - delay: { node: all, by: $latency, at: 300ms, until: { trigger: { event: became-leader, delay: 100ms } } }
@@ -297,7 +297,7 @@ parts:
     - name: quick-restarts
       weight: 2
       needs: [failover-by-cut]
-      only: { load: [registers, append], size: [3-nodes] }
+      only: { workload: [registers, append], size: [3-nodes] }
       choose: { clients: [60], rate: [3R], timeout: [3E], duration: [12E + 10s] }
       faults:
         - partition: { isolate: follower, action: stall, at: 400ms, for: 2E + 1s }
@@ -312,7 +312,7 @@ parts:
       weight: 3
       reaches: stale-window
       needs: [failover-by-cut]
-      only: { load: [one-register], size: [3-nodes] }
+      only: { workload: [one-register], size: [3-nodes] }
       choose: { clients: [60], rate: [4R], timeout: [0.4E], duration: [10E + 6s] }
       faults:
         - clock-drift: { node: leader, ...: $slow-clock, at: 400ms, for: 3E + 1s }
@@ -323,7 +323,7 @@ parts:
     - name: replaced-replica
       weight: 4
       needs: [no-single-leader]
-      only: { load: [lasting], size: [3-nodes] }
+      only: { workload: [lasting], size: [3-nodes] }
       choose: { clients: [30], rate: [2R], timeout: [1s], duration: [20s] }
       faults:
         - partition: { isolate: all, scope: clients, at: 1s, until: { trigger: { event: fault-active, match: wipe } } }

@@ -27,7 +27,7 @@ use splitbrain_tracer::Skew;
 use splitbrain_workloads::WorkloadSpec;
 
 use super::calibration::{Calibration, Cause};
-use super::catalog::{CRASH_POINT, Catalog, HARM, Need, Part};
+use super::catalog::{CRASH_POINT, Catalog, MAIN_FAULT, Need, Part};
 use super::random;
 use super::steps::{self, Step};
 use super::template::{Choices, Draw, literal};
@@ -65,7 +65,7 @@ const TIMEOUT_IN_LATENCIES: u64 = 20;
 /// The reason why a choice of parts gives no plan.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Refusal {
-    /// The target lacks something, or does not promise it.
+    /// The target lacks something, or does not guarantee it.
     Unsupported(String),
     /// The target supports the plan, but this machine does not.
     Machine(String),
@@ -155,8 +155,8 @@ impl Space {
         calibration: Calibration,
         rng: &mut Stream,
     ) -> Result<Run, Refusal> {
-        // The parts fix the promise to test and the size of the cluster, so these two are not drawn.
-        let variant_index: usize = constant(parts, "promise")?;
+        // The parts fix the guarantee to test and the size of the cluster, so these two are not drawn.
+        let variant_index: usize = constant(parts, "guarantee")?;
         let variant = &self.subject.variants[variant_index];
         let nodes: u16 = constant(parts, "nodes")?;
         check_parts(parts, variant, calibration)?;
@@ -281,7 +281,7 @@ impl Space {
             .with_settings(target, &[(VALUE_SIZE.to_string(), LARGE_VALUE.to_string())].into())
     }
 
-    /// Returns the workload if the user's selection and the promise allow it.
+    /// Returns the workload if the user's selection and the guarantee allow it.
     fn workload(&self, variant: &Variant, workload: WorkloadSpec) -> Result<WorkloadSpec, String> {
         if !self.workloads.is_empty() && !self.workloads.iter().any(|name| name == workload.name())
         {
@@ -372,7 +372,7 @@ impl<'a> FaultContext<'a> {
             let can_lead = self.nodes == 3
                 && check_need(Need::FailoverByCut, self.variant, calibration).is_ok();
             let pause = "0.5E + 300ms";
-            let start = after_heal(HARM, pause);
+            let start = after_heal(MAIN_FAULT, pause);
             self.add_steps(
                 &mut faults,
                 &steps::follow_up(description, can_lead),
@@ -435,13 +435,13 @@ impl<'a> FaultContext<'a> {
             return Vec::new();
         }
 
-        let is_promised = |crash: &Crash| {
+        let is_guaranteed = |crash: &Crash| {
             let spec: FaultSpec =
                 read(&json!({ crash.fault().name(): { "node": "all" } })).expect("this is a fault");
             self.check_target(&spec).is_ok()
                 && exception::check(&self.variant.exceptions, &[&spec.fault], self.nodes).is_ok()
         };
-        Crash::ALL.into_iter().take_while(is_promised).collect()
+        Crash::ALL.into_iter().take_while(is_guaranteed).collect()
     }
 
     /// Returns how long a fault may wait for its start or its end.
@@ -589,9 +589,9 @@ fn after_heal(label: &str, delay: &str) -> Json {
     json!({ "trigger": { "event": "fault-healed", "label": label, "delay": delay } })
 }
 
-/// Checks that the promise excepts none of the parts, and that the store has what they need.
+/// Checks that the guarantee excepts none of the parts, and that the store has what they need.
 fn check_parts(parts: &[&Part], variant: &Variant, calibration: Calibration) -> Result<(), String> {
-    if let Some(why) = parts.iter().find_map(|part| variant.promise.except_parts.get(&part.name)) {
+    if let Some(why) = parts.iter().find_map(|part| variant.guarantee.skip.get(&part.name)) {
         return Err(why.clone());
     }
     for need in parts.iter().flat_map(|part| &part.needs) {
@@ -724,7 +724,7 @@ fn slow_clocks(description: &Description) -> Vec<Json> {
 /// Returns the only option of a variable that one of the parts defines.
 fn constant<T: DeserializeOwned>(parts: &[&Part], name: &str) -> Result<T, Refusal> {
     let option = parts.iter().rev().find_map(|part| part.choose.get(name)?.first());
-    read(option.expect("every plan has a promise and a size"))
+    read(option.expect("every plan has a guarantee and a size"))
 }
 
 fn value<T: DeserializeOwned>(draw: &mut Draw<'_>, name: &str) -> Result<T, Refusal> {

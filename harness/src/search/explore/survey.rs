@@ -16,13 +16,13 @@ const ATTEMPTS: usize = 40;
 /// The order in which dimensions are examined. Those that a store restricts most come first, so that their
 /// unusable parts do not spoil the attempts for the others.
 const ORDER: [Dimension; 8] = [
-    Dimension::Load,
-    Dimension::Promise,
+    Dimension::Workload,
+    Dimension::Guarantee,
     Dimension::Size,
     Dimension::State,
     Dimension::Victim,
     Dimension::Aftermath,
-    Dimension::Harm,
+    Dimension::Fault,
     Dimension::Shape,
 ];
 
@@ -51,7 +51,8 @@ pub(super) fn try_part(
 ) -> Result<(), Refusal> {
     let mut fixed = vec![part];
     if part.dimension != Dimension::Shape {
-        let shape = first_shape_for(part, usable).ok_or_else(|| "no shape uses it".to_string())?;
+        let shape = first_shape_for(part, usable)
+            .ok_or_else(|| "no plan that is possible here uses it".to_string())?;
         fixed.insert(0, shape);
     }
 
@@ -87,7 +88,9 @@ fn likeliest(counts: BTreeMap<Refusal, usize>) -> Refusal {
         .max_by_key(|(refusal, count)| (matches!(refusal, Refusal::Machine(_)), *count));
     match best {
         Some((refusal, _)) => refusal,
-        None => Refusal::Unsupported("it combines with no possible part".to_string()),
+        None => Refusal::Unsupported(
+            "it needs a fault or a workload that is not possible here".to_string(),
+        ),
     }
 }
 
@@ -97,7 +100,7 @@ fn simplest<'a>(fixed: &[&'a Part], usable: &[&'a Part]) -> Vec<&'a Part> {
     let mut chosen = fixed.to_vec();
     let mut kept = usable.to_vec();
 
-    for dimension in [Dimension::State, Dimension::Harm, Dimension::Aftermath] {
+    for dimension in [Dimension::State, Dimension::Fault, Dimension::Aftermath] {
         let fits = |part: &&&Part| {
             part.dimension == dimension && chosen.iter().all(|other| other.combines_with(part))
         };

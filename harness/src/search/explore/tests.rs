@@ -108,11 +108,11 @@ fn a_search_opens_with_each_kind_of_fault() {
 }
 
 #[test]
-fn a_life_visits_each_kind_of_event_that_its_promise_allows() {
+fn a_life_visits_each_kind_of_event_that_its_guarantee_allows() {
     let life = |kind| {
         let mut search = Search::new(kind, 1, with_election(400));
-        let promise = search.planner.space.subject.variants[0].name.clone();
-        search.planner.next_life(&promise, 1, &search.log).map(|life| to_yaml(&life.plan))
+        let guarantee = search.planner.space.subject.variants[0].name.clone();
+        search.planner.next_life(&guarantee, 1, &search.log).map(|life| to_yaml(&life.plan))
     };
 
     // This machine may be unable to record.
@@ -121,8 +121,9 @@ fn a_life_visits_each_kind_of_event_that_its_promise_allows() {
         assert!(plan.contains(part), "no {part} in {plan}");
     }
 
-    let forgetful =
-        small("survives: kill, explore: { promises: [{ except: { kill of majority: no log } }] }");
+    let forgetful = small(
+        "survives: kill, explore: { guarantees: [{ except: { kill of majority: no log } }] }",
+    );
     assert_eq!(life(forgetful), None);
 }
 
@@ -169,7 +170,7 @@ fn a_slow_election_removes_no_part() {
 fn the_documentation_lists_every_part() {
     let page = include_str!("../../../../docs/reference/search.md");
     let catalog = Catalog::load(&subject(full(), Given::default()), None).unwrap();
-    for part in catalog.parts.iter().filter(|part| part.dimension < catalog::Dimension::Promise) {
+    for part in catalog.parts.iter().filter(|part| part.dimension < catalog::Dimension::Guarantee) {
         assert!(page.contains(&format!("`{}`", part.name)), "{}", part.name);
     }
 }
@@ -269,9 +270,9 @@ fn the_users_workload_is_not_read_as_a_template() {
 }
 
 #[test]
-fn plans_have_the_settings_of_the_promise_and_none_of_its_exceptions() {
+fn plans_have_the_settings_of_the_guarantee_and_none_of_its_exceptions() {
     let kind = small(
-        "explore: { set: { sync: always }, promises: [{ nodes: [5], except: { kill: it forgets } }] }",
+        "explore: { set: { sync: always }, guarantees: [{ nodes: [5], except: { kill: it forgets } }] }",
     );
 
     for Proposal { plan, .. } in Search::new(kind.clone(), 1, with_election(400)).plans(20) {
@@ -290,19 +291,19 @@ fn plans_have_the_settings_of_the_promise_and_none_of_its_exceptions() {
 #[test]
 fn an_excepted_part_is_in_no_plan_and_must_exist() {
     let kind = |part: &str| {
-        small(&format!("explore: {{ promises: [{{ except-parts: {{ {part}: no use }} }}] }}"))
+        small(&format!("explore: {{ guarantees: [{{ skip: {{ {part}: no use }} }}] }}"))
     };
 
-    let plans = Search::new(kind("restart"), 1, with_election(400)).plans(40);
-    assert!(plans.iter().all(|plan| !plan.parts.contains(&"restart".to_string())));
+    let plans = Search::new(kind("pause"), 1, with_election(400)).plans(40);
+    assert!(plans.iter().all(|plan| !plan.parts.contains(&"pause".to_string())));
 
     let misspelled = Catalog::load(&subject(kind("restar"), Given::default()), None);
     assert!(misspelled.is_err_and(|error| error.to_string().contains("got `restar`")));
 }
 
 #[test]
-fn a_search_does_not_pass_with_a_promise_that_it_has_not_tested() {
-    let kind = small("explore: { promises: [{ name: one }, { name: two, workloads: [bank] }] }");
+fn a_search_does_not_pass_with_a_guarantee_that_it_has_not_tested() {
+    let kind = small("explore: { guarantees: [{ name: one }, { name: two, workloads: [bank] }] }");
     let mut search = Search::new(kind, 1, with_election(400));
 
     search.plans(5);
@@ -313,7 +314,8 @@ fn a_search_does_not_pass_with_a_promise_that_it_has_not_tested() {
 #[test]
 fn services_are_harmed_and_cut_off() {
     let kind = small("services: { locks: { run: 'locks {client}' } }");
-    let options = Options { shapes: vec!["*service*".into(), "cut".into()], ..with_election(400) };
+    let options =
+        Options { shapes: vec!["*service*".into(), "partition".into()], ..with_election(400) };
 
     let plans = Search::new(kind, 1, options).plans(20);
 

@@ -41,7 +41,7 @@ pub(in crate::search) fn diagnose(run: &mut FinishedRun, log: &Log, subject: &Su
     lines.truncate(LINES_MAX);
     run.trial.failure = Some(Failure {
         symptoms,
-        harms: run.record.fault_classes.clone(),
+        fault_classes: run.record.fault_classes.clone(),
         // Unanswered final reads count as unreadable data, unless nodes have crashed and no
         // restart has failed: their data may then be fine. On a crash image, a failed start ends the run.
         is_unreadable: run.plan.image().is_none()

@@ -61,8 +61,8 @@ impl<'a> Case<'a> {
     }
 
     /// Returns the names of the harms of its run.
-    pub(super) fn harms(&self) -> Vec<String> {
-        self.failure.harms.iter().map(ToString::to_string).collect()
+    pub(super) fn fault_classes(&self) -> Vec<String> {
+        self.failure.fault_classes.iter().map(ToString::to_string).collect()
     }
 
     /// Returns the kind of crash, if its run has started from a crash image.
@@ -76,7 +76,7 @@ impl<'a> Case<'a> {
             && self.symptoms() == other.symptoms()
             && self.line == other.line
             && self.severity() == other.severity()
-            && self.failure.harms == other.failure.harms
+            && self.failure.fault_classes == other.failure.fault_classes
             && self.crash() == other.crash()
     }
 }
@@ -91,15 +91,15 @@ impl<'a> Group<'a> {
             return first.line == case.line;
         }
 
-        let harms = self.harms();
+        let fault_classes = self.fault_classes();
         are_alike(&first.observation.symptom, &case.observation.symptom)
-            && (harms.is_empty() || !harms.is_disjoint(&case.failure.harms))
+            && (fault_classes.is_empty() || !fault_classes.is_disjoint(&case.failure.fault_classes))
     }
 
     /// Returns the harms that all its runs had.
-    fn harms(&self) -> BTreeSet<FaultClass> {
-        let mut common = self.0[0].failure.harms.clone();
-        common.retain(|harm| self.0.iter().all(|case| case.failure.harms.contains(harm)));
+    fn fault_classes(&self) -> BTreeSet<FaultClass> {
+        let mut common = self.0[0].failure.fault_classes.clone();
+        common.retain(|class| self.0.iter().all(|case| case.failure.fault_classes.contains(class)));
         common
     }
 
@@ -119,7 +119,7 @@ impl<'a> Group<'a> {
 /// Returns the groups of a campaign, the most severe first.
 pub(super) fn from_log(log: &Log) -> Vec<Group<'_>> {
     let mut cases: Vec<Case<'_>> = log.trials.iter().flat_map(Case::all_of).collect();
-    cases.sort_by_key(|case| (case.severity(), case.failure.harms.len(), case.crash()));
+    cases.sort_by_key(|case| (case.severity(), case.failure.fault_classes.len(), case.crash()));
 
     let mut groups: Vec<Group<'_>> = Vec::new();
     for case in cases {

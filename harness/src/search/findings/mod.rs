@@ -149,7 +149,7 @@ fn describe(
         kind: symptoms::name(&observation.symptom).to_string(),
         is_unreadable: shown.is_unreadable(),
         symptoms: shown.symptoms(),
-        harms: shown.harms(),
+        fault_classes: shown.fault_classes(),
         seconds: first_seen,
         plans: group.plans().len(),
         run: trial.name.clone(),
@@ -194,7 +194,7 @@ struct ExampleRank {
     is_live: bool,
     severity: Severity,
     crash: Option<Crash>,
-    harms: usize,
+    fault_classes: usize,
     /// Whether its plan has failed less than twice.
     is_single: bool,
 }
@@ -208,7 +208,7 @@ impl ExampleRank {
             is_live: case.crash().is_none(),
             severity: case.severity(),
             crash: case.crash(),
-            harms: case.failure.harms.len(),
+            fault_classes: case.failure.fault_classes.len(),
             is_single,
         }
     }
@@ -225,7 +225,7 @@ fn other_runs(kept: &[Case<'_>], shown: &Case<'_>) -> Vec<KeptRun> {
         let symptoms = case.symptoms().join(" and ");
         let why = match case.crash() {
             Some(crash) => format!("{symptoms} after a {crash}"),
-            None => text::finding_title(&symptoms, &case.harms()),
+            None => text::finding_title(&symptoms, &case.fault_classes()),
         };
         runs.push(KeptRun { name: case.trial.name.clone(), why });
     }

@@ -21,7 +21,7 @@ pub(super) enum Severity {
     WrongData,
     /// Transactions depend on each other in a cycle.
     Isolation,
-    /// An answer is older than the promise allows.
+    /// An answer is older than the guarantee allows.
     Stale,
     /// An invariant of the status, or a check of the user's.
     Invariant,

@@ -14,11 +14,11 @@ fn passed(plan: &str) -> Trial {
 }
 
 /// Returns a failed run with these anomalies and gates, the most severe first.
-fn failed(plan: &str, symptoms: &str, harms: &[FaultClass]) -> Trial {
+fn failed(plan: &str, symptoms: &str, fault_classes: &[FaultClass]) -> Trial {
     let observation = |name: &str| Observation::new(name.parse().unwrap(), String::new());
     let failure = Failure {
         symptoms: symptoms.split(' ').map(observation).collect(),
-        harms: harms.iter().copied().collect(),
+        fault_classes: fault_classes.iter().copied().collect(),
         ..Failure::default()
     };
     Trial { result: RunResult::Fail, failure: Some(failure), ..passed(plan) }
@@ -29,8 +29,8 @@ fn with(mut trial: Trial, change: impl FnOnce(&mut Failure)) -> Trial {
     trial
 }
 
-fn crashed(plan: &str, line: &str, harms: &[FaultClass]) -> Trial {
-    with(failed(plan, "no-crash settled", harms), |failure| {
+fn crashed(plan: &str, line: &str, fault_classes: &[FaultClass]) -> Trial {
+    with(failed(plan, "no-crash settled", fault_classes), |failure| {
         failure.symptoms[0].fatal_line = Some(line.into())
     })
 }

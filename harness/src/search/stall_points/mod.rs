@@ -65,7 +65,7 @@ impl<'a> StallSweep<'a> {
     ///
     /// # Errors
     ///
-    /// If the store does not support stalls, or promises nothing under them.
+    /// If the store does not support stalls, or guarantees nothing under them.
     pub fn new(
         subject: &'a Subject,
         scope: Scope,

@@ -45,7 +45,7 @@ pub(super) fn length_of_stall(failover: Option<Time>) -> Time {
     failover.map_or(WITHOUT_FAILOVER, |failover| failover.plus(AFTER_FAILOVER))
 }
 
-/// Builds the plans for one promise of a store: the first that is about a cluster, or else the first.
+/// Builds the plans for one guarantee of a store: the first that is about a cluster, or else the first.
 pub(super) struct Planner<'a> {
     subject: &'a Subject,
     pub variant: &'a Variant,
@@ -58,7 +58,7 @@ pub(super) struct Planner<'a> {
 }
 
 impl<'a> Planner<'a> {
-    /// Chooses the promise to test and the roles to stall. Fails if the store allows no role to be stalled.
+    /// Chooses the guarantee to test and the roles to stall. Fails if the store allows no role to be stalled.
     pub(super) fn new(subject: &'a Subject) -> anyhow::Result<Self> {
         let of_cluster = subject.variants.iter().find(|variant| variant.base.target.nodes > 1);
         let variant = of_cluster.unwrap_or(&subject.variants[0]);
@@ -231,7 +231,7 @@ fn roles(variant: &Variant) -> Vec<Victim> {
     }
 }
 
-/// Checks that the store supports a stall of this role, and makes its promise under the pause that it includes.
+/// Checks that the store supports a stall of this role, and makes its guarantee under the pause that it includes.
 fn check_allowed(variant: &Variant, victim: Victim) -> Result<(), String> {
     let stall = FaultSpec::with("stall", &json!({ "node": victim.name(), "function": "main" }))?;
     let pause = FaultSpec::with("pause", &json!({ "node": victim.name() }))?;

@@ -1,4 +1,4 @@
-//! The key `explore` of a description: what the store promises with which settings, and its known bugs.
+//! The key `explore` of a description: what the store guarantees with which settings, and its known bugs.
 
 use std::collections::BTreeMap;
 
@@ -16,7 +16,7 @@ pub struct Exploration {
     pub set: BTreeMap<String, String>,
     /// The guarantees that the plans test in turn. By default there is one: the strongest, under all
     /// faults.
-    pub promises: Vec<Promise>,
+    pub guarantees: Vec<Guarantee>,
     /// How much slower or faster than real time the steady clock of a node may run without breaking a
     /// guarantee. Without it, only wall clocks are skewed.
     #[serde(rename = "max-drift")]
@@ -28,7 +28,7 @@ pub struct Exploration {
 /// What a store guarantees in one configuration.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields, default, rename_all = "kebab-case")]
-pub struct Promise {
+pub struct Guarantee {
     /// The name in reports.
     pub name: Option<String>,
     /// The additional settings that it needs.
@@ -43,5 +43,5 @@ pub struct Promise {
     /// `KIND of majority`, where `KIND` can be a pattern such as `clock-*`.
     pub except: BTreeMap<String, String>,
     /// The shapes and parts of plans that do not apply to the store, each with the reason.
-    pub except_parts: BTreeMap<String, String>,
+    pub skip: BTreeMap<String, String>,
 }

@@ -32,7 +32,7 @@ pub(crate) mod timeouts;
 pub(crate) mod unset;
 
 pub use self::conformance::Configuration;
-pub use self::exploration::{Exploration, Promise};
+pub use self::exploration::{Exploration, Guarantee};
 pub use self::files::{FilePattern, FileRole, Files};
 pub use self::keys::Scope;
 pub use self::request::{Request, Response, ResponseCheck};

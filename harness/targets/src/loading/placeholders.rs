@@ -17,17 +17,24 @@ const ADDRESSES: [&str; 4] = ["client", "peer", "dial", "advertised"];
 /// The words that select one node by its relation to this node or to the request.
 const RELATIVES: [&str; 4] = ["seed", "previous", "next", "member"];
 /// The other properties of a process.
-const OF_A_PROCESS: [&str; 5] = ["node", "id", "folder", "data", "log"];
+const PROCESS_PROPERTIES: [&str; 5] = ["node", "id", "folder", "data", "log"];
 /// The names that have a value before any node exists.
 const BEFORE_CLUSTER: [&str; 5] = ["installed", "nodes", "set", "splitbrain", "user"];
 /// The properties of a running cluster.
-const OF_THE_CLUSTER: [&str; 2] = ["cluster", "cluster.password"];
+const CLUSTER_PROPERTIES: [&str; 2] = ["cluster", "cluster.password"];
 
 /// Returns the words that have a meaning in braces in any description.
 pub(super) fn reserved_names() -> Vec<&'static str> {
     let others = ["kind", "port", "host", "ipv6", "env", "pid", "run", "timeout-ms"];
-    let groups: [&[&'static str]; _] =
-        [&LISTS, &RELATIVES, &ADDRESSES, &OF_A_PROCESS, &BEFORE_CLUSTER, &OF_THE_CLUSTER, &others];
+    let groups: [&[&'static str]; _] = [
+        &LISTS,
+        &RELATIVES,
+        &ADDRESSES,
+        &PROCESS_PROPERTIES,
+        &BEFORE_CLUSTER,
+        &CLUSTER_PROPERTIES,
+        &others,
+    ];
     groups.concat()
 }
 
@@ -85,10 +92,12 @@ impl NameChecker<'_> {
             "a variable name consists of letters, digits and `_`".to_string()
         } else if let Some(meant) = nearest(name, self.names(scope)) {
             format!("did you mean `{{{meant}}}`?")
+        } else if matches!(scope, Scope::Node(_)) && name.contains("addr") {
+            "a node listens for clients at `{client}`, and for other nodes at `{peer}`".to_string()
         } else if scope == Scope::Setting {
             format!("write `{{{name}:literal}}` for the text")
         } else {
-            format!("a setting needs `set`, and `{{{name}:literal}}` is the text itself")
+            format!("declare it under `set`, or write `{{{name}:literal}}` for the text")
         }
     }
 
@@ -114,11 +123,11 @@ impl NameChecker<'_> {
             return false;
         }
 
-        let is_of_a_process = match scope {
-            Scope::Node(more) => self.is_of_a_process(name, more.contains(&"member")),
+        let is_process_property = match scope {
+            Scope::Node(more) => self.is_process_property(name, more.contains(&"member")),
             _ => false,
         };
-        is_of_a_process || template::path(name).is_some() || self.names(scope).contains(&name)
+        is_process_property || template::path(name).is_some() || self.names(scope).contains(&name)
     }
 
     /// Returns the names of a scope, except those of other processes.
@@ -128,10 +137,11 @@ impl NameChecker<'_> {
             Scope::Constant(more) => more.to_vec(),
             Scope::BeforeCluster => [&BEFORE_CLUSTER[..], &["folder"]].concat(),
             Scope::Node(more) => {
-                [more, &ADDRESSES, &OF_A_PROCESS, &BEFORE_CLUSTER, &OF_THE_CLUSTER].concat()
+                [more, &ADDRESSES, &PROCESS_PROPERTIES, &BEFORE_CLUSTER, &CLUSTER_PROPERTIES]
+                    .concat()
             }
             Scope::Client(kind) => self.client_names(kind),
-            Scope::Step => [&["key", "value", "by"][..], &OF_THE_CLUSTER].concat(),
+            Scope::Step => [&["key", "value", "by"][..], &CLUSTER_PROPERTIES].concat(),
             Scope::Consistency => vec!["seen", "max-staleness-ms"],
         };
         names.extend(self.description.general.set.keys().chain(self.switches).map(String::as_str));
@@ -150,7 +160,7 @@ impl NameChecker<'_> {
         // Each row has a condition, and the names that have a value if it holds.
         let names: [(bool, &[&str]); _] = [
             (true, &["key", "prefix", "lock", "resource", "timeout-ms", "deadline-us"]),
-            (true, &OF_THE_CLUSTER),
+            (true, &CLUSTER_PROPERTIES),
             (is(&[Write, CompareAndSet, Append, WriteGuarded, WriteSiblings, Send]), &["value"]),
             (is(&[Watch, Poll]), &["from"]),
             (is(&[Watch]), &["wait-ms"]),
@@ -171,7 +181,7 @@ impl NameChecker<'_> {
     }
 
     /// Returns whether a name has the form `[NODES.][PROCESS.]PROPERTY[.host|.port]`.
-    fn is_of_a_process(&self, name: &str, has_member: bool) -> bool {
+    fn is_process_property(&self, name: &str, has_member: bool) -> bool {
         let Launch { services, sidecars, .. } = &self.description.launch;
         let words: Vec<&str> = name.split('.').collect();
 
@@ -214,7 +224,7 @@ impl NameChecker<'_> {
                 [] | ["dial" | "advertised" | "host" | "ipv6" | "port"]
                     | ["dial" | "advertised", "host" | "ipv6" | "port"]
             ),
-            [property] => ADDRESSES.contains(&property) || OF_A_PROCESS.contains(&property),
+            [property] => ADDRESSES.contains(&property) || PROCESS_PROPERTIES.contains(&property),
             [address, "host" | "ipv6" | "port"] => ADDRESSES.contains(&address),
             _ => false,
         }

@@ -596,7 +596,9 @@ impl Validator<'_> {
     fn check_pointer(&mut self, path: &[&str], pointer: Option<&str>) {
         let Some(text) = pointer else { return };
         if !text.is_empty() && !text.starts_with(['/', ':', '{']) {
-            self.add(path, format!("`{text}` is not a JSON pointer; write `/{text}`"));
+            // People often write a path for jq or JSONPath, such as `$.data.value`.
+            let meant = text.trim_start_matches(['$', '.']).replace('.', "/");
+            self.add(path, format!("`{text}` is not a JSON pointer; write `/{meant}`"));
         }
     }
 

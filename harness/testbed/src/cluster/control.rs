@@ -140,9 +140,9 @@ impl Testbed for Cluster {
              be started without its data",
             timeout.as_secs()
         );
-        // The store is to blame only if it promises progress. Otherwise it may rightly wait for an
+        // The store is to blame only if it guarantees progress. Otherwise it may rightly wait for an
         // operator, or for `node` as its leader.
-        if self.target.promises_progress() {
+        if self.target.guarantees_progress() {
             Err(TargetFailure::new(message).into())
         } else {
             Err(anyhow!(message))

@@ -218,7 +218,7 @@ impl Cluster {
         when: &str,
     ) -> TargetFailure {
         let program = self.describe_program(node);
-        let summary = format!("{node} crashed {when} ({status}); it was {program}");
+        let summary = format!("{node} crashed {when} ({status}) while running {program}");
         let note = if self.is_traced { TRACER_NOTE } else { "" };
         self.latest_output(node).await.failure(summary, note)
     }

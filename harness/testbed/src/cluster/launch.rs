@@ -187,11 +187,15 @@ impl Cluster {
             if Instant::now() >= deadline {
                 let message =
                     format!("{title} did not succeed within {} s: {why}", timeout.as_secs());
-                // A node that is still not ready is the likely cause.
-                if let Some(&node) = unready.last() {
-                    let cause = self.why_not_ready(node).await;
+                // If the step's own node is not ready, that is the likely cause.
+                if !self.is_ready(step.node).await {
+                    let cause = self.why_not_ready(step.node).await;
                     bail!("{message}\n  {cause}");
                 }
+                let message = match unready.last() {
+                    Some(node) => format!("{message}\n  = note: {node} is not ready yet"),
+                    None => message,
+                };
                 bail!(Diagnostic::new(message, help));
             }
 

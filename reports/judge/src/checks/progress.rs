@@ -27,7 +27,7 @@ pub(crate) fn gate(run: &Facts<'_>) -> Option<Check> {
     }
 
     let setup = run.setup;
-    let bound = setup.liveness.or_else(|| setup.promises_progress.then(|| default_bound(run)))?;
+    let bound = setup.liveness.or_else(|| setup.guarantees_progress.then(|| default_bound(run)))?;
     let condition = match setup.leaders {
         _ if run.groups.is_sharded() => "while a majority of its group is up",
         Leaders::Many => "at any running node, even if it is cut off",

@@ -46,7 +46,7 @@ pub fn summarize(
     let failover = fault.filter(|fault| fault.took_effect()).map(|fault| FailoverRecord {
         new_primary: failover::new_writer(history, began)
             .map(|node| hosts[usize::from(node.0) - 1].clone()),
-        split_brain: cluster.of_group(None).split_brains().iter().any(|split| split.to == END),
+        split_brain: cluster.of_group(None).split_brains().iter().any(|split| split.to > began),
         downtime: fault.unavailable,
         latency: latency_in(history, Window { from: resumed, to: END }),
     });

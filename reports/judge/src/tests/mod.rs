@@ -267,15 +267,15 @@ fn a_run_that_stopped_early_needs_the_violation_in_its_whole_history() {
 }
 
 #[test]
-fn progress_is_required_only_if_promised_or_asked_for() {
+fn progress_is_required_only_if_guaranteed_or_asked_for() {
     let progress = |edits: &[Edit]| {
         let record = judge_case("pass", edits, &[]);
         record.check(&CheckName::Progress).map(|_| record.result)
     };
-    let no_promise = (r#""promises_progress":true"#, r#""promises_progress":false"#);
-    let within = |bound| progress(&[no_promise, (r#""has_backup""#, bound)]);
+    let no_guarantee = (r#""guarantees_progress":true"#, r#""guarantees_progress":false"#);
+    let within = |bound| progress(&[no_guarantee, (r#""has_backup""#, bound)]);
     assert_eq!(progress(&[]), Some(RunResult::Pass));
-    assert_eq!(progress(&[no_promise]), None);
+    assert_eq!(progress(&[no_guarantee]), None);
     assert_eq!(within(r#""liveness":1000,"has_backup""#), Some(RunResult::Undecided));
     assert_eq!(within(r#""liveness":40000000,"has_backup""#), Some(RunResult::Undecided));
 }

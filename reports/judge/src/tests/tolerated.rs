@@ -75,8 +75,11 @@ fn a_damaged_node_may_crash_but_the_majority_must_go_on() {
     assert_eq!(judge_case("crash", &flipped, &[OTHER_CRASH]).result, Fail);
     assert_eq!(judge_case("crash", &flipped, &[NEVER_SETTLED]).result, Fail);
 
-    let no_promise = (r#""promises_progress":true"#, r#""promises_progress":false"#);
-    assert_eq!(judge_case("crash", &[flipped[0], no_promise], &[NEVER_SETTLED]).result, Undecided);
+    let no_guarantee = (r#""guarantees_progress":true"#, r#""guarantees_progress":false"#);
+    assert_eq!(
+        judge_case("crash", &[flipped[0], no_guarantee], &[NEVER_SETTLED]).result,
+        Undecided
+    );
 }
 
 #[test]

@@ -14,7 +14,7 @@ tests:
     expect: { fail-without-faults: lost-write }
     control: { set: { conflicts: resolve } }
 
-  # The same, judged by what the winner does promise: all servers pick the same one of the concurrent
+  # The same, judged by what the winner does guarantee: all servers pick the same one of the concurrent
   # writes. The report counts the others as discarded.
   - name: same-winner-everywhere
     workload: { register: { keys: 8, compare-and-sets: 0 } }

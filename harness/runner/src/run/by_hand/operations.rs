@@ -67,7 +67,7 @@ impl<'a> Operations<'a> {
             return Ok(Err("this store has no local reads".to_string()));
         }
 
-        // A local read promises nothing, so it is recorded as a probe, which no checker judges.
+        // A local read guarantees nothing, so it is recorded as a probe, which no checker judges.
         let outcome = self.run.main_workload().clients.direct(node).call(&read).await;
         Ok(Ok(self.describe_read(&outcome)))
     }

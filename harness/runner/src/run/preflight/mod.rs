@@ -11,6 +11,7 @@ pub(crate) mod trials;
 use std::time::Duration;
 
 use anyhow::bail;
+use splitbrain_history::operation::OpKind;
 use splitbrain_history::operation::{NodeId, Op};
 use splitbrain_record::Diagnostic;
 use splitbrain_results::secret;
@@ -144,9 +145,21 @@ fn explain(target: &Target, trial: &Trial, rejection: &Rejection) -> Diagnostic 
         rejection.describe(&subject),
         trial.name
     );
-    // The attempts share the time and each has its own write, so no write is awaited for all of it.
-    let advice = "a slow store needs a longer `timeouts.settle`: up to three times as long as \
-                      a write takes to reach reads and watches";
+
+    let read = target.description().client.http.get(&OpKind::Read);
+    if let Some(pointer) = read.and_then(|read| read.value.as_ref())
+        && rejection.has_overlooked_value()
+    {
+        let help = format!("the response has no `{pointer}`; correct `value` in `http.read`");
+        return Diagnostic::new(message, help);
+    }
+    if rejection.is_error() {
+        return Diagnostic::new(message, help);
+    }
+
+    // The attempts share the time, and each has its own write, so no write gets all of it.
+    let advice =
+        "if writes take long to become visible, set `timeouts.settle` to three times that delay";
     Diagnostic::new(message, format!("{help}; {advice}"))
 }
 

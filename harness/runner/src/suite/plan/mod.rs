@@ -58,7 +58,7 @@ pub struct PlannedRun {
     pub workload: WorkloadSpec,
     /// The further workloads that run at the same time.
     pub alongside: Vec<WorkloadSpec>,
-    /// The consistency level that the target promises; `None` is the strongest.
+    /// The consistency level that the target guarantees; `None` is the strongest.
     pub consistency: Option<Level>,
     /// The simulated distances between nodes.
     pub regions: Option<Regions>,

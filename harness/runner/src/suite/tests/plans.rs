@@ -140,7 +140,7 @@ fn a_canary_gets_a_control_and_shares_its_fault_free_run() {
 }
 
 #[test]
-fn canaries_with_different_promises_or_regions_share_no_fault_free_run() {
+fn canaries_with_different_guarantees_or_regions_share_no_fault_free_run() {
     let regions = r#"{ "nodes": { "eu": ["n1", "n2", "n3"] }, "round-trip": {} }"#;
 
     assert!(shares_fault_free_run(|_| {}));

@@ -194,7 +194,14 @@ fn add_unknown_setting(problems: &mut Problems, path: Path, name: &str, kind: &D
 
     let message = format!("the target `{}` has no setting `{name}`", kind.name());
     let problem = problems.add(path, message).label(one_of(&known));
-    problem.help = similar(name, known, "`splitbrain list targets` explains each");
+
+    // A setting's description often gives the store's own name for it, such as `(appendfsync)`.
+    let own_name = format!("({name})");
+    let described = kind.general.set.iter().find(|(_, setting)| setting.about.contains(&own_name));
+    problem.help = match described {
+        Some((ours, _)) => Some(format!("this target calls it `{ours}`")),
+        None => similar(name, known, "`splitbrain list targets` explains each"),
+    };
 }
 
 fn check_switches(problems: &mut Problems, path: &Path, spec: &TargetSpec, kind: &Description) {

@@ -24,7 +24,7 @@ pub(super) fn check_parameters(problems: &mut Problems, path: &Path, workload: &
         .help(format!("`splitbrain explain {}` explains its keys", workload.name()));
 }
 
-/// Checks that the history can be checked for the promised level.
+/// Checks that the history can be checked for the guaranteed level.
 pub(super) fn check_level(
     problems: &mut Problems,
     path: Path,

@@ -26,7 +26,7 @@ use crate::search::campaign::log::Log;
 use crate::search::campaign::trial::{Recording, Trial};
 use crate::search::campaign::{Campaign, Files, FinishedRun, Proposal};
 
-/// The lives of each promise that begin at once, and the most in one session.
+/// The lives of each guarantee that begin at once, and the most in one session.
 const FIRST_LIVES: usize = 2;
 const LIVES_MAX: usize = 9;
 
@@ -42,12 +42,12 @@ const ONLY_POWER_FAILURES: &str = "the store writes through a shared mapping, so
 /// A life whose images we can test.
 struct RecordedLife {
     plan: PlannedRun,
-    /// The index of its promise.
+    /// The index of its guarantee.
     variant: usize,
     directory: PathBuf,
 }
 
-/// The lives of one promise in this session.
+/// The lives of one guarantee in this session.
 #[derive(Clone, Copy, Default)]
 struct Lives {
     started: usize,
@@ -58,7 +58,7 @@ struct Lives {
 pub(super) struct ImageSearch {
     /// Whether to test power failures under strict POSIX rules.
     is_posix: bool,
-    /// By the index of the promise.
+    /// By the index of the guarantee.
     progress: Vec<Lives>,
     lives: Vec<RecordedLife>,
     queue: Queue,
@@ -114,8 +114,8 @@ impl ImageSearch {
 
         needed.into_iter().find_map(|index| {
             let lives = &mut self.progress[index];
-            let promise = planner.space.subject.variants[index].name.clone();
-            let life = planner.next_life(&promise, lives.started, &campaign.log);
+            let guarantee = planner.space.subject.variants[index].name.clone();
+            let life = planner.next_life(&guarantee, lives.started, &campaign.log);
 
             lives.started += 1;
             lives.is_exhausted = life.is_none();
@@ -203,7 +203,7 @@ impl ImageSearch {
         let index = variants
             .iter()
             .position(|variant| run.trial.has_part(&variant.name))
-            .expect("it has a promise");
+            .expect("it has a guarantee");
         let mut crashes = space.crashes(&run.plan, &variants[index]);
 
         // A store's own disk layer follows POSIX in live faults too.
@@ -219,7 +219,7 @@ impl ImageSearch {
             life.why_no_cuts
         };
 
-        // Each promise has its own settings, and so its own classes.
+        // Each guarantee has its own settings, and so its own classes.
         for cut in &mut cuts {
             cut.traits = cut.traits.map(|value| Seed(value).child(&variants[index].name).0);
         }

@@ -41,8 +41,20 @@ impl Rejection {
     /// Returns a sentence about `subject`, which is the node or the driver.
     pub(in crate::run) fn describe(&self, subject: &str) -> String {
         let Rejection { op, expected, outcome, answer, .. } = self;
-        let got = serde_json::to_string(outcome).expect("plain data");
+        let got = match outcome {
+            Outcome::Ok(Reply::Read(None)) => "an absent key".to_string(),
+            Outcome::Ok(Reply::Read(Some(value))) => format!("the value {value}"),
+            Outcome::Ok(reply) => serde_json::to_string(reply).expect("plain data"),
+            Outcome::Fail(reason) => format!("a failure ({reason})"),
+            Outcome::Info(reason) => format!("an unknown outcome ({reason})"),
+        };
         format!("{subject} responded to `{op}` with {answer}; expected {expected}, got {got}")
+    }
+
+    /// Returns whether the response contains the expected value, but we read it as an absent key.
+    pub(in crate::run) fn has_overlooked_value(&self) -> bool {
+        let Expect::Value(value) = &self.expected else { return false };
+        self.outcome == Outcome::Ok(Reply::Read(None)) && self.answer.contains(&value.to_string())
     }
 }
 

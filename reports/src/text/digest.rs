@@ -1,0 +1,65 @@
+//! What `splitbrain report` prints without `-v`: for each test that did not pass, its story, its proof and its
+//! timeline. The tables of checks and measurements are left to the full report.
+
+use splitbrain_record::{RunRecord, RunResult, SuiteRecord, page};
+
+use super::symptoms::Example;
+use super::{RunDetail, answer, brief, database, next, run, story, timeline, verdict, words};
+
+pub(super) fn lines(
+    suite: &SuiteRecord,
+    detail: &dyn Fn(&RunRecord) -> Option<RunDetail>,
+) -> Vec<String> {
+    let own = &*answer::without_alternatives(suite);
+    let is_single = own.runs.len() == 1;
+
+    let mut problems = Vec::from_iter(own.runs.iter().filter(|run| run.result != RunResult::Pass));
+    problems.sort_by_key(|run| std::cmp::Reverse(run.result));
+    let mut lines = Vec::new();
+    for run in &problems {
+        let detail = detail(run);
+        lines.extend(story::told(suite, run, detail.as_ref(), Example::Omitted));
+        lines.extend(proof_and_timeline(run, detail.as_ref()));
+        lines.extend(next::run(suite, run));
+    }
+
+    if !is_single || problems.is_empty() {
+        lines.extend(outcomes(own));
+    }
+    if let [run] = &own.runs[..]
+        && problems.is_empty()
+    {
+        lines.extend(proof_and_timeline(run, detail(run).as_ref()));
+    }
+
+    match &suite.database {
+        Some(record) => lines.extend(database::section(suite, record)),
+        None if suite.result == RunResult::Pass => lines.extend(brief::passed(own, detail)),
+        None => {}
+    }
+    lines.extend(answer::section(suite));
+
+    let path = match &suite.runs[..] {
+        [run] => words::directory(suite, run),
+        _ => words::quoted(&suite.directory),
+    };
+    lines.push(String::new());
+    lines.extend(page::command("All checks: ", &format!("splitbrain report -v {path}")));
+    lines.extend(verdict::of_suite(own));
+
+    // Every section begins with an empty line.
+    lines.split_off(1)
+}
+
+fn proof_and_timeline(run: &RunRecord, detail: Option<&RunDetail>) -> Vec<String> {
+    let mut lines = run::shown_counterexample(run, detail);
+    lines.extend(detail.iter().flat_map(|detail| timeline::section(run, detail)));
+    lines
+}
+
+/// Renders a line for each test, as `run` does.
+fn outcomes(suite: &SuiteRecord) -> Vec<String> {
+    let width = brief::name_width(suite.runs.iter().map(|run| (run.name.as_str(), &run.purpose)));
+    let lines = suite.runs.iter().filter_map(|run| brief::outcome_line(run, width));
+    std::iter::once(String::new()).chain(lines).collect()
+}
