@@ -7,11 +7,11 @@ use splitbrain_node::{NodeArgs, run};
 
 #[derive(Parser)]
 #[command(name = "splitbrain-node", version)]
-struct Command {
+struct Cli {
     #[command(flatten)]
     node: NodeArgs,
 }
 
 fn main() -> ExitCode {
-    run(Command::parse().node)
+    run(Cli::parse().node)
 }

@@ -114,7 +114,7 @@ pub(crate) struct WallTime(pub(crate) u64);
 
 impl WallTime {
     /// Reads the system clock. A time before 1970 becomes 0.
-    pub(crate) fn of_this_machine() -> Self {
+    pub(crate) fn now() -> Self {
         let since = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
         WallTime(u64::try_from(since.as_micros()).unwrap_or(u64::MAX))
     }

@@ -152,7 +152,7 @@ registry! {
         "set nodes' wall clocks forward and back many times",
     Task => admin::task::RunTask.node:
         "run one of the target's operator tasks, such as resharding",
-    Command => admin::command::Command.node:
+    Command => admin::command::CommandFault.node:
         "run a command that breaks something, and one that heals it",
 }
 

@@ -8,7 +8,7 @@ use splitbrain_matrix::store::{client, driver, server};
 
 /// The mutation test of the harness.
 #[derive(Parser)]
-enum Command {
+enum Cli {
     /// Run cells of the matrix.
     Run(runner::Args),
     /// Run a node of the test store.
@@ -22,11 +22,11 @@ enum Command {
 }
 
 fn main() -> anyhow::Result<ExitCode> {
-    match Command::parse() {
-        Command::Run(args) => runner::main(&args),
-        Command::Node(args) => server::main(args),
-        Command::Driver => driver::main(),
-        Command::Write => client::write(),
-        Command::Verify => client::verify(),
+    match Cli::parse() {
+        Cli::Run(args) => runner::main(&args),
+        Cli::Node(args) => server::main(args),
+        Cli::Driver => driver::main(),
+        Cli::Write => client::write(),
+        Cli::Verify => client::verify(),
     }
 }

@@ -253,7 +253,7 @@ impl RunDirectory {
     }
 
     /// The directory with the history and the events from which `record` was judged.
-    pub fn of_workload(&self, record: &RunRecord) -> RunDirectory {
+    pub fn for_workload(&self, record: &RunRecord) -> RunDirectory {
         record.subdirectory.as_ref().map_or_else(|| self.clone(), |name| self.inner(name))
     }
 

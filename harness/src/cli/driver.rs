@@ -9,7 +9,7 @@ use splitbrain_runner::run::probe::driver;
 use super::{CommandResult, Failure, print, with_pool};
 
 #[derive(clap::Subcommand)]
-pub(super) enum Command {
+pub(super) enum DriverAction {
     /// Start a driver and check its responses (see docs/guides/drivers.md)
     Test(Args),
     /// Run every operation under contention on one healthy node, and check the histories

@@ -64,7 +64,7 @@ struct Cli {
     #[arg(short, long, global = true, action = ArgAction::Count, help_heading = "Output")]
     verbose: u8,
     #[command(subcommand)]
-    command: Command,
+    command: Action,
 }
 
 const SHORT_EPILOG: &str = "\
@@ -102,7 +102,7 @@ const GROUPS: [(&str, &[&str]); 6] = [
 ];
 
 #[derive(Subcommand)]
-enum Command {
+enum Action {
     /// Install stores and their drivers, without root
     Install(install::Args),
     /// Run suites, or test the built-in store if no suite is given
@@ -124,7 +124,7 @@ enum Command {
     Schema,
     /// Test a driver, the client program for a store without HTTP
     #[command(subcommand)]
-    Driver(driver::Command),
+    Driver(driver::DriverAction),
     /// Print the report of an earlier run
     Report(report::Args),
     /// Merge a run's logs by time, with its faults and anomalies
@@ -135,7 +135,7 @@ enum Command {
     Shrink(shrink::Args),
     /// Start a store and break it by hand, or print its nodes' commands
     #[command(subcommand)]
-    Cluster(cluster::Command),
+    Cluster(cluster::ClusterAction),
     /// Compare a run with earlier ones, and fail if it got worse
     #[command(alias = "gate")]
     #[command(override_usage = "splitbrain compare [OPTIONS] <RUN> --baseline <RUN>...")]
@@ -344,32 +344,32 @@ fn account_for_own_errors(code: ExitCode) -> ExitCode {
 
 fn dispatch(Cli { verbose, command }: Cli) -> CommandResult {
     match command {
-        Command::Install(args) => install::main(&args),
-        Command::Run(args) => run::main(&args, verbose > 0),
-        Command::Explore(args) => explore::main(&args),
-        Command::Check(args) => check::main(&args),
-        Command::Init(args) => init::main(&args),
-        Command::Validate(args) => validate::main(&args),
-        Command::Plan(args) => plan::main(&args),
-        Command::Schema => {
+        Action::Install(args) => install::main(&args),
+        Action::Run(args) => run::main(&args, verbose > 0),
+        Action::Explore(args) => explore::main(&args),
+        Action::Check(args) => check::main(&args),
+        Action::Init(args) => init::main(&args),
+        Action::Validate(args) => validate::main(&args),
+        Action::Plan(args) => plan::main(&args),
+        Action::Schema => {
             let schema = splitbrain_runner::suite::schema::schema(&splitbrain_targets::kinds()?);
             print(&format!("{:#}\n", schema.0));
             Ok(ExitCode::Pass)
         }
-        Command::Driver(driver::Command::Test(args)) => driver::main(&args),
-        Command::Driver(driver::Command::Conform(args)) => conform::main(&args, verbose > 0),
-        Command::Report(args) => report::main(&args, verbose > 0),
-        Command::Logs(args) => logs::main(&args),
-        Command::Replay(args) => replay::main(&args),
-        Command::Shrink(args) => shrink::main(&args),
-        Command::Cluster(cluster::Command::Up(args)) => cluster::up::main(&args, verbose > 0),
-        Command::Cluster(cluster::Command::Show(args)) => cluster::show(&args),
-        Command::Compare(args) => compare::main(&args),
-        Command::Merge(args) => merge::main(&args),
-        Command::Prune(args) => prune::main(&args),
-        Command::List(args) => list::main(&args),
-        Command::Explain(args) => explain::main(&args),
-        Command::Node(_) | Command::Disk(_) => unreachable!("main.rs handles `node` and `disk`"),
+        Action::Driver(driver::DriverAction::Test(args)) => driver::main(&args),
+        Action::Driver(driver::DriverAction::Conform(args)) => conform::main(&args, verbose > 0),
+        Action::Report(args) => report::main(&args, verbose > 0),
+        Action::Logs(args) => logs::main(&args),
+        Action::Replay(args) => replay::main(&args),
+        Action::Shrink(args) => shrink::main(&args),
+        Action::Cluster(cluster::ClusterAction::Up(args)) => cluster::up::main(&args, verbose > 0),
+        Action::Cluster(cluster::ClusterAction::Show(args)) => cluster::show(&args),
+        Action::Compare(args) => compare::main(&args),
+        Action::Merge(args) => merge::main(&args),
+        Action::Prune(args) => prune::main(&args),
+        Action::List(args) => list::main(&args),
+        Action::Explain(args) => explain::main(&args),
+        Action::Node(_) | Action::Disk(_) => unreachable!("main.rs handles `node` and `disk`"),
     }
 }
 

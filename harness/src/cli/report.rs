@@ -205,7 +205,7 @@ fn current_path(directory: &SuiteDirectory, summary: &SuiteRecord) -> String {
 
 /// Reads the history and the events of a run. The report mentions it if they are missing.
 pub(super) fn detail(suite: &SuiteDirectory, run: &RunRecord) -> Option<RunDetail> {
-    let directory = suite.run(&run.directory).of_workload(run);
+    let directory = suite.run(&run.directory).for_workload(run);
     let history = read_history(&directory.history()).ok()?;
     Some(RunDetail { history, events: read_events(&directory.events()).ok()? })
 }

@@ -80,7 +80,7 @@ impl Programs {
     pub(super) fn expand(&self, description: Description) -> Result<Description, String> {
         let Some(installation) = &self.installation else { return Ok(description) };
         let placeholder = format!("{{{INSTALLED}}}");
-        let directory = template::of_path(&installation.directory);
+        let directory = template::from_path(&installation.directory);
 
         let mut json = to_json(&description);
         keys::visit(&mut json, &mut |_, _, text| *text = text.replace(&placeholder, &directory));

@@ -653,7 +653,7 @@ fn run_early(
 
     let directory = write_constant_files(description)
         .map_err(|error| format!("cannot write temporary files: {error}"))?;
-    let line = line.replace("{folder}", &template::of_path(directory.path()));
+    let line = line.replace("{folder}", &template::from_path(directory.path()));
     programs.output(&expand_early(&line, spec)?)
 }
 

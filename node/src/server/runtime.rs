@@ -249,7 +249,7 @@ impl Node {
     fn handle(&mut self, batch: &mut InputBatch) -> Result<()> {
         // Read leases require that the clock is read after all requests of the batch have arrived.
         let now = self.shared.clock.now()?;
-        self.step(now, Input::Clock(WallTime::of_this_machine()));
+        self.step(now, Input::Clock(WallTime::now()));
 
         for event in batch.events.drain(..) {
             self.on_event(now, event);

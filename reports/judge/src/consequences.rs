@@ -43,7 +43,7 @@ const ISOLATION: &[AnomalyKind] =
     &[G0, G1a, G1b, G1c, WrongTotal, GSingle, Internal, GNonadjacent, G2, Overdraft];
 
 /// Returns the anomalies that a canary of `kind` may also show.
-pub(crate) fn of(kind: AnomalyKind) -> Vec<AnomalyKind> {
+pub(crate) fn implied_by(kind: AnomalyKind) -> Vec<AnomalyKind> {
     if forks_the_log(kind) {
         return [FORKED_LOG, OLD_STATE, WRONG_POSITION, BROKEN_LOCK, isolation_from(WrongTotal)]
             .concat();

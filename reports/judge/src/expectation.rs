@@ -86,7 +86,7 @@ fn consequences_of(kind: AnomalyKind, setup: &RunSetup) -> Vec<Symptom> {
         gates.extend(setup.invariants.iter().copied().map(Invariant));
     }
 
-    let anomalies = consequences::of(kind).into_iter().map(Symptom::Anomaly);
+    let anomalies = consequences::implied_by(kind).into_iter().map(Symptom::Anomaly);
     anomalies.chain(gates.into_iter().map(Symptom::Check)).collect()
 }
 

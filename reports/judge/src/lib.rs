@@ -174,9 +174,9 @@ fn all_evidence(run: &Facts<'_>, hits: &[Hit], judgements: &[Judgement]) -> Vec<
         return recovery::evidence(run, judgements);
     }
 
-    let of_plan = evidence::of_plan(run, hits);
+    let of_plan = evidence::plan_checks(run, hits);
     if run.has_history() {
-        [evidence::of_load(run), of_plan, audit::evidence(run, judgements)].concat()
+        [evidence::load_checks(run), of_plan, audit::evidence(run, judgements)].concat()
     } else {
         [command_evidence::checks(run), of_plan].concat()
     }
@@ -186,7 +186,7 @@ fn all_evidence(run: &Facts<'_>, hits: &[Hit], judgements: &[Judgement]) -> Vec<
 fn measured_faults(run: &Facts<'_>, judgements: &[Judgement]) -> Vec<FaultRecord> {
     let has_anomaly = judgements.iter().any(|judgement| judgement.verdict == Verdict::Fail);
     let with_effect = |fault: &FaultRecord| FaultRecord {
-        effect: effect::of(fault, run, has_anomaly),
+        effect: effect::assess(fault, run, has_anomaly),
         ..fault.clone()
     };
     let faults = &Vec::from_iter(run.faults.iter().map(with_effect));
@@ -205,7 +205,7 @@ fn describe_levels(history: &History, judgements: &[Judgement]) -> Option<String
     if history.operations.iter().any(|op| op.outcome.as_invalid().is_some()) {
         return None;
     }
-    summary::of_judgements(history, judgements).map(|levels| levels.to_string())
+    summary::summarize_judgements(history, judgements).map(|levels| levels.to_string())
 }
 
 /// Returns a record with the facts and the measures of a run, but without checks.

@@ -19,7 +19,7 @@ use crate::{measure, measured_faults, tolerated};
 pub fn lacks_load(events: &[EventRecord], history: &History) -> bool {
     let Some(run) = Facts::collect(events, history) else { return false };
     let is_short = |check: &Check| check.outcome.cause() == Some(Cause::TooLittleLoad);
-    if evidence::of_load(&run).iter().any(is_short) {
+    if evidence::load_checks(&run).iter().any(is_short) {
         return true;
     }
 
@@ -49,7 +49,7 @@ pub fn has_new_damage(events: &[EventRecord], history: History) -> bool {
         symptoms.push(Symptom::Check(CheckName::Settled));
     }
     let must_serve = !run.setup.needs_operator && run.setup.has_load_after_heal();
-    if must_serve && matches!(serving::of_nodes(events, &history), Service::Failed(_)) {
+    if must_serve && matches!(serving::judge_nodes(events, &history), Service::Failed(_)) {
         symptoms.push(Symptom::Check(CheckName::Serving));
     }
     for judgement in check_run(&history).judgements {

@@ -63,7 +63,7 @@ pub struct Violation<'h> {
 
 impl<'h> Violation<'h> {
     /// Returns `None` if the checkers found nothing.
-    pub fn of(
+    pub fn find(
         run: &RunRecord,
         history: &'h History,
         events: &[EventRecord],

@@ -60,7 +60,7 @@ struct Picture<'r> {
 
 /// Draws a run.
 pub fn run(run: &RunRecord, detail: &RunDetail) -> String {
-    let violation = Violation::of(run, &detail.history, &detail.events);
+    let violation = Violation::find(run, &detail.history, &detail.events);
     let points = points(detail, violation.as_ref());
 
     let mut window = load_and_heal(run);

@@ -247,7 +247,7 @@ fn run(
         _ => spec.why.to_string(),
     };
     let levels = (spec.result == RunResult::Fail)
-        .then(|| summary::of_judgements(&history, &judgements))
+        .then(|| summary::summarize_judgements(&history, &judgements))
         .flatten();
 
     let record = RunRecord {
@@ -563,7 +563,7 @@ pub(crate) fn stale_read_checked(style: &Style) -> String {
     builder.write_unknown(5, 3, "r4", 9, 18_500_000, 19_500_000, "timeout");
     let history = builder.history();
     let judgements = check_run(&history).judgements;
-    let levels = summary::of_judgements(&history, &judgements);
+    let levels = summary::summarize_judgements(&history, &judgements);
     let recheck = second_opinion(&history, &judgements);
     let history_report = HistoryReport {
         file: "stale.jsonl",
@@ -600,7 +600,7 @@ pub(crate) fn read_skew_checked(style: &Style) -> String {
     transaction(0, 3, vec![read("l0", &[16, 17]), read("l1", &[18])], 1_402_000, 1_406_000);
     let history = builder.history();
     let judgements = [list::check(&history), transactions::check(&history, Default::default())];
-    let levels = summary::of_judgements(&history, &judgements);
+    let levels = summary::summarize_judgements(&history, &judgements);
     let recheck = second_opinion(&history, &judgements);
     let history_report = HistoryReport {
         file: "skew.jsonl",

@@ -82,7 +82,7 @@ pub(super) fn lines(
         None if suite.result == RunResult::Pass => [passed(own, detail), details(suite)].concat(),
         None => stories(suite, own, detail),
     };
-    [body, repetitions(suite), verdict::of_suite(own)].concat()
+    [body, repetitions(suite), verdict::suite_lines(own)].concat()
 }
 
 /// Lists what held in a suite that passed, with its warnings.

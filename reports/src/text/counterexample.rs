@@ -217,7 +217,7 @@ fn leader_label(
     at: Micros,
 ) -> String {
     let group = group_of(anomaly, history, cluster, at);
-    let leaders = cluster.of_group(group).leaders(at);
+    let leaders = cluster.in_group(group).leaders(at);
     if leaders.is_empty() {
         return String::new();
     }
@@ -391,7 +391,7 @@ fn circumstances(anomaly: &Anomaly, run: RunData<'_>) -> Vec<String> {
     let at = culprit.invoked.at;
     let cluster = ClusterHistory::reconstruct(run.history.header.nodes, run.events, run.faults);
     let group = group_of(anomaly, run.history, &cluster, at);
-    let roles = cluster.of_group(group);
+    let roles = cluster.in_group(group);
 
     let when = format!("At {}, when {} began", units::moment(at), culprit.op);
     let in_force = faults::at(run.faults, at);

@@ -45,7 +45,7 @@ pub(super) fn lines(
     };
     lines.push(String::new());
     lines.extend(page::command("All checks: ", &format!("splitbrain report -v {path}")));
-    lines.extend(verdict::of_suite(own));
+    lines.extend(verdict::suite_lines(own));
 
     // Every section begins with an empty line.
     lines.split_off(1)

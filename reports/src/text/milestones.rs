@@ -52,10 +52,10 @@ impl Subject {
 /// Returns the faults, restarts, leader changes and symptoms of a run, in time order.
 pub fn milestones(run: &RunRecord, detail: &RunDetail) -> Vec<Milestone> {
     let cluster = ClusterHistory::reconstruct(run.target.nodes, &detail.events, &run.faults);
-    let violation = Violation::of(run, &detail.history, &detail.events);
+    let violation = Violation::find(run, &detail.history, &detail.events);
 
-    let mut all = Vec::from_iter(run.faults.iter().flat_map(of_fault));
-    all.extend(of_processes(run, detail, &cluster));
+    let mut all = Vec::from_iter(run.faults.iter().flat_map(fault_milestones));
+    all.extend(process_milestones(run, detail, &cluster));
     all.extend(final_restart(detail));
 
     // In a sharded store, the other groups' elections would bury the one that matters.
@@ -71,7 +71,7 @@ pub fn milestones(run: &RunRecord, detail: &RunDetail) -> Vec<Milestone> {
         );
     }
 
-    all.extend(violation.iter().flat_map(of_violation));
+    all.extend(violation.iter().flat_map(anomaly_milestones));
     if let Some(incident) = run.workloads().find_map(RunRecord::main_incident) {
         all.push(Subject::Symptom.at(
             incident.at,
@@ -124,7 +124,7 @@ pub(super) fn parameters(fault: &FaultRecord) -> Option<String> {
     (!text.is_empty()).then_some(text)
 }
 
-fn of_fault(fault: &FaultRecord) -> Vec<Milestone> {
+fn fault_milestones(fault: &FaultRecord) -> Vec<Milestone> {
     let Some(began) = fault.began() else { return Vec::new() };
     let subject = Subject::Fault(fault.id);
 
@@ -160,7 +160,11 @@ fn of_fault(fault: &FaultRecord) -> Vec<Milestone> {
 }
 
 /// Returns the restarts and the crashes. Nodes that do the same at the same time share a line.
-fn of_processes(run: &RunRecord, detail: &RunDetail, cluster: &ClusterHistory) -> Vec<Milestone> {
+fn process_milestones(
+    run: &RunRecord,
+    detail: &RunDetail,
+    cluster: &ClusterHistory,
+) -> Vec<Milestone> {
     let audit = final_restart(detail).map_or(END, |restart| restart.at);
     let mut started = BTreeSet::new();
     let mut restarted = BTreeSet::new();
@@ -212,7 +216,7 @@ fn final_restart(detail: &RunDetail) -> Option<Milestone> {
 }
 
 fn leader_changes(cluster: &ClusterHistory, group: GroupId, since: Micros) -> Vec<Milestone> {
-    let roles = cluster.of_group(Some(group));
+    let roles = cluster.in_group(Some(group));
     let mut changes = Vec::new();
     let mut previous: Option<NodeId> = None;
 
@@ -263,7 +267,7 @@ fn leader_changes(cluster: &ClusterHistory, group: GroupId, since: Micros) -> Ve
     changes
 }
 
-fn of_violation(violation: &Violation<'_>) -> Vec<Milestone> {
+fn anomaly_milestones(violation: &Violation<'_>) -> Vec<Milestone> {
     let line = |which: &str, operation: &Operation| {
         let node = operation.node.map(|node| format!(" on {node}")).unwrap_or_default();
         let request = &operation.op;

@@ -221,7 +221,7 @@ fn loss(run: &RunRecord, detail: &RunDetail) -> Vec<String> {
     text.push_str(&words::still_held(&loss::still_held(&detail.history, &lost)));
 
     let end = operations.iter().map(|op| op.invoked.at).max().unwrap_or_default();
-    let leaders = cluster.of_group(None).leaders(end);
+    let leaders = cluster.in_group(None).leaders(end);
     if leaders.len() > 1 {
         text.push_str(&format!("; {} led at the end", words::nodes(&leaders)));
     }

@@ -29,15 +29,15 @@ type Symptom = Vec<String>;
 
 /// Renders each symptom after a cross.
 pub(super) fn lines(run: &RunRecord, detail: Option<&RunDetail>, example: Example) -> Vec<String> {
-    let mut symptoms = Vec::from_iter(run.workloads().flat_map(of_user));
-    let crash = detail.and_then(|detail| of_crash(run, detail));
+    let mut symptoms = Vec::from_iter(run.workloads().flat_map(user_failures));
+    let crash = detail.and_then(|detail| crash_symptom(run, detail));
     let has_crashed = crash.is_some();
     symptoms.extend(crash);
-    symptoms.extend(detail.and_then(|detail| of_anomalies(run, detail, example)));
+    symptoms.extend(detail.and_then(|detail| anomaly_symptom(run, detail, example)));
 
     // A node that is down breaks most gates.
     if !has_crashed {
-        symptoms.extend(of_gates(run));
+        symptoms.extend(gate_failures(run));
     }
     // A canary fails by showing something other than its prediction, which only the reason tells.
     if symptoms.is_empty() || !run.expectation.must_break.is_empty() {
@@ -66,11 +66,11 @@ fn unexpected(run: &RunRecord) -> impl Iterator<Item = &Check> {
     run.checks.iter().filter(|check| check.outcome.is_broken() && !run.expectation.accepts(check))
 }
 
-fn of_user(run: &RunRecord) -> Vec<Symptom> {
+fn user_failures(run: &RunRecord) -> Vec<Symptom> {
     let is_unexpected = |name: &CheckName| unexpected(run).any(|check| check.name == *name);
 
     let incident = run.main_incident().filter(|incident| is_unexpected(&incident.check));
-    let mut symptoms = Vec::from_iter(incident.map(|incident| of_incident(run, incident)));
+    let mut symptoms = Vec::from_iter(incident.map(|incident| incident_symptom(run, incident)));
     for script in
         run.user_checks.iter().filter(|script| is_unexpected(&CheckName::User(script.name.clone())))
     {
@@ -80,7 +80,7 @@ fn of_user(run: &RunRecord) -> Vec<Symptom> {
     symptoms
 }
 
-fn of_incident(run: &RunRecord, incident: &Incident) -> Symptom {
+fn incident_symptom(run: &RunRecord, incident: &Incident) -> Symptom {
     let Incident { check, at, process, location, details, exit_code, output, .. } = incident;
     let when = wording::faults_at(*at, &run.faults);
 
@@ -108,7 +108,7 @@ fn quote(output: &[String]) -> Vec<String> {
         .collect()
 }
 
-fn of_crash(run: &RunRecord, detail: &RunDetail) -> Option<Symptom> {
+fn crash_symptom(run: &RunRecord, detail: &RunDetail) -> Option<Symptom> {
     let check = unexpected(run).find(|check| check.name == CheckName::NoCrash)?;
     let causes = detail.events.iter().filter_map(|record| match &record.event {
         Event::CrashCause { node, line } if !run.expectation.may_crash.contains(node) => {
@@ -127,14 +127,14 @@ fn of_crash(run: &RunRecord, detail: &RunDetail) -> Option<Symptom> {
     }))
 }
 
-fn of_anomalies(run: &RunRecord, detail: &RunDetail, example: Example) -> Option<Symptom> {
+fn anomaly_symptom(run: &RunRecord, detail: &RunDetail, example: Example) -> Option<Symptom> {
     let main = main_anomaly(&run.judgements, run.main_kind())?;
     let is_known = run.expectation.allows(&splitbrain_record::Symptom::Anomaly(main.anomaly.kind));
     if is_known {
         return None;
     }
 
-    let Violation { summary, notes, .. } = Violation::of(run, &detail.history, &detail.events)?;
+    let Violation { summary, notes, .. } = Violation::find(run, &detail.history, &detail.events)?;
     let mut lines = symptom(&[vec![summary], notes].concat());
     if example == Example::Shown {
         lines.extend(example::lines(main.anomaly, &detail.history));
@@ -142,7 +142,7 @@ fn of_anomalies(run: &RunRecord, detail: &RunDetail, example: Example) -> Option
     Some(lines)
 }
 
-fn of_gates(run: &RunRecord) -> Vec<Symptom> {
+fn gate_failures(run: &RunRecord) -> Vec<Symptom> {
     let has_anomaly = !words::found(&run.judgements).is_empty();
     let mut symptoms = Vec::new();
     for Check { name, rule, outcome, .. } in unexpected(run) {

@@ -238,7 +238,7 @@ impl GroupPriority {
 fn groups_with_anomalies(run: &RunRecord, detail: &RunDetail) -> BTreeSet<GroupId> {
     let groups = Groups::from_events(&detail.events);
     let culprits = culprits(run, detail, |_| true);
-    culprits.into_iter().flat_map(|culprit| groups.of_operation(culprit)).collect()
+    culprits.into_iter().flat_map(|culprit| groups.operation_owners(culprit)).collect()
 }
 
 /// Returns the anomalous operations of the kinds that `is_wanted` accepts.

@@ -30,7 +30,7 @@ pub(super) fn lines(code: u8, reason: &str) -> Vec<String> {
 }
 
 /// Renders a suite's verdict: `FAIL  1 of 6 tests failed in 41.2 s (seed 0x43d0c3ac)`.
-pub(super) fn of_suite(suite: &SuiteRecord) -> Vec<String> {
+pub(super) fn suite_lines(suite: &SuiteRecord) -> Vec<String> {
     if suite.is_empty_part() {
         return table::paragraph("DONE  ", &suite.exit_reason);
     }

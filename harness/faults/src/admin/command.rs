@@ -32,7 +32,7 @@ const NOT_EXECUTED: [u16; 2] = [126, 127];
 #[skip_serializing_none]
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields, rename_all = "kebab-case")]
-pub struct Command {
+pub struct CommandFault {
     /// The nodes for which the commands run.
     pub node: Selector,
     /// The command that injects the fault, run once for each victim.
@@ -47,14 +47,14 @@ pub struct Command {
     pub destroys_data: bool,
 }
 
-impl Fault for Command {
+impl Fault for CommandFault {
     fn examples() -> Vec<Self> {
         // Only the user knows which commands make sense.
         Vec::new()
     }
 
     fn needs(&self) -> Needs {
-        let Command { inject, heal, proof, .. } = self.clone();
+        let CommandFault { inject, heal, proof, .. } = self.clone();
         let lines = [("inject", Some(inject)), ("proof", proof), ("heal", heal)];
         Needs {
             commands: lines.into_iter().filter_map(|(key, line)| Some((key, line?))).collect(),
@@ -88,7 +88,7 @@ impl Fault for Command {
 }
 
 struct CommandAction {
-    command: Command,
+    command: CommandFault,
     /// The victims for which `inject` was started.
     injected: Vec<NodeId>,
     /// The first result of `proof` that contradicts an effect.

@@ -84,7 +84,7 @@ impl Layer {
     fn change_owner(&self, file: &File, change: impl FnOnce() -> io::Result<()>) -> io::Result<()> {
         self.recorder.change(change, |recording, ()| {
             let owner = (&file.metadata()?).into();
-            recording.add(Change::SetOwner { file: Inode::of(file)?, owner })
+            recording.add(Change::SetOwner { file: Inode::from_file(file)?, owner })
         })
     }
 

@@ -62,7 +62,7 @@ impl Layer {
         let is_mapped = flags.contains(WriteFlags::FUSE_WRITE_CACHE);
         self.recorder.change(
             || self.disk.write(&file, bytes, offset),
-            |recording, ()| recording.add_write(Inode::of(&file)?, offset, bytes, is_mapped),
+            |recording, ()| recording.add_write(Inode::from_file(&file)?, offset, bytes, is_mapped),
         )
     }
 

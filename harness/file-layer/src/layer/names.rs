@@ -131,7 +131,7 @@ impl Layer {
         self.recorder.change(give, |recording, ()| {
             let owner = (&file.metadata()?).into();
             recording.add(Change::Create {
-                file: Inode::of(&file)?,
+                file: Inode::from_file(&file)?,
                 path: None,
                 owner,
                 target: None,
@@ -150,8 +150,10 @@ impl Layer {
         self.recorder.change(
             || self.disk.link(&path, link),
             |recording, ()| {
-                recording
-                    .add(Change::Link { file: Inode::of(&file)?, path: recording.relative(&path) })
+                recording.add(Change::Link {
+                    file: Inode::from_file(&file)?,
+                    path: recording.relative(&path),
+                })
             },
         )?;
         self.lookup(entry)

@@ -78,7 +78,7 @@ impl Recorder {
         make: impl FnOnce() -> io::Result<()>,
         change: impl FnOnce(Inode) -> Change,
     ) -> io::Result<()> {
-        self.change(make, |output, ()| output.add(change(Inode::of(file)?)))
+        self.change(make, |output, ()| output.add(change(Inode::from_file(file)?)))
     }
 }
 
@@ -164,7 +164,7 @@ impl Output {
 }
 
 impl Inode {
-    pub(crate) fn of(file: &File) -> io::Result<Inode> {
+    pub(crate) fn from_file(file: &File) -> io::Result<Inode> {
         Ok(Inode(file.metadata()?.ino()))
     }
 }

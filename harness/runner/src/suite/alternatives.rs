@@ -29,7 +29,7 @@ pub(super) struct Prediction {
 
 impl Prediction {
     /// Returns the prediction for each run of a suite that `--set` has not changed yet.
-    pub(super) fn of_runs(suite: &Suite, kinds: &KnownTargets) -> Vec<Option<Prediction>> {
+    pub(super) fn for_tests(suite: &Suite, kinds: &KnownTargets) -> Vec<Option<Prediction>> {
         let predictions = suite.tests.iter().map(|run| {
             let own = run.target.as_ref().or(suite.target.as_ref())?.with_defaults(kinds);
             let safe = run.control.as_ref().unwrap_or(&own).with_defaults(kinds);

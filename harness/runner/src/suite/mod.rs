@@ -365,7 +365,7 @@ fn report_problems(
     kinds: &KnownTargets,
 ) {
     let mut problems = validate::validate(suite, kinds);
-    problems.extend(validate::unused::of_declared(written, suite));
+    problems.extend(validate::unused::declared_setting_problems(written, suite));
     problems.retain(|problem| is_certain(&document.root, &problem.path));
 
     for problem in problems {

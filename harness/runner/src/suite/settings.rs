@@ -171,7 +171,7 @@ fn is_renumbered(suite: &Suite, run: &Run, nodes: u16) -> bool {
 ///
 /// Returns the predictions by the name of the run: the settings with which the suite expected it to pass.
 fn make_canaries_ordinary(suite: &mut Suite, kinds: &KnownTargets) -> Alternatives {
-    let predictions = Prediction::of_runs(suite, kinds);
+    let predictions = Prediction::for_tests(suite, kinds);
     let names: BTreeSet<String> = suite.tests.iter().map(|run| run.name.clone()).collect();
 
     let mut alternatives = Alternatives::default();

@@ -16,7 +16,7 @@ use splitbrain_workloads::CommandsSpec;
 
 /// One command of a workload.
 #[derive(Clone, Debug)]
-pub struct Command {
+pub struct TestCommand {
     /// The name of its file, or of the script or program in its command line.
     pub name: String,
     /// When it runs.
@@ -32,7 +32,7 @@ pub struct Command {
 /// # Errors
 ///
 /// If there is no driver, or a command could not be executed.
-pub fn commands(spec: &CommandsSpec) -> Result<Vec<Command>, Diagnostic> {
+pub fn commands(spec: &CommandsSpec) -> Result<Vec<TestCommand>, Diagnostic> {
     let entries = spec.directory.read_dir().map_err(|error| {
         let message = format!("cannot read the directory {}: {error}", spec.directory.display());
         Diagnostic::new(
@@ -67,14 +67,19 @@ pub fn commands(spec: &CommandsSpec) -> Result<Vec<Command>, Diagnostic> {
 }
 
 /// Returns the command in a file, if its name has one of the prefixes.
-pub fn in_file(file: &Path, place: Place) -> Option<Command> {
+pub fn in_file(file: &Path, place: Place) -> Option<TestCommand> {
     let name = file.file_name()?.to_string_lossy().into_owned();
     let (_, kind) = CommandKind::PREFIXES.iter().find(|(prefix, _)| name.starts_with(prefix))?;
-    (!name.ends_with('~')).then(|| Command { name, kind: *kind, file: Some(file.into()), place })
+    (!name.ends_with('~')).then(|| TestCommand {
+        name,
+        kind: *kind,
+        file: Some(file.into()),
+        place,
+    })
 }
 
 /// Returns the commands for a command line. A repeated one is the load, and also its own final check.
-pub fn in_line(line: &str, spec: &CommandsSpec, place: Place) -> Vec<Command> {
+pub fn in_line(line: &str, spec: &CommandsSpec, place: Place) -> Vec<TestCommand> {
     // `python3 orders.py` is better known by its script.
     let words = shlex::split(line).unwrap_or_default();
     let script = words.iter().take(2).find(|word| spec.directory.join(word).is_file());
@@ -86,11 +91,14 @@ pub fn in_line(line: &str, spec: &CommandsSpec, place: Place) -> Vec<Command> {
     } else {
         &[CommandKind::Line]
     };
-    kinds.iter().map(|kind| Command { name: name.into(), kind: *kind, file: None, place }).collect()
+    kinds
+        .iter()
+        .map(|kind| TestCommand { name: name.into(), kind: *kind, file: None, place })
+        .collect()
 }
 
 /// Checks that a command line can run, and that it would not displace one of the `others`.
-fn check_line(line: &str, spec: &CommandsSpec, others: &[Command]) -> Result<(), Diagnostic> {
+fn check_line(line: &str, spec: &CommandsSpec, others: &[TestCommand]) -> Result<(), Diagnostic> {
     if let Some(driver) = others.iter().find(|command| command.kind.is_driver()) {
         return Err(Diagnostic::new(
             format!("`run` is the test's only driver, so {} would never run", driver.name),

@@ -17,7 +17,7 @@ use splitbrain_testbed::cluster::preview;
 use super::{CommandResult, Failure, print, sources, with_pool};
 
 #[derive(clap::Subcommand)]
-pub(super) enum Command {
+pub(super) enum ClusterAction {
     /// Start a store, and send it requests and faults from a prompt
     Up(up::Args),
     /// Print the commands and files of each node with all names filled in, and start nothing

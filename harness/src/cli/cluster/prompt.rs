@@ -2,7 +2,7 @@
 
 use std::sync::mpsc::{self as blocking, Receiver, Sender};
 
-use splitbrain_runner::run::by_hand::command::Command;
+use splitbrain_runner::run::by_hand::command::PromptCommand;
 use splitbrain_runner::run::by_hand::interactive::Endpoint;
 use splitbrain_runner::run::by_hand::{Prompt, Reply};
 use tokio::sync::{mpsc, oneshot};
@@ -21,7 +21,7 @@ pub(super) enum Exit {
     Interrupted,
 }
 
-type Commands = mpsc::Sender<(Command, oneshot::Sender<Reply>)>;
+type Commands = mpsc::Sender<(PromptCommand, oneshot::Sender<Reply>)>;
 
 /// Starts the prompt, which waits until the cluster is ready. `scheme` goes before each address.
 ///
@@ -56,16 +56,16 @@ fn converse(nodes: Vec<String>, commands: &Commands, exit: &Sender<Exit>) -> any
     let (reason, last_command) = loop {
         let text = match lines.read()? {
             Line::Text(text) => text,
-            Line::End => break (reason_of_quit, Command::Quit),
-            Line::Interrupted => break (Exit::Interrupted, Command::Quit),
+            Line::End => break (reason_of_quit, PromptCommand::Quit),
+            Line::Interrupted => break (Exit::Interrupted, PromptCommand::Quit),
         };
         if text.trim().is_empty() || text.trim_start().starts_with('#') {
             continue;
         }
 
         let reply = match text.parse() {
-            Ok(Command::Check) => break (Exit::Check, Command::Check),
-            Ok(Command::Quit) => break (reason_of_quit, Command::Quit),
+            Ok(PromptCommand::Check) => break (Exit::Check, PromptCommand::Check),
+            Ok(PromptCommand::Quit) => break (reason_of_quit, PromptCommand::Quit),
             Ok(command) => ask(commands, command),
             Err(why) => Some(Err(why)),
         };
@@ -90,7 +90,7 @@ fn converse(nodes: Vec<String>, commands: &Commands, exit: &Sender<Exit>) -> any
 }
 
 /// Returns `None` if the run has ended.
-fn ask(commands: &Commands, command: Command) -> Option<Reply> {
+fn ask(commands: &Commands, command: PromptCommand) -> Option<Reply> {
     let (reply, replied) = oneshot::channel();
     commands.blocking_send((command, reply)).ok()?;
     replied.blocking_recv().ok()

@@ -234,7 +234,7 @@ impl Space {
 
     /// Returns the crashes of all nodes that the store of a life claims to survive, the mildest first.
     pub(super) fn crashes(&self, life: &PlannedRun, variant: &Variant) -> Vec<Crash> {
-        FaultContext::of_plan(life, variant).crashes()
+        FaultContext::for_plan(life, variant).crashes()
     }
 
     /// Returns the plan of a life with only these faults: each of the target's tasks on one node.
@@ -250,7 +250,7 @@ impl Space {
 
         let mut faults = Vec::new();
         let steps = steps::tasks(&variant.description, &node);
-        FaultContext::of_plan(life, variant).add_steps(
+        FaultContext::for_plan(life, variant).add_steps(
             &mut faults,
             &steps,
             json!({ "at": "0s" }),
@@ -331,7 +331,7 @@ struct FaultContext<'a> {
 }
 
 impl<'a> FaultContext<'a> {
-    fn of_plan(plan: &PlannedRun, variant: &'a Variant) -> Self {
+    fn for_plan(plan: &PlannedRun, variant: &'a Variant) -> Self {
         FaultContext {
             variant,
             nodes: plan.target.nodes,

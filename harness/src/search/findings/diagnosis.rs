@@ -21,7 +21,7 @@ const LINES_MAX: usize = 60;
 
 /// Fills in the trial's failure or, if it passed, the new patterns in its logs.
 pub(in crate::search) fn diagnose(run: &mut FinishedRun, log: &Log, subject: &Subject) {
-    let usual = log_lines::of_passing_runs(log);
+    let usual = log_lines::usual_patterns(log);
     let mut lines = log_lines::unusual(&run.directory, run.record.target.nodes, &usual);
 
     if run.record.result == RunResult::Pass && run.trial.known.is_empty() {

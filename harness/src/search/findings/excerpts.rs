@@ -124,7 +124,7 @@ pub(super) fn around_symptom(run: &FinishedRun) -> Vec<String> {
 }
 
 fn first_symptom(run: &FinishedRun) -> Option<Micros> {
-    let history = read_history(&run.directory.of_workload(&run.record).history()).ok()?;
+    let history = read_history(&run.directory.for_workload(&run.record).history()).ok()?;
     let milestones =
         text::milestones(&run.record, &RunDetail { history, events: run.events.clone() });
     let symptom = milestones.iter().find(|milestone| milestone.subject == Subject::Symptom);

@@ -35,7 +35,7 @@ pub(super) fn pattern(line: &str) -> LinePattern {
 }
 
 /// Returns the patterns that passing runs have.
-pub(super) fn of_passing_runs(log: &Log) -> HashSet<LinePattern> {
+pub(super) fn usual_patterns(log: &Log) -> HashSet<LinePattern> {
     log.trials.iter().flat_map(|trial| &trial.new_patterns).copied().collect()
 }
 

@@ -239,7 +239,7 @@ fn telling_lines(group: &Group<'_>, shown: &Case<'_>, log: &Log) -> Vec<String> 
     }
 
     // A fatal line is quoted as such, and only by its own finding.
-    let mut usual = log_lines::of_passing_runs(log);
+    let mut usual = log_lines::usual_patterns(log);
     usual.extend(log.trials.iter().flat_map(Case::all_of).filter_map(|case| case.line));
 
     let runs_with = |line: &LogLine| {

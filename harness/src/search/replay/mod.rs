@@ -92,7 +92,7 @@ pub fn first_anomaly(
     if rate::shows(symptom, run) != Some(true) {
         return None;
     }
-    let history = read_history(&directory.of_workload(run).history()).ok()?;
+    let history = read_history(&directory.for_workload(run).history()).ok()?;
     rate::first_anomaly(run, &history, symptom)
 }
 

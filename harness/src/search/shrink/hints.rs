@@ -9,10 +9,13 @@ use splitbrain_runner::run::evaluate::read_history;
 use crate::search::replay::RecordedRun;
 
 /// Returns the hints for the earliest anomaly of the symptom's kind. A broken gate gives no hints.
-pub(super) fn of_run(recorded: &RecordedRun, symptom: &Symptom) -> Option<Vec<Vec<FaultId>>> {
+pub(super) fn suspect_faults(
+    recorded: &RecordedRun,
+    symptom: &Symptom,
+) -> Option<Vec<Vec<FaultId>>> {
     let record = recorded.record.as_ref()?;
     let Symptom::Anomaly(kind) = symptom else { return None };
-    let history = read_history(&recorded.directory.of_workload(record).history()).ok()?;
+    let history = read_history(&recorded.directory.for_workload(record).history()).ok()?;
 
     let culprits = record.judgements.iter().filter_map(|judgement| judgement.culprits.get(kind));
     let culprit = culprits

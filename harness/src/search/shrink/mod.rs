@@ -183,7 +183,7 @@ impl Shrinker<'_> {
     /// and the reason why the search has ended.
     fn minimize(&mut self, rate: f64) -> anyhow::Result<(Vec<PlannedRun>, End)> {
         let RecordedFailure { recorded, symptom, plan: original } = self.failure;
-        let hints = hints::of_run(recorded, symptom).unwrap_or_default();
+        let hints = hints::suspect_faults(recorded, symptom).unwrap_or_default();
         let mut minimizer = Minimizer::new(original.clone(), hints);
 
         let mut accepted = Vec::new();

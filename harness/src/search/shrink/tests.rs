@@ -73,7 +73,7 @@ fn one_partition_of_thirty_faults_is_found_and_everything_else_is_made_small() {
 }
 
 #[test]
-fn of_several_workloads_one_is_kept_if_it_fails_alone() {
+fn a_workload_that_fails_alone_is_the_only_one_kept() {
     let plan = || planned("  alongside: [set, counter]\n");
     let has = |plan: &PlannedRun, name: &str| {
         plan.by_workload().iter().any(|one| one.workload.name() == name)

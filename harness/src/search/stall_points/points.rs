@@ -13,7 +13,7 @@ use super::Scope;
 use crate::search::campaign::log::Log;
 
 /// Functions with one of these in their names are tried first. A budget is often too short for all.
-const OF_REPLICATION: [&str; 10] =
+const REPLICATION_WORDS: [&str; 10] =
     ["raft", "paxos", "repl", "leader", "elect", "quorum", "commit", "apply", "lease", "snapshot"];
 
 /// The first part of a trial that tries many points, before those.
@@ -66,7 +66,7 @@ impl Point {
 
     fn is_about_replication(&self) -> bool {
         let name = self.function.to_lowercase();
-        OF_REPLICATION.iter().any(|word| name.contains(word))
+        REPLICATION_WORDS.iter().any(|word| name.contains(word))
     }
 
     /// Returns the point that a part of a trial names, if it names one.

@@ -91,7 +91,7 @@ pub(crate) fn anchor_files(description: &mut Json, directory: &Path) {
         if let ["certificate" | "compose"] = path
             && let Some(file) = file_named(text, directory)
         {
-            *text = template::of_path(&file);
+            *text = template::from_path(&file);
         } else if is_command(path) {
             let words = text.split(' ').enumerate();
             let words = words.map(|(position, word)| anchors.rewrite(path, position, word));
@@ -145,7 +145,7 @@ impl Anchors<'_> {
             }
             Meaning::Original | Meaning::Input => {
                 tracing::info!("{place} is {}", file.display());
-                template::of_path(&file)
+                template::from_path(&file)
             }
             Meaning::Output => {
                 tracing::warn!(

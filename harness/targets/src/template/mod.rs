@@ -110,7 +110,7 @@ pub fn is_plain(path: &Path) -> bool {
 }
 
 /// Returns a template that expands to this absolute path as a single argument.
-pub(super) fn of_path(path: &Path) -> String {
+pub(super) fn from_path(path: &Path) -> String {
     if is_plain(path) {
         return path.display().to_string();
     }
@@ -253,8 +253,8 @@ mod tests {
     fn shell_variables_literals_and_paths_need_no_value() {
         assert_eq!(text("${key} {key:literal} {{key}}", &values), "${key} {key} {s/1}");
         let path = "/My Projects/{key}/it's $(x).py";
-        assert_eq!(text(&of_path(Path::new(path)), &values), path);
-        assert_eq!(of_path(Path::new("/opt/kv-1.2/kv")), "/opt/kv-1.2/kv");
+        assert_eq!(text(&from_path(Path::new(path)), &values), path);
+        assert_eq!(from_path(Path::new("/opt/kv-1.2/kv")), "/opt/kv-1.2/kv");
     }
 
     #[test]

@@ -284,7 +284,7 @@ mod tests {
 
     impl ProcessTable {
         /// Builds a table from the ID, the parent and the process group of each process.
-        pub fn of(processes: impl IntoIterator<Item = (u32, u32, u32)>) -> ProcessTable {
+        pub fn from_ids(processes: impl IntoIterator<Item = (u32, u32, u32)>) -> ProcessTable {
             let stat = |(pid, parent, group)| ProcessStat {
                 pid,
                 parent,
@@ -309,7 +309,7 @@ mod tests {
 
     #[test]
     fn a_family_has_the_process_group_and_all_descendants() {
-        let table = ProcessTable::of([(2, 9, 2), (5, 1, 5), (6, 1, 5), (7, 1, 7), (9, 6, 9)]);
+        let table = ProcessTable::from_ids([(2, 9, 2), (5, 1, 5), (6, 1, 5), (7, 1, 7), (9, 6, 9)]);
         let family = table.family(5);
         assert_eq!(family.iter().map(|process| process.pid).collect::<Vec<_>>(), [2, 5, 6, 9]);
     }

@@ -383,7 +383,7 @@ mod tests {
     }
 
     #[test]
-    fn of_two_leaders_the_one_with_the_higher_epoch_leads() {
+    fn the_leader_with_the_higher_epoch_wins() {
         let status = cluster([replica(Leader, 2, 1, 9), replica(Leader, 1, 2, 9)]);
         assert_eq!(status.leader(GroupId::DEFAULT), Some(NodeId(1)));
         assert!(!status.is_ready(), "the stale leader does not follow");

@@ -33,7 +33,7 @@ impl Memories {
 }
 
 /// Returns the process of a thread.
-pub(super) fn of_thread(thread: Tid) -> io::Result<Tid> {
+pub(super) fn thread_owner(thread: Tid) -> io::Result<Tid> {
     status_field(thread, "Tgid")?.parse().map_err(io::Error::other)
 }
 

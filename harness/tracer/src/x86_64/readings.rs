@@ -36,7 +36,7 @@ impl Readings {
     }
 
     /// Returns the clocks that any process with the same program as this one has read.
-    pub(super) fn of_program(&self, process: Tid) -> Vec<ClockKind> {
+    pub(super) fn read_by_program(&self, process: Tid) -> Vec<ClockKind> {
         let Some(program) = program(process) else { return Vec::new() };
         ClockKind::ALL
             .into_iter()

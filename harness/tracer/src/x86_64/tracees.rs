@@ -146,7 +146,7 @@ impl Tracees {
             Entry::Vacant(entry) => entry,
         };
 
-        let process = processes::of_thread(id)?;
+        let process = processes::thread_owner(id)?;
         entry.insert(Thread {
             process,
             state: ThreadState::Running,
@@ -229,7 +229,7 @@ impl Tracees {
         let skew = self.clocks.skew;
         let unshifted = self.readings.unshifted.iter().filter(|(_, clock)| skew.affects(*clock));
         let unshifted = unshifted.map(|(source, _)| source.to_string()).min();
-        ClocksRead { skew, clocks: self.readings.of_program(process), unshifted }
+        ClocksRead { skew, clocks: self.readings.read_by_program(process), unshifted }
     }
 
     /// Sets breakpoints, unless the process is not traced. There they would crash it.

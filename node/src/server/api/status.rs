@@ -32,7 +32,7 @@ pub(super) async fn status(State(shared): State<Arc<Shared>>) -> Result<Json<Val
     status["settings"] = shared.model.values().into();
     status["bugs"] = shared.model.bugs().rows().map(|row| row.name).collect();
     status["running_us"] = json!(shared.clock.now().ok().map(|now| now.as_micros() as u64));
-    status["clock"] = WallTime::of_this_machine().to_string().into();
+    status["clock"] = WallTime::now().to_string().into();
     Ok(Json(status))
 }
 

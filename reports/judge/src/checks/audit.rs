@@ -30,13 +30,13 @@ type FinalRead = (String, Option<NodeId>);
 
 /// Checks the evidence for the three answers of the audit.
 pub(crate) fn evidence(run: &Facts<'_>, judgements: &[Judgement]) -> Vec<Check> {
-    let mut checks = of_final_reads(run, judgements);
+    let mut checks = final_read_checks(run, judgements);
     checks.insert(1, durability(run, judgements));
     checks
 }
 
 /// Checks that every key was read at every node, also after the final restart.
-pub(super) fn of_final_reads(run: &Facts<'_>, judgements: &[Judgement]) -> Vec<Check> {
+pub(super) fn final_read_checks(run: &Facts<'_>, judgements: &[Judgement]) -> Vec<Check> {
     let written = written_keys(&run.history.operations);
     let reads = run.setup.workload.final_reads(&written, Consistency::Linearizable);
     let mut local_reads = Vec::new();

@@ -9,7 +9,7 @@ use splitbrain_record::{
     Outcome, units,
 };
 
-use super::evidence::{AROUND_EACH_FAULT, OF_EACH_KIND, window_around};
+use super::evidence::{AROUND_EACH_FAULT, PER_KIND_MIN, window_around};
 use crate::facts::Facts;
 use crate::measure::{END, Window};
 use crate::wording;
@@ -46,13 +46,13 @@ fn requests(run: &Facts<'_>) -> Check {
     if unit(run) == ActivityUnit::Sample {
         observed += " in which a command was running; its requests do not pass through Splitbrain";
     }
-    if count < OF_EACH_KIND && run.commands.iter().any(|(_, kind)| *kind == CommandKind::Line) {
+    if count < PER_KIND_MIN && run.commands.iter().any(|(_, kind)| *kind == CommandKind::Line) {
         observed += "; `run` starts its command once, unless you add `repeat: true`";
     }
     check(
         CheckName::Operations,
-        &format!("{noun}s >= {OF_EACH_KIND}"),
-        count >= OF_EACH_KIND,
+        &format!("{noun}s >= {PER_KIND_MIN}"),
+        count >= PER_KIND_MIN,
         observed,
     )
 }

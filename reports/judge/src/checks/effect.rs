@@ -12,7 +12,7 @@ use crate::measure::failover;
 const KEEP_IN_DATA: &str = "make the store keep all its files in `{data}`";
 
 /// Returns the effect of a fault. `has_anomaly` shows that the faults reached the data, wherever it is kept.
-pub(crate) fn of(fault: &FaultRecord, run: &Facts<'_>, has_anomaly: bool) -> Effect {
+pub(crate) fn assess(fault: &FaultRecord, run: &Facts<'_>, has_anomaly: bool) -> Effect {
     if let Some(why) = run.network.evading(&fault.links) {
         return Effect::None(why);
     }

@@ -21,14 +21,14 @@ use crate::measure::groups::Groups;
 use crate::measure::{self, END, Window};
 
 /// The successes required of each kind of operation. Fewer could all stem from one client's start-up.
-pub(super) const OF_EACH_KIND: u64 = 10;
+pub(super) const PER_KIND_MIN: u64 = 10;
 
 /// The successes required of list operations, which are rare because each returns the whole set. Two
 /// bound an interval in which an element can go missing. Watches are rare if they stay open for long.
 const LISTS: u64 = 2;
 
 /// The required number of compare-and-sets that swapped, and of those that did not.
-const OF_EACH_BRANCH: u64 = 2;
+const PER_BRANCH_MIN: u64 = 2;
 
 /// The operations that each node must have answered. One shows that its clients reached it; any higher
 /// number would depend on how long faults kept it down.
@@ -45,7 +45,7 @@ pub(super) const AROUND_EACH_FAULT: u64 = 5;
 const MARGIN: Micros = Micros(2_000_000);
 
 /// Returns the requirements that a longer load can meet.
-pub(crate) fn of_load(run: &Facts<'_>) -> Vec<Check> {
+pub(crate) fn load_checks(run: &Facts<'_>) -> Vec<Check> {
     let Facts { setup, history, .. } = run;
     let coverage = Coverage::from_history(history);
     let kinds = setup.workload.kinds();
@@ -61,7 +61,7 @@ pub(crate) fn of_load(run: &Facts<'_>) -> Vec<Check> {
 }
 
 /// Returns the requirements on the rest of the plan. `hits` are the faults that took effect.
-pub(crate) fn of_plan(run: &Facts<'_>, hits: &[Hit]) -> Vec<Check> {
+pub(crate) fn plan_checks(run: &Facts<'_>, hits: &[Hit]) -> Vec<Check> {
     let Facts { setup, history, faults, .. } = run;
     let mut checks = Vec::new();
     if run.has_history() {
@@ -100,7 +100,7 @@ fn enough_load(is_enough: bool, observed: String, history: &History) -> Outcome 
 pub fn successes_required(kind: OpKind) -> u64 {
     match kind {
         OpKind::List | OpKind::ReadList | OpKind::Watch => LISTS,
-        _ => OF_EACH_KIND,
+        _ => PER_KIND_MIN,
     }
 }
 
@@ -115,9 +115,9 @@ fn operations(coverage: &Coverage, history: &History, kinds: &[OpKind]) -> Check
 
 fn branches(coverage: &Coverage, history: &History) -> Check {
     let Coverage { swaps, mismatches, .. } = coverage;
-    let rule = format!("swaps and mismatches >= {OF_EACH_BRANCH} each");
+    let rule = format!("swaps and mismatches >= {PER_BRANCH_MIN} each");
     let observed = format!("{swaps} swaps, {mismatches} mismatches");
-    let is_enough = *swaps.min(mismatches) >= OF_EACH_BRANCH;
+    let is_enough = *swaps.min(mismatches) >= PER_BRANCH_MIN;
     Check::new(CheckName::CompareAndSet, rule, enough_load(is_enough, observed, history))
 }
 
@@ -177,7 +177,7 @@ fn groups(history: &History, groups: &Groups, faults: &[FaultRecord]) -> Option<
     for (group, operations) in groups.operations(history) {
         if operations.iter().any(|op| op.reply().is_some()) {
             serving += 1;
-        } else if operations.len() as u64 >= OF_EACH_KIND {
+        } else if operations.len() as u64 >= PER_KIND_MIN {
             // With fewer requests than this minimum, a group is not required to have served one.
             problems.push(format!("{group} never served"));
         }
@@ -261,7 +261,7 @@ fn dominant_refusal(history: &History) -> Option<String> {
 
 /// Returns whether at least 90 % of `all` operations were refused, and the rest are too few to be evidence.
 fn is_nearly_all(refused: usize, all: usize) -> bool {
-    refused * 10 >= all * 9 && ((all - refused) as u64) < OF_EACH_KIND
+    refused * 10 >= all * 9 && ((all - refused) as u64) < PER_KIND_MIN
 }
 
 /// Requires that a client ran into each fault while it was active.

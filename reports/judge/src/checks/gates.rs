@@ -42,7 +42,7 @@ fn read(gate: &Gate, run: &Facts<'_>, judgements: &[Judgement]) -> Measured {
     let no_success = || run.unknown(Cause::TooLittleLoad, "no operation succeeded");
     match gate.metric {
         Metric::Recovery => recovery(run),
-        Metric::Unavailability => of_faults(run, measure::longest_outage(&run.faults)),
+        Metric::Unavailability => longest_during_faults(run, measure::longest_outage(&run.faults)),
         Metric::Availability => availability(run).ok_or_else(no_success),
         Metric::P50 => untimed(run, latency::summarize(run.history).p50).ok_or_else(no_success),
         Metric::P99 => untimed(run, latency::summarize(run.history).p99).ok_or_else(no_success),
@@ -56,7 +56,7 @@ fn read(gate: &Gate, run: &Facts<'_>, judgements: &[Judgement]) -> Measured {
 }
 
 fn recovery(run: &Facts<'_>) -> Measured {
-    let reading = of_faults(run, measure::longest_recovery(&run.faults))?;
+    let reading = longest_during_faults(run, measure::longest_recovery(&run.faults))?;
     if run.history.header.nodes > 1 && !recovery::reports_positions(run.events) {
         return Ok(reading.with_note(
             "the status has no log positions; set `applied` and `committed`, or `lag`",
@@ -65,7 +65,7 @@ fn recovery(run: &Facts<'_>) -> Measured {
     Ok(reading)
 }
 
-fn of_faults(run: &Facts<'_>, longest: Option<Interval>) -> Measured {
+fn longest_during_faults(run: &Facts<'_>, longest: Option<Interval>) -> Measured {
     longest
         .map(Reading::time)
         .ok_or_else(|| run.unknown(Cause::FaultMissed, "no fault began and ended"))

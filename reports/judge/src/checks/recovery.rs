@@ -15,7 +15,7 @@ pub(crate) fn evidence(run: &Facts<'_>, judgements: &[Judgement]) -> Vec<Check> 
         return vec![command_evidence::assertions(run)];
     }
 
-    let mut checks = audit::of_final_reads(run, judgements);
+    let mut checks = audit::final_read_checks(run, judgements);
     if !run.setup.needs_operator {
         checks.push(new_writes(run));
     }

@@ -7,8 +7,9 @@ use crate::measure::serving::{self, Deadline, Service};
 
 /// Evaluates the gate `serving`.
 pub(crate) fn gate(run: &Facts<'_>) -> Check {
-    let nodes = run.setup.has_load_after_heal().then(|| serving::of_nodes(run.events, run.history));
-    let keys = serving::of_keys(run.events, run.history);
+    let nodes =
+        run.setup.has_load_after_heal().then(|| serving::judge_nodes(run.events, run.history));
+    let keys = serving::judge_keys(run.events, run.history);
 
     let outcome = match serving::worst(nodes.into_iter().chain([keys])) {
         Service::Failed(what) => run.too_slow(&what),

@@ -41,7 +41,7 @@ pub fn counts(operations: &[&Operation], cluster: &ClusterHistory) -> Option<Str
         let is_all = own.len() == operations.len();
         let count = if is_all { "all".to_string() } else { units::count(own.len() as u64) };
 
-        let roles = cluster.of_group(Some(group));
+        let roles = cluster.in_group(Some(group));
         let leaders: BTreeSet<_> = own.iter().flat_map(|op| roles.leaders(op.invoked.at)).collect();
         let names: Vec<String> = leaders.iter().map(ToString::to_string).collect();
 

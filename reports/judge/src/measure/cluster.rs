@@ -100,7 +100,7 @@ impl ClusterHistory {
 
     /// Returns the history of the nodes of one group, with their roles in it; an empty one if the group
     /// is unknown. A store that is not sharded has only its own history.
-    pub fn of_group(&self, group: Option<GroupId>) -> &ClusterHistory {
+    pub fn in_group(&self, group: Option<GroupId>) -> &ClusterHistory {
         if !self.groups.is_sharded() {
             return self;
         }
@@ -113,7 +113,7 @@ impl ClusterHistory {
     }
 
     /// Returns the history of each group.
-    pub fn of_each_group(&self) -> Vec<&ClusterHistory> {
+    pub fn all_groups(&self) -> Vec<&ClusterHistory> {
         if self.groups.is_sharded() { self.by_group.values().collect() } else { vec![self] }
     }
 

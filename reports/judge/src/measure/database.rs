@@ -43,10 +43,12 @@ pub fn summarize(
         history.operations.iter().filter(|write| write.op.is_acknowledged_write(&write.outcome));
 
     let resumed = outages.iter().map(|outage| outage.to).fold(began, Micros::max);
+    // Roles are polled, so a short overlap may be an ordinary handover.
+    let is_split_brain = |split: &Window| split.to > began && split.length() > Micros(1_000_000);
     let failover = fault.filter(|fault| fault.took_effect()).map(|fault| FailoverRecord {
         new_primary: failover::new_writer(history, began)
             .map(|node| hosts[usize::from(node.0) - 1].clone()),
-        split_brain: cluster.of_group(None).split_brains().iter().any(|split| split.to > began),
+        split_brain: cluster.in_group(None).split_brains().iter().any(is_split_brain),
         downtime: fault.unavailable,
         latency: latency_in(history, Window { from: resumed, to: END }),
     });

@@ -50,7 +50,7 @@ fn find_hit(fault: &FaultRecord, faults: &[FaultRecord], cluster: &ClusterHistor
     let at = Micros(fault.requested?.0.saturating_sub(1));
 
     // A follower that was chosen in one group may lead another.
-    let group = if fault.group.is_some() { cluster.of_group(fault.group) } else { cluster };
+    let group = if fault.group.is_some() { cluster.in_group(fault.group) } else { cluster };
     let mut victims = BTreeSet::new();
     for &victim in &fault.victims {
         let is_member = group.nodes().any(|member| member == victim);
@@ -154,7 +154,7 @@ fn states(
     let others = || faults.iter().filter(is_other_with_effect);
 
     let mut states = BTreeSet::new();
-    if cluster.of_each_group().into_iter().any(|group| is_electing(group, at)) {
+    if cluster.all_groups().into_iter().any(|group| is_electing(group, at)) {
         states.insert(ClusterState::Electing);
     }
     if others().any(|fault| is_active(fault, at)) {

@@ -54,7 +54,7 @@ pub(super) fn rows(
     let mut rows = Vec::new();
     for (group, nodes) in cluster.groups.all() {
         let own_operations = operations.remove(&group).unwrap_or_default();
-        let states = states(timeline, cluster.of_group(Some(group)), &own_operations);
+        let states = states(timeline, cluster.in_group(Some(group)), &own_operations);
         rows.push(GroupRow { group, nodes, states });
     }
     rows

@@ -100,7 +100,7 @@ impl Groups {
     }
 
     /// Returns the known owners of the keys of an operation.
-    pub fn of_operation(&self, operation: &Operation) -> BTreeSet<GroupId> {
+    pub fn operation_owners(&self, operation: &Operation) -> BTreeSet<GroupId> {
         if !self.is_sharded() {
             return BTreeSet::new();
         }
@@ -119,7 +119,7 @@ impl Groups {
             if self.may_have_moved(operation) || operation.outcome.is_not_offered() {
                 continue;
             }
-            for group in self.of_operation(operation) {
+            for group in self.operation_owners(operation) {
                 by_group.entry(group).or_default().push(operation);
             }
         }

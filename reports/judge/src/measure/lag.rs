@@ -72,7 +72,7 @@ pub fn longest(nodes: u16, events: &[EventRecord], load: Window) -> Option<Micro
 /// Returns the age of the stalest read at each node.
 pub fn read(history: &History) -> BTreeMap<NodeId, Micros> {
     let mut oldest = BTreeMap::new();
-    for (read, age) in ages::of_reads(history) {
+    for (read, age) in ages::read_ages(history) {
         if let Some(node) = history.operations[read.0 as usize].node {
             let most: &mut Micros = oldest.entry(node).or_default();
             *most = (*most).max(age);

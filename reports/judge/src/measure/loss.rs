@@ -239,7 +239,7 @@ fn blamed_faults<'a>(
     is_loss: bool,
 ) -> Vec<&'a FaultRecord> {
     let group = cluster.group_of(operation);
-    let group_history = cluster.of_group(group);
+    let group_history = cluster.in_group(group);
 
     // While several nodes lead, the cause is the fault that began this split brain, even if it has been
     // healed since. So the operation counts as invoked at that beginning.

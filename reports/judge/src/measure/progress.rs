@@ -61,7 +61,7 @@ pub fn demanded_of_groups(
     events: &[EventRecord],
     faults: &[FaultRecord],
 ) -> Vec<MajorityWindow> {
-    let spans_groups = history.operations.iter().any(|op| groups.of_operation(op).len() > 1);
+    let spans_groups = history.operations.iter().any(|op| groups.operation_owners(op).len() > 1);
     let nodes = history.header.nodes;
 
     let mut all = Vec::new();
@@ -328,7 +328,7 @@ mod tests {
         cut(&["n1->n2", "n2->n1", "n1->n3", "n3->n1"])
     }
 
-    fn of(events: &Events, faults: &[FaultRecord]) -> Vec<(Vec<u16>, u64, u64)> {
+    fn stalls(events: &Events, faults: &[FaultRecord]) -> Vec<(Vec<u16>, u64, u64)> {
         let demanded = demanded(3, LOAD, &events.records(), faults);
         let row = |demand: &MajorityWindow| {
             let nodes = demand.nodes.iter().map(|node| node.0).collect();
@@ -367,7 +367,7 @@ mod tests {
     fn the_majority_side_of_a_cut_must_serve_and_the_minority_need_not() {
         let faults = [isolated()];
         assert_eq!(
-            of(&started(), &faults),
+            stalls(&started(), &faults),
             [(vec![1, 2, 3], 0, 2), (vec![2, 3], 2, 8), (vec![1, 2, 3], 8, 10)]
         );
         let demanded = demanded(3, LOAD, &started().records(), &faults);
@@ -396,7 +396,7 @@ mod tests {
         events.exited(2 * SECOND, 1).exited(2 * SECOND, 2);
         events.started(7 * SECOND, 1).started(7 * SECOND, 2);
         let kill = fault(1, "kill", &[1, 2], 2 * SECOND, 8 * SECOND);
-        assert_eq!(of(&events, &[kill]), [(vec![1, 2, 3], 0, 2), (vec![1, 2, 3], 8, 10)]);
+        assert_eq!(stalls(&events, &[kill]), [(vec![1, 2, 3], 0, 2), (vec![1, 2, 3], 8, 10)]);
     }
 
     #[test]
@@ -405,7 +405,7 @@ mod tests {
         events.paused(2 * SECOND, 3).continued(8 * SECOND, 3);
         let pause = fault(1, "pause", &[3], 2 * SECOND, 8 * SECOND);
         let expected = [(vec![1, 2, 3], 0, 2), (vec![1, 2], 2, 8), (vec![1, 2, 3], 8, 10)];
-        assert_eq!(of(&events, &[pause]), expected);
+        assert_eq!(stalls(&events, &[pause]), expected);
     }
 
     #[test]
@@ -413,19 +413,19 @@ mod tests {
         let around = [(vec![1, 2, 3], 0, 2), (vec![1, 2, 3], 8, 10)];
         let mut slowed = isolated();
         slowed.on_links = OnLinks::Slowed;
-        assert_eq!(of(&started(), &[slowed]), around, "slow links");
-        assert_eq!(of(&started(), &[cut(&["n1->n2"])]), around, "half a link");
+        assert_eq!(stalls(&started(), &[slowed]), around, "slow links");
+        assert_eq!(stalls(&started(), &[cut(&["n1->n2"])]), around, "half a link");
         let bridged = cut(&["n1->n3", "n3->n1"]);
-        assert_eq!(of(&started(), &[bridged]), around, "n2 reaches both sides");
+        assert_eq!(stalls(&started(), &[bridged]), around, "n2 reaches both sides");
         let slow = fault(1, "slow", &[1], 2 * SECOND, 8 * SECOND);
-        assert_eq!(of(&started(), &[slow]), around, "a node that runs under a fault");
+        assert_eq!(stalls(&started(), &[slow]), around, "a node that runs under a fault");
     }
 
     #[test]
     fn progress_is_not_required_if_clients_cannot_reach_the_majority() {
         let of_clients = ["client->n1", "client->n2", "client->n3"];
         let around = [(vec![1, 2, 3], 0, 2), (vec![1, 2, 3], 8, 10)];
-        assert_eq!(of(&started(), &[cut(&of_clients)]), around);
+        assert_eq!(stalls(&started(), &[cut(&of_clients)]), around);
         let demanded = demanded(3, LOAD, &started().records(), &[]);
         let idle = HistoryBuilder::new("register", 3).history();
         assert!(waits(&idle, &Groups::NONE, &demanded).is_empty());

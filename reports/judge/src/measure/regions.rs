@@ -32,7 +32,7 @@ pub fn writes<'r>(
         let Some(latency) = latency(operation) else { continue };
         let Some(completed) = operation.completed else { continue };
 
-        let leaders = cluster.of_group(cluster.group_of(operation)).leaders(completed.at);
+        let leaders = cluster.in_group(cluster.group_of(operation)).leaders(completed.at);
         let [leader] = leaders[..] else { continue };
         let asked = operation.first_node().and_then(|node| region_of(regions, node));
         let Some(between) = region_of(regions, leader).zip(asked) else { continue };

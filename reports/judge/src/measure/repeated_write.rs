@@ -49,8 +49,10 @@ pub(crate) fn explain(history: &History, judgements: &[Judgement]) -> Option<Str
 /// Describes the repeated write that undid the most updates, if the key of each of the `culprits` has one.
 fn find(history: &History, culprits: &[OperationId]) -> Option<String> {
     let keys = BTreeSet::from_iter(culprits.iter().map(|id| history.operation(*id).op.key()));
-    let reversals: Vec<Reversal<'_>> =
-        keys.into_iter().map(|key| of_key(history, key, culprits)).collect::<Option<_>>()?;
+    let reversals: Vec<Reversal<'_>> = keys
+        .into_iter()
+        .map(|key| reversal_on_key(history, key, culprits))
+        .collect::<Option<_>>()?;
 
     // A survivor that only follows an undone update fits a rolled-back log too. It must lie between two.
     let is_evident = reversals.iter().flat_map(|reversal| &reversal.survivors).any(|survivor| {
@@ -70,7 +72,11 @@ fn find(history: &History, culprits: &[OperationId]) -> Option<String> {
     })
 }
 
-fn of_key<'h>(history: &'h History, key: &Key, culprits: &[OperationId]) -> Option<Reversal<'h>> {
+fn reversal_on_key<'h>(
+    history: &'h History,
+    key: &Key,
+    culprits: &[OperationId],
+) -> Option<Reversal<'h>> {
     let own =
         Vec::from_iter(history.operations.iter().filter(|operation| operation.op.key() == key));
     let stale =

@@ -29,7 +29,7 @@ use splitbrain_history::verdict::Verdict;
 use generate::Parameters;
 
 #[derive(Parser)]
-enum Command {
+enum Cli {
     /// Checks a history in memory. Prints rounds, the best rate in millions of operations per CPU
     /// second, and the verdict.
     Memory {
@@ -101,18 +101,18 @@ enum Command {
 }
 
 fn main() -> anyhow::Result<()> {
-    match Command::parse() {
-        Command::Memory { parameters, rounds } => memory(parameters, rounds),
-        Command::Stream { parameters } => stream(parameters),
-        Command::File { parameters, path, rounds } => file(parameters, &path, rounds),
-        Command::Porcupine { parameters, limit } => against_porcupine(parameters, limit),
-        Command::Events { parameters, path } => {
+    match Cli::parse() {
+        Cli::Memory { parameters, rounds } => memory(parameters, rounds),
+        Cli::Stream { parameters } => stream(parameters),
+        Cli::File { parameters, path, rounds } => file(parameters, &path, rounds),
+        Cli::Porcupine { parameters, limit } => against_porcupine(parameters, limit),
+        Cli::Events { parameters, path } => {
             Ok(events::write(parameters, BufWriter::new(File::create(path)?))?)
         }
-        Command::Workload { spec, consistency, ops } => of_workload(&spec, consistency, ops),
-        Command::Measure { command } => measure(&command),
-        Command::PorcupineFile { path, limit } => file_by_porcupine(&path, limit),
-        Command::Corpus { paths } => corpus(&paths),
+        Cli::Workload { spec, consistency, ops } => bench_workload(&spec, consistency, ops),
+        Cli::Measure { command } => measure(&command),
+        Cli::PorcupineFile { path, limit } => file_by_porcupine(&path, limit),
+        Cli::Corpus { paths } => corpus(&paths),
     }
 }
 
@@ -130,7 +130,7 @@ fn memory(parameters: Parameters, rounds: u32) -> anyhow::Result<()> {
     Ok(())
 }
 
-fn of_workload(spec: &str, consistency: Option<String>, ops: usize) -> anyhow::Result<()> {
+fn bench_workload(spec: &str, consistency: Option<String>, ops: usize) -> anyhow::Result<()> {
     let mut history = workload::history(&serde_json::from_str(spec)?, ops)?;
     let level = consistency.map(|level| level.parse()).transpose();
     history.header.consistency = level.map_err(anyhow::Error::msg)?;

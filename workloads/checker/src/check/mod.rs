@@ -140,7 +140,7 @@ fn check_model(
     let judgement = table::model_checker(history, level)?(options.budget);
     let levels = match judgement.anomalies.first() {
         Some(anomaly) if options.summarize_levels => {
-            summary::of_model(history, anomaly.kind, options.budget)
+            summary::weaker_level(history, anomaly.kind, options.budget)
         }
         _ => None,
     };

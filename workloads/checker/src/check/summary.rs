@@ -59,7 +59,7 @@ pub fn judged(
 }
 
 /// Like [`Options::summarize_levels`], for judgements that exist already. Ignores the final reads.
-pub fn of_judgements(history: &History, judgements: &[Judgement]) -> Option<LevelSummary> {
+pub fn summarize_judgements(history: &History, judgements: &[Judgement]) -> Option<LevelSummary> {
     summarize_with(history, judgements, None, Budget::default())
 }
 
@@ -121,7 +121,7 @@ pub(super) fn summarize<'h>(
 }
 
 /// Names the next level that a history keeps, if it has one, after a `violation` of its strongest level.
-pub(super) fn of_model(
+pub(super) fn weaker_level(
     history: &ModelHistory,
     violation: AnomalyKind,
     budget: Budget<'_>,

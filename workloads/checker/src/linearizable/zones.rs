@@ -96,7 +96,7 @@ fn report(
     // If the new value was written after the old one was seen, `again` is simply stale. Otherwise it is
     // a flip-flop if reads alternate between the two more often than one stale read explains.
     let is_flip_flop = !new_began.access.is_write(versions)
-        && alternate(members.of_block(old), members.of_block(new));
+        && alternate(members.block_members(old), members.block_members(new));
     let kind = if is_flip_flop { AnomalyKind::FlipFlop } else { AnomalyKind::StaleRead };
 
     let reappearance = Reappearance {
@@ -123,9 +123,9 @@ impl<'b> Conflict<'b> {
     /// Returns the earliest such conflict of two blocks, if there is one.
     fn find(members: &BlockMembers, old: &'b Block, new: &'b Block) -> Option<Self> {
         let new_seen = new.first_ended?;
-        let new_began = first_after(members.of_block(new), old.first_end)?;
+        let new_began = first_after(members.block_members(new), old.first_end)?;
         let since = new_began.begin.max(new.first_end);
-        let again = first_after(members.of_block(old), since)?;
+        let again = first_after(members.block_members(old), since)?;
         Some(Conflict { old, new, new_began, new_seen, again })
     }
 }
@@ -189,7 +189,7 @@ impl BlockMembers {
         BlockMembers { by_head: Rows::from_pairs(versions.versions.len(), &members) }
     }
 
-    fn of_block(&self, block: &Block) -> &[BlockMember] {
+    fn block_members(&self, block: &Block) -> &[BlockMember] {
         self.by_head.get(block.head as u32)
     }
 }

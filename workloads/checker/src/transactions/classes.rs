@@ -37,7 +37,7 @@ pub(super) fn within(forbidden: Cycles) -> impl Iterator<Item = Cycles> {
 }
 
 /// Returns the most severe class to which a cycle belongs.
-pub(super) fn of_steps(steps: &[Step]) -> Cycles {
+pub(super) fn classify(steps: &[Step]) -> Cycles {
     let has = |how: fn(&Dependency) -> bool| steps.iter().any(|step| how(&step.how));
     let successors = steps.iter().cycle().skip(1);
     let are_adjacent =

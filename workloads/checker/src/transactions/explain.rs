@@ -49,7 +49,7 @@ impl Cycle {
     /// Creates a cycle that follows from reads alone, without an assumed version order.
     pub(super) fn from_reads(steps: Vec<Step>, reasons: Vec<Vec<Step>>) -> Cycle {
         let all: Vec<Step> = steps.iter().chain(reasons.iter().flatten()).copied().collect();
-        let kind = classes::anomaly(classes::of_steps(&all));
+        let kind = classes::anomaly(classes::classify(&all));
 
         let readers = steps.iter().filter_map(|step| match step.how {
             Dependency::Superseded { reader, .. } => Some(reader),

@@ -355,7 +355,7 @@ impl<'h> Analysis<'h> {
             return None;
         }
 
-        let own = classes::of_steps(&steps);
+        let own = classes::classify(&steps);
         let mut candidates = classes::within(forbidden);
         let class =
             candidates.find(|class| classes::includes(*class, own) && are_certain(*class))?;

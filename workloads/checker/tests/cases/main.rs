@@ -53,7 +53,7 @@ fn differences(case: &Case, verdict: &str, output: &str) -> Vec<String> {
     differences.extend(unwanted.map(|part| format!("expected no {part:?} in the output")));
     for (key, expected) in [("keeps", "pass"), ("breaks", "fail")] {
         for level in case.values(key).flat_map(str::split_whitespace) {
-            let (verdict, output) = output::of(case, &case.check(&case.file(), Some(level)));
+            let (verdict, output) = output::render(case, &case.check(&case.file(), Some(level)));
             if verdict != expected {
                 differences.push(format!("expected {expected} at {level}, got:\n{output}"));
             }
@@ -64,7 +64,7 @@ fn differences(case: &Case, verdict: &str, output: &str) -> Vec<String> {
             let result = case.check(&case.file(), Some(level));
             let judgements = result.iter().flat_map(|judged| &judged.assessment.judgements);
             let kinds = judgements.flat_map(|judgement| judgement.found.keys());
-            let (verdict, output) = output::of(case, &result);
+            let (verdict, output) = output::render(case, &result);
             if kinds.fold(verdict.to_string(), |all, kind| format!("{all} {kind}")) != expected {
                 differences.push(format!("expected {expected} at {level}, got:\n{output}"));
             }
@@ -83,7 +83,7 @@ fn every_case_gets_its_verdict_and_output() {
             |case: &&mut Case| filter.as_ref().is_none_or(|filter| case.name.contains(filter));
         for case in file.cases.iter_mut().filter(is_selected) {
             ran += 1;
-            let (verdict, output) = output::of(case, &case.check(&case.file(), None));
+            let (verdict, output) = output::render(case, &case.check(&case.file(), None));
             if filter.is_some() {
                 writeln!(std::io::stderr(), "{}: {verdict}\n{output}", case.name).unwrap();
             }
@@ -132,7 +132,7 @@ fn no_importer_panics_on_a_truncated_case() {
         // Cut at every byte of the last two lines; the lines before them are of the same kind.
         let start = file.rmatch_indices('\n').nth(1).map_or(0, |(offset, _)| offset);
         for length in (start..file.len()).filter(|_| file.len() < 1000) {
-            let (_, output) = output::of(&case, &case.check(&file.as_bytes()[..length], None));
+            let (_, output) = output::render(&case, &case.check(&file.as_bytes()[..length], None));
             assert!(!output.contains("crashed:"), "{}, cut to {length} bytes: {output}", case.name);
         }
     }

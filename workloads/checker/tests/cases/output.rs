@@ -12,7 +12,7 @@ use crate::case::{Case, JudgedFile};
 use crate::notation;
 
 /// Returns the verdict as `expect` spells it, and the output.
-pub(crate) fn of(case: &Case, result: &Result<JudgedFile, String>) -> (&'static str, String) {
+pub(crate) fn render(case: &Case, result: &Result<JudgedFile, String>) -> (&'static str, String) {
     let JudgedFile { file, assessment } = match result {
         Ok(judged) => judged,
         Err(error) => return ("refused", format!("{error}\n")),

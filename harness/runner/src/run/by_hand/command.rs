@@ -34,7 +34,7 @@ pub const ROLES: [&str; 3] = ["leader", "follower", "all"];
 /// One line of the user.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[expect(missing_docs, reason = "`COMMANDS` describes each variant")]
-pub enum Command {
+pub enum PromptCommand {
     Status,
     Put { node: NodeId, key: Key, value: String },
     Get { node: NodeId, key: Key, consistency: Consistency },
@@ -51,21 +51,21 @@ pub fn names() -> impl Iterator<Item = &'static str> {
     COMMANDS.into_iter().filter_map(|(form, _)| form.split(' ').next())
 }
 
-impl FromStr for Command {
+impl FromStr for PromptCommand {
     type Err = String;
 
     /// Parses a line that the user typed at the prompt of `cluster up`. The error says what was expected.
-    fn from_str(line: &str) -> Result<Command, String> {
+    fn from_str(line: &str) -> Result<PromptCommand, String> {
         let words: Vec<&str> = line.split_whitespace().collect();
         let get = |node, key, consistency| {
-            Ok(Command::Get { node: parse_node(node)?, key: parse_key(key)?, consistency })
+            Ok(PromptCommand::Get { node: parse_node(node)?, key: parse_key(key)?, consistency })
         };
 
         match words[..] {
-            ["status"] => Ok(Command::Status),
+            ["status"] => Ok(PromptCommand::Status),
             ["put", node, key, value] => {
                 let value = value.to_string();
-                Ok(Command::Put { node: parse_node(node)?, key: parse_key(key)?, value })
+                Ok(PromptCommand::Put { node: parse_node(node)?, key: parse_key(key)?, value })
             }
             ["get", node, key] => get(node, key, Consistency::Linearizable),
             ["get", node, key, "local"] => get(node, key, Consistency::Local),
@@ -78,18 +78,18 @@ impl FromStr for Command {
             [kind @ ("kill" | "stop" | "pause" | "wipe" | "promote"), node] => {
                 fault(kind, json!({ "node": selector(node)? }))
             }
-            ["heal"] => Ok(Command::Heal),
-            ["wait", time] => time.parse().map(Command::Wait),
-            ["check"] => Ok(Command::Check),
-            ["help"] => Ok(Command::Help),
-            ["quit" | "exit"] => Ok(Command::Quit),
+            ["heal"] => Ok(PromptCommand::Heal),
+            ["wait", time] => time.parse().map(PromptCommand::Wait),
+            ["check"] => Ok(PromptCommand::Check),
+            ["help"] => Ok(PromptCommand::Help),
+            ["quit" | "exit"] => Ok(PromptCommand::Quit),
             _ => Err(explain(words.first().copied().unwrap_or_default(), line.trim())),
         }
     }
 }
 
-fn fault(kind: &str, parameters: Json) -> Result<Command, String> {
-    FaultSpec::with(kind, &parameters).map(Command::Inject)
+fn fault(kind: &str, parameters: Json) -> Result<PromptCommand, String> {
+    FaultSpec::with(kind, &parameters).map(PromptCommand::Inject)
 }
 
 fn selector(word: &str) -> Result<&str, String> {
@@ -134,7 +134,7 @@ mod tests {
     fn every_listed_form_is_a_command() {
         for (form, _) in COMMANDS {
             let line = form.replace("NODE...", "n1 n2").replace("NODE", "n1").replace("TIME", "2s");
-            line.replace(['[', ']'], "").parse::<Command>().expect(form);
+            line.replace(['[', ']'], "").parse::<PromptCommand>().expect(form);
         }
     }
 
@@ -148,7 +148,7 @@ mod tests {
             ("get n1 a/../b", "expected a key"),
             ("kill laeder", "or one of leader, follower, all, got \"laeder\""),
         ] {
-            let error = line.parse::<Command>().expect_err(line);
+            let error = line.parse::<PromptCommand>().expect_err(line);
             assert!(error.contains(expected), "{line}: {error}");
         }
     }

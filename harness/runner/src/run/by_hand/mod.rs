@@ -14,7 +14,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use splitbrain_record::{Event, Phase};
 use tokio::sync::{mpsc, oneshot};
 
-use self::command::Command;
+use self::command::PromptCommand;
 use self::faults::Faults;
 use self::interactive::Endpoint;
 use self::operations::Operations;
@@ -32,7 +32,7 @@ pub struct Prompt {
     /// Gets the endpoints when the cluster is ready.
     pub ready: oneshot::Sender<Vec<Endpoint>>,
     /// The commands, each with the way back. `check` gets no reply.
-    pub commands: mpsc::Receiver<(Command, oneshot::Sender<Reply>)>,
+    pub commands: mpsc::Receiver<(PromptCommand, oneshot::Sender<Reply>)>,
 }
 
 /// What distinguishes such a run from others.
@@ -97,26 +97,26 @@ pub(super) async fn execute_commands(
 /// Executes one command after the other and sends its reply, until `check`, `quit` or the end of input.
 async fn answer_commands(
     run: &Run<'_>,
-    commands: &mut mpsc::Receiver<(Command, oneshot::Sender<Reply>)>,
+    commands: &mut mpsc::Receiver<(PromptCommand, oneshot::Sender<Reply>)>,
     operations: &mut Operations<'_>,
     faults: &mut Faults<'_>,
 ) -> anyhow::Result<End> {
     while let Some((command, reply)) = commands.recv().await {
         let text = match command {
-            Command::Status => Ok(status::describe(run).await),
-            Command::Put { node, key, value } => operations.put(node, key, &value).await?,
-            Command::Get { node, key, consistency } => {
+            PromptCommand::Status => Ok(status::describe(run).await),
+            PromptCommand::Put { node, key, value } => operations.put(node, key, &value).await?,
+            PromptCommand::Get { node, key, consistency } => {
                 operations.get(node, key, consistency).await?
             }
-            Command::Inject(fault) => faults.inject(fault).await?,
-            Command::Heal => faults.heal().await?,
-            Command::Wait(time) => {
+            PromptCommand::Inject(fault) => faults.inject(fault).await?,
+            PromptCommand::Heal => faults.heal().await?,
+            PromptCommand::Wait(time) => {
                 tokio::time::sleep(time.duration()).await;
                 Ok(String::new())
             }
-            Command::Help => Ok(help()),
-            Command::Check => return Ok(End::Check),
-            Command::Quit => break,
+            PromptCommand::Help => Ok(help()),
+            PromptCommand::Check => return Ok(End::Check),
+            PromptCommand::Quit => break,
         };
         reply.send(text).ok();
     }

@@ -22,7 +22,7 @@ use splitbrain_testbed::events::EventLog;
 
 use super::environment::SCRATCH;
 use crate::run::Workload;
-use crate::suite::template::Command;
+use crate::suite::template::TestCommand;
 
 /// The time between two samples, and so the error in the time of a request.
 const INTERVAL: Duration = Duration::from_millis(50);
@@ -70,7 +70,7 @@ impl Meter {
     pub(super) fn begin(
         &self,
         workload: &Workload<'_>,
-        commands: &[Command],
+        commands: &[TestCommand],
     ) -> anyhow::Result<()> {
         let description = workload.target.description();
 

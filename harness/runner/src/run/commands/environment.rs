@@ -15,7 +15,7 @@ use splitbrain_workloads::CommandsSpec;
 use super::files::OUTPUT;
 use super::junit;
 use crate::run::Workload;
-use crate::suite::template::Command;
+use crate::suite::template::TestCommand;
 
 /// The directory that all commands of a run share, in the run directory. No fault touches it.
 pub(super) const SCRATCH: &str = "scratch";
@@ -73,7 +73,7 @@ impl Environment {
     }
 
     /// Describes one execution of a command, whose files go into `own`.
-    pub(super) fn invocation(&self, command: &Command, seed: u64, own: &Path) -> Invocation {
+    pub(super) fn invocation(&self, command: &TestCommand, seed: u64, own: &Path) -> Invocation {
         let mut env = BTreeMap::from([("SPLITBRAIN_SEED".to_string(), seed.to_string())]);
         let mut directory = own.to_path_buf();
         if command.place == Place::Local {

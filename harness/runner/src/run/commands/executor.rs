@@ -26,7 +26,7 @@ use super::files::CommandFiles;
 use super::junit;
 use crate::run::Workload;
 use crate::run::load::clients::ClientPool;
-use crate::suite::template::Command;
+use crate::suite::template::TestCommand;
 
 /// How long a command may take to exit after SIGTERM, as with `docker stop`.
 const STOP_TIMEOUT: Duration = Duration::from_secs(10);
@@ -92,7 +92,7 @@ impl Executor {
     }
 
     /// Waits until no fault keeps a command from starting.
-    pub(super) async fn await_place(&self, command: &Command) {
+    pub(super) async fn await_place(&self, command: &TestCommand) {
         self.cluster.await_place(command.place).await;
     }
 
@@ -100,7 +100,7 @@ impl Executor {
     /// dropped, the command is killed, and [`Executor::finish`] records that.
     pub(super) async fn execute(
         &self,
-        command: &Command,
+        command: &TestCommand,
         overdue: impl Future<Output = ExecutionEnd>,
     ) -> anyhow::Result<ExecutionEnd> {
         let (execution, seed) = self.next_execution(command);
@@ -137,8 +137,8 @@ impl Executor {
 
     /// Numbers an execution, and derives its seed. The seed does not depend on how commands interleave, and
     /// fits a signed 32-bit integer.
-    fn next_execution(&self, command: &Command) -> (Execution, u64) {
-        let Command { name, kind, .. } = command.clone();
+    fn next_execution(&self, command: &TestCommand) -> (Execution, u64) {
+        let TestCommand { name, kind, .. } = command.clone();
         let mut starts = self.starts.lock();
         *starts.entry(name.clone()).or_default() += 1;
         let seed = self.seed.stream(&format!("{name} {}", starts[&name])).random_range(0..1 << 31);
@@ -207,7 +207,7 @@ impl Executor {
 /// responds by exiting with 0. That is how an endless driver reports success.
 async fn stop(
     mut running: RunningCommand<'_>,
-    command: &Command,
+    command: &TestCommand,
     end: ExecutionEnd,
 ) -> anyhow::Result<ExecutionEnd> {
     running.signal(Signal::SIGTERM).await?;

@@ -31,7 +31,7 @@ use self::executor::Executor;
 use self::schedule::{Drivers, Rotation, Schedule};
 use crate::run::Workload;
 use crate::suite::limits;
-use crate::suite::template::Command;
+use crate::suite::template::TestCommand;
 
 /// The default of `timeout`.
 const TIMEOUT: Duration = Duration::from_secs(60);
@@ -108,7 +108,11 @@ impl CommandLoad {
         self.adopt(&commands, workload).map(drop)
     }
 
-    fn adopt(&self, commands: &[Command], workload: &Workload<'_>) -> anyhow::Result<&Schedule> {
+    fn adopt(
+        &self,
+        commands: &[TestCommand],
+        workload: &Workload<'_>,
+    ) -> anyhow::Result<&Schedule> {
         let listed = commands.iter().map(|command| (command.name.clone(), command.kind));
         workload.events.emit_own(Event::Commands(listed.collect()));
 
@@ -229,7 +233,7 @@ impl CommandLoad {
     }
 
     /// Runs the only driver. Like a node, it starts again after a fault has killed it.
-    async fn run_once(&self, command: &Command) -> anyhow::Result<()> {
+    async fn run_once(&self, command: &TestCommand) -> anyhow::Result<()> {
         while self.during_load(self.executor.await_place(command)).await.is_some() {
             if self.executor.execute(command, self.overdue(command)).await? != ExecutionEnd::Killed
             {
@@ -264,7 +268,7 @@ impl CommandLoad {
 
     /// Waits until a command of the load must be stopped, and returns what that means. A fault may block a
     /// command for any time, so its time counts only from the end of the load.
-    async fn overdue(&self, command: &Command) -> ExecutionEnd {
+    async fn overdue(&self, command: &TestCommand) -> ExecutionEnd {
         self.reaches(Stage::Ending).await;
         let silence = || self.executor.activity.silence();
 
@@ -290,7 +294,7 @@ impl CommandLoad {
     }
 
     /// Waits until the command line in `run` has had its time after the load.
-    async fn await_line(&self, command: &Command) {
+    async fn await_line(&self, command: &TestCommand) {
         if self.spec.timeout.is_some() {
             return sleep(self.timeout).await;
         }
@@ -309,7 +313,7 @@ impl CommandLoad {
     }
 
     /// Runs a command before or after the load.
-    async fn execute_to_end(&self, command: &Command) -> anyhow::Result<ExecutionEnd> {
+    async fn execute_to_end(&self, command: &TestCommand) -> anyhow::Result<ExecutionEnd> {
         // If its process has crashed, the command counts as killed.
         timeout(self.timeout, self.executor.await_place(command)).await.ok();
         let overdue = async {

@@ -12,26 +12,26 @@ use splitbrain_testbed::cluster::Place;
 use splitbrain_workloads::CommandsSpec;
 
 use crate::run::Workload;
-use crate::suite::template::{self, Command};
+use crate::suite::template::{self, TestCommand};
 
 /// The commands that the seed has chosen for a run.
 pub(super) struct Schedule {
-    pub(super) first: Option<Command>,
+    pub(super) first: Option<TestCommand>,
     pub(super) drivers: Drivers,
     pub(super) anytime: Vec<Rotation>,
-    pub(super) finals: Vec<Command>,
+    pub(super) finals: Vec<TestCommand>,
 }
 
 pub(super) enum Drivers {
-    Only(Command),
+    Only(TestCommand),
     Repeated(Rotation),
 }
 
 /// Repeats commands in rounds, each in a new random order, so that even a short run reaches all of them.
-pub(super) struct Rotation(Mutex<Box<dyn Iterator<Item = Command> + Send>>);
+pub(super) struct Rotation(Mutex<Box<dyn Iterator<Item = TestCommand> + Send>>);
 
 impl Rotation {
-    fn new(mut commands: Vec<Command>, mut random: Stream) -> Rotation {
+    fn new(mut commands: Vec<TestCommand>, mut random: Stream) -> Rotation {
         let rounds = std::iter::from_fn(move || {
             commands.shuffle(&mut random);
             (!commands.is_empty()).then(|| commands.clone())
@@ -39,13 +39,13 @@ impl Rotation {
         Rotation(Mutex::new(Box::new(rounds.flatten())))
     }
 
-    pub(super) fn next(&self) -> Option<Command> {
+    pub(super) fn next(&self) -> Option<TestCommand> {
         self.0.lock().next()
     }
 }
 
 impl Schedule {
-    pub(super) fn draw(commands: &[Command], mut random: Stream) -> Schedule {
+    pub(super) fn draw(commands: &[TestCommand], mut random: Stream) -> Schedule {
         use CommandKind::*;
         let of = |kinds: &[CommandKind]| {
             Vec::from_iter(commands.iter().filter(|command| kinds.contains(&command.kind)).cloned())
@@ -70,7 +70,7 @@ impl Schedule {
 pub(super) async fn find(
     spec: &CommandsSpec,
     workload: &Workload<'_>,
-) -> anyhow::Result<Vec<Command>> {
+) -> anyhow::Result<Vec<TestCommand>> {
     if !spec.is_in_containers(workload.cluster.containers().is_ok()) {
         return Ok(template::commands(spec)?);
     }
@@ -91,7 +91,7 @@ pub(super) async fn find(
 async fn in_containers(
     spec: &CommandsSpec,
     workload: &Workload<'_>,
-) -> anyhow::Result<Vec<Command>> {
+) -> anyhow::Result<Vec<TestCommand>> {
     let service = spec.service().map(|name| (name, workload.target.named_processes()[name][0]));
     let (processes, directory) = match service {
         Some((_, process)) => (vec![process], Path::new(CommandsSpec::TEMPLATES).join("v1")),
@@ -106,7 +106,7 @@ async fn in_containers(
         );
     }
 
-    let template_of = |command: &Command| Some(command.file.as_ref()?.parent()?.to_path_buf());
+    let template_of = |command: &TestCommand| Some(command.file.as_ref()?.parent()?.to_path_buf());
     let with_load = commands.iter().filter(|command| command.kind.is_in_load());
     let templates: BTreeSet<PathBuf> = with_load.filter_map(template_of).collect();
     if let Some(chosen) =
@@ -125,7 +125,7 @@ async fn in_containers(
         (Some((name, process)), None) => {
             workload.cluster.adopt_entrypoint(process);
             let (kind, place) = (CommandKind::SingletonDriver, Place::Entrypoint(process));
-            commands.push(Command { name: name.to_string(), kind, file: None, place });
+            commands.push(TestCommand { name: name.to_string(), kind, file: None, place });
         }
         (None, _) => bail!(Diagnostic::new(
             format!("no container has a test template in {}", directory.display()),

@@ -32,7 +32,7 @@ struct Evidence {
 
 impl Evidence {
     fn collect(events: &[EventRecord], history: History) -> Evidence {
-        let service = serving::of_nodes(events, &history);
+        let service = serving::judge_nodes(events, &history);
         let history = ended_now(history);
         let is_thin = lacks_load(events, &history) || serving::lacks_writes(events, &history);
         Evidence { service, is_thin }

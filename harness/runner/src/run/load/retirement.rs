@@ -21,7 +21,7 @@ enum Moment {
 }
 
 impl Moment {
-    fn of(event: &Event) -> Option<Moment> {
+    fn from_event(event: &Event) -> Option<Moment> {
         match event {
             Event::Fault { step: FaultStep::InForce | FaultStep::HealRequested, .. } => {
                 Some(Moment::Fault)
@@ -59,7 +59,7 @@ pub(super) async fn adjust_load_to_faults(run: &Run<'_>, routers: &[Arc<Router>]
     while events.recv().await.is_some_and(|record| record.event != Event::Phase(Phase::Load)) {}
 
     while let Some(record) = events.recv().await {
-        let Some(moment) = Moment::of(&record.event) else { continue };
+        let Some(moment) = Moment::from_event(&record.event) else { continue };
         for (workload, router) in run.workloads().zip(routers) {
             // A crash image has no later write that could repair it, and each further key costs reads.
             if !run.plan.is_recorded() {

@@ -232,7 +232,7 @@ mod tests {
     }
 
     #[test]
-    fn of_two_leaders_without_epochs_clients_follow_the_newer() {
+    fn without_epochs_clients_follow_the_newer_leader() {
         let (router, status) = after(Routing::Mixed, &refusals());
         assert_eq!(router.destination(4, false), Some(NodeId(2)));
         status.send_modify(|status| status.extend([(NodeId(1), Some(Replica::new(Leader)))]));

@@ -132,7 +132,7 @@ fn clean_up_data(
 /// Compresses the history of each workload.
 fn compress_histories(directory: &RunDirectory, record: &RunRecord) -> anyhow::Result<()> {
     for workload in record.workloads() {
-        let history = directory.of_workload(workload).history();
+        let history = directory.for_workload(workload).history();
         // A run without nodes has no history.
         if !history.is_file() {
             continue;

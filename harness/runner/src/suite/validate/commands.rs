@@ -8,7 +8,7 @@ use splitbrain_targets::loading::NameChecker;
 use splitbrain_targets::template::operators;
 use splitbrain_workloads::{CommandsSpec, WorkloadSpec};
 
-use crate::suite::template::{self, Command};
+use crate::suite::template::{self, TestCommand};
 use crate::suite::{Run, limits};
 
 pub(super) const ADD_ALONGSIDE: &str = "add a built-in workload, as in `alongside: [register]`";
@@ -123,7 +123,7 @@ fn check_needs_no_history(problems: &mut Problems, path: &Path, run: &Run) {
 }
 
 /// Checks that `expect` names a command that exists.
-fn check_references(problems: &mut Problems, path: &Path, run: &Run, commands: &[Command]) {
+fn check_references(problems: &mut Problems, path: &Path, run: &Run, commands: &[TestCommand]) {
     let help = |names: &[&str]| {
         if names.is_empty() {
             "this needs the workload `commands`".to_string()

@@ -33,7 +33,10 @@ pub(super) fn check_changed(problems: &mut Problems, suite: &Suite, kinds: &Know
 
 /// Returns the problems of the settings that the suite's target declares with a value. `written` is
 /// that target before `like` was resolved.
-pub(in crate::suite) fn of_declared(written: Option<&TargetSpec>, suite: &Suite) -> Vec<Problem> {
+pub(in crate::suite) fn declared_setting_problems(
+    written: Option<&TargetSpec>,
+    suite: &Suite,
+) -> Vec<Problem> {
     let Some(written) = written.and_then(|spec| spec.own.as_ref()) else { return Vec::new() };
     let Some(kind) = suite.target.as_ref().and_then(|spec| spec.own.as_ref()) else {
         return Vec::new();

@@ -195,7 +195,7 @@ impl Agent {
             .and_then(|main| ProcessStat::read(main.pid).filter(|now| now.started == main.started));
         NodeProcesses {
             main: main.and_then(ProcessStat::info),
-            all: of_node(table).into_iter().filter_map(ProcessStat::info).collect(),
+            all: node_processes(table).into_iter().filter_map(ProcessStat::info).collect(),
         }
     }
 }
@@ -215,7 +215,7 @@ fn find_main(table: &ProcessTable) -> Option<ProcessStat> {
 
 /// Returns the main process, the daemons that the agent has inherited, the processes of `docker exec`, and
 /// their descendants.
-fn of_node(table: &ProcessTable) -> Vec<ProcessStat> {
+fn node_processes(table: &ProcessTable) -> Vec<ProcessStat> {
     // A parent outside the PID namespace has the ID 0. The agent itself has the ID 1.
     let roots = table.children(0).chain(table.children(1)).filter(|process| process.pid != 1);
     let mut all: Vec<ProcessStat> = roots.flat_map(|root| table.family(root.pid)).collect();
@@ -232,10 +232,10 @@ mod tests {
     fn daemons_and_the_processes_of_docker_exec_belong_to_the_node() {
         let (agent, main, daemon, executed, its_child) =
             ((1, 0), (7, 0), (8, 1), (20, 0), (21, 20));
-        let table = ProcessTable::of(
+        let table = ProcessTable::from_ids(
             [agent, main, daemon, executed, its_child].map(|(pid, parent)| (pid, parent, pid)),
         );
-        let pids: Vec<u32> = of_node(&table).iter().map(|process| process.pid).collect();
+        let pids: Vec<u32> = node_processes(&table).iter().map(|process| process.pid).collect();
         assert_eq!(pids, [7, 8, 20, 21]);
     }
 }

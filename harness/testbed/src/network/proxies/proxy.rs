@@ -79,11 +79,11 @@ impl ListenerConfig {
 pub(crate) struct Proxy {
     pub(crate) address: SocketAddr,
     pub(crate) acceptor: NodeId,
-    commands: mpsc::Sender<Command>,
+    commands: mpsc::Sender<Control>,
 }
 
 #[derive(Debug)]
-enum Command {
+enum Control {
     /// Accept, refuse or ignore connections, as the links and the node now require.
     Update(oneshot::Sender<io::Result<()>>),
     /// Reset all connections, including those not yet accepted, and listen again.
@@ -122,16 +122,16 @@ impl Proxy {
 
     /// Waits until the listener has adapted to the state of its links and of its node.
     pub(crate) async fn update(&self) -> io::Result<()> {
-        self.ask(Command::Update).await
+        self.ask(Control::Update).await
     }
 
     /// Resets all connections, including those not yet accepted. Afterwards none of their bytes
     /// reaches the node. New connections are served as before.
     pub(crate) async fn abandon(&self) -> io::Result<()> {
-        self.ask(Command::Abandon).await
+        self.ask(Control::Abandon).await
     }
 
-    async fn ask(&self, command: fn(oneshot::Sender<io::Result<()>>) -> Command) -> io::Result<()> {
+    async fn ask(&self, command: fn(oneshot::Sender<io::Result<()>>) -> Control) -> io::Result<()> {
         let closed = || io::Error::new(io::ErrorKind::NotConnected, "the proxy is closed");
         let (done, answer) = oneshot::channel();
         self.commands.send(command(done)).await.map_err(|_| closed())?;
@@ -141,7 +141,7 @@ impl Proxy {
     /// Resets all connections and stops listening.
     pub(crate) async fn close(&self) {
         // The proxy may already be closed.
-        let _ = self.commands.send(Command::Close).await;
+        let _ = self.commands.send(Control::Close).await;
         self.commands.closed().await;
     }
 }
@@ -165,14 +165,14 @@ struct Listener {
 }
 
 impl Listener {
-    async fn serve(mut self, mut inbox: mpsc::Receiver<Command>) {
+    async fn serve(mut self, mut inbox: mpsc::Receiver<Control>) {
         loop {
             tokio::select! {
                 // The sender of a command may have stopped waiting for its result.
                 command = inbox.recv() => match command {
-                    Some(Command::Update(done)) => _ = done.send(self.update()),
-                    Some(Command::Abandon(done)) => _ = done.send(self.abandon().await),
-                    Some(Command::Close) | None => break,
+                    Some(Control::Update(done)) => _ = done.send(self.update()),
+                    Some(Control::Abandon(done)) => _ = done.send(self.abandon().await),
+                    Some(Control::Close) | None => break,
                 },
                 Ok(()) = self.node_listens.changed() => self.follow_node(),
                 accepted = self.socket.accept() => self.start(accepted).await,

@@ -5,7 +5,7 @@ use super::schedule::{Schedule, ScheduleParameters, Wipes};
 use super::{CAUGHT_WITHIN, Tally, prove_each, schedules, settings};
 
 fn changing(seed: u64) -> ScheduleParameters {
-    ScheduleParameters::of(seed).with_changes_of_members()
+    ScheduleParameters::from_seed(seed).with_changes_of_members()
 }
 
 fn changing_and_losing_disks(seed: u64) -> ScheduleParameters {

@@ -19,7 +19,7 @@ use schedule::{Schedule, ScheduleParameters, Wipes};
 /// Runs the seeds, and panics with the schedule of the first that fails.
 fn prove(settings: &Settings, seeds: std::ops::Range<u64>) -> Tally {
     let count = seeds.end - seeds.start;
-    let tally = prove_each(settings, seeds, ScheduleParameters::of);
+    let tally = prove_each(settings, seeds, ScheduleParameters::from_seed);
     // A single schedule may acknowledge no write, but the average must be well above zero.
     assert!(tally.acknowledged > 10 * count, "only {} in {count} schedules", tally.acknowledged);
     tally
@@ -29,7 +29,8 @@ fn prove(settings: &Settings, seeds: std::ops::Range<u64>) -> Tally {
 /// succeed.
 fn prove_in_threes(settings: &Settings, seeds: std::ops::Range<u64>) {
     let count = seeds.end - seeds.start;
-    let tally = prove_each(settings, seeds, |seed| ScheduleParameters::of(seed).with_nodes(3));
+    let tally =
+        prove_each(settings, seeds, |seed| ScheduleParameters::from_seed(seed).with_nodes(3));
     assert!(tally.acknowledged > 5 * count, "only {} in {count} schedules", tally.acknowledged);
 }
 
@@ -110,7 +111,7 @@ fn a_lock_has_one_holder_at_a_time_and_every_holder_a_greater_token() {
     let mut grants = 0;
     for seed in 0..schedules(400) {
         let settings = settings("raft", &["snapshot-entries=50"]);
-        let parameters = ScheduleParameters::of(seed);
+        let parameters = ScheduleParameters::from_seed(seed);
         let verdict = Schedule::new(seed, settings.clone(), parameters).with_lock_clients().run();
         if let Err(violation) = verdict.safety {
             let again =
@@ -127,7 +128,7 @@ fn the_async_profile_converges_with_frequent_snapshots() {
     let mut installed = 0;
     for seed in 0..schedules(300) {
         let settings = settings("async", &["snapshot-entries=5"]);
-        let verdict = Schedule::new(seed, settings, ScheduleParameters::of(seed)).run();
+        let verdict = Schedule::new(seed, settings, ScheduleParameters::from_seed(seed)).run();
         assert!(verdict.converged, "seed {seed}: the replicas differ at the end");
         installed += verdict.installed;
     }
@@ -137,7 +138,7 @@ fn the_async_profile_converges_with_frequent_snapshots() {
 #[test]
 fn the_raft_profile_is_safe_when_disks_are_lost_one_at_a_time() {
     let settings = settings("raft", &["snapshot-entries=20"]);
-    let parameters = |seed| ScheduleParameters::of(seed).with_wipes(Wipes::OneAtATime);
+    let parameters = |seed| ScheduleParameters::from_seed(seed).with_wipes(Wipes::OneAtATime);
     let Tally { acknowledged, wiped, .. } = prove_each(&settings, 0..schedules(1000), parameters);
     assert!(wiped as u64 > schedules(500), "only {wiped} disks were lost");
     assert!(acknowledged > schedules(10_000), "only {acknowledged} writes were acknowledged");
@@ -146,7 +147,7 @@ fn the_raft_profile_is_safe_when_disks_are_lost_one_at_a_time() {
 #[test]
 fn the_raft_profile_is_safe_when_syncs_fail() {
     let settings = settings("raft", &["snapshot-entries=20"]);
-    let parameters = |seed| ScheduleParameters::of(seed).with_failing_syncs();
+    let parameters = |seed| ScheduleParameters::from_seed(seed).with_failing_syncs();
     let Tally { acknowledged, failed_syncs, .. } =
         prove_each(&settings, 0..schedules(500), parameters);
     assert!(failed_syncs as u64 > schedules(500), "only {failed_syncs} syncs failed");
@@ -157,7 +158,7 @@ fn the_raft_profile_is_safe_when_syncs_fail() {
 fn a_node_that_votes_at_once_with_an_empty_disk_loses_acknowledged_writes() {
     let settings = settings("raft", &[]);
     let caught = (0..CAUGHT_WITHIN).any(|seed| {
-        let parameters = ScheduleParameters::of(seed).with_wipes(Wipes::Unnoticed);
+        let parameters = ScheduleParameters::from_seed(seed).with_wipes(Wipes::Unnoticed);
         let verdict = Schedule::new(seed, settings.clone(), parameters).run();
         verdict.safety.is_err_and(|violation| violation.contains("lost"))
     });
@@ -176,11 +177,13 @@ fn replicas_converge_when_followers_lose_the_ends_of_their_logs() {
         let settings = settings("raft", overrides);
         let mut lost = 0;
         for seed in 0..schedules(300) {
-            let verdict = Schedule::new(seed, settings.clone(), ScheduleParameters::of(seed)).run();
+            let verdict =
+                Schedule::new(seed, settings.clone(), ScheduleParameters::from_seed(seed)).run();
             if !verdict.converged {
-                let again = Schedule::new(seed, settings.clone(), ScheduleParameters::of(seed))
-                    .traced()
-                    .run();
+                let again =
+                    Schedule::new(seed, settings.clone(), ScheduleParameters::from_seed(seed))
+                        .traced()
+                        .run();
                 panic!("{overrides:?} seed {seed}: they differ\n{}", again.trace.join("\n"));
             }
             lost += verdict.lost_ends;
@@ -200,7 +203,7 @@ fn other_settings_converge_when_disks_are_lost() {
     ] {
         let settings = settings(profile, overrides);
         for seed in 0..schedules(100) {
-            let parameters = ScheduleParameters::of(seed).with_wipes(Wipes::OneAtATime);
+            let parameters = ScheduleParameters::from_seed(seed).with_wipes(Wipes::OneAtATime);
             let verdict = Schedule::new(seed, settings.clone(), parameters).run();
             assert!(verdict.converged, "{overrides:?} seed {seed}: the replicas differ at the end");
         }
@@ -247,11 +250,13 @@ fn a_soak_of_given_seeds() {
     let count = seeds.end - seeds.start;
     let besides = std::env::var("SPLITBRAIN_SHAPE").unwrap_or_default();
     let parameters = |seed| {
-        besides.split_whitespace().fold(ScheduleParameters::of(seed), |parameters, one| match one {
-            "members" => parameters.with_changes_of_members(),
-            "wipes" => parameters.with_wipes(Wipes::OneAtATime),
-            "failing-syncs" => parameters.with_failing_syncs(),
-            other => panic!("expected members, wipes or failing-syncs, got {other}"),
+        besides.split_whitespace().fold(ScheduleParameters::from_seed(seed), |parameters, one| {
+            match one {
+                "members" => parameters.with_changes_of_members(),
+                "wipes" => parameters.with_wipes(Wipes::OneAtATime),
+                "failing-syncs" => parameters.with_failing_syncs(),
+                other => panic!("expected members, wipes or failing-syncs, got {other}"),
+            }
         })
     };
     let tally = prove_each(&settings, seeds, parameters);
@@ -273,7 +278,9 @@ fn the_async_profile_loses_acknowledged_writes() {
     let async_profile = settings("async", &[]);
     let lossy = (0..100)
         .filter(|seed| {
-            Schedule::new(*seed, async_profile.clone(), ScheduleParameters::of(*seed)).run().lost
+            Schedule::new(*seed, async_profile.clone(), ScheduleParameters::from_seed(*seed))
+                .run()
+                .lost
                 > 0
         })
         .count();
@@ -284,7 +291,7 @@ fn the_async_profile_loses_acknowledged_writes() {
 fn the_async_profile_ends_with_all_replicas_equal() {
     for seed in 0..schedules(200) {
         let verdict =
-            Schedule::new(seed, settings("async", &[]), ScheduleParameters::of(seed)).run();
+            Schedule::new(seed, settings("async", &[]), ScheduleParameters::from_seed(seed)).run();
         assert!(verdict.converged, "seed {seed}: the replicas differ at the end");
     }
 }
@@ -363,8 +370,11 @@ const SHORT_LEASE: [&str; 2] = ["election=lease", "lock-ttl=400ms"];
 fn election_by_lease_is_safe_even_with_reads_at_the_leader_alone() {
     for reads in ["reads=read-index", "reads=leader"] {
         let switches = [&SHORT_LEASE[..], &["lock-margin=20ms", reads]].concat();
-        let tally =
-            prove_each(&settings("raft", &switches), 0..schedules(200), ScheduleParameters::of);
+        let tally = prove_each(
+            &settings("raft", &switches),
+            0..schedules(200),
+            ScheduleParameters::from_seed,
+        );
         assert!(tally.acknowledged > schedules(1000), "only {} writes", tally.acknowledged);
     }
 }
@@ -373,7 +383,7 @@ fn election_by_lease_is_safe_even_with_reads_at_the_leader_alone() {
 #[test]
 fn a_lease_with_a_margin_keeps_every_promise_while_clocks_drift() {
     let switches = [&SHORT_LEASE[..], &["lock-margin=100ms", "reads=leader"]].concat();
-    let drifting = |seed| ScheduleParameters::of(seed).with_drift(DRIFT);
+    let drifting = |seed| ScheduleParameters::from_seed(seed).with_drift(DRIFT);
     prove_each(&settings("raft", &switches), 0..schedules(200), drifting);
 }
 
@@ -396,7 +406,7 @@ fn manual_election_is_safe_while_it_waits_for_an_operator() {
         assert_eq!(predict(&settings, 3), []);
         let mut acknowledged = 0;
         for seed in 0..schedules(200) {
-            let parameters = ScheduleParameters::of(seed);
+            let parameters = ScheduleParameters::from_seed(seed);
             let verdict = Schedule::new(seed, settings.clone(), parameters).run();
             acknowledged += verdict.acknowledged;
             if let Err(violation) = verdict.safety {
@@ -418,7 +428,8 @@ fn every_election_without_a_majority_ends_with_all_replicas_equal() {
     for method in &METHODS[2..6] {
         let settings = settings("async", &[method]);
         for seed in 0..schedules(100) {
-            let verdict = Schedule::new(seed, settings.clone(), ScheduleParameters::of(seed)).run();
+            let verdict =
+                Schedule::new(seed, settings.clone(), ScheduleParameters::from_seed(seed)).run();
             assert!(verdict.converged, "{method} seed {seed}: the replicas differ at the end");
         }
     }
@@ -452,7 +463,8 @@ fn every_profile_of_a_real_system_shows_its_predicted_anomaly() {
     ] {
         let settings = settings(profile, overrides);
         let shown = (0..500).any(|seed| {
-            let verdict = Schedule::new(seed, settings.clone(), ScheduleParameters::of(seed)).run();
+            let verdict =
+                Schedule::new(seed, settings.clone(), ScheduleParameters::from_seed(seed)).run();
             let violation = verdict.safety.err().map(|found| found.text).unwrap_or_default();
             violation.contains(expected) || (expected == "lost" && verdict.lost > 0)
         });
@@ -471,7 +483,8 @@ fn are_caught(switches: &[&str], expected: &str) {
     let settings = settings("raft", switches);
     assert!(!predict(&settings, 3).is_empty(), "{switches:?}: nothing was predicted");
     let caught = (0..CAUGHT_WITHIN).any(|seed| {
-        let verdict = Schedule::new(seed, settings.clone(), ScheduleParameters::of(seed)).run();
+        let verdict =
+            Schedule::new(seed, settings.clone(), ScheduleParameters::from_seed(seed)).run();
         verdict.safety.is_err_and(|violation| violation.contains(expected))
     });
     assert!(caught, "{switches:?}: no schedule broke the promise of {expected}");
@@ -509,7 +522,7 @@ const DRIFT: u32 = 18;
 
 #[test]
 fn leases_with_a_margin_keep_every_promise_while_clocks_drift() {
-    let drifting = |seed| ScheduleParameters::of(seed).with_drift(DRIFT);
+    let drifting = |seed| ScheduleParameters::from_seed(seed).with_drift(DRIFT);
     let settings = settings("raft", &["reads=lease"]);
     let tally = prove_each(&settings, 0..schedules(1000), drifting);
     assert!(tally.acknowledged > schedules(20_000), "only {}", tally.acknowledged);
@@ -523,7 +536,7 @@ fn slow_leases(margin: &str) -> Settings {
 }
 
 fn quiet_and_drifting(seed: u64) -> ScheduleParameters {
-    ScheduleParameters::of(seed).with_nodes(3).with_rare_faults().with_drift(DRIFT)
+    ScheduleParameters::from_seed(seed).with_nodes(3).with_rare_faults().with_drift(DRIFT)
 }
 
 #[test]
@@ -531,7 +544,7 @@ fn leases_keep_every_promise_with_every_election() {
     for method in &METHODS[1..6] {
         let settings = settings("raft", &["reads=lease", method]);
         prove_each(&settings, 0..schedules(200), |seed| {
-            ScheduleParameters::of(seed).with_drift(DRIFT)
+            ScheduleParameters::from_seed(seed).with_drift(DRIFT)
         });
     }
 }
@@ -554,7 +567,8 @@ fn reads_at_any_node_are_stale() {
 
 #[test]
 fn bounded_and_session_reads_at_followers_keep_their_guarantees() {
-    let anywhere = |seed| ScheduleParameters::of(seed).with_reads_anywhere().with_drift(DRIFT);
+    let anywhere =
+        |seed| ScheduleParameters::from_seed(seed).with_reads_anywhere().with_drift(DRIFT);
     for overrides in [&[][..], &["snapshot-entries=7"], &["reads=lease"]] {
         let tally = prove_each(&settings("raft", overrides), 0..schedules(300), anywhere);
         assert!(
@@ -568,7 +582,7 @@ fn bounded_and_session_reads_at_followers_keep_their_guarantees() {
 #[test]
 fn a_forward_that_a_link_delivers_twice_is_done_twice_unless_it_has_a_key() {
     let found = (0..200).filter_map(|seed| {
-        let parameters = ScheduleParameters::of(seed).with_doubled_forwards();
+        let parameters = ScheduleParameters::from_seed(seed).with_doubled_forwards();
         Schedule::new(seed, settings("raft", &[]), parameters).run().safety.err()
     });
     let found: Vec<String> = found.map(|violation| violation.text).collect();
@@ -588,7 +602,7 @@ fn without_idempotency_a_write_that_is_sent_again_is_done_again() {
 
 /// Runs a schedule whose clients also send statements.
 fn with_statements(overrides: &[&str], seed: u64) -> schedule::Verdict {
-    Schedule::new(seed, settings("raft", overrides), ScheduleParameters::of(seed))
+    Schedule::new(seed, settings("raft", overrides), ScheduleParameters::from_seed(seed))
         .with_statements()
         .run()
 }

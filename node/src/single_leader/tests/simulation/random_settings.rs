@@ -44,7 +44,7 @@ fn draw(seed: u64) -> (Settings, ScheduleParameters, String) {
     // Half start from `raft`, where few anomalies are allowed and the test is strictest.
     let profile = PROFILES[random.random_range(0..PROFILES.len()) * random.random_range(0..2)].name;
     let mut settings = Settings::profile(profile).expect("the profile exists");
-    let mut parameters = ScheduleParameters::of(seed);
+    let mut parameters = ScheduleParameters::from_seed(seed);
     if random.random_range(0..8) == 0 {
         parameters = parameters.with_nodes([1, 2, 4][random.random_range(0..3)]);
     }

@@ -34,7 +34,7 @@ pub(super) enum Kind {
 }
 
 impl Kind {
-    pub(super) fn of(self, text: String) -> Violation {
+    pub(super) fn violation(self, text: String) -> Violation {
         Violation { kind: self, text }
     }
 }
@@ -155,7 +155,7 @@ impl SafetyChecker {
 
     fn one_leader_per_epoch(&mut self, leader_id: LeaderId) -> Result<(), Violation> {
         match self.leaders.insert(leader_id.epoch, leader_id.node) {
-            Some(other) if other != leader_id.node => Err(Kind::TwoLeaders.of(format!(
+            Some(other) if other != leader_id.node => Err(Kind::TwoLeaders.violation(format!(
                 "election safety: {other} and {} lead epoch {}",
                 leader_id.node, leader_id.epoch
             ))),
@@ -169,8 +169,10 @@ impl SafetyChecker {
         for entry in core.log.after(0) {
             let known = *self.before.entry(entry.id).or_insert(before);
             if known != before {
-                return Err(Kind::WrongLog
-                    .of(format!("log matching: {} follows {known} and {before}", entry.id)));
+                return Err(Kind::WrongLog.violation(format!(
+                    "log matching: {} follows {known} and {before}",
+                    entry.id
+                )));
             }
             before = entry.id;
         }
@@ -180,16 +182,15 @@ impl SafetyChecker {
     fn same_commits(&mut self, core: &Core) -> Result<(), Violation> {
         let base = core.log.base();
         if base != EntryId::ORIGIN && !self.has_committed(base) {
-            return Err(
-                Kind::WrongLog.of(format!("{} let go of {base}, which was not committed", core.me))
-            );
+            return Err(Kind::WrongLog
+                .violation(format!("{} let go of {base}, which was not committed", core.me)));
         }
         let mut result = Ok(());
         for entry in core.log.after(0).take_while(|entry| entry.id.index <= core.committed) {
             let at = entry.id.index as usize - 1;
             match self.committed.get(at) {
                 Some((known, _)) if known.id != entry.id => {
-                    return Err(Kind::WrongLog.of(format!(
+                    return Err(Kind::WrongLog.violation(format!(
                         "state machine safety: {} and {} are both committed",
                         known.id, entry.id
                     )));
@@ -215,9 +216,8 @@ impl SafetyChecker {
         if let Change { command: Command::Put { value, .. }, key: None } = &change
             && !self.put.insert(Arc::clone(value))
         {
-            return Err(
-                Kind::Duplicate.of(format!("entry {index}: {value} was put before: applied twice"))
-            );
+            return Err(Kind::Duplicate
+                .violation(format!("entry {index}: {value} was put before: applied twice")));
         }
         let (Command::Put { key, .. }
         | Command::Delete { key }
@@ -233,9 +233,8 @@ impl SafetyChecker {
         self.versions.entry(Arc::clone(key)).or_default().push((index, value.clone()));
         // Clients resend increments whose outcome is unknown.
         if key.starts_with(ONCE) && value.as_deref() != Some("1") {
-            return Err(
-                Kind::Duplicate.of(format!("entry {index}: {key} is {value:?}: applied twice"))
-            );
+            return Err(Kind::Duplicate
+                .violation(format!("entry {index}: {key} is {value:?}: applied twice")));
         }
         Ok(())
     }
@@ -248,7 +247,7 @@ impl SafetyChecker {
             .filter(|(entry, _)| entry.id.index > core.log.base().index)
             .find(|(entry, epoch)| *epoch < leader_id.epoch && !core.log.contains(entry.id));
         match missing {
-            Some((entry, _)) => Err(Kind::LostWrite.of(format!(
+            Some((entry, _)) => Err(Kind::LostWrite.violation(format!(
                 "leader completeness: {} leads epoch {} without {}, committed: lost",
                 leader_id.node, leader_id.epoch, entry.id
             ))),
@@ -263,10 +262,8 @@ impl SafetyChecker {
             self.committed.get(at).is_some_and(|(known, _)| known.id == entry.id)
         });
         match lost {
-            Some(entry) => {
-                Err(Kind::LostWrite
-                    .of(format!("{node} cut {}, which was committed: lost", entry.id)))
-            }
+            Some(entry) => Err(Kind::LostWrite
+                .violation(format!("{node} cut {}, which was committed: lost", entry.id))),
             None => Ok(()),
         }
     }
@@ -305,14 +302,12 @@ impl SafetyChecker {
     ) -> Result<(), Violation> {
         let at = index as usize - 1;
         let Some((entry, _)) = self.committed.get(at) else {
-            return Err(
-                Kind::WrongLog.of(format!("write {index} was acknowledged and is not committed"))
-            );
+            return Err(Kind::WrongLog
+                .violation(format!("write {index} was acknowledged and is not committed")));
         };
         if *entry.change.decode().command.as_asked() != *command {
-            return Err(
-                Kind::LostWrite.of(format!("acknowledged write {index} is another entry: lost"))
-            );
+            return Err(Kind::LostWrite
+                .violation(format!("acknowledged write {index} is another entry: lost")));
         }
         let mut answer = answer.clone();
         if let Answer::Lock { held: Some(view), .. } = &mut answer {
@@ -323,12 +318,15 @@ impl SafetyChecker {
         let own = matches!(&entry.change.decode().command,
             Command::Statement(statement) if !statement.is_deterministic());
         if !own && self.answers[at] != answer {
-            return Err(Kind::WrongLog
-                .of(format!("write {index}: expected {:?}, got {answer:?}", self.answers[at])));
+            return Err(Kind::WrongLog.violation(format!(
+                "write {index}: expected {:?}, got {answer:?}",
+                self.answers[at]
+            )));
         }
         if index <= floor {
-            return Err(Kind::WrongLog
-                .of(format!("write {index} began after an answer of index {floor} was given")));
+            return Err(Kind::WrongLog.violation(format!(
+                "write {index} began after an answer of index {floor} was given"
+            )));
         }
         Ok(())
     }
@@ -342,15 +340,16 @@ impl SafetyChecker {
     ) -> Result<(), Violation> {
         if index < floor {
             return Err(Kind::StaleRead
-                .of(format!("stale read: of index {index}, after an answer of {floor}")));
+                .violation(format!("stale read: of index {index}, after an answer of {floor}")));
         }
         let Query::Get { key } = query else { return Ok(()) };
         let versions = self.versions.get(key).map_or(&[][..], Vec::as_slice);
         let last = versions.partition_point(|(at, _)| *at <= index);
         let expected = last.checked_sub(1).and_then(|at| versions[at].1.clone());
         if *answer != Answer::Value(expected.clone()) {
-            return Err(Kind::WrongLog
-                .of(format!("read of {key} at {index}: expected {expected:?}, got {answer:?}")));
+            return Err(Kind::WrongLog.violation(format!(
+                "read of {key} at {index}: expected {expected:?}, got {answer:?}"
+            )));
         }
         Ok(())
     }
@@ -391,7 +390,7 @@ impl SafetyChecker {
         if grant.holder != lock.holder {
             let (one, other) = (&grant.holder, &lock.holder);
             return Err(Kind::WrongLog
-                .of(format!("token {} of {name} is {one}'s and {other}'s", lock.token)));
+                .violation(format!("token {} of {name} is {one}'s and {other}'s", lock.token)));
         }
         let all = (Arc::clone(name), 0)..=(Arc::clone(name), u64::MAX);
         let grants: Vec<(&u64, &Grant)> =
@@ -399,7 +398,7 @@ impl SafetyChecker {
         for pair in grants.windows(2) {
             let [(older, before), (newer, after)] = pair else { continue };
             if !before.given_up && after.told < before.until {
-                return Err(Kind::WrongLog.of(format!(
+                return Err(Kind::WrongLog.violation(format!(
                     "{name}: {} was told of token {newer} while {} could rely on token {older}",
                     after.holder, before.holder
                 )));
@@ -428,9 +427,8 @@ impl SafetyChecker {
         for command in done.filter(|command| *command != Command::Noop) {
             // Values are unique, so equal commands are the same request.
             if self.refused.contains(&command) {
-                return Err(
-                    Kind::WrongLog.of(format!("{command:?} was definitely refused and happened"))
-                );
+                return Err(Kind::WrongLog
+                    .violation(format!("{command:?} was definitely refused and happened")));
             }
         }
         Ok(())
@@ -445,7 +443,7 @@ impl SafetyChecker {
             |core: &&Core| core.state.applied() == self.model.applied() && core.state != self.model;
         match cores.find(differs) {
             Some(core) => Err(Kind::Divergence
-                .of(format!("divergence: {} applied the log to another state", core.me))),
+                .violation(format!("divergence: {} applied the log to another state", core.me))),
             None => Ok(()),
         }
     }
@@ -457,8 +455,10 @@ impl SafetyChecker {
         let [expected, executed] =
             [&expected, core.log.epochs()].map(|epochs| epochs.gtids(0, core.state.applied()));
         if executed != expected {
-            return Err(Kind::WrongLog
-                .of(format!("{}: expected to have executed {expected}, got {executed}", core.me)));
+            return Err(Kind::WrongLog.violation(format!(
+                "{}: expected to have executed {expected}, got {executed}",
+                core.me
+            )));
         }
         Ok(())
     }

@@ -10,7 +10,13 @@ use crate::single_leader::tests::*;
 /// Asserts that some schedule shows the bug. Other tests show that the same schedules pass without
 /// it.
 fn is_found(bug: Bug, switches: &[&str], within: u64, violation: &str) {
-    is_found_among(bug, settings("raft", switches), ScheduleParameters::of, within, violation);
+    is_found_among(
+        bug,
+        settings("raft", switches),
+        ScheduleParameters::from_seed,
+        within,
+        violation,
+    );
 }
 
 fn is_found_among(
@@ -74,7 +80,7 @@ fn an_election_by_half_of_the_votes_is_found() {
 #[ignore = "long"]
 fn overlapping_changes_of_members_are_found() {
     let (bug, settings) = (Bug::ChangeTwiceAtOnce, settings("raft", &[]));
-    let parameters = |seed| ScheduleParameters::of(seed).with_changes_of_members();
+    let parameters = |seed| ScheduleParameters::from_seed(seed).with_changes_of_members();
     is_found_among(bug, settings, parameters, 1000, "committed");
 }
 
@@ -82,8 +88,9 @@ fn overlapping_changes_of_members_are_found() {
 #[ignore = "long"]
 fn overlapping_changes_of_members_are_found_while_disks_are_lost() {
     let (bug, settings) = (Bug::ChangeTwiceAtOnce, settings("raft", &[]));
-    let parameters =
-        |seed| ScheduleParameters::of(seed).with_changes_of_members().with_wipes(Wipes::OneAtATime);
+    let parameters = |seed| {
+        ScheduleParameters::from_seed(seed).with_changes_of_members().with_wipes(Wipes::OneAtATime)
+    };
     is_found_among(bug, settings, parameters, 1000, "lost");
 }
 

@@ -15,7 +15,7 @@ use super::{Deadline, Service, describe, time_of, worst};
 use crate::measure::END;
 
 /// Judges the final reads and the rewrites.
-pub fn of_keys(events: &[EventRecord], history: &History) -> Service {
+pub fn judge_keys(events: &[EventRecord], history: &History) -> Service {
     let Some((deadline, rewriting)) =
         Deadline::from_events(events).zip(time_of(events, Phase::Rewrite))
     else {
@@ -26,9 +26,9 @@ pub fn of_keys(events: &[EventRecord], history: &History) -> Service {
     let rewrites = invoked_in(history, rewriting..restart);
     let kind = &history.header.kind;
     let after_faults = [
-        of_rewrites(kind, &rewrites, &deadline),
-        of_reads(&reads, &deadline),
-        of_watches(&rewrites),
+        judge_rewrites(kind, &rewrites, &deadline),
+        judge_reads(&reads, &deadline),
+        judge_watches(&rewrites),
     ];
 
     worst(after_faults.into_iter().chain([after_restart(events, history)]))
@@ -43,8 +43,8 @@ fn after_restart(events: &[EventRecord], history: &History) -> Service {
 
     let context = |what| format!("after the final restart of all nodes, {what}");
     match worst([
-        of_last_reads(reads, &deadline),
-        of_rewrites(&history.header.kind, rewrites, &deadline),
+        judge_last_reads(reads, &deadline),
+        judge_rewrites(&history.header.kind, rewrites, &deadline),
     ]) {
         Service::Restored => Service::Restored,
         Service::Unproven(what) => Service::Unproven(context(what)),
@@ -57,7 +57,7 @@ fn invoked_in(history: &History, period: Range<Micros>) -> Vec<&Operation> {
 }
 
 /// The audit repeats a final read until it succeeds, so the last ones must not be a long series of failures.
-fn of_last_reads(operations: &[&Operation], deadline: &Deadline) -> Service {
+fn judge_last_reads(operations: &[&Operation], deadline: &Deadline) -> Service {
     let reads = operations.iter().filter(|read| read.is_final && !read.op.is_local());
     let failures = Vec::from_iter(reads.rev().take_while(|read| read.reply().is_none()));
     match failures.last().zip(failures.first()) {
@@ -67,7 +67,7 @@ fn of_last_reads(operations: &[&Operation], deadline: &Deadline) -> Service {
 }
 
 /// Each key must accept its rewrite in the end.
-fn of_rewrites(kind: &Kind, operations: &[&Operation], deadline: &Deadline) -> Service {
+fn judge_rewrites(kind: &Kind, operations: &[&Operation], deadline: &Deadline) -> Service {
     let mut attempts = BTreeMap::new();
     for write in operations.iter().filter(|write| !write.op.is_read()) {
         let subject = rewrite::subject(kind, write.op.key());
@@ -79,7 +79,7 @@ fn of_rewrites(kind: &Kind, operations: &[&Operation], deadline: &Deadline) -> S
 }
 
 /// A node must not keep refusing one final read while it serves others.
-fn of_reads(operations: &[&Operation], deadline: &Deadline) -> Service {
+fn judge_reads(operations: &[&Operation], deadline: &Deadline) -> Service {
     let mut first_failures = BTreeMap::new();
     let mut previous_at_node = BTreeMap::new();
     for read in operations.iter().filter(|read| read.is_final && !read.op.is_local()) {
@@ -100,7 +100,7 @@ fn of_reads(operations: &[&Operation], deadline: &Deadline) -> Service {
 }
 
 /// A watch that was open when the rewrites began must show one of them.
-fn of_watches(operations: &[&Operation]) -> Service {
+fn judge_watches(operations: &[&Operation]) -> Service {
     let Some(write) = operations.iter().find(|write| !write.op.is_read()) else {
         return Service::Restored;
     };

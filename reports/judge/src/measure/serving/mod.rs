@@ -1,6 +1,6 @@
 //! Whether the healed cluster serves as it did before the faults.
 //!
-//! [`of_nodes`] looks at the load, and [`of_keys`] at the operations of the final audit.
+//! [`judge_nodes`] looks at the load, and [`judge_keys`] at the operations of the final audit.
 
 mod baseline;
 mod keys;
@@ -11,8 +11,8 @@ mod tests;
 use splitbrain_history::operation::{Op, Outcome};
 use splitbrain_history::{History, Micros, Operation};
 
-pub use self::keys::of_keys;
-pub use self::nodes::of_nodes;
+pub use self::keys::judge_keys;
+pub use self::nodes::judge_nodes;
 use splitbrain_record::{Event, EventRecord, FaultRecord, Phase, RunSetup, units};
 
 use super::Window;

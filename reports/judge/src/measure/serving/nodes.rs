@@ -21,7 +21,7 @@ const STEP: usize = 250_000;
 
 /// Judges the load. The service is restored if all nodes serve at some moment after the planned duration.
 /// The moments are fixed, so the operations that complete while the load is stopping change nothing.
-pub fn of_nodes(events: &[EventRecord], history: &History) -> Service {
+pub fn judge_nodes(events: &[EventRecord], history: &History) -> Service {
     let Some((load, planned_end)) = HealedLoad::new(events, history) else {
         return Service::Unproven("the load ended early".to_string());
     };

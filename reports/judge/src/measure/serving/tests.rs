@@ -56,14 +56,17 @@ fn writes(until_ms: u64, succeeds: impl Fn(u16, u64) -> bool) -> History {
 fn a_collapsed_rate_fails_only_after_the_deadline() {
     let one_in_eight = |node, ms| node != 3 || ms < HEALED || ms % 80 == 0;
 
-    assert!(matches!(of_nodes(&events(&[]), &writes(6_000, one_in_eight)), Service::Unproven(_)));
-    assert!(matches!(of_nodes(&events(&[]), &writes(8_000, one_in_eight)), Service::Failed(_)));
+    assert!(matches!(
+        judge_nodes(&events(&[]), &writes(6_000, one_in_eight)),
+        Service::Unproven(_)
+    ));
+    assert!(matches!(judge_nodes(&events(&[]), &writes(8_000, one_in_eight)), Service::Failed(_)));
 }
 
 #[test]
 fn a_node_that_recovers_just_in_time_never_fails() {
     let service = |until| {
-        of_nodes(
+        judge_nodes(
             &events(&[]),
             &writes(until, |node, ms| node != 3 || !(HEALED..6_950).contains(&ms)),
         )
@@ -78,8 +81,8 @@ fn throttling_is_allowed_but_excuses_no_dead_node() {
     let throttled = |_, ms| ms % 40 == 0;
     let dead = |node, ms| throttled(node, ms) && (node != 3 || ms < HEALED);
 
-    assert_eq!(of_nodes(&events(&[]), &writes(9_000, throttled)), Service::Restored);
-    assert!(matches!(of_nodes(&events(&[]), &writes(9_000, dead)), Service::Failed(_)));
+    assert_eq!(judge_nodes(&events(&[]), &writes(9_000, throttled)), Service::Restored);
+    assert!(matches!(judge_nodes(&events(&[]), &writes(9_000, dead)), Service::Failed(_)));
 }
 
 #[test]
@@ -87,8 +90,8 @@ fn a_former_leader_is_compared_with_the_followers() {
     let history = writes(9_000, |node, ms| node == if ms < HEALED { 1 } else { 2 });
     let failover = [role(2_500, 1, Role::Follower), role(2_500, 2, Role::Leader)];
 
-    assert_eq!(of_nodes(&events(&failover), &history), Service::Restored);
-    assert!(matches!(of_nodes(&events(&[]), &history), Service::Failed(_)));
+    assert_eq!(judge_nodes(&events(&failover), &history), Service::Restored);
+    assert!(matches!(judge_nodes(&events(&[]), &history), Service::Failed(_)));
 }
 
 #[test]
@@ -96,7 +99,7 @@ fn a_cluster_of_followers_does_not_serve() {
     let history = writes(9_000, |node, ms| node == 1 && ms < HEALED);
 
     assert!(matches!(
-        of_nodes(&events(&[role(2_500, 1, Role::Follower)]), &history),
+        judge_nodes(&events(&[role(2_500, 1, Role::Follower)]), &history),
         Service::Failed(_)
     ));
 }
@@ -106,16 +109,16 @@ fn starvation_delays_the_deadline_but_proves_no_service() {
     let history = writes(8_000, |node, ms| node != 3 || ms < HEALED);
     let starved = [at(6_000, Event::Starved(Micros(2_000_000)))];
 
-    assert!(matches!(of_nodes(&events(&starved), &history), Service::Unproven(_)));
+    assert!(matches!(judge_nodes(&events(&starved), &history), Service::Unproven(_)));
 }
 
 #[test]
 fn a_key_fails_after_refusing_its_rewrite_for_half_the_limit() {
     let events = events(&[at(8_000, Event::Phase(Phase::Rewrite))]);
 
-    assert_eq!(of_keys(&events, &writes(9_000, |_, ms| ms > 8_900)), Service::Restored);
-    assert!(matches!(of_keys(&events, &writes(9_000, |_, _| false)), Service::Unproven(_)));
-    assert!(matches!(of_keys(&events, &writes(10_100, |_, _| false)), Service::Failed(_)));
+    assert_eq!(judge_keys(&events, &writes(9_000, |_, ms| ms > 8_900)), Service::Restored);
+    assert!(matches!(judge_keys(&events, &writes(9_000, |_, _| false)), Service::Unproven(_)));
+    assert!(matches!(judge_keys(&events, &writes(10_100, |_, _| false)), Service::Failed(_)));
 }
 
 #[test]
@@ -126,6 +129,6 @@ fn a_fault_that_leaves_no_baseline_does_not_hide_a_collapsed_rate() {
     )];
     let one_in_four = writes(9_000, |_, ms| ms < HEALED || ms % 40 == 0);
 
-    assert!(matches!(of_nodes(&events(&early), &one_in_four), Service::Unproven(_)));
-    assert_eq!(of_nodes(&events(&early), &writes(9_000, |_, _| true)), Service::Restored);
+    assert!(matches!(judge_nodes(&events(&early), &one_in_four), Service::Unproven(_)));
+    assert_eq!(judge_nodes(&events(&early), &writes(9_000, |_, _| true)), Service::Restored);
 }

@@ -148,14 +148,14 @@ fn agrees_with_the_brute_force(workload: &str, kinds: &[AnomalyKind]) {
     assert!(kinds.iter().all(|kind| found.contains_key(kind)), "{found:?}");
 }
 
-const OF_ALL_TYPES: [AnomalyKind; 6] = {
+const COMMON_ANOMALIES: [AnomalyKind; 6] = {
     use AnomalyKind::*;
     [LostWrite, Divergence, StaleRead, Phantom, AbortedRead, FutureRead]
 };
 
 #[test]
 fn registers_agree_with_the_brute_force() {
-    agrees_with_the_brute_force("register", &OF_ALL_TYPES);
+    agrees_with_the_brute_force("register", &COMMON_ANOMALIES);
 }
 
 #[test]
@@ -165,15 +165,15 @@ fn deletes_and_repeated_values_agree_with_the_brute_force() {
 
 #[test]
 fn unanswered_compare_and_sets_agree_with_the_brute_force() {
-    agrees_with_the_brute_force(SWAPS, &OF_ALL_TYPES);
+    agrees_with_the_brute_force(SWAPS, &COMMON_ANOMALIES);
 }
 
 #[test]
 fn sets_agree_with_the_brute_force() {
-    agrees_with_the_brute_force("set", &OF_ALL_TYPES);
+    agrees_with_the_brute_force("set", &COMMON_ANOMALIES);
 }
 
 #[test]
 fn lists_agree_with_the_brute_force() {
-    agrees_with_the_brute_force("append", &OF_ALL_TYPES);
+    agrees_with_the_brute_force("append", &COMMON_ANOMALIES);
 }

@@ -11,17 +11,17 @@ use crate::support::versions::{ABSENT, VersionId, Versions, beyond_registers, by
 
 /// Returns the staleness of each read: the time since the first write that it missed became
 /// visible. Covers only registers with unique values.
-pub fn of_reads(history: &History) -> Vec<(OperationId, Micros)> {
+pub fn read_ages(history: &History) -> Vec<(OperationId, Micros)> {
     if beyond_registers(history).is_some() {
         return Vec::new();
     }
     let keys = by_key(history).into_iter();
     let registers =
         keys.filter_map(|(key, operations)| Versions::build(history, key, &operations).ok());
-    registers.flat_map(|versions| of_register(&versions)).collect()
+    registers.flat_map(|versions| register_read_ages(&versions)).collect()
 }
 
-fn of_register(versions: &Versions<'_>) -> Vec<(OperationId, Micros)> {
+fn register_read_ages(versions: &Versions<'_>) -> Vec<(OperationId, Micros)> {
     let by_sending = visible_versions_by_sending(versions);
     let first_visible_from = first_visible_by_suffix(versions, &by_sending);
 

@@ -207,7 +207,7 @@ impl<'t, 'h> Orders<'t, 'h> {
         let (class, refutation) = refuted.swap_remove(clearest.unwrap_or(0));
 
         let class_shown = match &refutation.proof {
-            Some(proof) => classes::of_steps(&proof.steps),
+            Some(proof) => classes::classify(&proof.steps),
             None => class,
         };
         let fits_most_severe = classes::includes(most_severe, class_shown);

@@ -58,7 +58,7 @@ pub(super) enum Wipes {
 }
 
 impl ScheduleParameters {
-    pub(super) fn of(seed: u64) -> Self {
+    pub(super) fn from_seed(seed: u64) -> Self {
         let mut random = Xoshiro256PlusPlus::seed_from_u64(seed ^ 0x5eed);
         ScheduleParameters {
             nodes: if random.random_range(0..4) == 0 { 5 } else { 3 },
@@ -341,7 +341,9 @@ impl Schedule {
                 }
                 Notice::Crashed(id) => self.lose_end_of_log(id),
                 Notice::Panicked(id, why) => {
-                    self.record(Err(Kind::Panic.of(format!("{id} found itself broken: {why}"))));
+                    self.record(Err(
+                        Kind::Panic.violation(format!("{id} found itself broken: {why}"))
+                    ));
                 }
             }
         }
@@ -362,9 +364,8 @@ impl Schedule {
             if self.is_without_majority() {
                 return Ok(());
             }
-            return Err(
-                Kind::Unavailable.of("liveness: the healed cluster did not settle".to_string())
-            );
+            return Err(Kind::Unavailable
+                .violation("liveness: the healed cluster did not settle".to_string()));
         }
         self.safety.refused_stays_refused()?;
         for core in self.world.replicas().map(Observed::core) {
@@ -372,7 +373,7 @@ impl Schedule {
         }
         match self.lost() {
             0 => Ok(()),
-            lost => Err(Kind::LostWrite.of(format!("{lost} acknowledged writes are lost"))),
+            lost => Err(Kind::LostWrite.violation(format!("{lost} acknowledged writes are lost"))),
         }
     }
 
@@ -452,12 +453,12 @@ impl Schedule {
                 Observation::Leads(leader_id) => results.push(self.safety.leads(core, *leader_id)),
                 Observation::Rejected { from, why } => {
                     let text = format!("{id} rejected a message of {from}: {why}");
-                    results.push(Err(Kind::Rejected.of(text)));
+                    results.push(Err(Kind::Rejected.violation(text)));
                 }
                 Observation::UnreadableSnapshot => {
                     let text =
                         format!("{id}: a snapshot is not what it was after it was read back");
-                    results.push(Err(Kind::Divergence.of(text)));
+                    results.push(Err(Kind::Divergence.violation(text)));
                 }
                 Observation::Installed => self.installed += 1,
                 Observation::Relayed(entries) => self.relayed += entries,
