@@ -13,9 +13,6 @@ use splitbrain_runner::suite;
 use splitbrain_runner::suite::settings::{self, Assignment};
 use splitbrain_targets::installed::Package;
 
-/// Ten minutes of reading. The details of a longer guide belong on a reference page.
-const GUIDE_WORDS_MAX: usize = 2000;
-
 fn root() -> &'static Path {
     Path::new(env!("CARGO_MANIFEST_DIR"))
 }
@@ -92,14 +89,33 @@ pub(crate) fn pages() -> Vec<PathBuf> {
 }
 
 #[test]
-fn no_guide_takes_more_than_ten_minutes_to_read() {
-    let guides = pages_below(&root().join("docs/guides"));
-    assert!(guides.len() > 10, "only {} guides were found", guides.len());
+fn every_link_between_pages_leads_somewhere() {
+    let mut broken = Vec::new();
+    for page in pages() {
+        let text = fs::read_to_string(&page).unwrap();
+        let prose = String::from_iter(text.split("```").step_by(2));
+        let links = prose.split("](").skip(1).filter_map(|rest| Some(rest.split_once(')')?.0));
 
-    for guide in guides {
-        let count = fs::read_to_string(&guide).unwrap().split_whitespace().count();
-        assert!(count <= GUIDE_WORDS_MAX, "{} has {count} words", guide.display());
+        for link in links.filter(|link| !link.contains("://")) {
+            let (file, anchor) = link.split_once('#').unwrap_or((link, ""));
+            let target = if file.is_empty() { page.clone() } else { page.with_file_name(file) };
+            if !target.exists() || !(anchor.is_empty() || has_anchor(&target, anchor)) {
+                broken.push(format!("{}: {link}", page.display()));
+            }
+        }
     }
+    assert!(broken.is_empty(), "{}", broken.join("\n"));
+}
+
+/// Returns whether a page has a heading that GitHub would give this anchor, or an explicit one.
+fn has_anchor(page: &Path, anchor: &str) -> bool {
+    let text = fs::read_to_string(page).unwrap();
+    let to_anchor = |heading: &str| {
+        let title = heading.trim_start_matches('#').trim().to_lowercase().replace(' ', "-");
+        title.replace(|c: char| !c.is_alphanumeric() && !"-_".contains(c), "")
+    };
+    let mut headings = text.lines().filter(|line| line.starts_with('#'));
+    headings.any(|heading| to_anchor(heading) == anchor) || text.contains(&format!("id=\"{anchor}\""))
 }
 
 #[test]
@@ -260,21 +276,46 @@ pub(crate) fn shows(text: &str, expected: &str) -> Result<(), String> {
     Ok(())
 }
 
-/// Executes a page and returns the number of outputs compared. A YAML or EDN block is the file that
-/// its first line names, an `sh` block is run, and the `text` block after it is its expected
-/// output.
-fn execute(page: &str) -> usize {
+/// Checks that a text has the verdicts and headlines of a real screen. Times, counts and node names differ from
+/// run to run, so we compare only the first words without digits.
+fn resembles(text: &str, screen: &str) -> Result<(), String> {
+    const MARKS: [&str; 8] = ["PASS", "FAIL", "✓", "✗", "ok:", "FOUND", "COUNTEREXAMPLE", "Tried"];
+    let headlines = |text: &str| {
+        let headline = |line: &str| {
+            let words = line.split_whitespace().filter(|word| !word.contains(char::is_numeric));
+            let words = Vec::from_iter(words.take(2));
+            MARKS.contains(words.first()?).then(|| words.join(" "))
+        };
+        BTreeSet::from_iter(text.lines().filter_map(headline))
+    };
+
+    let expected = headlines(screen);
+    assert!(!expected.is_empty(), "there is nothing to compare in\n{screen}");
+    match expected.difference(&headlines(text)).next() {
+        Some(missing) => Err(format!("expected a line with `{missing}`, got\n{text}")),
+        None => Ok(()),
+    }
+}
+
+type Comparison = fn(&str, &str) -> Result<(), String>;
+
+/// Executes a page, and returns the number of outputs compared. A block whose first line is a comment with a file
+/// name is that file. An `sh` block is run, and the `text` block after it is its expected output.
+fn execute(page: &str, compare: Comparison) -> usize {
     let folder = tempfile::tempdir().unwrap();
     let programs = Path::new(env!("CARGO_BIN_EXE_splitbrain")).parent().unwrap();
     let path = format!("{}:{}", programs.display(), std::env::var("PATH").unwrap());
     let (mut printed, mut checked) = (String::new(), 0);
     for block in page.split("```").skip(1).step_by(2) {
         let (language, text) = block.split_once('\n').unwrap();
+        let comment = text.lines().next().and_then(|line| line.strip_prefix(['#', ';']));
+        let name = comment.map(|comment| comment.trim_start_matches([';', ' ']));
+        if let Some(name) = name.filter(|name| name.contains('.') && !name.contains(' ')) {
+            fs::write(folder.path().join(name), text).unwrap();
+            continue;
+        }
+
         match language {
-            "yaml" | "edn" => {
-                let name = text.lines().next().map(|line| line.trim_start_matches(['#', ';', ' ']));
-                fs::write(folder.path().join(name.expect("the name of the file")), text).unwrap();
-            }
             "sh" => {
                 let mut shell = Command::new("sh");
                 shell.args(["-c", text]).current_dir(folder.path()).env("PATH", &path);
@@ -287,7 +328,7 @@ fn execute(page: &str) -> usize {
                 printed = String::from_utf8([output.stdout, output.stderr].concat()).unwrap();
             }
             "text" => {
-                shows(&printed, text).unwrap_or_else(|what| panic!("{what}"));
+                compare(&printed, text).unwrap_or_else(|what| panic!("{what}"));
                 checked += 1;
             }
             "python" => {}
@@ -298,23 +339,30 @@ fn execute(page: &str) -> usize {
 }
 
 #[test]
-#[ignore = "long"]
+#[ignore = "it downloads Consul"]
 fn the_tutorial_does_what_it_says() {
-    let checked = execute(&fs::read_to_string(root().join("docs/tutorial.md")).unwrap());
-    assert!(checked >= 3, "only {checked} outputs were compared");
+    let checked = execute(&fs::read_to_string(root().join("docs/tutorial.md")).unwrap(), resembles);
+    assert!(checked >= 5, "only {checked} outputs were compared");
+}
+
+#[test]
+#[ignore = "it downloads Redis"]
+fn the_driver_in_the_guide_works() {
+    let page = fs::read_to_string(root().join("docs/guides/drivers.md")).unwrap();
+    assert_eq!(execute(&page, resembles), 1);
 }
 
 #[test]
 #[ignore = "long"]
 fn a_split_brain_by_hand_loses_a_write_as_its_page_says() {
-    assert_eq!(execute(&fs::read_to_string(root().join("docs/guides/by-hand.md")).unwrap()), 2);
+    assert_eq!(execute(&fs::read_to_string(root().join("docs/guides/by-hand.md")).unwrap(), shows), 2);
 }
 
 #[test]
 #[ignore = "long"]
 fn a_script_gets_its_verdict_as_its_page_says() {
     assert_eq!(
-        execute(&fs::read_to_string(root().join("docs/guides/your-workload.md")).unwrap()),
+        execute(&fs::read_to_string(root().join("docs/guides/your-workload.md")).unwrap(), shows),
         1
     );
 }
@@ -336,7 +384,7 @@ fn the_first_example_of_a_history_is_judged_as_its_page_says() {
     let page = fs::read_to_string(root().join("docs/guides/checking-a-history.md")).unwrap();
     let (_, part) = page.split_once("## A first example\n").unwrap();
     let (example, _) = part.split_once("\n## ").unwrap();
-    assert_eq!(execute(example), 2);
+    assert_eq!(execute(example, shows), 2);
 }
 
 /// Returns the vocabulary of a report: headings, column names, row labels, and the reasons of

@@ -11,13 +11,6 @@ use crate::broken_stores::{FAIL, PASS};
 /// The start of a command in the README, its exit code, and a text that it prints.
 type Claim = (&'static str, i32, &'static str);
 
-const HISTORIES: &[Claim] = &[
-    ("check write-skew", FAIL, "g2"),
-    ("check write-skew --consistency snapshot-isolation", PASS, "snapshot-isolation"),
-];
-
-const BY_HAND: &[Claim] = &[("cluster up --set profile=async", FAIL, "lost")];
-
 const OWN_STORE: &[Claim] = &[
     ("init my-store.yaml", PASS, "my-store.yaml"),
     ("run my-store.yaml", PASS, "no lost writes"),
@@ -45,21 +38,14 @@ fn root() -> &'static Path {
     Path::new(env!("CARGO_MANIFEST_DIR"))
 }
 
-/// Returns the commands in the README's shell blocks and tables, each with its here-document.
+/// Returns the commands in the README's shell blocks and tables.
 fn commands() -> Vec<String> {
     let readme = fs::read_to_string(root().join("README.md")).unwrap().replace("\\\n", "");
     let mut commands = Vec::new();
 
-    let mut lines = readme.lines();
-    while let Some(line) = lines.next() {
+    for line in readme.lines() {
         let in_table = line.strip_suffix("` |").and_then(|row| row.rsplit('`').next());
-        let mut command = in_table.unwrap_or(line).split("  #").next().unwrap().trim().to_string();
-        if command.ends_with("<<END") {
-            command.extend(
-                lines.by_ref().take_while(|line| *line != "END").map(|line| format!("\n{line}")),
-            );
-            command += "\nEND";
-        }
+        let command = in_table.unwrap_or(line).split("  #").next().unwrap().trim();
         commands.extend(command.strip_prefix("splitbrain ").map(String::from));
     }
     commands
@@ -93,22 +79,11 @@ fn run(directory: &Path, arguments: &str, code: i32, text: &str) {
 /// `docs.rs` runs the release gate, which the README starts with `cargo run`.
 #[test]
 fn every_command_has_a_claim() {
-    let claims = [HISTORIES, BY_HAND, OWN_STORE, OWN_WORKLOAD, REDIS, PUBLISHED_BUGS].concat();
+    let claims = [OWN_STORE, OWN_WORKLOAD, REDIS, PUBLISHED_BUGS].concat();
     for command in commands() {
         assert!(claims.iter().any(|(start, ..)| command.starts_with(start)), "{command}");
     }
     assert_eq!(commands().len(), claims.len());
-}
-
-#[test]
-fn snapshot_isolation_allows_the_write_skew() {
-    verify(HISTORIES);
-}
-
-#[test]
-#[ignore = "long"]
-fn the_cluster_that_is_broken_by_hand_loses_a_write() {
-    verify(BY_HAND);
 }
 
 #[test]
